@@ -2,9 +2,9 @@ import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { InvalidSchemaError } from '@millrace/protocol/schemas/source';
 import { expect, test } from 'vitest';
 import { avro } from '../../ts/services/registry/avro/avro.js';
-import { RegistryError } from '../../ts/services/registry/errors.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { similarPair } from '../support/registry/choices.js';
 import { brokenRules, canonical } from '../support/registry/formats.js';
@@ -19,7 +19,7 @@ function caseOf(seed: number) {
     const rules = brokenRules(avro, reader, writer);
     return { texts: [reader, writer, canonical(avro, reader)], rules, verdict: rules === '' ? 'COMPATIBLE' : 'INCOMPATIBLE' };
   } catch (error) {
-    if (!(error instanceof RegistryError)) throw error;
+    if (!(error instanceof InvalidSchemaError)) throw error;
     return { texts: [reader, writer, reader], rules: '', verdict: 'INVALID' };
   }
 }

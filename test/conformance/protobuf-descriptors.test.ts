@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Budget } from '@millrace/protocol/schemas/source';
 import protobufjs from 'protobufjs';
 import { expect, test } from 'vitest';
-import { Budget } from '../../ts/services/registry/limits.js';
-import { decodeFile } from '../../ts/services/registry/protobuf/descriptor.js';
 import { protobuf, serializeProtobuf } from '../../ts/services/registry/protobuf/protobuf.js';
+import { decodeFile } from '../../ts/services/registry/protobuf/serialized.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { canonical, sourceWith } from '../support/registry/formats.js';
 import { preparePython } from './python-environment.js';

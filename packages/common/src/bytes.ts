@@ -25,3 +25,10 @@ export function decodeBase64(text: string): Uint8Array | undefined {
   const reencoded = bytes.toString('base64');
   return text === reencoded || text === reencoded.replace(/==?$/, '') ? new Uint8Array(bytes) : undefined;
 }
+
+export const latin1Bytes = (text: string) => new Uint8Array(text.length).map((_, index) => text.charCodeAt(index));
+
+export function latin1Of(bytes: Uint8Array): string {
+  if (bytes.length <= 4096) return Reflect.apply(String.fromCharCode, undefined, bytes);
+  return latin1Of(bytes.subarray(0, bytes.length >>> 1)) + latin1Of(bytes.subarray(bytes.length >>> 1));
+}

@@ -1,6 +1,6 @@
+import { InvalidSchemaError } from '@millrace/protocol/schemas/source';
 import { expect, test } from 'vitest';
 import { formats } from '../../../ts/services/registry/candidate.js';
-import { RegistryError } from '../../../ts/services/registry/errors.js';
 import { brokenRules, canonical } from '../../support/registry/formats.js';
 import { type HostileCase, hostileCases } from '../../support/registry/hostile-schemas.js';
 
@@ -8,7 +8,7 @@ function outcomeOf({ type, schema, earlier }: HostileCase): string {
   try {
     return brokenRules(formats[type], canonical(formats[type], schema), earlier) || 'accepted';
   } catch (error) {
-    if (!(error instanceof RegistryError)) throw error;
+    if (!(error instanceof InvalidSchemaError)) throw error;
     return error.message;
   }
 }

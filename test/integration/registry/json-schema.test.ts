@@ -1,7 +1,7 @@
+import { Budget } from '@millrace/protocol/schemas/source';
 import { Ajv } from 'ajv';
 import { expect, test } from 'vitest';
 import { jsonSchema } from '../../../ts/services/registry/json-schema/json-schema.js';
-import { Budget } from '../../../ts/services/registry/limits.js';
 import { type Choose, similarPair } from '../../support/registry/choices.js';
 import { brokenRules, canonical, sourceWith } from '../../support/registry/formats.js';
 

@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs';
+import { Budget, InvalidSchemaError } from '@millrace/protocol/schemas/source';
 import { expect, test } from 'vitest';
 import { mutated, SeededRandom } from '../../../tools/fuzz/mutations.js';
-import { RegistryError } from '../../../ts/services/registry/errors.js';
-import { Budget } from '../../../ts/services/registry/limits.js';
 import { builtInFiles } from '../../../ts/services/registry/protobuf/built-in.js';
 import { protobuf, serializeProtobuf } from '../../../ts/services/registry/protobuf/protobuf.js';
 import { brokenRules, canonical, sourceWith } from '../../support/registry/formats.js';
@@ -79,7 +78,7 @@ test.each(['utf8', 'base64'] as const)(
       try {
         accepted.push(canonical(protobuf, Buffer.from(mutated(Uint8Array.from(bytes), bytes, random)).toString(encoding)));
       } catch (error) {
-        if (!(error instanceof RegistryError)) throw error;
+        if (!(error instanceof InvalidSchemaError)) throw error;
       }
     }
     expect(accepted.length).toBeGreaterThan(0);

@@ -1,5 +1,5 @@
-import type { Format, SchemaSource } from '../../../ts/services/registry/format.js';
-import { Budget } from '../../../ts/services/registry/limits.js';
+import { Budget, type SchemaSource } from '@millrace/protocol/schemas/source';
+import type { Format } from '../../../ts/services/registry/format.js';
 
 /** A schema's text, or a value whose JSON is the text. */
 export type Given = string | object | boolean;
@@ -8,7 +8,7 @@ export function sourceWith(schema: Given, dependencies: Readonly<Record<string, 
   const textOf = (given: Given) => (typeof given === 'string' ? given : JSON.stringify(given));
   return {
     text: textOf(schema),
-    dependencies: Object.entries(dependencies).map(([name, each]) => ({ name, text: textOf(each) })),
+    references: new Map(Object.entries(dependencies).map(([name, each]) => [name, textOf(each)])),
   };
 }
 

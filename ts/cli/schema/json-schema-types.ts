@@ -1,5 +1,5 @@
-import type { SchemaSource } from '@millrace/client/internal/registry/formats/format';
 import { type JsonSchema, type ParsedJsonSchema, parseJsonSchema } from '@millrace/client/internal/registry/formats/json-schema';
+import type { SchemaSource } from '@millrace/protocol/schemas/source';
 import { arrayOf, type Declarations, literal, mapOf, objectOf, parenthesized, unionOf } from './declarations.js';
 
 type Keywords = Exclude<JsonSchema, boolean>;

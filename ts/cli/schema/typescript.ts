@@ -1,7 +1,10 @@
-import { type AvroType, logicalOf, nameOf, parseAvro } from '@millrace/client/internal/registry/formats/avro/types';
-import type { SchemaSource } from '@millrace/client/internal/registry/formats/format';
-import { type ProtoField, type ProtoMessage, parseProtobuf } from '@millrace/client/internal/registry/formats/protobuf/types';
+import { isWrapped } from '@millrace/client/internal/registry/formats/avro/encode';
+import { logicalOf } from '@millrace/client/internal/registry/formats/avro/logical';
+import { type ProtoField, type ProtoMessage, scalarOf } from '@millrace/client/internal/registry/formats/protobuf/scalars';
 import type { SchemaType } from '@millrace/client/registry';
+import { type AvroType, nameOf, parseAvro } from '@millrace/protocol/schemas/avro';
+import { parseMessages } from '@millrace/protocol/schemas/protobuf/messages';
+import type { SchemaSource } from '@millrace/protocol/schemas/source';
 import { arrayOf, Declarations, literal, mapOf, objectOf, propertyName, unionOf } from './declarations.js';
 import { declareJsonSchema } from './json-schema-types.js';
 
@@ -28,29 +31,35 @@ function scalarType(kind: string, { longs }: TypeOptions): string {
 
 function declareAvro(declarations: Declarations, source: SchemaSource, options: TypeOptions): void {
   const typeOf = (type: AvroType): string =>
-    'name' in type ? declarations.declare(type, type.name, () => bodyOf(type), type.doc) : bodyOf(type);
+    'name' in type ? declarations.declare(type, type.fullName, () => bodyOf(type), type.attributes.get('doc')) : bodyOf(type);
   const wrapped = (branch: AvroType) =>
     branch.kind === 'null' ? 'null' : `{ ${propertyName(nameOf(branch))}: ${typeOf(branch)} }`;
   const bodyOf = (type: AvroType): string => {
     if (logicalOf(type) !== undefined) return 'string';
     switch (type.kind) {
       case 'record':
-        return objectOf([...type.fields.values()].map((field) => ({ ...field, type: typeOf(field.type) })));
+        return objectOf(
+          [...type.fields.values()].map((field) => ({
+            name: field.name,
+            doc: field.attributes.get('doc'),
+            type: typeOf(field.type),
+          })),
+        );
       case 'enum':
         return unionOf(type.symbols.map(literal));
       case 'fixed':
         return 'Uint8Array';
       case 'array':
-        return arrayOf(typeOf(type.items));
+        return arrayOf(typeOf(type.element));
       case 'map':
-        return mapOf(typeOf(type.items));
+        return mapOf(typeOf(type.element));
       case 'union':
-        return unionOf(type.branches.map(type.isWrapped ? wrapped : typeOf));
+        return unionOf(type.branches.map(isWrapped(type) ? wrapped : typeOf));
       default:
         return scalarType(type.kind, options);
     }
   };
-  const root = parseAvro(source);
+  const root = parseAvro(source, 'lenient').root;
   if ('name' in root) typeOf(root);
   else declarations.declare(root, options.name, () => bodyOf(root));
 }
@@ -67,5 +76,5 @@ function declareProtobuf(declarations: Declarations, source: SchemaSource, optio
     if (label === 'map') return { name, type: mapOf(typeOf(((type as ProtoMessage).fields.get('value') as ProtoField).type)) };
     return { name, type: label === 'repeated' ? arrayOf(typeOf(type)) : typeOf(type), isOptional: label === 'optional' };
   };
-  for (const { message } of parseProtobuf(source)) typeOf(message);
+  for (const { message } of parseMessages(source, scalarOf)) typeOf(message);
 }

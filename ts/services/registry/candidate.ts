@@ -1,10 +1,11 @@
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import type { Budget, SchemaSource } from '@millrace/protocol/schemas/source';
 import type { SchemaContent, SchemaReference, SchemaRequest, SchemaType } from '../../model/schema-registry.js';
 import { avro } from './avro/avro.js';
-import type { Format, SchemaSource } from './format.js';
+import type { Format } from './format.js';
 import { jsonSchema } from './json-schema/json-schema.js';
-import { type Budget, checkSchemaSize } from './limits.js';
+import { checkSchemaSize } from './limits.js';
 import { protobuf } from './protobuf/protobuf.js';
 import { sourceOf } from './queries.js';
 import type { Digests, SchemaRecord } from './records.js';

@@ -1,5 +1,5 @@
+import { shortened } from '@millrace/protocol/schemas/source';
 import { type Candidate, formats } from './candidate.js';
-import { shortened } from './errors.js';
 import type { Incompatibility } from './format.js';
 import { schemaOf, sourceOf } from './queries.js';
 import type { VersionRecord } from './records.js';

@@ -9,12 +9,3 @@ export class RegistryError extends Error {
     this.code = registryErrorCodes[name];
   }
 }
-
-export function invalidSchema(reason: string): RegistryError {
-  return new RegistryError('invalidSchema', `Invalid schema: ${shortened(reason)}`);
-}
-
-/** Cuts the middle out of a text that quotes a client's input. */
-export function shortened(text: string): string {
-  return text.length <= 600 ? text : `${text.slice(0, 300)}…${text.slice(-300)}`;
-}

@@ -1,15 +1,4 @@
-import type { Budget } from './limits.js';
-
-export interface SchemaSource {
-  readonly text: string;
-  /** The schemas referenced directly or indirectly. Each comes after those that it references. */
-  readonly dependencies: readonly Dependency[];
-}
-
-export interface Dependency {
-  readonly name: string;
-  readonly text: string;
-}
+import type { Budget, SchemaSource } from '@millrace/protocol/schemas/source';
 
 /** One reason why a reader's schema cannot read what was written with a writer's schema. */
 export interface Incompatibility {
@@ -29,7 +18,7 @@ export interface CanonicalTexts {
   readonly normalized: string;
 }
 
-/** A schema language. Both functions are pure, and throw a `RegistryError` for a schema that is invalid or over budget. */
+/** A schema language. Both functions are pure, and throw an `InvalidSchemaError` for a schema that is invalid or over budget. */
 export interface Format {
   canonicalize(source: SchemaSource, budget: Budget): CanonicalTexts;
   compare(reader: SchemaSource, writer: SchemaSource, budget: Budget, isLenient?: boolean): readonly Incompatibility[];
@@ -75,8 +64,4 @@ export class ComparedPairs<T> {
       for (const [read, written] of this.#compatible.splice(start)) this.#results.get(read)?.delete(written);
     return found;
   }
-}
-
-export function childPath(path: string, name: string): string {
-  return path === '' ? name : `${path}.${name}`;
 }

@@ -1,4 +1,4 @@
-import { invalidSchema, RegistryError } from './errors.js';
+import { RegistryError } from './errors.js';
 import { type Change, sizeOf } from './records.js';
 import type { RegistryState } from './state.js';
 
@@ -32,48 +32,4 @@ export function checkCapacity(state: RegistryState, changes: readonly Change[]):
   if (size <= registryLimits.capacity) return;
   const message = `The registry is full (${registryLimits.capacity >> 20} MiB); permanently delete subjects that are not needed`;
   throw new RegistryError('notPermitted', message);
-}
-
-/** The work allowed for parsing one schema, or for comparing two. A step costs about as much as parsing one character. */
-export const stepsMax = 2_500_000;
-const depthMax = 300;
-const nameLengthMax = 1024;
-
-/**
- * Bounds the time, memory and stack that a schema can cost. Every loop whose length is not linear in the text spends steps, and
- * every recursion over a client's input goes through `nested`. Counting makes the verdict the same on every node.
- */
-export class Budget {
-  #spent = 0;
-  #depth = 0;
-
-  get spent(): number {
-    return this.#spent;
-  }
-
-  /** Call this before doing the work. */
-  spend(steps: number): void {
-    if (this.#spent + steps > stepsMax)
-      throw invalidSchema(`it is too complex to check in ${stepsMax} steps; simplify it or the schemas that it references`);
-    this.#spent += steps;
-  }
-
-  nested<T>(work: () => T): T {
-    if (this.#depth === depthMax) throw invalidSchema(`it is nested more than ${depthMax} levels deep; flatten it`);
-    this.spend(4);
-    this.#depth++;
-    try {
-      return work();
-    } finally {
-      this.#depth--;
-    }
-  }
-
-  /** Joins a scope and a name. A long scope is written once but copied into every name, so the copies are charged. */
-  qualify(scope: string, name: string): string {
-    const fullName = scope === '' ? name : `${scope}.${name}`;
-    if (fullName.length > nameLengthMax) throw invalidSchema(`the name ${fullName} is longer than ${nameLengthMax} characters`);
-    this.spend(1 + (fullName.length >> 3));
-    return fullName;
-  }
 }

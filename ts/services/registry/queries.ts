@@ -1,5 +1,6 @@
 // Reads of the registry's state. What is not found is rejected with Confluent's code for it.
 
+import { Budget, invalidSchema, type SchemaSource } from '@millrace/protocol/schemas/source';
 import type {
   IdentifiedSchema,
   RegisteredSchema,
@@ -11,9 +12,8 @@ import type {
   VersionKey,
   Visibility,
 } from '../../model/schema-registry.js';
-import { invalidSchema, RegistryError } from './errors.js';
-import type { Dependency, SchemaSource } from './format.js';
-import { Budget, registryLimits } from './limits.js';
+import { RegistryError } from './errors.js';
+import { registryLimits } from './limits.js';
 import type { SchemaRecord, VersionRecord } from './records.js';
 import type { RegistryState } from './state.js';
 
@@ -87,7 +87,7 @@ export function subjectsUsing(state: RegistryState, versions: readonly SubjectVe
 
 /** Collects what the schema references. Each schema is visited once, however many paths lead to it. */
 export function sourceOf(state: RegistryState, content: SchemaContent, budget = new Budget()): SchemaSource {
-  const dependencies = new Map<string, Dependency>();
+  const dependencies = new Map<string, string>();
   const idsByName = new Map<string, number>();
 
   function visit(reference: SchemaReference): void {
@@ -106,11 +106,11 @@ export function sourceOf(state: RegistryState, content: SchemaContent, budget = 
     const { schemaType, schema, references = [] } = schemaOf(state, id);
     if (schemaType !== content.schemaType) throw invalidSchema(`${target}, which is ${schemaType} and not ${content.schemaType}`);
     budget.nested(() => references.forEach(visit));
-    dependencies.set(name, { name, text: schema });
+    dependencies.set(name, schema);
     if (dependencies.size > registryLimits.dependencies)
       throw invalidSchema(`it references more than ${registryLimits.dependencies} schemas, directly or indirectly`);
   }
 
   content.references?.forEach(visit);
-  return { text: content.schema, dependencies: [...dependencies.values()] };
+  return { text: content.schema, references: dependencies };
 }

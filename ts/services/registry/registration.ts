@@ -3,9 +3,10 @@
 
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { invalidSchema } from '@millrace/protocol/schemas/source';
 import { type RegisteredSchema, type RegisterRequest, registryNumberMax } from '../../model/schema-registry.js';
 import { type Candidate, matches } from './candidate.js';
-import { invalidSchema, RegistryError } from './errors.js';
+import { RegistryError } from './errors.js';
 import { checkCapacity, checkSchemaSize, checkSubjectName, registryLimits } from './limits.js';
 import { findLatest, registered, schemaOf } from './queries.js';
 import { put, type SchemaRecord, type Update, type VersionRecord } from './records.js';

@@ -1,5 +1,6 @@
 import type { MetricsWriter } from '@millrace/common/metrics/buffer';
 import { failed, ok } from '@millrace/common/result';
+import { InvalidSchemaError } from '@millrace/protocol/schemas/source';
 import { type RegistryApi, type RegistryMethods, registryErrorCodes, schemasTopic } from '../../model/schema-registry.js';
 import type { ServiceContext } from '../service.js';
 import { StateTopic } from '../state-topic.js';
@@ -32,7 +33,7 @@ function apiOf(methods: RegistryMethods, metrics: MetricsWriter): RegistryApi {
     try {
       return ok(await call());
     } catch (error) {
-      if (!(error instanceof RegistryError)) throw error;
+      if (!(error instanceof RegistryError || error instanceof InvalidSchemaError)) throw error;
       const { code, message } = error;
       for (const name of countedErrors) if (registryErrorCodes[name] === code) metrics.counter(name).add();
       return failed({ code, message });

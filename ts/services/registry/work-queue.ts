@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { addToCount } from '@millrace/common/collections';
+import { Budget, invalidSchema, stepsMax } from '@millrace/protocol/schemas/source';
 import { FairQueue } from '../../security/fair-queue.js';
-import { invalidSchema, RegistryError } from './errors.js';
-import { Budget, stepsMax } from './limits.js';
+import { RegistryError } from './errors.js';
 
 /** Runs one piece of a request's work when it is the client's turn. */
 export type RunJob = <T>(job: (budget: Budget) => T) => Promise<T>;

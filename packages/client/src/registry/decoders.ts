@@ -1,8 +1,9 @@
 import { messageOf } from '@millrace/common/result';
+import type { SchemaSource } from '@millrace/protocol/schemas/source';
 import { invalidArgument, LimitExceededError } from '../core/errors.js';
 import type { RegistryApi } from './api.js';
 import { isNotFound } from './errors.js';
-import type { Decode, SchemaSource } from './formats/format.js';
+import type { Decode } from './formats/format.js';
 import type { ValueOptions } from './formats/values.js';
 import { loadFormat, loadSource } from './load.js';
 import type { Schema, SchemaId, SchemaType } from './schema.js';

@@ -1,7 +1,8 @@
 import { messageOf } from '@millrace/common/result';
+import type { SchemaSource } from '@millrace/protocol/schemas/source';
 import { ConnectionError, invalidArgument } from '../core/errors.js';
 import type { RegistryApi } from './api.js';
-import type { Format, SchemaSource } from './formats/format.js';
+import type { Format } from './formats/format.js';
 import type { Schema, SchemaType } from './schema.js';
 
 const referencesMax = 1_000;

@@ -1,8 +1,12 @@
+import { type AvroType, type AvroUnion, parseAvro } from '@millrace/protocol/schemas/avro';
+import { plainJson } from '@millrace/protocol/schemas/json';
 import type { Schema, SchemaType } from '../api/records.js';
 import {
   type Annotations,
   annotated,
   annotationsOf,
+  type Converted,
+  convertOnce,
   elementOf,
   mapOf,
   noEquivalent,
@@ -10,15 +14,7 @@ import {
   StructNames,
 } from './schema-mapping.js';
 
-type Avro = string | Avro[] | AvroObject;
-
-interface AvroObject extends Annotations {
-  readonly type: string;
-  readonly name?: string;
-  readonly namespace?: string;
-  readonly fields?: readonly { readonly name: string; readonly type: Avro; readonly default?: null }[];
-  readonly items?: Avro;
-  readonly values?: Avro;
+interface LogicalType {
   readonly logicalType?: string;
   readonly scale?: number;
   readonly precision?: number;
@@ -56,21 +52,11 @@ const defaultPrecision = 64;
 
 export const mapping: SchemaMapping = {
   write: (schema) => JSON.stringify(toAvro({ ...schema, optional: false }, new StructNames())),
-  read(text, references = new Map()) {
-    const named = new Map<string, Schema>();
-    for (const definition of [...references.values()].flatMap((each) => JSON.parse(each))) {
-      try {
-        fromAvro(definition, named, '');
-      } catch {
-        // A type without an equivalent matters only if the schema uses it, which then throws again.
-      }
-    }
-    return fromAvro(JSON.parse(text), named, '');
-  },
+  read: (text, references = new Map()) => fromAvro(parseAvro({ text, references }, 'lenient').root, new Map()),
   keepsRemovedFields: false,
 };
 
-function toAvro(schema: Schema, names: StructNames): Avro {
+function toAvro(schema: Schema, names: StructNames): string | object {
   if (schema.optional) return ['null', toAvro({ ...schema, optional: false }, names)];
   if (schema.type === 'struct') return toRecord(schema, names);
   const annotations = annotationsOf(schema);
@@ -80,7 +66,7 @@ function toAvro(schema: Schema, names: StructNames): Avro {
   return Object.keys(annotations).length === 0 ? type : { type, ...annotations, ...logicalTypeOf(schema) };
 }
 
-function toRecord(schema: Schema, names: StructNames): Avro {
+function toRecord(schema: Schema, names: StructNames): string | object {
   // Avro would look for a name without a namespace in that of the enclosing record.
   const wanted = schema.name?.includes('.') ? schema.name : `io.confluent.connect.avro.${schema.name ?? 'ConnectDefault'}`;
   const { name, isNew } = names.assign(wanted, schema.fields);
@@ -93,7 +79,7 @@ function toRecord(schema: Schema, names: StructNames): Avro {
   return { type: 'record', name, fields, ...annotationsOf(schema) };
 }
 
-function logicalTypeOf({ name, parameters = {} }: Schema): Omit<AvroObject, 'type'> {
+function logicalTypeOf({ name, parameters = {} }: Schema): LogicalType {
   const logicalType = logicalTypes.find(({ connect }) => connect === name)?.avro;
   if (logicalType === undefined) return {};
   if (logicalType !== 'decimal') return { logicalType };
@@ -104,32 +90,31 @@ function logicalTypeOf({ name, parameters = {} }: Schema): Omit<AvroObject, 'typ
   };
 }
 
-function fromAvro(avro: Avro, named: Map<string, Schema>, outerNamespace: string): Schema {
-  if (typeof avro === 'string')
-    return named.get(fullName(avro, outerNamespace)) ?? named.get(avro) ?? { type: connectTypes.get(avro) ?? noEquivalent() };
-  if (Array.isArray(avro)) {
-    const [only = noEquivalent(), other] = avro.filter((branch) => branch !== 'null');
-    return other === undefined ? { ...fromAvro(only, named, outerNamespace), optional: avro.length > 1 } : noEquivalent();
+function fromAvro(type: AvroType, converted: Converted): Schema {
+  if (type.kind === 'union') {
+    const [only = noEquivalent(), other] = type.branches.filter(({ kind }) => kind !== 'null');
+    return other === undefined ? { ...fromAvro(only, converted), optional: type.branches.length > 1 } : noEquivalent();
   }
-  const name = avro.name && fullName(avro.name, avro.namespace ?? outerNamespace);
-  const namespace = name ? name.split('.').slice(0, -1).join('.') : outerNamespace;
-  const schema = annotated({ ...(name && { name }), ...fromObject(avro, (inner) => fromAvro(inner, named, namespace)) }, avro);
-  if (name) named.set(name, schema);
-  return schema;
+  return convertOnce(type, converted, () => {
+    const annotations = plainJson(new Map([...type.attributes].filter(([key]) => key.startsWith('connect.')))) as Annotations;
+    return annotated({ ...('name' in type && { name: type.fullName }), ...fromContents(type, converted) }, annotations);
+  });
 }
 
-function fromObject(
-  { type, fields, items, values, logicalType, scale = 0, precision }: AvroObject,
-  convert: (inner: Avro) => Schema,
-): Schema {
-  if (fields) return { type: 'struct', fields: fields.map((member) => ({ ...convert(member.type), field: member.name })) };
-  if (items) return { type: 'array', items: convert(items) };
-  if (values) return mapOf(convert(values));
+function fromContents(type: Exclude<AvroType, AvroUnion>, converted: Converted): Schema {
+  if (type.kind === 'record')
+    return {
+      type: 'struct',
+      fields: [...type.fields].map(([field, member]) => ({ ...fromAvro(member.type, converted), field })),
+    };
+  if (type.kind === 'array') return { type: 'array', items: fromAvro(type.element, converted) };
+  if (type.kind === 'map') return mapOf(fromAvro(type.element, converted));
+  const { logicalType, scale = 0, precision } = plainJson(type.attributes) as LogicalType;
   const name = logicalTypes.find(({ avro }) => avro === logicalType)?.connect;
   const parameters = { scale: String(scale), ...(precision && { 'connect.decimal.precision': String(precision) }) };
-  return { ...convert(type), ...(name && { name }), ...(logicalType === 'decimal' && { parameters }) };
-}
-
-function fullName(name: string, namespace: string): string {
-  return name.includes('.') || namespace === '' ? name : `${namespace}.${name}`;
+  return {
+    type: connectTypes.get(type.kind) ?? noEquivalent(),
+    ...(name && { name }),
+    ...(logicalType === 'decimal' && { parameters }),
+  };
 }

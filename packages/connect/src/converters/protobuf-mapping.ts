@@ -1,15 +1,17 @@
-import { commonProtoFiles } from '@millrace/protocol/protobuf-imports';
-import protobuf, { type Field, type NamespaceBase, type ReflectionObject, type Type } from 'protobufjs';
+import type { Declaration } from '@millrace/protocol/schemas/protobuf/descriptor';
+import { textOf, unquote } from '@millrace/protocol/schemas/protobuf/literals';
+import { type MessageField, type MessageType, optionValues, parseMessages } from '@millrace/protocol/schemas/protobuf/messages';
 import type { Schema, SchemaField, SchemaType } from '../api/records.js';
 import {
   type Annotations,
   annotated,
   annotationsOf,
+  type Converted,
+  convertOnce,
   elementOf,
   isCollection,
   mapOf,
   noEquivalent,
-  type References,
   type SchemaMapping,
   StructNames,
   unsignedInt64,
@@ -38,7 +40,8 @@ export const mapping: SchemaMapping = {
     return new FileWriter().write(schema);
   },
   /** Describes the file's first message. */
-  read: (text, references = new Map()) => fromMessage(parseFirstMessage(text, references), new Map()),
+  read: (text, references = new Map()) =>
+    fromMessage(parseMessages({ text, references }, fromScalar)[0]?.message ?? noEquivalent(), new Map()),
   keepsRemovedFields: true,
 };
 
@@ -77,9 +80,12 @@ function optionText(option: string, annotations: Annotations): string {
   return `${option} = { params: [{ key: "${annotationsParameter}", value: "${encodeURI(JSON.stringify(annotations))}" }] }`;
 }
 
-function annotationsIn({ parsedOptions }: ReflectionObject, option: string): Annotations {
-  const parameters = (parsedOptions ?? []).flatMap((each) => each[option]?.params ?? []);
-  return JSON.parse(decodeURI(parameters.find(({ key }) => key === annotationsParameter)?.value ?? '{}'));
+function annotationsIn({ options }: Declaration, option: string): Annotations {
+  const parameter = optionValues(options, option, 'params').find(
+    (each) => optionValues(each, 'key')[0] === `"${annotationsParameter}"`,
+  );
+  const [literal] = optionValues(parameter, 'value');
+  return typeof literal === 'string' ? JSON.parse(decodeURI(textOf(unquote(literal)))) : {};
 }
 
 function withLabel(type: string, member: Schema): string {
@@ -88,54 +94,22 @@ function withLabel(type: string, member: Schema): string {
   return member.optional && member.type !== 'struct' ? `optional ${type}` : type;
 }
 
-/** Parses a file with its imports, and returns its first message. */
-function parseFirstMessage(text: string, references: References): Type {
-  const { root, imports = [] } = protobuf.parse(text, { keepCase: true });
-  const message = firstMessageIn(root);
-  const names = new Set(imports);
-  // The loop also visits the imports that it adds.
-  for (const name of names) {
-    const imported = references.get(name) ?? commonProtoFiles.get(name);
-    if (imported === undefined) root.addJSON(protobuf.common.get(name)?.nested ?? {});
-    else for (const next of protobuf.parse(imported, root, { keepCase: true }).imports ?? []) names.add(next);
-  }
-  // Custom options extend descriptor.proto, which is not loaded.
-  root.deferred = [];
-  try {
-    // Until this has run, every field seems to be optional.
-    root.resolveAll();
-  } catch {
-    // An imported type matters only if the first message uses it, and resolving that field then throws again.
-  }
-  return message;
-}
-
-function firstMessageIn({ nestedArray }: NamespaceBase): Type {
-  const message = nestedArray.find((each) => each instanceof protobuf.Type);
-  return message ?? firstMessageIn(nestedArray.find((each) => each instanceof protobuf.Namespace) ?? noEquivalent());
-}
-
-/** Converts a message to a struct. `converted` has undefined for a message that is still being converted, which reveals recursion. */
-function fromMessage(message: Type, converted: Map<Type, Schema | undefined>): Schema {
-  if (!converted.has(message)) {
-    converted.set(message, undefined);
-    const fields = message.fieldsArray.map((member) => fromField(member, converted));
+function fromMessage(message: MessageType<Schema>, converted: Converted): Schema {
+  return convertOnce(message, converted, () => {
+    const fields = [...message.byNumber.values()].map((member) => fromField(member, converted));
     // Sinks recognize a well-known type by its full name.
-    const name = message.fullName.startsWith('.google.protobuf.') ? message.fullName.slice(1) : message.name;
-    converted.set(message, annotated({ type: 'struct', name, fields }, annotationsIn(message, messageOption)));
-  }
-  return converted.get(message) ?? noEquivalent();
+    const name = message.name.startsWith('google.protobuf.') ? message.name : message.name.replace(/^.*\./, '');
+    return annotated({ type: 'struct', name, fields }, annotationsIn(message, messageOption));
+  });
 }
 
-function fromField(member: Field, converted: Map<Type, Schema | undefined>): SchemaField {
-  const { resolvedType } = member.resolve();
-  // The definitions of the well-known types in protobufjs have camel-case names.
-  const field = member.protoName ?? member.name;
-  const plain = resolvedType instanceof protobuf.Type ? fromMessage(resolvedType, converted) : fromScalar(member.type);
-  const element = annotated(plain, annotationsIn(member, fieldOption));
-  if (member.map) return { ...mapOf(element), field };
-  if (member.repeated) return { type: 'array', items: element, field };
-  return { ...element, field, ...((member.hasPresence || element.type === 'struct') && { optional: true }) };
+function fromField(member: MessageField<Schema>, converted: Converted): SchemaField {
+  const { name: field, label } = member;
+  const { type } = label === 'map' ? ((member.type as MessageType<Schema>).fields.get('value') ?? noEquivalent()) : member;
+  const element = annotated('kind' in type ? fromMessage(type, converted) : type, annotationsIn(member, fieldOption));
+  if (label === 'map') return { ...mapOf(element), field };
+  if (label === 'repeated') return { type: 'array', items: element, field };
+  return { ...element, field, ...(label !== 'implicit' && { optional: true }) };
 }
 
 /** Converts the name of a scalar type or of an enum. An enum becomes a string. */

@@ -89,6 +89,14 @@ export function noEquivalent(): never {
   throw new Error('the schema has no equivalent in Connect');
 }
 
+/** The schema of each type. It is undefined while the type is being converted, which reveals recursion. */
+export type Converted = Map<object, Schema | undefined>;
+
+export function convertOnce(type: object, converted: Converted, convert: () => Schema): Schema {
+  if (!converted.has(type)) converted.set(type, undefined).set(type, convert());
+  return converted.get(type) ?? noEquivalent();
+}
+
 /** Gives each distinct struct of one schema a valid name of its own. */
 export class StructNames {
   readonly #contentsByName = new Map<string, string>();

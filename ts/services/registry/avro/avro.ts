@@ -1,8 +1,15 @@
+import {
+  type AvroField,
+  type AvroSchema,
+  type AvroType,
+  elementKeys,
+  type NamedType,
+  parseAvro,
+  primitives,
+} from '@millrace/protocol/schemas/avro';
+import { type Json, type JsonObject, printJson, sortedEntries } from '@millrace/protocol/schemas/json';
 import type { Format } from '../format.js';
-import { type Json, type JsonObject, printJson, sortedEntries } from '../json.js';
 import { AvroComparison } from './compatibility.js';
-import { type AvroSchema, parseAvro } from './parser.js';
-import { type AvroType, elementKeys, type Field, type NamedType, primitives } from './types.js';
 
 /** Prints a schema with its standard attributes first, as Apache Avro does. Normalizing sorts the other attributes. */
 function printAvro({ root, imported }: AvroSchema, isNormalized: boolean): string {
@@ -39,7 +46,7 @@ function printAvro({ root, imported }: AvroSchema, isNormalized: boolean): strin
     return object(leading, attributes);
   }
 
-  function fieldJson({ name, type, attributes }: Field, namespace: string): Json {
+  function fieldJson({ name, type, attributes }: AvroField, namespace: string): Json {
     const leading = { name, type: typeJson(type, namespace), doc: attributes.get('doc'), default: attributes.get('default') };
     return object(leading, attributes);
   }
@@ -54,10 +61,14 @@ function printAvro({ root, imported }: AvroSchema, isNormalized: boolean): strin
 
 export const avro: Format = {
   canonicalize(source, budget) {
-    const schema = parseAvro(source, budget);
+    const schema = parseAvro(source, 'strict', budget);
     return { text: printAvro(schema, false), normalized: printAvro(schema, true) };
   },
   compare(reader, writer, budget) {
-    return new AvroComparison(budget).compare(parseAvro(reader, budget).root, parseAvro(writer, budget).root, '');
+    return new AvroComparison(budget).compare(
+      parseAvro(reader, 'strict', budget).root,
+      parseAvro(writer, 'strict', budget).root,
+      '',
+    );
   },
 };

@@ -1,13 +1,20 @@
 // The schema resolution rules of the Avro specification. test/conformance/avro-compatibility.test.ts compares the verdicts with
 // those of Apache Avro.
 
-import { ComparedPairs, childPath, type Incompatibility } from '../format.js';
-import { type Json, JsonNumber } from '../json.js';
-import type { Budget } from '../limits.js';
-import { type AvroType, type EnumType, type Field, nameOf, type RecordType } from './types.js';
+import {
+  type AvroEnum,
+  type AvroField,
+  type AvroRecord,
+  type AvroType,
+  isPromotable,
+  nameOf,
+} from '@millrace/protocol/schemas/avro';
+import { type Json, JsonNumber } from '@millrace/protocol/schemas/json';
+import { type Budget, childPath } from '@millrace/protocol/schemas/source';
+import { ComparedPairs, type Incompatibility } from '../format.js';
 
 /** Whether a reader can fill in the field when the data lacks it. */
-function hasValidDefault({ type, attributes }: Field, budget: Budget): boolean {
+function hasValidDefault({ type, attributes }: AvroField, budget: Budget): boolean {
   return isValueOf(type, attributes.get('default'), budget);
 }
 
@@ -25,7 +32,7 @@ function isValueOf(type: AvroType, value: Json | undefined, budget: Budget): boo
     case 'double':
       return value instanceof JsonNumber || value === 'NaN' || value === 'Infinity' || value === '-Infinity';
     case 'enum':
-      return typeof value === 'string' && type.symbols.has(value);
+      return typeof value === 'string' && type.indexes.has(value);
     case 'union':
       return type.branches.some((branch) => fits(branch, value));
     case 'array':
@@ -52,17 +59,8 @@ function every<T>(items: Iterable<T>, isValid: (item: T) => boolean): boolean {
 
 type Found = readonly Incompatibility[];
 
-/** The other types that a reader of each type can read. */
-const promotions: Partial<Record<AvroType['kind'], readonly string[]>> = {
-  long: ['int'],
-  float: ['int', 'long'],
-  double: ['int', 'long', 'float'],
-  bytes: ['string'],
-  string: ['bytes'],
-};
-
 function kindsMatch(reader: AvroType, writer: AvroType): boolean {
-  return reader.kind === writer.kind || (promotions[reader.kind]?.includes(writer.kind) ?? false);
+  return reader.kind === writer.kind || isPromotable(writer, reader);
 }
 
 function namesMatch(reader: AvroType, writer: AvroType): boolean {
@@ -108,15 +106,15 @@ export class AvroComparison {
     return results[0] ?? [{ rule: 'MISSING_UNION_BRANCH', path, description }];
   }
 
-  #enum(reader: EnumType, writer: EnumType, path: string): Found {
-    this.#budget.spend(writer.symbols.size);
-    const missing = [...writer.symbols].find((symbol) => !reader.symbols.has(symbol));
+  #enum(reader: AvroEnum, writer: AvroEnum, path: string): Found {
+    this.#budget.spend(writer.symbols.length);
+    const missing = writer.symbols.find((symbol) => !reader.indexes.has(symbol));
     if (missing === undefined || typeof reader.attributes.get('default') === 'string') return [];
     const description = `the reader's enum ${reader.name} lacks the symbol ${missing} and has no default`;
     return [{ rule: 'MISSING_ENUM_SYMBOLS', path, description }];
   }
 
-  #field(field: Field, writer: RecordType, path: string): Found {
+  #field(field: AvroField, writer: AvroRecord, path: string): Found {
     this.#budget.spend(8 + 2 * field.aliases.length);
     const [written, other] = [field.name, ...new Set(field.aliases)].flatMap((name) => writer.fields.get(name) ?? []);
     if (written !== undefined && other !== undefined)

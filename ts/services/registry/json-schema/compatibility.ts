@@ -1,8 +1,8 @@
 // A reader's schema is compatible if it accepts every value that the writer's accepts. As in Confluent's registry, this is decided
 // keyword by keyword, the alternatives of a `oneOf` are assumed not to overlap, and a default satisfies `required`.
 
+import type { Budget } from '@millrace/protocol/schemas/source';
 import { ComparedPairs, type Incompatibility } from '../format.js';
-import type { Budget } from '../limits.js';
 import { Examples } from './examples.js';
 import { type ComparisonContext, ObjectComparison } from './object-rules.js';
 import { Patterns } from './patterns.js';

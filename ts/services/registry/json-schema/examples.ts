@@ -1,4 +1,4 @@
-import type { Budget } from '../limits.js';
+import type { Budget } from '@millrace/protocol/schemas/source';
 import { admits, type Constraints, resolved, type Schema, type TypeName, typeNames } from './types.js';
 
 const simplest: Record<TypeName, string> = {

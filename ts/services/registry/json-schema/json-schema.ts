@@ -1,5 +1,5 @@
+import { printJson } from '@millrace/protocol/schemas/json';
 import type { Format } from '../format.js';
-import { printJson } from '../json.js';
 import { JsonSchemaComparison } from './compatibility.js';
 import { parseJsonSchema } from './parser.js';
 

@@ -1,5 +1,5 @@
-import { invalidSchema } from '../errors.js';
-import { isStringList, type Json, JsonNumber, type JsonObject, printJson } from '../json.js';
+import { isStringList, type Json, JsonNumber, type JsonObject, printJson } from '@millrace/protocol/schemas/json';
+import { invalidSchema } from '@millrace/protocol/schemas/source';
 import { type Constraints, type LimitKeyword, limitKeywords, type Schema, typeNames, unconstrained } from './types.js';
 
 const dependencyKeywords = ['dependencies', 'dependentRequired', 'dependentSchemas'];

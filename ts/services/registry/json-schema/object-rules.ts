@@ -1,5 +1,5 @@
-import { childPath, type Incompatibility } from '../format.js';
-import type { Budget } from '../limits.js';
+import { type Budget, childPath } from '@millrace/protocol/schemas/source';
+import type { Incompatibility } from '../format.js';
 import type { Examples } from './examples.js';
 import type { Patterns } from './patterns.js';
 import type { Constraints, Schema } from './types.js';

@@ -1,16 +1,14 @@
-import { invalidSchema } from '../errors.js';
-import type { SchemaSource } from '../format.js';
-import { type Json, type JsonObject, parseJson, printJson } from '../json.js';
-import type { Budget } from '../limits.js';
+import { type Json, type JsonObject, parseJson, printJson } from '@millrace/protocol/schemas/json';
+import { type Budget, invalidSchema, type SchemaSource } from '@millrace/protocol/schemas/source';
 import { Keywords } from './keywords.js';
 import type { Reference, Schema } from './types.js';
 
 /** The base for relative references in a schema without `$id`. */
 const defaultBase = 'schema://registry/';
 
-export function parseJsonSchema({ text, dependencies }: SchemaSource, budget: Budget): { json: Json; root: Schema } {
+export function parseJsonSchema({ text, references }: SchemaSource, budget: Budget): { json: Json; root: Schema } {
   const parser = new JsonSchemaParser(budget);
-  for (const dependency of dependencies) parser.addDocument(dependency.name, parseJson(dependency.text, budget));
+  for (const [name, referenced] of references) parser.addDocument(name, parseJson(referenced, budget));
   const json = parseJson(text, budget);
   const root = parser.addDocument('', json);
   parser.resolveReferences();

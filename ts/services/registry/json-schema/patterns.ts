@@ -1,6 +1,5 @@
+import { type Budget, invalidSchema } from '@millrace/protocol/schemas/source';
 import { RE2JS } from 're2js';
-import { invalidSchema } from '../errors.js';
-import type { Budget } from '../limits.js';
 
 /** RE2 rejects patterns whose nested counts, such as `{10}`, multiply to more than this. */
 const repetitionsMax = 1000;

@@ -1,9 +1,10 @@
 // The files that a schema may import without a reference, as in Confluent's registry. Clients bring their own copies, and these
-// are never served. So a message has its fields here only if options use it.
+// are never served. So a message has its fields here only if options use it. Adding fields would change the canonical text of
+// stored schemas whose options use the message.
 
-import { commonProtoFiles, protoFilesOf } from '@millrace/protocol/protobuf-imports';
+import { commonProtoFiles, protoFilesOf } from '@millrace/protocol/schemas/protobuf/imports';
 import protobuf from 'protobufjs/light.js';
-import { descriptorTypes } from './descriptor.js';
+import { descriptorTypes } from './serialized.js';
 
 export const descriptorFileName = 'google/protobuf/descriptor.proto';
 

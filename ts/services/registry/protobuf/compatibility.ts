@@ -1,10 +1,18 @@
 // Fields are matched by number. The rules are those of Protobuf's guide to updating a message, under Confluent's names.
 
+import {
+  type Field,
+  type File,
+  isMapEntry,
+  kindOf,
+  labels,
+  type Message,
+  oneofOf,
+  type TypeKind,
+} from '@millrace/protocol/schemas/protobuf/descriptor';
+import type { Declared, Linker } from '@millrace/protocol/schemas/protobuf/linker';
+import type { Budget } from '@millrace/protocol/schemas/source';
 import { type Incompatibility, incompatibilitiesMax } from '../format.js';
-import type { Budget } from '../limits.js';
-import type { Declared } from './declarations.js';
-import { type Field, type File, isMapEntry, kindOf, labels, type Message, oneofOf, type TypeKind } from './descriptor.js';
-import type { Linker } from './linker.js';
 
 export interface LinkedFile {
   readonly file: File;

@@ -1,11 +1,18 @@
+import {
+  type Declaration,
+  type Enum,
+  type Field,
+  type File,
+  kindOf,
+  labels,
+  type Option,
+  type TypeKind,
+} from '@millrace/protocol/schemas/protobuf/descriptor';
+import type { Declared, Linker } from '@millrace/protocol/schemas/protobuf/linker';
+import { floatLiteral, floatOf, integerOf, quote, unquote } from '@millrace/protocol/schemas/protobuf/literals';
+import { type Budget, InvalidSchemaError, invalidSchema } from '@millrace/protocol/schemas/source';
 import protobuf from 'protobufjs/light.js';
-import { invalidSchema, RegistryError } from '../errors.js';
-import type { Budget } from '../limits.js';
 import { descriptorFileName } from './built-in.js';
-import type { Declared } from './declarations.js';
-import { type Declaration, type Enum, type Field, type File, kindOf, labels, type Option, type TypeKind } from './descriptor.js';
-import type { Linker } from './linker.js';
-import { floatLiteral, floatOf, integerOf, quote, unquote } from './literals.js';
 
 // Converts the scalar values of options between literals and the wire format.
 
@@ -96,7 +103,7 @@ class OptionCodec {
     try {
       node.options = [...this.#decode(node.encodedOptions, typeName), ...options.filter((_, index) => !encoded[index])];
     } catch (error) {
-      throw error instanceof RegistryError ? error : invalidSchema(`the options of ${node.name} cannot be decoded`);
+      throw error instanceof InvalidSchemaError ? error : invalidSchema(`the options of ${node.name} cannot be decoded`);
     }
   }
 

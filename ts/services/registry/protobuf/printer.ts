@@ -4,8 +4,6 @@
 // are never sorted, and an entry type that precedes a declared message is printed as a message. The index is then the same
 // whether a client counts in the text or in the descriptor.
 
-import { invalidSchema } from '../errors.js';
-import type { Budget } from '../limits.js';
 import {
   camelCase,
   type Declaration,
@@ -24,8 +22,9 @@ import {
   oneofOf,
   type Range,
   type Reservations,
-} from './descriptor.js';
-import { quote, quoteBytes, unquote } from './literals.js';
+} from '@millrace/protocol/schemas/protobuf/descriptor';
+import { quote, quoteBytes, unquote } from '@millrace/protocol/schemas/protobuf/literals';
+import { type Budget, invalidSchema } from '@millrace/protocol/schemas/source';
 
 /** Normalizing sorts the imports, and the fields by number. */
 export function printProto(file: File, isNormalized: boolean, budget: Budget): string {

@@ -1,20 +1,22 @@
-import type { Format, SchemaSource } from '../format.js';
-import type { Budget } from '../limits.js';
+import { camelCase } from '@millrace/protocol/schemas/protobuf/descriptor';
+import { Linker } from '@millrace/protocol/schemas/protobuf/linker';
+import { parseProto } from '@millrace/protocol/schemas/protobuf/parser';
+import type { Budget, SchemaSource } from '@millrace/protocol/schemas/source';
+import type { Format } from '../format.js';
+import { builtInFiles } from './built-in.js';
 import { type LinkedFile, ProtobufComparison } from './compatibility.js';
-import { camelCase, decodeFile, encodeFile } from './descriptor.js';
-import { Linker } from './linker.js';
 import { interpretOptions } from './options.js';
-import { parseProto } from './parser.js';
 import { printProto } from './printer.js';
+import { decodeFile, encodeFile } from './serialized.js';
 
 /** No .proto file with a statement in it looks like this. */
 const base64 = /^[A-Za-z0-9+/]+={0,2}$/;
 
-function load({ text, dependencies }: SchemaSource, budget: Budget): LinkedFile {
+function load({ text, references }: SchemaSource, budget: Budget): LinkedFile {
   const isDescriptor = base64.test(text);
   if (isDescriptor) budget.spend(6 * text.length);
-  const file = isDescriptor ? decodeFile(text) : parseProto(text, budget);
-  const linker = new Linker(dependencies, budget);
+  const file = isDescriptor ? decodeFile(text) : parseProto(text, 'strict', budget);
+  const linker = new Linker(new Map([...builtInFiles, ...references]), 'strict', budget);
   const declarations = linker.link(file);
   interpretOptions(file, declarations, linker, budget);
   return { file, declarations, linker };

@@ -1,14 +1,9 @@
+import type { SchemaSource } from '@millrace/protocol/schemas/source';
 import type { ByteWriter } from './binary.js';
 import type { ValueOptions } from './values.js';
 
 // What Avro, Protobuf and JSON Schema each provide. Schemas come from other people and pages may forbid `eval`, so no format
 // generates code. Formats do no I/O, and throw plain errors to which the caller adds the subject or ID.
-
-export interface SchemaSource {
-  readonly text: string;
-  /** The texts of all referenced schemas, by name. Each comes after those that it refers to. */
-  readonly references: ReadonlyMap<string, string>;
-}
 
 export interface Encoder {
   /** The name that the record-based subject name strategies use. */

@@ -1,5 +1,6 @@
 import { dereference, type Schema, type SchemaDraft, validate } from '@cfworker/json-schema';
-import type { Format, SchemaSource } from './format.js';
+import type { SchemaSource } from '@millrace/protocol/schemas/source';
+import type { Format } from './format.js';
 
 export type JsonSchema = Schema | boolean;
 

@@ -1,3 +1,4 @@
+import { latin1Bytes, latin1Of } from '@millrace/common/bytes';
 import { describe, isPlainObject } from '../../core/arguments.js';
 import type { Long } from './binary.js';
 
@@ -97,10 +98,4 @@ export function expectFields(value: unknown, typeName: string, known: ReadonlyMa
   return fields;
 }
 
-export const latin1Bytes = (text: string) => Uint8Array.from(text, (character) => character.charCodeAt(0));
-
-export function toBase64(bytes: Uint8Array): string {
-  let binary = '';
-  for (let start = 0; start < bytes.length; start += 4096) binary += String.fromCharCode(...bytes.subarray(start, start + 4096));
-  return btoa(binary);
-}
+export const toBase64 = (bytes: Uint8Array) => btoa(latin1Of(bytes));

@@ -1,23 +1,23 @@
+import {
+  type AvroEnum,
+  type AvroField,
+  type AvroRecord,
+  type AvroType,
+  type AvroUnion,
+  isPromotable,
+  nameOf,
+} from '@millrace/protocol/schemas/avro';
 import { ByteReader } from '../binary.js';
 import { type Fields, inField, presentBytes, presentFloat, presentLong, setField, type ValueOptions } from '../values.js';
-import { encodedDefault } from './encode.js';
-import { type AvroEnum, type AvroField, type AvroRecord, type AvroType, type AvroUnion, logicalOf, nameOf } from './types.js';
+import { encodedDefault, isWrapped } from './encode.js';
+import { logicalOf } from './logical.js';
 
 // Avro's binary decoding and schema resolution. The parts of a schema are resolved when data first reaches them. That handles
 // recursive types, and a union branch that the reader lacks fails only the values that use it, as the specification requires.
 
 type Read = (input: ByteReader) => unknown;
 
-const promotions: Partial<Record<AvroType['kind'], readonly AvroType['kind'][]>> = {
-  int: ['long', 'float', 'double'],
-  long: ['float', 'double'],
-  float: ['double'],
-  string: ['bytes'],
-  bytes: ['string'],
-};
-
 const shortName = (name: string) => name.slice(name.lastIndexOf('.') + 1);
-const isPromotable = (writer: AvroType, reader: AvroType) => promotions[writer.kind]?.includes(reader.kind) === true;
 
 function isSameType(writer: AvroType, reader: AvroType): boolean {
   if (writer.kind !== reader.kind || ('size' in writer && 'size' in reader && writer.size !== reader.size)) return false;
@@ -76,22 +76,23 @@ export class Resolver {
       case 'enum':
         return enumReader(writer as AvroEnum, reader);
       case 'array':
-        return arrayReader(this.resolve((writer as typeof reader).items, reader.items));
+        return arrayReader(this.resolve((writer as typeof reader).element, reader.element));
       case 'map':
-        return mapReader(this.resolve((writer as typeof reader).items, reader.items));
+        return mapReader(this.resolve((writer as typeof reader).element, reader.element));
       case 'record':
         return this.#cachedRecord(writer as AvroRecord, reader);
     }
   }
 
-  #intoUnion(writer: AvroType, { branches, isWrapped }: AvroUnion): Read {
+  #intoUnion(writer: AvroType, union: AvroUnion): Read {
+    const { branches } = union;
     const branch =
       branches.find((each) => nameOf(each) === nameOf(writer)) ??
       branches.find((each) => isSameType(writer, each)) ??
       branches.find((each) => isPromotable(writer, each));
     if (branch === undefined) throw new Error(`${nameOf(writer)} cannot be read as ${branches.map(nameOf).join(' or ')}`);
     const [name, read] = [nameOf(branch), this.#build(writer, branch)];
-    return isWrapped && branch.kind !== 'null' ? (input) => ({ [name]: read(input) }) : read;
+    return isWrapped(union) && branch.kind !== 'null' ? (input) => ({ [name]: read(input) }) : read;
   }
 
   #cachedRecord(writer: AvroRecord, reader: AvroRecord): Read {
@@ -118,7 +119,7 @@ export class Resolver {
   /** Decodes the default anew for each record, so that records share no objects. */
   #defaultStep(field: AvroField): FieldStep {
     const { name, type } = field;
-    if (field.default === undefined) throw new Error(`the reader's field '${name}' was not written and has no default`);
+    if (!field.attributes.has('default')) throw new Error(`the reader's field '${name}' was not written and has no default`);
     const [bytes, read] = [encodedDefault(field), this.resolve(type, type)];
     return { name, read: (input) => read(new ByteReader(bytes, input)), isKept: true };
   }
@@ -192,9 +193,11 @@ function readNumber(input: ByteReader, { kind }: AvroType): number {
 function enumReader(writer: AvroEnum, reader: AvroEnum): Read {
   return (input) => {
     const symbol = pick(writer.symbols, input, 'enum symbol');
-    if (writer === reader || reader.symbols.includes(symbol)) return symbol;
-    if (reader.default === undefined) throw new Error(`the reader's enum ${reader.name} has no symbol ${symbol} and no default`);
-    return reader.default;
+    if (writer === reader || reader.indexes.has(symbol)) return symbol;
+    const fallback = reader.attributes.get('default');
+    if (typeof fallback !== 'string')
+      throw new Error(`the reader's enum ${reader.fullName} has no symbol ${symbol} and no default`);
+    return fallback;
   };
 }
 

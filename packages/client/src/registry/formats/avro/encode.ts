@@ -1,3 +1,6 @@
+import { latin1Bytes } from '@millrace/common/bytes';
+import { type AvroField, type AvroRecord, type AvroType, type AvroUnion, nameOf } from '@millrace/protocol/schemas/avro';
+import { plainJson } from '@millrace/protocol/schemas/json';
 import { isPlainObject } from '../../../core/arguments.js';
 import { ByteWriter } from '../binary.js';
 import {
@@ -12,11 +15,10 @@ import {
   type Fields,
   getField,
   inField,
-  latin1Bytes,
   mismatch,
   type ValueOptions,
 } from '../values.js';
-import { type AvroField, type AvroRecord, type AvroType, type AvroUnion, logicalOf, nameOf } from './types.js';
+import { logicalOf } from './logical.js';
 
 interface EncodeOptions extends ValueOptions {
   /** The value is a default from a schema, where bytes are Latin-1 strings and unions are never wrapped. */
@@ -35,7 +37,7 @@ export function encodedDefault(field: AvroField): Uint8Array {
   if (known !== undefined) return known;
   encodedDefaults.set(field, new Error(`the default of the field '${field.name}' is invalid`));
   const writer = new ByteWriter();
-  new AvroWriter(writer, { json: true, isDefault: true }).write(field.type, field.default);
+  new AvroWriter(writer, { json: true, isDefault: true }).write(field.type, plainJson(field.attributes.get('default')));
   const bytes = writer.copy();
   encodedDefaults.set(field, bytes);
   return bytes;
@@ -46,6 +48,10 @@ export function toUnderlying(type: AvroType, value: unknown, { isDefault }: Enco
   const logical = isDefault ? undefined : logicalOf(type);
   return logical === undefined ? value : logical.toUnderlying(value);
 }
+
+/** With several branches besides null, a value names its branch, as in `{ string: 'a' }`. */
+export const isWrapped = ({ branches }: AvroUnion) =>
+  branches.reduce((count, { kind }) => count + Number(kind !== 'null'), 0) > 1;
 
 /** Writes one value in Avro's binary encoding. */
 export class AvroWriter {
@@ -81,13 +87,13 @@ export class AvroWriter {
       case 'fixed':
         return this.#bytes(value, type.size);
       case 'enum':
-        return this.#symbol(type.symbols, value);
+        return out.zigzag(type.indexes.get(value) ?? mismatch(`one of ${type.symbols.join(', ')}`, value));
       case 'array':
-        return this.#items(type.items, [...expectArray(value).entries()]);
+        return this.#items(type.element, [...expectArray(value).entries()]);
       case 'map':
-        return this.#items(type.items, Object.entries(expectObject(value)));
+        return this.#items(type.element, Object.entries(expectObject(value)));
       case 'record':
-        return this.#record(type, expectFields(value, type.name, type.fields));
+        return this.#record(type, expectFields(value, type.fullName, type.fields));
       case 'union':
         return this.#union(type, value);
     }
@@ -106,12 +112,6 @@ export class AvroWriter {
     this.#out.bytes(bytes);
   }
 
-  #symbol(symbols: readonly string[], value: unknown): void {
-    const index = symbols.indexOf(value as string);
-    if (index < 0) mismatch(`one of ${symbols.join(', ')}`, value);
-    this.#out.zigzag(index);
-  }
-
   /** Writes an array, whose keys are numbers, or a map as one block. */
   #items(type: AvroType, entries: readonly [number | string, unknown][]): void {
     if (entries.length > 0) this.#out.zigzag(entries.length);
@@ -125,7 +125,7 @@ export class AvroWriter {
   #record(type: AvroRecord, fields: Fields): void {
     for (const field of type.fields.values()) {
       const value = getField(fields, field.name);
-      if (value === undefined && field.default !== undefined) this.#out.bytes(encodedDefault(field));
+      if (value === undefined && field.attributes.has('default')) this.#out.bytes(encodedDefault(field));
       else this.#writeField(field.name, field.type, value);
       // A default may consist of other defaults, and so double in size at each level.
       if (this.#options.isDefault && this.#out.size > defaultSizeMax)
@@ -142,9 +142,9 @@ export class AvroWriter {
   }
 
   #union(union: AvroUnion, value: unknown): void {
-    const { branches, isWrapped } = union;
+    const { branches } = union;
     const isNull = value === null || value === undefined;
-    if (isNull || !isWrapped) {
+    if (isNull || !isWrapped(union)) {
       this.#branch(
         union,
         branches.find(({ kind }) => (kind === 'null') === isNull),

@@ -1,10 +1,12 @@
+import type { AvroType } from '@millrace/protocol/schemas/avro';
+import { plainJson } from '@millrace/protocol/schemas/json';
 import type { Long } from '../binary.js';
 import { type Fields, mismatch } from '../values.js';
 
 // Avro's logical types. Each value is a string, because a number would round a decimal and a Date would round microseconds.
 // Strings also survive JSON, as in the state stores of Streams. Encoding a decoded string gives the same value again.
 
-export interface LogicalType {
+interface LogicalType {
   /** Types of one family differ only in their scale or unit. */
   readonly family: 'decimal' | 'uuid' | 'date' | 'time' | 'timestamp' | 'local-timestamp';
   /** Takes a value of the underlying type: a `Long` or a `Uint8Array`. */
@@ -15,8 +17,16 @@ export interface LogicalType {
 
 const fractionDigits: Readonly<Record<string, number>> = { millis: 3, micros: 6, nanos: 9 };
 
+const logicalTypes = new WeakMap<AvroType, LogicalType | undefined>();
+
+export function logicalOf(type: AvroType): LogicalType | undefined {
+  if (type.kind === 'union' || type.attributes.size < 2 || !type.attributes.has('logicalType')) return undefined;
+  if (!logicalTypes.has(type)) logicalTypes.set(type, logicalTypeOf(plainJson(type.attributes) as Fields));
+  return logicalTypes.get(type);
+}
+
 /** An unknown or invalid logical type is ignored, as the specification requires. A `uuid` string needs no conversion. */
-export function logicalTypeOf({ type, logicalType: name, size, precision, scale = 0 }: Fields): LogicalType | undefined {
+function logicalTypeOf({ type, logicalType: name, size, precision, scale = 0 }: Fields): LogicalType | undefined {
   if (name === 'decimal' && (type === 'bytes' || type === 'fixed')) {
     const isValid = isCount(precision) && isCount(scale) && precision >= Math.max(scale, 1) && scale <= scaleMax;
     return isValid ? decimal(precision, scale, type === 'fixed' ? Number(size) : undefined) : undefined;

@@ -1,7 +1,6 @@
 import { ByteReader } from '../binary.js';
 import { type Fields, getField, inField, setField, type ValueOptions } from '../values.js';
-import { wireTypes } from './scalars.js';
-import type { ProtoField, ProtoMessage } from './types.js';
+import { type ProtoField, type ProtoMessage, wireTypes } from './scalars.js';
 
 const zeros = new Uint8Array(8);
 const unknownGroup: ProtoMessage = { kind: 'message', name: 'a group', fields: new Map(), byNumber: new Map() };

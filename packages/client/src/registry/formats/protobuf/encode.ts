@@ -1,7 +1,6 @@
 import type { ByteWriter } from '../binary.js';
 import { expectArray, expectFields, expectObject, getField, inField, mismatch, type ValueOptions } from '../values.js';
-import { type Scalar, wireTypes } from './scalars.js';
-import type { ProtoField, ProtoMessage } from './types.js';
+import { type ProtoField, type ProtoMessage, type Scalar, wireTypes } from './scalars.js';
 
 /** Writes a message as protoc's code would, so that equal keys from other clients go to the same partition. */
 export class MessageWriter {

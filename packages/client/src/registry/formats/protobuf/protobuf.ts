@@ -1,15 +1,16 @@
+import { type DeclaredMessage, parseMessages } from '@millrace/protocol/schemas/protobuf/messages';
 import { ByteReader } from '../binary.js';
 import type { Format } from '../format.js';
 import { MessageReader } from './decode.js';
 import { MessageWriter } from './encode.js';
-import { type DeclaredMessage, parseProtobuf } from './types.js';
+import { scalarOf } from './scalars.js';
 
 const indexesMax = 100;
 
 /** A payload starts with its message's indexes as zigzag varints, after their count. The usual `[0]` is shortened to a count of 0. */
 export const protobuf: Format = {
   encoder(source, options) {
-    const { indexes, message } = findMessage(parseProtobuf(source), options.messageName);
+    const { indexes, message } = findMessage(parseMessages(source, scalarOf), options.messageName);
     const prefix = indexes.join() === '0' ? [0] : [indexes.length, ...indexes];
     return {
       recordName: message.name,
@@ -21,10 +22,10 @@ export const protobuf: Format = {
   },
 
   decoder(writer, reader, options) {
-    const declared = parseProtobuf(writer);
+    const declared = parseMessages(writer, scalarOf);
     const written = new Map(declared.map(({ indexesWithoutEntries, message }) => [indexesWithoutEntries.join(), message]));
     for (const { indexes, message } of declared) written.set(indexes.join(), message);
-    const wanted = reader && new Map(parseProtobuf(reader).map(({ message }) => [message.name, message]));
+    const wanted = reader && new Map(parseMessages(reader, scalarOf).map(({ message }) => [message.name, message]));
     return (payload) => {
       const input = new ByteReader(payload);
       const indexes = readIndexes(input);
@@ -38,7 +39,7 @@ export const protobuf: Format = {
 };
 
 /** Finds a message by its full name, or by an end of it that is unique. */
-function findMessage(declared: readonly DeclaredMessage[], name = declared[0]?.message.name): DeclaredMessage {
+function findMessage<S>(declared: readonly DeclaredMessage<S>[], name = declared[0]?.message.name): DeclaredMessage<S> {
   if (name === undefined) throw new Error('it declares no message');
   const similar = declared.filter(({ message }) => message.name.endsWith(`.${name}`));
   const found = declared.find(({ message }) => message.name === name) ?? (similar.length === 1 ? similar[0] : undefined);

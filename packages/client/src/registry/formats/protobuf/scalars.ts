@@ -1,3 +1,5 @@
+import type { Enum } from '@millrace/protocol/schemas/protobuf/descriptor';
+import type { MessageField, MessageType } from '@millrace/protocol/schemas/protobuf/messages';
 import type { ByteReader, ByteWriter, Long } from '../binary.js';
 import {
   expectBoolean,
@@ -22,10 +24,13 @@ export interface Scalar {
   write(out: ByteWriter, value: unknown, options: ValueOptions): void;
 }
 
-export interface ProtoEnum extends Scalar {
+interface ProtoEnum extends Scalar {
   readonly name: string;
   readonly symbols: readonly string[];
 }
+
+export type ProtoField = MessageField<Scalar | ProtoEnum>;
+export type ProtoMessage = MessageType<Scalar | ProtoEnum>;
 
 interface IntegerEncoding {
   readonly wireType: number;
@@ -75,7 +80,7 @@ function integer(range: keyof typeof casts, { wireType, read, write }: IntegerEn
   };
 }
 
-export const scalars: Readonly<Record<string, Scalar>> = {
+const scalars: Readonly<Record<string, Scalar>> = {
   int32: integer('int32', varint),
   uint32: integer('uint32', varint),
   sint32: integer('int32', zigzag),
@@ -126,10 +131,11 @@ export const scalars: Readonly<Record<string, Scalar>> = {
   },
 };
 
-/** An enum value is its name, or its number if the schema has no name for it. */
-export function enumOf(name: string, values: Readonly<Record<string, number>>): ProtoEnum {
-  const numbers = new Map<unknown, number>(Object.entries(values));
-  const symbols = Object.keys(values);
+/** A scalar type, or with `values` an enum. An enum value is its name, or its number if the schema has no name for it. */
+export function scalarOf(name: string, values?: Enum['value']): Scalar | ProtoEnum {
+  if (values === undefined) return scalars[name] as Scalar;
+  const numbers = new Map<unknown, number>(values.map((each) => [each.name, each.number]));
+  const symbols = values.map((each) => each.name);
   // Of several names for one number, the first counts.
   const names = new Map([...numbers].reverse().map(([symbol, number]) => [number, symbol]));
   return {

@@ -1,4 +1,4 @@
-import type { Budget } from '../limits.js';
+import type { Budget, Strictness } from '../source.js';
 import {
   camelCase,
   type Declaration,
@@ -12,21 +12,23 @@ import {
   labels,
   type Message,
   type Method,
+  type Option,
   type Range,
   type Reservations,
   type Service,
   typeNamed,
+  typeNumberOf,
 } from './descriptor.js';
-import { floatLiteral, floatOf, integerOf, quoteBytes, unquote } from './literals.js';
-import { OptionParser } from './option-parser.js';
+import { floatLiteral, floatOf, integerOf, quoteBytes, textOf, unquote } from './literals.js';
 import { Tokens } from './tokens.js';
 
 /** Parses a .proto file into the descriptor that protoc would make, with type names and options not yet resolved. */
-export function parseProto(text: string, budget: Budget): File {
+export function parseProto(text: string, strictness: Strictness, budget: Budget): File {
   budget.spend(text.length);
-  return new ProtoParser(text, budget).file();
+  return new ProtoParser(text, strictness, budget).file();
 }
 
+const edition2024 = 1001;
 const labelNames = ['optional', 'required', 'repeated'] as const;
 
 function emptyMessage(name: string): Message {
@@ -36,8 +38,8 @@ function emptyMessage(name: string): Message {
 
 class ProtoParser {
   readonly #tokens: Tokens;
-  readonly #options: OptionParser;
   readonly #budget: Budget;
+  readonly #isStrict: boolean;
   /** Confluent's clients expect this name. */
   readonly #file: File = {
     name: 'default',
@@ -49,10 +51,10 @@ class ProtoParser {
     extension: [],
   };
 
-  constructor(text: string, budget: Budget) {
+  constructor(text: string, strictness: Strictness, budget: Budget) {
     this.#tokens = new Tokens(text);
-    this.#options = new OptionParser(this.#tokens, budget);
     this.#budget = budget;
+    this.#isStrict = strictness === 'strict';
   }
 
   file(): File {
@@ -64,7 +66,7 @@ class ProtoParser {
       else if (tokens.accept('message')) file.messageType.push(this.#message());
       else if (tokens.accept('enum')) file.enumType.push(this.#enum());
       else if (tokens.accept('service')) file.service.push(this.#service());
-      else if (tokens.accept('extend')) this.#extend(file.extension);
+      else if (tokens.accept('extend')) this.#extend(file.extension, file.messageType);
       else throw tokens.expected('a declaration such as "message"');
     });
     return file;
@@ -74,6 +76,7 @@ class ProtoParser {
     this.#tokens.expect('=');
     const syntax = this.#tokens.string();
     if (syntax === '2023') Object.assign(this.#file, { syntax: 'editions', edition: edition2023 });
+    else if (syntax === '2024' && !this.#isStrict) Object.assign(this.#file, { syntax: 'editions', edition: edition2024 });
     else if (syntax === 'proto3') this.#file.syntax = syntax;
     else if (syntax !== 'proto2') throw this.#tokens.invalid(`"${syntax}" is not supported; use proto2, proto3 or edition 2023`);
     this.#tokens.expect(';');
@@ -82,22 +85,22 @@ class ProtoParser {
   #import(): void {
     const { dependency, publicDependency } = this.#file;
     if (this.#tokens.accept('public')) publicDependency.push(dependency.length);
-    else this.#tokens.accept('weak');
+    else if (!this.#tokens.accept('weak') && this.#file.edition === edition2024) this.#tokens.accept('option');
     dependency.push(this.#ended(this.#tokens.string()));
   }
 
-  #message(): Message {
+  #message(name = this.#tokens.name()): Message {
     const tokens = this.#tokens;
-    const message = emptyMessage(tokens.name());
+    const message = emptyMessage(name);
     this.#block(message, () => {
       if (tokens.accept('message')) message.nestedType.push(this.#message());
       else if (tokens.accept('enum')) message.enumType.push(this.#enum());
-      else if (tokens.accept('extend')) this.#extend(message.extension);
+      else if (tokens.accept('extend')) this.#extend(message.extension, message.nestedType);
       else if (tokens.accept('oneof')) this.#oneof(message);
       else if (tokens.accept('reserved')) this.#reserved(message, () => this.#fieldRange());
       else if (tokens.accept('extensions')) this.#extensionRanges(message);
       else if (tokens.accept('map')) this.#map(message);
-      else message.field.push(this.#labeledField());
+      else message.field.push(this.#labeledField(message.nestedType));
     });
     addOptionalOneofs(message);
     return message;
@@ -106,12 +109,12 @@ class ProtoParser {
   #oneof(message: Message): void {
     const oneof = { name: this.#tokens.name() };
     const oneofIndex = message.oneofDecl.push(oneof) - 1;
-    this.#block(oneof, () => message.field.push({ ...this.#field(labels.optional, this.#tokens.name()), oneofIndex }));
+    this.#block(oneof, () => message.field.push({ ...this.#fieldOrGroup(labels.optional, message.nestedType), oneofIndex }));
   }
 
-  #extend(extensions: Field[]): void {
+  #extend(extensions: Field[], types: Message[]): void {
     const extendee = this.#tokens.name();
-    this.#block({ name: extendee }, () => extensions.push({ ...this.#labeledField(), extendee }));
+    this.#block({ name: extendee }, () => extensions.push({ ...this.#labeledField(types), extendee }));
   }
 
   /** A map is a repeated message with a key and a value. */
@@ -125,24 +128,34 @@ class ProtoParser {
     tokens.expect('>');
     const entryName = `${camelCase(`_${tokens.next}`)}Entry`;
     message.field.push(this.#field(labels.repeated, entryName));
-    message.nestedType.push({ ...emptyMessage(entryName), field: [key, value], options: [{ name: 'map_entry', value: 'true' }] });
+    const options = [{ name: 'map_entry', value: 'true' }];
+    message.nestedType.push({ ...emptyMessage(entryName), field: [key, value], options, isImplicit: true });
   }
 
-  #labeledField(): Field {
+  #labeledField(types: Message[]): Field {
     const label = labelNames.find((each) => this.#tokens.accept(each));
     const { syntax } = this.#file;
     if (label === 'required' && syntax !== undefined) throw this.#tokens.invalid('only proto2 has required fields');
-    const field = this.#field(labels[label ?? 'optional'], this.#tokens.name());
+    const field = this.#fieldOrGroup(labels[label ?? 'optional'], types);
     return label === 'optional' && syntax === 'proto3' ? { ...field, proto3Optional: true } : field;
   }
 
+  /** A group declares both a field and its message, which is added to `types`. */
+  #fieldOrGroup(label: number, types: Message[]): Field {
+    const type = this.#tokens.name();
+    if (type !== 'group') return this.#field(label, type);
+    if (this.#isStrict) throw this.#tokens.invalid('groups are not supported; use a nested message');
+    const { name, number } = this.#numbered();
+    types.push(this.#message(name));
+    return { name: name.charAt(0).toLowerCase() + name.slice(1), number, label, type: typeNumberOf('group'), typeName: name };
+  }
+
   #field(label: number, type: string): Field {
-    if (type === 'group') throw this.#tokens.invalid('groups are not supported; use a nested message');
-    const { name, number, options } = this.#numbered();
+    const { name, number, options } = this.#ended(this.#numbered());
     const field: Field = { name, number, label, options: [], ...typeNamed(type) };
     for (const { name: key, value } of options) {
       if (key === 'default' && typeof value === 'string') field.defaultValue = defaultValueOf(field, value);
-      else if (key === 'json_name' && typeof value === 'string') field.jsonName = unquote(value).toString();
+      else if (key === 'json_name' && typeof value === 'string') field.jsonName = textOf(unquote(value));
       else field.options?.push({ name: key, value });
     }
     return field;
@@ -151,14 +164,14 @@ class ProtoParser {
   #numbered() {
     const name = this.#tokens.name();
     this.#tokens.expect('=');
-    return this.#ended({ name, number: this.#tokens.integer(), options: this.#options.bracketed() });
+    return { name, number: this.#tokens.integer(), options: this.#bracketedOptions() };
   }
 
   #enum(): Enum {
     const declared: Enum = { name: this.#tokens.name(), value: [], reservedRange: [], reservedName: [] };
     this.#block(declared, () => {
       if (this.#tokens.accept('reserved')) this.#reserved(declared, () => this.#range(enumNumberMax));
-      else declared.value.push(this.#numbered());
+      else declared.value.push(this.#ended(this.#numbered()));
     });
     return declared;
   }
@@ -175,7 +188,7 @@ class ProtoParser {
   /** The options of a range matter only to compilers, which leave them out of descriptors too. */
   #extensionRanges({ extensionRange }: Message): void {
     this.#tokens.commaSeparated(() => extensionRange.push(this.#fieldRange()));
-    this.#ended(this.#options.bracketed());
+    this.#ended(this.#bracketedOptions());
   }
 
   #fieldRange(): Range {
@@ -210,6 +223,60 @@ class ProtoParser {
     return method;
   }
 
+  /** The options in brackets after a field, if it has any. */
+  #bracketedOptions(): Option[] {
+    if (!this.#tokens.accept('[')) return [];
+    const options = this.#tokens.commaSeparated(() => this.#option());
+    this.#tokens.expect(']');
+    return options;
+  }
+
+  /** `a.b = 1` gives the same result as `a = { b: 1 }`. */
+  #option(): Option {
+    const parts = [this.#optionNamePart()];
+    while (!this.#tokens.accept('=')) parts.push(this.#optionNamePart());
+    const path = parts.flat();
+    const from = (index: number): Option => ({
+      name: path[index] ?? '',
+      value: index === path.length - 1 ? this.#optionValue() : [this.#budget.nested(() => from(index + 1))],
+    });
+    return from(0);
+  }
+
+  #optionNamePart(): string[] {
+    this.#tokens.accept('.');
+    return this.#tokens.accept('(') ? [this.#extensionName(')')] : this.#tokens.name().split('.').filter(Boolean);
+  }
+
+  #extensionName(end: string): string {
+    const name = this.#tokens.name();
+    if (!this.#isStrict) while (this.#tokens.accept('/')) this.#tokens.name(); // The type URL of an Any.
+    this.#tokens.expect(end);
+    return `(${name})`;
+  }
+
+  #optionValue(): Option['value'] {
+    if (!this.#tokens.accept('{')) return this.#tokens.literal();
+    const fields: Option[][] = [];
+    while (!this.#tokens.accept('}')) {
+      fields.push(this.#budget.nested(() => this.#optionField()));
+      if (!this.#tokens.accept(',')) this.#tokens.accept(';');
+    }
+    return fields.flat();
+  }
+
+  /** A list gives one option for each item. */
+  #optionField(): Option[] {
+    const tokens = this.#tokens;
+    const name = tokens.accept('[') ? this.#extensionName(']') : tokens.name();
+    tokens.accept(':');
+    if (!tokens.accept('[')) return [{ name, value: this.#optionValue() }];
+    const values = tokens.next === ']' ? [] : tokens.commaSeparated(() => this.#optionValue());
+    tokens.expect(']');
+    this.#budget.spend(values.length * name.length);
+    return values.map((value) => ({ name, value }));
+  }
+
   #block(owner: Declaration, statement: () => void): void {
     this.#tokens.expect('{');
     this.#budget.nested(() => this.#statements(owner, '}', statement));
@@ -218,7 +285,8 @@ class ProtoParser {
   #statements(owner: Declaration, end: string, statement: () => void): void {
     owner.options = [];
     while (!this.#tokens.accept(end)) {
-      if (this.#tokens.accept('option')) owner.options.push(this.#ended(this.#options.assignment()));
+      if (this.#file.edition === edition2024 && !this.#tokens.accept('export')) this.#tokens.accept('local');
+      if (this.#tokens.accept('option')) owner.options.push(this.#ended(this.#option()));
       else if (!this.#tokens.accept(';')) statement();
     }
   }
@@ -240,7 +308,7 @@ function addOptionalOneofs({ field: fields, oneofDecl }: Message): void {
 
 function defaultValueOf(field: Field, literal: string): string {
   const kind = kindOf(field);
-  if (kind === 'string') return unquote(literal).toString();
+  if (kind === 'string') return textOf(unquote(literal));
   if (kind === 'bytes') return quoteBytes(unquote(literal)).slice(1, -1);
   const float = kind === 'float' || kind === 'double' ? floatOf(literal) : undefined;
   return float === undefined ? String(integerOf(literal) ?? literal) : floatLiteral(float);

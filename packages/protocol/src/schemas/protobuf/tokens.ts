@@ -1,5 +1,6 @@
-import { invalidSchema } from '../errors.js';
-import { integerOf, quote, unquote } from './literals.js';
+import { concatBytes } from '@millrace/common/bytes';
+import { invalidSchema } from '../source.js';
+import { integerOf, quote, textOf, unquote } from './literals.js';
 
 const ignored = /\s+|\/\/[^\n]*|\/\*[\s\S]*?\*\//y;
 /** A name with its dots, a number, a string in either kind of quotes, or any other character. */
@@ -48,7 +49,7 @@ export class Tokens {
   }
 
   string(): string {
-    return this.#adjacentStrings().toString();
+    return textOf(this.#adjacentStrings());
   }
 
   literal(): string {
@@ -72,11 +73,11 @@ export class Tokens {
     return invalidSchema(`line ${this.#text.slice(0, this.#position).split('\n').length}: ${reason}`);
   }
 
-  #adjacentStrings(): Buffer {
+  #adjacentStrings(): Uint8Array {
     if (!this.isAtString) throw this.expected('a string');
-    const parts: Buffer[] = [];
+    const parts: Uint8Array[] = [];
     while (this.isAtString) parts.push(unquote(this.#take()));
-    return Buffer.concat(parts);
+    return concatBytes(parts);
   }
 
   #take(): string {

@@ -1,20 +1,22 @@
-import { isUtf8 } from 'node:buffer';
+import { latin1Bytes, latin1Of } from '@millrace/common/bytes';
 
 const escapes: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' };
 const escapeSequence = /\\([0-7]{1,3}|[xX][\da-fA-F]{1,2}|u[\da-fA-F]{4}|U00(?:0[\da-fA-F]|10)[\da-fA-F]{4}|.)/g;
 
+const [encoder, decoder] = [new TextEncoder(), new TextDecoder('utf-8', { ignoreBOM: true })];
+export const textOf = (bytes: Uint8Array) => decoder.decode(bytes);
 /** One character for each byte of the text's UTF-8. */
-const byteString = (text: string) => Buffer.from(text).toString('latin1');
+const byteString = (text: string) => (/[^ -~]/.test(text) ? latin1Of(encoder.encode(text)) : text);
 
 /** Decodes a string literal, quotes included. */
-export function unquote(literal: string): Buffer {
+export function unquote(literal: string): Uint8Array {
   const decoded = byteString(literal.slice(1, -1)).replace(escapeSequence, (_, code: string) => {
     if (/^[0-7]/.test(code)) return String.fromCharCode(Number.parseInt(code, 8));
     if (code.length === 1) return escapes[code] ?? code;
     const character = String.fromCodePoint(Number.parseInt(code.slice(1), 16));
     return /^x/i.test(code) ? character : byteString(character);
   });
-  return Buffer.from(decoded, 'latin1');
+  return latin1Bytes(decoded);
 }
 
 function escaped(character: string): string {
@@ -24,14 +26,14 @@ function escaped(character: string): string {
 }
 
 export function quoteBytes(bytes: Uint8Array): string {
-  return `"${Buffer.from(bytes)
-    .toString('latin1')
-    .replace(/["\\]|[^ -~]/g, escaped)}"`;
+  return `"${latin1Of(bytes).replace(/["\\]|[^ -~]/g, escaped)}"`;
 }
 
 export function quote(value: string | Uint8Array): string {
-  const bytes = Buffer.from(value);
-  return isUtf8(bytes) ? `"${bytes.toString().replace(/["\\]|[^ -\uffff]/g, escaped)}"` : quoteBytes(bytes);
+  const bytes = typeof value === 'string' ? encoder.encode(value) : value;
+  const text = textOf(bytes);
+  const isUtf8 = !text.includes('\ufffd') || byteString(text) === latin1Of(bytes);
+  return isUtf8 ? `"${text.replace(/["\\]|[^ -\uffff]/g, escaped)}"` : quoteBytes(bytes);
 }
 
 export function integerOf(literal: string): bigint | undefined {

@@ -1,8 +1,7 @@
 // JSON as schemas need it. JSON.parse would round a default such as 9223372036854775807, reorder keys that look like integers,
 // and nest without limit. Objects are Maps here, so `__proto__` is a key like any other.
 
-import { invalidSchema } from './errors.js';
-import type { Budget } from './limits.js';
+import { type Budget, invalidSchema } from './source.js';
 
 export class JsonNumber {
   readonly text: string;
@@ -28,6 +27,14 @@ export function printJson(value: Json, order: 'as-written' | 'sorted' = 'as-writ
   if (!(value instanceof Map)) return JSON.stringify(value);
   const entries = order === 'sorted' ? sortedEntries(value) : [...value];
   return `{${entries.map(([key, each]) => `${JSON.stringify(key)}:${printJson(each, order)}`).join()}}`;
+}
+
+/** The value that JSON.parse would give, except that an integer beyond 2^53 is a string of its digits. */
+export function plainJson(value: Json | undefined): unknown {
+  if (value instanceof JsonNumber)
+    return Number.isSafeInteger(value.value) || /[.e]/i.test(value.text) ? value.value : value.text;
+  if (value instanceof Map) return Object.fromEntries([...value].map(([key, each]) => [key, plainJson(each)]));
+  return Array.isArray(value) ? value.map(plainJson) : value;
 }
 
 export function sortedEntries(object: JsonObject): [string, Json][] {

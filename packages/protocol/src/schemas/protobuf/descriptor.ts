@@ -1,9 +1,5 @@
 // A .proto file in the shape of google.protobuf.FileDescriptorProto. Text and binary schemas both become this.
 
-import descriptorJson from 'protobufjs/google/protobuf/descriptor.json' with { type: 'json' };
-import protobuf from 'protobufjs/light.js';
-import { invalidSchema } from '../errors.js';
-
 export interface Option {
   /** The name of a field, or of an extension in parentheses. */
   readonly name: string;
@@ -53,6 +49,8 @@ export interface Message extends Declaration, Reservations {
   enumType: Enum[];
   extensionRange: Range[];
   oneofDecl: Declaration[];
+  /** The parser made this entry type for a `map` field. Not part of the binary form. */
+  isImplicit?: boolean;
 }
 
 export interface Method extends Declaration {
@@ -84,7 +82,7 @@ export const fieldNumberMax = 2 ** 29 - 1;
 export const enumNumberMax = 2 ** 31 - 1;
 
 /** In the order of their numbers, from 1. */
-const typeKinds = [
+export const typeKinds = [
   ...(['double', 'float', 'int64', 'uint64', 'int32', 'fixed64', 'fixed32', 'bool', 'string', 'group', 'message'] as const),
   ...(['bytes', 'uint32', 'enum', 'sfixed32', 'sfixed64', 'sint32', 'sint64'] as const),
 ];
@@ -109,33 +107,4 @@ export function oneofOf(field: Field): number | undefined {
 
 export function camelCase(name: string): string {
   return name.replace(/_+(.?)/g, (_, next: string) => next.toUpperCase());
-}
-
-export const descriptorTypes = () => protobuf.Root.fromJSON(descriptorJson).lookup('google.protobuf') as protobuf.Namespace;
-
-/** Options stay encoded, because only the file's imports say what their extensions mean. Source positions are skipped. */
-function fileCodec(): protobuf.Type {
-  const types = descriptorTypes();
-  for (const type of types.nestedArray) {
-    if (!(type instanceof protobuf.Type)) continue;
-    const { options, sourceCodeInfo } = type.fields;
-    if (options !== undefined) type.remove(options).add(new protobuf.Field('encodedOptions', options.id, 'bytes'));
-    if (sourceCodeInfo !== undefined) type.remove(sourceCodeInfo);
-  }
-  return types.lookupType('FileDescriptorProto');
-}
-
-const codec = fileCodec();
-
-export function encodeFile(file: File): string {
-  return Buffer.from(codec.encode(file).finish()).toString('base64');
-}
-
-/** Names and numbers may be missing from the result. Linking rejects that. */
-export function decodeFile(base64: string): File {
-  try {
-    return codec.toObject(codec.decode(Buffer.from(base64, 'base64')), { arrays: true }) as File;
-  } catch {
-    throw invalidSchema('it is neither the text of a .proto file nor a FileDescriptorProto in base64');
-  }
 }
