@@ -7,14 +7,14 @@ import { root } from '#paths';
 import { version } from '#ts/broker/version';
 import { completionScript, shells } from '#ts/cli/completion';
 import { registry } from '#ts/cli/registry';
-import { brokerComponents, libraryComponents, nodeComponent, referenceComponents } from './release/components.js';
+import { brokerComponents, libraryComponents, referenceComponents } from './release/components.js';
 import { buildDebianPackage } from './release/debian.js';
 import { publishedPackages, readManifest, writeLibrary } from './release/library-package.js';
-import { unsupportedNodeProblem } from './release/node-support.js';
+import { requireSupportedNode, updatePins, writeNodeRuntime } from './release/node-runtime.js';
 import { writeNotices } from './release/notices.js';
 import { addonPath, writeProgramTree } from './release/program-tree.js';
 import { PackagingError, run } from './release/run.js';
-import { librariesOf } from './release/system-libraries.js';
+import { glibcVersionOf } from './release/system-libraries.js';
 
 // `npm run package`: writes the tarball, the .deb, the npm tarballs, their API reference and the checksums to dist/release.
 
@@ -23,17 +23,19 @@ const output = join(root, 'dist', 'release');
 async function buildRelease(scratch: string): Promise<void> {
   const name = `millrace-${version}-linux-${process.arch}`;
   const tree = join(scratch, name);
-  console.error(`collecting the program and Node.js ${process.versions.node}`);
+  console.error('downloading Node.js from conda-forge');
+  const node = writeNodeRuntime(tree, scratch);
+  console.error(`Node.js ${node.version} matches its pinned hashes; collecting the program`);
   writeProgramTree(tree);
   for (const shell of shells) writeFileSync(join(tree, `share/millrace.${shell}`), await completionScript(shell, registry));
-  const libraries = librariesOf([join(tree, 'bin/node'), join(tree, addonPath)]);
-  const components = [nodeComponent(), ...brokerComponents()];
+  const glibc = glibcVersionOf([...node.files, addonPath].map((path) => join(tree, path)));
+  const components = [...node.components, ...brokerComponents()];
   await writeNotices(join(tree, 'share/doc'), { ecosystem: 'generic', name: 'millrace', version }, components);
-  console.error(`compressing the tarball, for hosts with glibc ${libraries.glibc} or later`);
+  console.error(`compressing the tarball, for hosts with glibc ${glibc} or later`);
   writeTarball(scratch, name);
   if (spawnSync('dpkg-deb', ['--version']).status === 0) {
     console.error('compressing the .deb');
-    buildDebianPackage({ tree, version, libraries }, output);
+    buildDebianPackage({ tree, version, nodeVersion: node.version, glibc }, output);
   } else {
     console.error('no .deb is built, because dpkg-deb is not installed');
   }
@@ -67,21 +69,16 @@ function writeChecksums(): void {
   writeFileSync(join(output, 'SHA256SUMS'), lines.join(''));
 }
 
-const override = '--allow-unsupported-node';
-const unexpected = process.argv.slice(2).find((argument) => argument !== override);
+const options = process.argv.slice(2);
+const unexpected = options.find((option) => !['--update-node', '--allow-unsupported-node'].includes(option));
 if (unexpected !== undefined) {
-  console.error(`unexpected argument "${unexpected}": the only option of npm run package is ${override}`);
+  console.error(`unexpected argument "${unexpected}": see npm run package -- --help`);
   process.exit(2);
 }
-const nodeProblem = unsupportedNodeProblem(process.versions.node, new Date());
-if (nodeProblem !== undefined && !process.argv.includes(override)) {
-  console.error(`${nodeProblem}\nTo include this version anyway: npm run package -- ${override}`);
-  process.exit(1);
-}
-if (nodeProblem !== undefined)
-  console.error(`warning: Node.js ${process.versions.node} is unsupported; do not publish these packages`);
 const scratch = mkdtempSync(join(tmpdir(), 'millrace-package-'));
 try {
+  if (!options.includes('--allow-unsupported-node')) requireSupportedNode(new Date());
+  if (options.includes('--update-node')) updatePins(scratch);
   rmSync(output, { recursive: true, force: true });
   mkdirSync(output);
   await buildRelease(scratch);

@@ -1,14 +1,15 @@
 import { execFileSync, spawn } from 'node:child_process';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { pinFile, writeNodeRuntime } from '../../tools/release/node-runtime.js';
 import { root } from '../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { library } from '../support/gateway/transports.js';
 import { releaseFile } from './release.js';
 
-// The third-party software in the packages, and what they say about it.
+// The third-party software in the packages, what they say about it, and the links in their documents.
 
 removeDirectoriesAfterwards();
 
@@ -18,21 +19,96 @@ const tarball = /linux.*\.tar\.gz$/;
 function unpack(file: RegExp): string {
   const folder = mkdtempSync(join(tmpdir(), 'millrace-release-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  execFileSync('tar', ['--extract', '--file', releaseFile(file), '--strip-components=1', '--directory', folder]);
+  const path = releaseFile(file);
+  if (path.endsWith('.deb')) execFileSync('dpkg-deb', ['--extract', path, folder]);
+  else execFileSync('tar', ['--extract', '--file', path, '--strip-components=1', '--directory', folder]);
   return folder;
 }
 
-test("the tarball's only native binaries are Node.js and the addon", () => {
+test("the tarball's only native binaries are Node.js, the libraries that it loads, and the addon", () => {
   const folder = unpack(tarball);
   const isNative = (path: string) => statSync(path).isFile() && readFileSync(path).toString('latin1', 0, 4) === '\x7fELF';
   const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' });
-  expect(paths.filter((path) => isNative(join(folder, path))).sort()).toEqual(['bin/node', 'dist/millrace.node']);
+  const loaded = execFileSync('ldd', [join(folder, 'bin/node')], { encoding: 'utf8' }).split('\n');
+  const libraries = loaded.filter((line) => line.includes(folder)).map((line) => `lib/${line.trim().split(' ')[0]}`);
+  expect(paths.filter((path) => isNative(join(folder, path))).sort()).toEqual([
+    'bin/node',
+    'dist/millrace.node',
+    ...libraries.sort(),
+  ]);
   expect(paths.filter((path) => /uwebsockets/i.test(path))).toEqual([]);
 });
 
+test('the bill of materials names the pinned conda-forge archive of the packaged Node.js', () => {
+  const folder = unpack(tarball);
+  const [, content, subdir, version, build] =
+    /^(\w+) {2}(.+)\/nodejs-(.+)-(\w+)\.conda$/m.exec(readFileSync(pinFile, 'utf8')) ?? [];
+  expect(execFileSync(join(folder, 'bin/node'), ['--version'], { encoding: 'utf8' })).toBe(`v${version}\n`);
+  const purl = `pkg:conda/nodejs@${version}?build=${build}&channel=conda-forge&subdir=${subdir}`;
+  const { components } = JSON.parse(readFileSync(join(folder, 'share/doc/sbom.cdx.json'), 'utf8'));
+  expect(components).toContainEqual(expect.objectContaining({ purl, hashes: [{ alg: 'SHA-256', content }] }));
+});
+
+test.each([
+  ['wrong', '0'.repeat(64), /SHA256 doesn't match/],
+  ['missing', '', /expected a SHA-256/],
+])('a Node.js whose pinned hash is %s is refused', async (_, hash, message) => {
+  const [target, scratch] = [await newDirectory(), await newDirectory()];
+  const pins = join(scratch, 'pins');
+  writeFileSync(pins, readFileSync(pinFile, 'utf8').replace(/^\w+(?= .*\/nodejs-)/m, hash));
+  expect(() => writeNodeRuntime(target, scratch, pins)).toThrow(message);
+  expect(readdirSync(target)).toEqual([]);
+});
+
+test('Node.js has its own root certificates, and its libraries do not name the folder that they were installed in', () => {
+  const folder = unpack(tarball);
+  const count = execFileSync(join(folder, 'bin/node'), ['--print', 'tls.getCACertificates().length'], { env: {} });
+  expect(Number(count)).toBeGreaterThan(100);
+  const contains = (text: string) => (file: string) => readFileSync(join(folder, 'lib', file)).includes(text);
+  const libraries = readdirSync(join(folder, 'lib'));
+  expect(libraries.filter(contains('OPENSSLDIR: "/etc/ssl"'))).toEqual(['libcrypto.so.3']);
+  expect(libraries.filter(contains('millrace-package-'))).toEqual([]);
+});
+
+/** The relative links of a Markdown or HTML page. */
+function linksOf(page: string): readonly string[] {
+  const text = readFileSync(page, 'utf8');
+  const links = page.endsWith('.md')
+    ? text.replace(/```[\s\S]*?```|`[^`\n]*`/g, '').matchAll(/(?:\]\(|^\[.+\]: |(?:href|src|srcset)=")([^\s)"]+)/gm)
+    : text.matchAll(/(?:href|src)="([^"]+)/g);
+  return [...links].map(([, link = '']) => link).filter((link) => !/^([a-z]+:|\/)/.test(link));
+}
+
+function hasHeading(page: string, anchor: string): boolean {
+  const anchorOf = (heading: string) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\p{L}\d _-]/gu, '')
+      .replaceAll(' ', '-');
+  return [...readFileSync(page, 'utf8').matchAll(/^#+ (.*)/gm)].some(([, heading = '']) => anchorOf(heading) === anchor);
+}
+
+test.each([tarball, /\.deb$/, /^millrace-client/, /^millrace-streams/, /^millrace-connect/, /^millrace-api-reference/])(
+  'every relative link in %s leads to a file or a heading in that package',
+  (file) => {
+    const folder = unpack(file);
+    const pages =
+      execFileSync('find', [folder, '-name', '*.md', '-o', '-name', '*.html'], { encoding: 'utf8' }).match(/.+/g) ?? [];
+    const dead = pages.flatMap((page) =>
+      linksOf(page).flatMap((link) => {
+        const [path, anchor] = link.split('#');
+        const target = path ? join(dirname(page), decodeURIComponent(path)) : page;
+        const exists = target.startsWith(folder) && existsSync(target);
+        return exists && (!anchor || !target.endsWith('.md') || hasHeading(target, anchor)) ? [] : `${page}: ${link}`;
+      }),
+    );
+    expect(dead).toEqual([]);
+  },
+);
+
 test.each([
   // The runtime, the addon, the program, the console, the browser SDK and an unbundled package.
-  [tarball, 'share/doc', ['node', 'rust-std', 'rustls', 'pg', 'preact', 'pako', 'piscina']],
+  [tarball, 'share/doc', ['nodejs', 'openssl', 'libstdcxx', 'rust-std', 'rustls', 'pg', 'preact', 'pako', 'piscina']],
   [/^millrace-client/, '', ['@bokuweb/zstd-wasm', 'ws']],
   [/^millrace-streams/, '', ['lmdb']],
   [/^millrace-connect/, '', ['re2js']],

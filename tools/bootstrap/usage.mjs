@@ -74,7 +74,8 @@ ${campaign.replace('default: 60', 'default: until all mutants have run')}`,
   },
   package: {
     text: `Writes the release to dist/release: a tarball and a .deb of the broker, and the npm tarballs of the client libraries.
-The broker's packages include the Node.js that runs this command, which must be a supported version.\n
+The broker's packages include conda-forge's Node.js, which is pinned by hash in packaging/. Downloading it needs micromamba.\n
+  --update-node             first pin the newest build of Node.js and of its libraries
   --allow-unsupported-node  include it even if it is past its end of life`,
     example: 'npm run package',
   },

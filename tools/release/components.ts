@@ -1,5 +1,4 @@
-import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import parseLicense from 'spdx-expression-parse';
 import { packageLock, root, sdkInputs } from '#paths';
@@ -10,13 +9,15 @@ import { PackagingError, run } from './run.js';
 // texts and the license check all use this list.
 
 export interface Component {
-  readonly ecosystem: 'npm' | 'cargo' | 'generic';
+  readonly ecosystem: 'npm' | 'cargo' | 'conda' | 'generic';
   readonly name: string;
   readonly version: string;
+  /** The part of the package URL that says which build of the version this is. */
+  readonly qualifiers?: Readonly<Record<string, string>>;
   /** The license that the component's manifest declares, in SPDX syntax such as `MIT OR Apache-2.0`, if it declares one. */
   readonly license: string | undefined;
   readonly authors?: readonly string[];
-  /** The hash of the archive that the lock file pins, or of the binary of Node.js. */
+  /** The hash of the archive that the repository pins. */
   readonly hash?: { readonly alg: 'SHA-256' | 'SHA-512'; readonly content: string };
   /** The paths of the license texts that come with the component. Some packages are published without any. */
   readonly licenseFiles: readonly string[];
@@ -25,9 +26,16 @@ export interface Component {
 /** Permissive licenses, which ask only that their notices are passed on. */
 const allowedLicenses = ['0BSD', 'Apache-2.0', 'BSD-2-Clause', 'BSD-3-Clause', 'ISC', 'MIT', 'Unicode-3.0', 'Unlicense', 'Zlib'];
 
+/** Libraries that Node.js loads, each allowed its own license. GCC's exception lets a program under any license use the library. */
+const reviewedLicenses: Readonly<Record<string, string>> = {
+  libgcc: 'GPL-3.0-only WITH GCC-exception-3.1',
+  libstdcxx: 'GPL-3.0-only WITH GCC-exception-3.1',
+  libsqlite: 'blessing',
+};
+
 /** Checks a dependency's license against `allowedLicenses`. Returns an error message, or `undefined` if it is allowed. */
 export function licenseProblem({ name, version, license }: Pick<Component, 'name' | 'version' | 'license'>): string | undefined {
-  if (license !== undefined && isAllowed(license)) return undefined;
+  if (license !== undefined && (isAllowed(license) || reviewedLicenses[name] === license)) return undefined;
   return `${name} ${version} has ${license === undefined ? 'no license' : `the license "${license}"`}, and a release may use only ${allowedLicenses.join(', ')}. Replace the dependency, or review its license and add that to tools/release/components.ts`;
 }
 
@@ -77,23 +85,6 @@ export function productionPackages(): readonly Pick<Component, 'name' | 'version
     .map(([path, { version, license }]) => ({ name: packageNameIn(path), version, license }));
 }
 
-/** The Node.js that runs this process. Its license file also covers the libraries in it, such as V8 and OpenSSL. */
-export function nodeComponent(): Component {
-  const prefix = dirname(dirname(realpathSync(process.execPath)));
-  const paths = ['LICENSE', 'share/doc/nodejs/LICENSE', 'share/doc/nodejs/copyright'].map((path) => join(prefix, path));
-  const path = paths.find(existsSync);
-  if (path === undefined)
-    throw new PackagingError(`the license of Node.js must be packaged with it, but none of these exists: ${paths.join(', ')}`);
-  return {
-    ecosystem: 'generic',
-    name: 'node',
-    version: process.versions.node,
-    license: 'MIT',
-    hash: { alg: 'SHA-256', content: createHash('sha256').update(readFileSync(process.execPath)).digest('hex') },
-    licenseFiles: [path],
-  };
-}
-
 /**
  * The packages that the bundlers put into the program, the console and the browser SDK, and those that are shipped unbundled.
  * package.json cannot tell which these are, because some are development dependencies, such as Preact and pg.
@@ -110,9 +101,15 @@ function bundledPackages(): readonly Component[] {
 }
 
 /** License texts for code that a package contains without its license. */
-const missingLicenseFiles: Readonly<Record<string, readonly string[]>> = {
-  '@bokuweb/zstd-wasm': [join(root, 'packaging/licenses/MIT.txt'), join(root, 'packaging/licenses/zstd.txt')],
-};
+export function missingLicenseFiles(name: string): readonly string[] {
+  const texts: Readonly<Record<string, readonly string[]>> = {
+    '@bokuweb/zstd-wasm': ['MIT', 'zstd'],
+    libgcc: ['gcc-source', 'GPL-3.0'],
+    libstdcxx: ['gcc-source', 'GPL-3.0'],
+    libsqlite: ['sqlite'],
+  };
+  return (texts[name] ?? []).map((text) => join(root, `packaging/licenses/${text}.txt`));
+}
 
 const packageNameIn = (path: string) => path.split('node_modules/').at(-1) ?? path;
 
@@ -130,7 +127,7 @@ function npmPackage(path: string): Component {
     license: locked.license,
     authors: author ? [typeof author === 'string' ? author : author.name] : [],
     ...(digest === undefined ? {} : { hash: { alg: 'SHA-512', content: Buffer.from(digest, 'base64').toString('hex') } }),
-    licenseFiles: [...licenseFilesIn(join(root, path)), ...(missingLicenseFiles[name] ?? [])],
+    licenseFiles: [...licenseFilesIn(join(root, path)), ...missingLicenseFiles(name)],
   };
 }
 
@@ -174,7 +171,7 @@ function crates(): readonly Component[] {
 }
 
 /** Lists a package's license files. Subfolders are searched too, because vendored code has its license beside it. */
-function licenseFilesIn(folder: string): readonly string[] {
+export function licenseFilesIn(folder: string): readonly string[] {
   const isLicense = (path: string) => /^(copying|notice)/i.test(path) || /^(un)?licen[sc]e/i.test(basename(path));
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((path) => isLicense(path) && !/node_modules\/|\.([cm]?[jt]s|rs|map)$/.test(path))

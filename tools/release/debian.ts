@@ -2,7 +2,6 @@ import { cpSync, mkdirSync, renameSync, rmdirSync, symlinkSync, writeFileSync } 
 import { dirname, join } from 'node:path';
 import { root } from '#paths';
 import { run } from './run.js';
-import type { SystemLibraries } from './system-libraries.js';
 
 const configFile = 'etc/millrace/millrace.config.json';
 /** packaging/debian/postinst links `current` to a copy of this folder. */
@@ -22,11 +21,12 @@ export interface DebianPackage {
   /** The content of the release tarball. It is moved into the package. */
   readonly tree: string;
   readonly version: string;
-  readonly libraries: SystemLibraries;
+  readonly nodeVersion: string;
+  readonly glibc: string;
 }
 
 /** Builds the .deb in the `output` folder. */
-export function buildDebianPackage({ tree, version, libraries }: DebianPackage, output: string): void {
+export function buildDebianPackage({ tree, version, nodeVersion, glibc }: DebianPackage, output: string): void {
   const stage = `${tree}.debian`;
   const create = (path: string) => {
     mkdirSync(dirname(join(stage, path)), { recursive: true });
@@ -37,7 +37,6 @@ export function buildDebianPackage({ tree, version, libraries }: DebianPackage, 
   renameSync(tree, create(programFolder));
   symlinkSync('../lib/millrace/current/bin/millrace', create('usr/bin/millrace'));
   writeFileSync(create(`${sharedFiles.doc}/copyright`), copyright);
-  const depends = libraries.debianPackages.map((name) => (name === 'libc6' ? `libc6 (>= ${libraries.glibc})` : name));
   const control = {
     Package: 'millrace',
     // A tilde sorts a pre-release before its release.
@@ -45,12 +44,12 @@ export function buildDebianPackage({ tree, version, libraries }: DebianPackage, 
     Architecture: run('dpkg', ['--print-architecture']).trim(),
     Maintainer: process.env['DEBEMAIL'] ?? 'Millrace maintainers <maintainers@millrace.invalid>',
     'Installed-Size': Number.parseInt(run('du', ['--summarize', '--apparent-size', '-k', stage]), 10),
-    Depends: [...depends, 'passwd'].join(', '),
+    Depends: `libc6 (>= ${glibc}), passwd`,
     Section: 'net',
     Priority: 'optional',
     Description: `event-streaming broker for Kafka clients and browsers
  A replicated, crash-safe broker with a web console and a REST API.
- It includes Node.js ${process.versions.node}.`,
+ It includes Node.js ${nodeVersion}.`,
   };
   cpSync(join(root, 'packaging/debian'), create('DEBIAN'), { recursive: true });
   const fields = Object.entries(control).map(([name, value]) => `${name}: ${value}\n`);

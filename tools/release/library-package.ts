@@ -2,6 +2,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node
 import { basename, dirname, join, relative } from 'node:path';
 import ts from 'typescript';
 import { packages, root, sourceCondition } from '#paths';
+import { copyDocuments } from './documents.js';
 import { PackagingError } from './run.js';
 
 /** The workspaces that are published. */
@@ -48,8 +49,8 @@ export function writeLibrary(name: (typeof publishedPackages)[number], target: s
   }
   // npm cannot install a workspace that has `bundleDependencies`, so only the published manifest has them.
   write(join(target, 'package.json'), JSON.stringify({ ...manifest, bundleDependencies }, undefined, 2));
-  const descriptions = [join(folder, 'README.md'), join(root, 'LICENSE')];
-  for (const path of descriptions.filter(existsSync)) cpSync(path, join(target, basename(path)));
+  cpSync(join(root, 'LICENSE'), join(target, 'LICENSE'));
+  if (existsSync(join(folder, 'README.md'))) copyDocuments(folder, ['README.md'], target);
   if (name === 'client') embedZstdWasm(target);
 }
 

@@ -14,6 +14,7 @@ test.each([
   ['MPL-2.0 OR MIT', true],
   ['(MIT AND Zlib)', true],
   ['GPL-3.0-only', false],
+  ['GPL-3.0-only WITH GCC-exception-3.1', false],
   ['MIT AND GPL-3.0-only', false],
   ['(MIT OR ISC) AND SSPL-1.0', false],
   ['SEE LICENSE IN EULA', false],

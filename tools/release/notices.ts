@@ -14,7 +14,7 @@ export const noticeFiles = { billOfMaterials: 'sbom.cdx.json', licenses: 'third-
 const validator = new Validation.JsonStrictValidator(Spec.Version.v1dot6);
 
 /** One of our own packages. */
-type Product = Pick<Component, 'ecosystem' | 'name' | 'version'>;
+type Product = Pick<Component, 'ecosystem' | 'name' | 'version' | 'qualifiers'>;
 
 /** Writes both files to the `target` folder. Throws if a license is not allowed, or if the bill of materials violates its schema. */
 export async function writeNotices(target: string, product: Product, components: readonly Component[]): Promise<void> {
@@ -42,11 +42,14 @@ function billOfMaterials(product: Product, components: readonly Component[]): ob
   };
 }
 
+/** The vendor and product by which vulnerability databases identify a conda package. */
+const cpeNames: Readonly<Record<string, string>> = { nodejs: 'nodejs:node.js', openssl: 'openssl:openssl' };
+
 function describe(component: Component): object {
   const { ecosystem, name, version, license, authors = [], hash } = component;
-  const isNode = ecosystem === 'generic' && name === 'node';
+  const cpeName = ecosystem === 'conda' ? cpeNames[name] : undefined;
   return {
-    type: isNode || name === 'millrace' ? 'application' : 'library',
+    type: name === 'nodejs' || name === 'millrace' ? 'application' : 'library',
     'bom-ref': packageUrl(component),
     name,
     version,
@@ -54,13 +57,13 @@ function describe(component: Component): object {
     licenses: [{ expression: license }],
     hashes: hash && [hash],
     purl: packageUrl(component),
-    // Vulnerability databases identify Node.js by this name, because it is in no package registry.
-    cpe: isNode ? `cpe:2.3:a:nodejs:node.js:${version}:*:*:*:*:*:*:*` : undefined,
+    cpe: cpeName && `cpe:2.3:a:${cpeName}:${version}:*:*:*:*:*:*:*`,
   };
 }
 
-function packageUrl({ ecosystem, name, version }: Product): string {
-  return `pkg:${ecosystem}/${name.replace('@', '%40')}@${encodeURIComponent(version)}`;
+function packageUrl({ ecosystem, name, version, qualifiers }: Product): string {
+  const query = qualifiers === undefined ? '' : `?${new URLSearchParams(qualifiers)}`;
+  return `pkg:${ecosystem}/${name.replace('@', '%40')}@${encodeURIComponent(version)}${query}`;
 }
 
 /** The standard texts, for components that are published without a license file. */

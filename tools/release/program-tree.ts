@@ -1,6 +1,7 @@
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
+import { copyDocuments } from './documents.js';
 import { run } from './run.js';
 
 export const addonPath = 'dist/millrace.node';
@@ -38,7 +39,7 @@ const renamedFiles = {
   'share/millrace.config.json': 'packaging/millrace.config.jsonc',
 };
 
-/** Lays out a program that runs on a host without Node.js: `bin/millrace`, this process's Node.js, the built node and its documents. */
+/** Lays out the release, apart from Node.js: `bin/millrace`, the built node and its documents. */
 export function writeProgramTree(target: string): void {
   mkdirSync(target, { recursive: true });
   for (const [path, files] of programFiles) {
@@ -47,11 +48,10 @@ export function writeProgramTree(target: string): void {
     cpSync(source, join(target, path), { recursive: true, dereference: true, filter });
   }
   for (const [path, source] of Object.entries(renamedFiles)) cpSync(join(root, source), join(target, path));
-  for (const path of documents) cpSync(join(root, path), join(target, 'share/doc', path), { recursive: true });
+  copyDocuments(root, documents, join(target, 'share/doc'));
   // The manifest omits the dependencies, because scanners would report those that the release does not contain.
   const { name, version, license, type } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   writeFileSync(join(target, 'package.json'), JSON.stringify({ name, version, license, type }, undefined, 2));
-  cpSync(process.execPath, join(target, 'bin/node'), { dereference: true });
   // Function names stay, for backtraces and perf. Line tables would more than double the addon's size.
   run('strip', ['--strip-debug', '-o', join(target, addonPath), join(root, addonPath)]);
 }

@@ -58,7 +58,7 @@ export const optionalTools = {
   shells: { probe: ['sh', '-c', 'zsh --version && fish --version'], install: 'apt-get install zsh fish' },
   // A Kafka client based on librdkafka.
   kcat: { probe: ['kcat', '-V'], install: 'apt-get install kcat' },
-  // Installs PostgreSQL 18, actionlint and SeaweedFS, the S3 server of the tests, from conda-forge.
+  // Installs the packages' Node.js, PostgreSQL 18, actionlint and SeaweedFS, the S3 server of the tests, from conda-forge.
   micromamba: { probe: ['micromamba', '--version'], install: 'micromamba, from the Mamba project' },
   // The programs of the PostgreSQL server. Each test starts its own server.
   postgres: {

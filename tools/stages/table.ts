@@ -343,20 +343,15 @@ const clusterFaultStages: readonly Stage[] = [
   },
 ];
 
-/** These name no inputs, because the packages include the documents. */
+/** These name no inputs, because the packages include the documents. Without micromamba, there are no packages to test. */
 const packageStages: readonly Stage[] = [
-  // These packages are only tested, so they may include whichever Node.js runs the tests.
-  {
-    name: 'package',
-    command: [process.execPath, 'dist/tools/package.js', '--allow-unsupported-node'] as const,
-    count: byExitCode,
-  },
+  { name: 'package', command: [process.execPath, 'dist/tools/package.js'] as const, count: byExitCode },
   ...filesIn('packages', 'connect contents install libraries runbooks').map((file) =>
     vitestStage(nameOf(file), 'packages', [file], 'debianContainer'),
   ),
   // This test needs the release tarball and Apache Kafka, but no container.
   vitestStage('packages/load', 'packages', filesIn('packages', 'load'), 'jvm'),
-].map(({ inputs: _, ...stage }: Stage) => ({ ...stage, lane: 'packages' }));
+].map(({ inputs: _, ...stage }: Stage): Stage => ({ ...stage, needs: ['micromamba', ...(stage.needs ?? [])], lane: 'packages' }));
 
 /**
  * Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. It runs

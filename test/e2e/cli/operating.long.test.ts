@@ -30,6 +30,7 @@ test('the files of a release are enough to run a node', async () => {
   const installed = mkdtempSync(join(tmpdir(), 'millrace-release-'));
   onTestFinished(() => rmSync(installed, { recursive: true }));
   writeProgramTree(installed);
+  symlinkSync(process.execPath, join(installed, 'bin/node'));
   const folder = await newDirectory();
   const command = join(folder, 'millrace');
   symlinkSync(join(installed, 'bin/millrace'), command);
