@@ -3,7 +3,7 @@
 #   npm run package && docker build --tag millrace --file packaging/Dockerfile dist/release
 #
 # The base image needs a C library at least as new as that of the machine that ran "npm run package".
-ARG BASE=debian:stable-slim
+ARG BASE=debian:12-slim
 
 FROM ${BASE} AS unpacked
 ADD millrace-*-linux-*.tar.gz /opt/

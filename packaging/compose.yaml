@@ -11,7 +11,6 @@ x-node: &node
   build: { context: ../dist/release, dockerfile: ../../packaging/Dockerfile }
   # Time to hand over leaderships and write a checkpoint.
   stop_grace_period: 40s
-  ulimits: { nofile: 65536, memlock: -1 }
 
 services:
   node-1:
