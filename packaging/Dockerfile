@@ -1,4 +1,4 @@
-# An image made from the release tarball. This file has not been run with a Docker engine: see docs/operating/install.md.
+# An image made from the release tarball. docs/operating/install.md says how it was tried.
 #
 #   npm run package && docker build --tag millrace --file packaging/Dockerfile dist/release
 #
@@ -20,5 +20,6 @@ WORKDIR /var/lib/millrace
 ENV MILLRACE_DATA=/var/lib/millrace
 VOLUME /var/lib/millrace
 EXPOSE 9080 9092 9192
+# By default the node listens only on the container's loopback. compose.yaml has the options that published ports need.
 ENTRYPOINT ["millrace"]
 CMD ["start"]

@@ -30,27 +30,23 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - name: Install the Node.js project's own binary, which the packages include
-        env:
-          ARCH: ${{ matrix.arch }}
-          RELEASES: https://nodejs.org/dist/latest-v24.x
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          micromamba-version: 2.9.0-0
+          init-shell: none
+      - name: Install Node.js for the build and the tests
         run: |
-          mkdir /opt/node
-          cd /opt/node
-          curl --fail --silent --show-error --location "$RELEASES/SHASUMS256.txt" | grep "linux-$ARCH.tar.gz$" >checksum
-          read -r _ archive <checksum
-          curl --fail --silent --show-error --location --remote-name "$RELEASES/$archive"
-          sha256sum --check checksum
-          tar --extract --file "$archive" --strip-components 1
-          echo /opt/node/bin >>"$GITHUB_PATH"
+          micromamba create --yes --prefix /opt/node --override-channels --channel conda-forge nodejs=24
+          ln -s /opt/node/bin/{node,npm,npx} /usr/local/bin
       - name: Check that the tag names the version in package.json
         run: test "$GITHUB_REF_NAME" = "v$(node --print 'require("./package.json").version')"
       - name: Test
         run: |
           git config --global --add safe.directory "$PWD"
           .ci/run
+      # No Node.js is pinned for arm64 yet, so that job takes the hashes from conda-forge's index.
       - name: Package
-        run: npm run package
+        run: npm run package -- ${{ matrix.arch == 'arm64' && '--update-node' || '' }}
       - name: Test the packages
         run: npx vitest run --project packages test/packages/{contents,libraries}.test.ts
       - name: Keep one copy of the files that are the same on both architectures

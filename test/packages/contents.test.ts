@@ -1,5 +1,15 @@
 import { execFileSync, spawn } from 'node:child_process';
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -147,7 +157,8 @@ test('a released node uses node:http and says how to add uWebSockets.js, which i
   // The clone's copy has the same layout as the makers' build, which is only on GitHub.
   cpSync(join(root, 'node_modules/uWebSockets.js'), join(folder, 'node_modules/uWebSockets.js'), { recursive: true });
   // The clone's uWebSockets.js has a binary only for the Node.js version that runs the tests.
-  const hasSameNode = execFileSync(join(folder, 'bin/node'), ['--version'], { encoding: 'utf8' }).trim() === process.version;
-  const expected = library !== undefined && hasSameNode ? 'uWebSockets.js' : 'node:http, because uWebSockets.js does not load';
+  rmSync(join(folder, 'bin/node'));
+  symlinkSync(process.execPath, join(folder, 'bin/node'));
+  const expected = library !== undefined ? 'uWebSockets.js' : 'node:http, because uWebSockets.js does not load';
   expect(await logOfRun(folder)).toContain(`serving HTTP with ${expected}`);
 });
