@@ -60,7 +60,7 @@ export function writeNodeRuntime(target: string, scratch: string, pins = pinFile
     .map((name): PackageRecord => JSON.parse(readFileSync(join(prefix, 'conda-meta', name), 'utf8')))
     .filter((record) => files.some((file) => record.files.includes(file)))
     .map(componentOf);
-  return { version: run(join(target, 'bin/node'), ['--print', 'process.versions.node']).trim(), files, components };
+  return { version: run(join(target, 'bin/node'), ['--version']).trim().slice(1), files, components };
 }
 
 /** Installs exactly the pinned archives, and returns the folder that they are installed in. */
