@@ -6,7 +6,7 @@ import type {
   OffsetChange,
 } from '@millrace/protocol/admin/group-status';
 import type { HangingTransaction, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
-import type { ClientMessage, ListOffsetsRequest, ListOffsetsResponse } from '@millrace/protocol/proto/generated/messages';
+import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { quotasOfWire, wireQuotas } from '@millrace/protocol/proto/quotas';
 import type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '@millrace/protocol/security/acl';
@@ -30,8 +30,8 @@ import {
   type Shape,
 } from './arguments.js';
 import type { Body, Reply } from './connection/connection.js';
-import { type IsolationOption, isolationShape, wireIsolation } from './consumer/isolation.js';
-import { type Positions, type StartPosition, startAt } from './consumer/positions.js';
+import { type IsolationOption, isolationShape } from './consumer/isolation.js';
+import type { Positions, StartPosition } from './consumer/positions.js';
 import { type Context, withRetries } from './context.js';
 import {
   type ClusterDescription,
@@ -44,8 +44,9 @@ import {
   topicOf,
   transactionOf,
 } from './descriptions.js';
-import { connectionLost, fromTopicError, invalidArgument, MillraceError } from './errors.js';
+import { fromTopicError, invalidArgument, MillraceError } from './errors.js';
 import { groupStatusOf, groupSummaryOf, resetRequest } from './group-admin.js';
+import { type ListedOffset, Lookups } from './lookups.js';
 import { aclOf, aclShape, passwordRequest, questionShape } from './security-admin.js';
 import {
   type FetchBatchesOptions,
@@ -59,14 +60,6 @@ import {
 import { needsKeyLimits, type TokenOptions, tokenRequest } from './tokens.js';
 import { type ConsumedOffsets, fetchStableOffsets, pendingOffsets } from './transaction/offsets.js';
 import { aName } from './transaction/options.js';
-
-export interface ListedOffset {
-  readonly partition: number;
-  readonly offset: number;
-  /** Timestamp of the matching record. Set only when the offset was looked up by time. */
-  readonly timestamp: number | undefined;
-  readonly error: MillraceError | undefined;
-}
 
 interface ChangeOptions {
   /** Validates the request without applying it. */
@@ -295,25 +288,7 @@ export class Admin {
     checkTopicName('listOffsets', topic);
     checkArgument('listOffsets', 'partitions', partitions, partitionNumbers);
     checkOptions('listOffsets', options, isolationShape);
-    const { offsets } = await this.requestOffsets({ topic, partitions, at: startAt(from), isolation: wireIsolation(options) });
-    return offsets.map(({ partition, offset, timestampMs, error }) => ({
-      partition,
-      offset,
-      timestamp: timestampMs ?? undefined,
-      error: error === null ? undefined : fromTopicError(error, topic, partition),
-    }));
-  }
-
-  /** @internal */
-  requestOffsets(listOffsets: Draft<ListOffsetsRequest> & { readonly topic: string }): Promise<ListOffsetsResponse> {
-    const { connection } = this.#context;
-    return this.#queryTopic(listOffsets.topic, async (ms) => {
-      const reply = await connection.call({ listOffsets }, 'listOffsets', ms);
-      // A node that is shutting down does not wait for leaders. The next one will.
-      if (connection.welcome === undefined && reply.offsets.some(({ error }) => error))
-        throw connectionLost(connection.lastFailure);
-      return reply;
-    });
+    return new Lookups(this.#context, this.#timeoutMs).listOffsets(topic, from, partitions, options);
   }
 
   /** Returns a consumer group's committed offsets. Waits for any open transaction that has offsets of the group. */

@@ -45,6 +45,7 @@ import {
 import { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, hasGroupOptions } from './group/options.js';
 import { warn } from './group/stuck-handlers.js';
+import { Lookups } from './lookups.js';
 import type { Observer } from './observer.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
@@ -155,6 +156,7 @@ export class Client {
   readonly tracing: Tracing | undefined;
   readonly #context: Context;
   readonly #requestTimeoutMs: number;
+  readonly #lookups: Lookups;
   readonly #endLookups: EndLookups;
   readonly #removeWakeListener: () => void;
   readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
@@ -203,7 +205,8 @@ export class Client {
     };
     this.tracing = tracing;
     this.admin = new Admin(this.#context, requestTimeoutMs);
-    this.#endLookups = new EndLookups(this.admin);
+    this.#lookups = new Lookups(this.#context, requestTimeoutMs);
+    this.#endLookups = new EndLookups(this.#lookups);
     this.#removeWakeListener = runtime.onWake(() => connection.wake());
   }
 
@@ -284,7 +287,7 @@ export class Client {
   consumer<Key, Value>(options: ConsumerOptions<Key, Value> | GroupConsumerOptions<Key, Value>) {
     this.#checkOpen();
     if (hasGroupOptions(options)) {
-      const ports = { context: this.#context, admin: this.admin };
+      const ports = { context: this.#context, lookups: this.#lookups };
       const member: GroupConsumer<Key, Value> = new GroupConsumer(options, ports, () => this.#groupConsumers.delete(member));
       this.#groupConsumers.add(member);
       return member;
@@ -325,7 +328,7 @@ export class Client {
     handler: RequestHandler<NoInfer<Key>, NoInfer<Value>, NoInfer<Reply>>,
   ): RequestServer {
     this.#checkOpen();
-    const ports = { context: this.#context, admin: this.admin };
+    const ports = { context: this.#context, lookups: this.#lookups };
     const server: RequestServer = new RequestServer(
       options as ServeOptions<unknown, unknown, unknown>,
       handler as RequestHandler<unknown, unknown, unknown>,
@@ -379,7 +382,7 @@ export class Client {
     const { topic, partition, isolation, signal } = options;
     const offsetOf = async (from: StartPosition) => {
       signal?.throwIfAborted();
-      const [found] = await this.admin.listOffsets(topic, from, [partition], { isolation });
+      const [found] = await this.#lookups.listOffsets(topic, from, [partition], { isolation });
       if (found === undefined)
         throw new ProtocolError('unexpected-reply', `the response contains no offset for ${topic}-${partition}`);
       if (found.error !== undefined) throw found.error;

@@ -26,7 +26,7 @@ export type { ScopeEntry } from '@millrace/protocol/security/principal';
 export type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';
 export type { IssuedToken, TopicLimit } from '@millrace/protocol/security/token-limits';
 export type { VisitorLimits } from '@millrace/protocol/security/visitor';
-export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } from './admin.js';
+export type { Admin, ElectionOptions, ElectionResult, NewTopic } from './admin.js';
 export type { Client, ConnectionChange, ConnectOptions, GatewayAddresses } from './client.js';
 export type { AuthOptions, TokenProvider } from './connection/credentials.js';
 export type { SslOptions } from './connection/ssl.js';
@@ -81,6 +81,7 @@ export {
 } from './errors.js';
 export type { GroupConsumer, PartitionLag } from './group/group-consumer.js';
 export type { GroupConsumerOptions, RunOptions } from './group/options.js';
+export type { ListedOffset } from './lookups.js';
 export type { InstrumentationEvents } from './observer.js';
 export type { BatchMetadata } from './producer/open-batch.js';
 export type { BatchFailure, ProducerCallbacks, ProducerOptions } from './producer/options.js';

@@ -1,7 +1,6 @@
 import { deferred } from '@millrace/common/async';
 import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import { partitionKey } from '@millrace/protocol/ids';
-import type { Admin } from '../admin.js';
 import { aCount, checkArgument, checkOptions, checkRange, checkTopicName, partitionNumbers } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
 import type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from '../consumer/batch.js';
@@ -13,6 +12,7 @@ import { checkPosition, isPosition, type Position, type Positions, type StartPos
 import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { Context } from '../context.js';
 import { closedError, commitFailed, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
+import type { Lookups } from '../lookups.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
@@ -45,7 +45,7 @@ const leaseFractionMin = 0.6;
 
 export interface GroupPorts {
   readonly context: Context;
-  readonly admin: Admin;
+  readonly lookups: Lookups;
 }
 
 /**
@@ -76,14 +76,14 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #failure: { readonly error: unknown } | undefined;
 
   /** Internal. Use `Client.consumer`. */
-  constructor(options: GroupConsumerOptions<Key, Value>, { context, admin }: GroupPorts, onClosed: () => void) {
+  constructor(options: GroupConsumerOptions<Key, Value>, { context, lookups }: GroupPorts, onClosed: () => void) {
     const [settings, reading] = splitGroupOptions(options);
     const onFailed = (error: unknown) => this.#fail(error);
     const onError = (error: unknown) => invokeCallback(settings.onError, toMillraceError(error));
     this.#context = context;
     this.#settings = settings;
     this.#maxBufferedBytes = consumerSettings(reading).maxBufferedBytes;
-    this.#offsets = new OffsetLookup(context, admin, settings.group, { isolation: options.isolation });
+    this.#offsets = new OffsetLookup(context, lookups, settings.group, { isolation: options.isolation });
     this.#stuckHandlers = new StuckHandlers({
       clock: context.clock,
       maxPollIntervalMs: settings.maxPollIntervalMs,

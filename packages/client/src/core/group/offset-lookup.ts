@@ -1,9 +1,9 @@
 import { groupBy } from '@millrace/common/collections';
-import type { Admin } from '../admin.js';
 import type { IsolationOption } from '../consumer/isolation.js';
 import type { Position, StartPosition } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { ProtocolError } from '../errors.js';
+import type { Lookups } from '../lookups.js';
 import { fetchStableOffsets } from '../transaction/offsets.js';
 import type { OwnedPartition } from './owned-partition.js';
 
@@ -12,13 +12,13 @@ const fetchTimeoutMs = 30_000;
 /** Looks up the offsets of a member's partitions, with one request per topic at most. */
 export class OffsetLookup {
   readonly #context: Context;
-  readonly #admin: Admin;
+  readonly #lookups: Lookups;
   readonly #group: string;
   readonly #isolation: IsolationOption;
 
-  constructor(context: Context, admin: Admin, group: string, isolation: IsolationOption) {
+  constructor(context: Context, lookups: Lookups, group: string, isolation: IsolationOption) {
     this.#context = context;
-    this.#admin = admin;
+    this.#lookups = lookups;
     this.#group = group;
     this.#isolation = isolation;
   }
@@ -44,7 +44,7 @@ export class OffsetLookup {
     onOffset: (partition: OwnedPartition, offset: number) => void,
   ): Promise<void> {
     const lookups = byTopic(partitions).map(async ([topic, list]) => {
-      const listed = await this.#admin.listOffsets(topic, from, numbersOf(list), this.#isolation);
+      const listed = await this.#lookups.listOffsets(topic, from, numbersOf(list), this.#isolation);
       const offsets = new Map(listed.flatMap(({ partition, offset, error }) => (error ? [] : [[partition, offset]])));
       for (const owned of list) {
         const offset = offsets.get(owned.partition);

@@ -65,9 +65,9 @@ export class Dispatcher {
   #delivered: readonly [PartitionProgress, RunningRequest] | undefined;
   #cancelTimer: () => void;
 
-  constructor({ topic, concurrency, ...options }: DispatcherSettings, { context, admin }: GroupPorts, host: DispatcherHost) {
+  constructor({ topic, concurrency, ...options }: DispatcherSettings, { context, lookups }: GroupPorts, host: DispatcherHost) {
     const { group, sessionTimeoutMs } = options;
-    const offsets = new OffsetLookup(context, admin, group, {});
+    const offsets = new OffsetLookup(context, lookups, group, {});
     const commit = () => this.#commitAsMember();
     const callbacks = {
       onPartitionsAssigned: commit,

@@ -1,6 +1,6 @@
 import { topicIdOf } from '@millrace/protocol/ids';
-import type { Admin } from '../admin.js';
 import { fromTopicError } from '../errors.js';
+import type { Lookups } from '../lookups.js';
 
 export interface TopicEnds {
   readonly topicId: string;
@@ -15,13 +15,13 @@ export interface TopicEnds {
  * has one lookup in flight. That one could miss a write made before a later call, so later calls share the next one.
  */
 export class EndLookups {
-  readonly #admin: Admin;
+  readonly #lookups: Lookups;
   readonly #unsent = new Map<string, Promise<TopicEnds>>();
   /** These never reject. */
   readonly #inFlight = new Map<string, Promise<unknown>>();
 
-  constructor(admin: Admin) {
-    this.#admin = admin;
+  constructor(lookups: Lookups) {
+    this.#lookups = lookups;
   }
 
   lookUp(topic: string): Promise<TopicEnds> {
@@ -39,7 +39,7 @@ export class EndLookups {
   }
 
   async #request(topic: string): Promise<TopicEnds> {
-    const { topicId, offsets, deleteRetentionMs } = await this.#admin.requestOffsets({ topic });
+    const { topicId, offsets, deleteRetentionMs } = await this.#lookups.requestOffsets({ topic });
     for (const { partition, error } of offsets) if (error !== null) throw fromTopicError(error, topic, partition);
     return {
       topicId: topicIdOf(topicId) ?? '',
@@ -50,7 +50,6 @@ export class EndLookups {
 
   /** For an older node, which shows the value only to a client that may see the topic's configs. */
   async #retentionInConfigs(topic: string): Promise<number> {
-    const { configs } = await this.#admin.describeTopic(topic);
-    return Number(configs.find(({ name }) => name === 'delete.retention.ms')?.value ?? Number.POSITIVE_INFINITY);
+    return Number((await this.#lookups.topicConfig(topic, 'delete.retention.ms')) ?? Number.POSITIVE_INFINITY);
   }
 }
