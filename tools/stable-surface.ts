@@ -164,7 +164,7 @@ function rest(add: Add): void {
         ...typesOf(add, `${subject} ${status}`, JSON.parse(JSON.stringify(schema)), false).map((each) => `${status}:${each}`),
       );
   }
-  add('npm @millrace/client/admin AdminApi', ...Object.keys(adminRoutes));
+  add('websocket admin operations', ...Object.keys(adminRoutes));
 }
 
 function kafka(add: Add): void {

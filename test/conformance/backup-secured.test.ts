@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { type Client, connect, text } from '@millrace/client';
-import { type AdminApi, adminClient } from '@millrace/client/admin';
+import { type Admin, adminClient } from '@millrace/client/admin';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Keyring } from '../../ts/services/backup/bucket/encryption.js';
 import { hashBulk, holdRequests, isUpload, writeBulk } from '../support/backup/bulk.js';
@@ -25,7 +25,7 @@ let role: Awaited<ReturnType<typeof startCredentialServer>>;
 let keyFile: Awaited<ReturnType<typeof newKeyFile>>;
 let cluster: Awaited<ReturnType<typeof initSecureCluster>>;
 let client: Client;
-let admin: AdminApi;
+let admin: Admin;
 const nodes = new Map<number, RunningNode>();
 
 const optionsFor = (tier: string) => [

@@ -87,7 +87,9 @@ async function stop(nodeId: number): Promise<void> {
   const linesCount = nodeOf(witnessId).log.length;
   const exited = nodeOf(nodeId).kill('SIGTERM');
   await disconnected;
-  const { nodes } = await adminClient(`https://${cluster.gatewayOf(witnessId)}`, cluster.login).describeCluster();
+  const { nodes } = await adminClient(`https://${cluster.gatewayOf(witnessId)}`, cluster.login).describeCluster({
+    includeTopics: false,
+  });
   await connected.destroy();
   expect(nodes[nodeId - 1]).toMatchObject({ nodeId, leaders: 0 });
   expect(await exited).toBe(0);

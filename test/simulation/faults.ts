@@ -2,7 +2,7 @@
 
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { AdminApi } from '@millrace/protocol/admin/generated/api';
+import type { Admin } from '@millrace/client/admin';
 import { Random } from '../fault/crash/kill/random.mjs';
 import { type Extent, flipBit, journalWrites, metadataFrames, segmentBatches, segmentFiles } from '../support/bit-rot.mjs';
 import type { Clients } from './clients.js';
@@ -18,7 +18,7 @@ export interface Scene {
   readonly plan: Plan;
   readonly nodes: readonly SimulatedNode[];
   readonly clients: Clients;
-  readonly admin: AdminApi;
+  readonly admin: Admin;
   readonly report: Report;
   /** Requests that undo a change. The next recovery repeats each until it succeeds. */
   readonly pendingRequests: (() => Promise<unknown>)[];
@@ -395,15 +395,14 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
   },
   async churn(target) {
     const [{ admin, random }, topic] = [target, 'churn'];
-    await request(target, 'a topic is created', () => admin.createTopic({ name: topic, partitions: random.between(1, 4) }));
+    await request(target, 'a topic is created', () => admin.createTopic(topic, { partitions: random.between(1, 4) }));
     await request(target, 'the topic grows', () => admin.alterTopic({ topic, partitions: 5 }));
     const change = { topic, replicationFactor: random.between(1, 4), throttle: random.pick([undefined, 1000]) };
     await request(target, `the topic gets ${change.replicationFactor} replicas`, () => admin.changeReplicationFactor(change));
-    const deleteIfPresent = async () =>
-      (await admin.listTopics()).topics.some(({ name }) => name === topic) && admin.deleteTopic({ topic });
+    const deleteIfPresent = async () => (await admin.listTopics()).some(({ name }) => name === topic) && admin.deleteTopic(topic);
     // The topic may have one replica, so it must be gone before a later fault destroys a disk.
     const retryLater = () => target.pendingRequests.push(deleteIfPresent);
-    return () => request(target, 'the topic is deleted', () => admin.deleteTopic({ topic }).catch(retryLater));
+    return () => request(target, 'the topic is deleted', () => admin.deleteTopic(topic).catch(retryLater));
   },
 
   wipe(target) {

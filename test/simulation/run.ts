@@ -2,8 +2,8 @@
 // the first violation.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Admin } from '@millrace/client/admin';
 import { adminClient } from '@millrace/client/admin';
-import type { AdminApi } from '@millrace/protocol/admin/generated/api';
 import { until } from '../../bench/load/cluster/until.js';
 import { Random } from '../fault/crash/kill/random.mjs';
 import { ledger, table } from '../support/transactions/workload.mjs';
@@ -75,7 +75,7 @@ export async function simulate(plan: Plan, print?: (line: string) => void): Prom
 class Run implements Scene {
   readonly nodes: readonly SimulatedNode[];
   readonly clients: Clients;
-  readonly admin: AdminApi;
+  readonly admin: Admin;
   readonly pendingRequests: (() => Promise<unknown>)[] = [];
   episodesCount = 0;
   readonly plan: Plan;

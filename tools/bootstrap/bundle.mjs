@@ -85,6 +85,7 @@ const sharedErrors = {
   name: 'shared-errors',
   setup(build) {
     build.onResolve({ filter: /^\.\/sdk\.js$/ }, ({ path }) => ({ path, external: true }));
+    build.onResolve({ filter: /^\.\.\/browser\/index\.js$/ }, () => ({ path: './sdk.js', external: true }));
     build.onLoad({ filter: /client\/src\/core\/errors\.ts$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8').replaceAll(
         /^export class (\w+).*?^}/gms,

@@ -219,7 +219,7 @@ test('find why a group is stuck, and skip the record', { timeout: 180_000 }, asy
 // This test kills a node, so it comes last.
 test('a failover is on the overview of a survivor, and on that of the node once it has restarted', async () => {
   const { cluster, admin } = onCall;
-  const [{ leaderId: victim = 0 } = {}] = (await admin.describeTopic({ topic: 'orders' })).partitions;
+  const [{ leaderId: victim = 0 } = {}] = (await admin.describeTopic('orders')).partitions;
   const survivor = cluster.nodeIds.find((nodeId) => nodeId !== victim);
   const { page, problems } = await onCall.open(browser, '#/', { nodeId: survivor });
   await page.getByRole('heading', { name: 'Overview', level: 1 }).waitFor();

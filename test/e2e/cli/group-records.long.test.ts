@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Client, connect, text } from '@millrace/client';
-import { type AdminApi, adminClient } from '@millrace/client/admin';
+import { type Admin, adminClient } from '@millrace/client/admin';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { commandsAt, jsonLinesOf } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
@@ -19,8 +19,8 @@ removeDirectoriesAfterwards();
 let cluster: ProcessCluster;
 let client: Client;
 /** One admin client for each node, so that requests also reach nodes that neither lead nor coordinate. */
-let admins: readonly AdminApi[];
-let admin: AdminApi;
+let admins: readonly Admin[];
+let admin: Admin;
 let cli: ReturnType<typeof commandsAt>;
 
 beforeAll(async () => {
@@ -29,7 +29,7 @@ beforeAll(async () => {
   const auth = await tokenFor(cluster.node(1).url, userAuth('admin'));
   client = await connect(cluster.gateways, { auth });
   admins = cluster.nodeIds.map((nodeId) => adminClient(cluster.node(nodeId).gateway, { auth }));
-  admin = admins[0] as AdminApi;
+  admin = admins[0] as Admin;
   const tokenFile = join(await newDirectory(), 'token');
   writeFileSync(tokenFile, auth.token, { mode: 0o600 });
   cli = commandsAt(cluster.node(1).gateway, ['--token-file', tokenFile]);
@@ -42,7 +42,7 @@ afterAll(async () => {
 
 async function createTopic(topic: string, values: readonly string[] = [], configs = {}): Promise<void> {
   await client.admin.createTopic(topic, { partitions: 1, replicationFactor: 2, configs });
-  for (const each of admins) await expect.poll(() => each.describeTopic({ topic }), patience).toBeDefined();
+  for (const each of admins) await expect.poll(() => each.describeTopic(topic), patience).toBeDefined();
   const producer = client.producer();
   await Promise.all(values.map((value) => producer.send({ topic, value })));
 }
@@ -139,7 +139,7 @@ test("a topic's list of groups has those of every kind, and says when permission
   const queue = client.queue({ group: 'queue', topics: [topic], from: 'beginning' });
   onTestFinished(async () => void (await Promise.all([joined.close(), queue.close()])));
   await Promise.all([joined.ready(), queue[Symbol.asyncIterator]().next()]);
-  const summary = async (node: AdminApi) => {
+  const summary = async (node: Admin) => {
     const { groups, mayHideGroups } = await node.listTopicGroups({ topic, partition: 0 });
     return [...groups.map(({ groupId, offset, lag }) => `${groupId} ${offset} ${lag}`), mayHideGroups];
   };

@@ -57,7 +57,7 @@ test('config changes show no values, no topic that the user may not describe, an
   const admin = adminOf('admin');
   const onCluster = aclOf('cluster', 'kafka-cluster', 'describe');
   const forBob = aclOf('topic', 'orders', 'describe', { principal: 'User:bob' });
-  await admin.createAcls({ acls: [onCluster, aclOf('topic', 'orders', 'describe'), forBob] });
+  await admin.createAcls([onCluster, aclOf('topic', 'orders', 'describe'), forBob]);
   for (const topic of ['orders', 'salaries']) await admin.alterTopic({ topic, set: { 'retention.ms': '86400123' } });
   await admin.alterSettings({ set: { 'connections-max': '9876' } });
   const changesOf = async (user: string) =>

@@ -1,7 +1,7 @@
 // Searches on a secured cluster whose partitions have one replica each, so that most are read through another node.
 
 import { type Client, connect, type ProducerRecord } from '@millrace/client';
-import { type AdminApi, type AdminRequest, adminClient, type SearchPage } from '@millrace/client/admin';
+import { type Admin, type AdminRequest, adminClient, type SearchPage } from '@millrace/client/admin';
 import { schemaTypes } from '@millrace/client/internal/registry/schema';
 import { schemaRegistry } from '@millrace/client/registry';
 import fc from 'fast-check';
@@ -23,7 +23,7 @@ type Request = AdminRequest<'searchRecords'>;
 let cluster: ProcessCluster;
 let client: Client;
 let auth: StaticAuth;
-let admin: AdminApi;
+let admin: Admin;
 const startMs = Date.now() - 86_400_000;
 const directions = ['forward', 'backward'] as const;
 
@@ -180,7 +180,7 @@ test('a request reads a bounded amount, counts against the read quota, and retur
   expect(records).toMatchObject([{ offset: 7, truncated: true, value: { size: (9 << 20) + 8 } }]);
 
   await client.admin.createAcls([aclOf('topic', 'large', 'read')]);
-  await admin.setQuotas({ entity: { user: 'alice' }, values: { consumer_byte_rate: 100_000 } });
+  await admin.setQuotas({ user: 'alice' }, { consumer_byte_rate: 100_000 });
   const alice = adminAs(userAuth('alice'));
   const attempt = () => alice.searchRecords({ topic: 'large', query: 'key=none' }).catch(({ code }) => code);
   await expect.poll(attempt, patience).toBe('quota-exceeded');
@@ -248,7 +248,7 @@ test.each(directions)('records that are deleted during a %s search are reported 
     [...'abcdefghij'].map((key) => ({ key, value: '' })),
   );
   const { cursor } = await admin.searchRecords({ topic, direction, limit: 2 });
-  await admin.deleteRecords({ topic, before: { offset: 5 } });
+  await admin.trimTopic({ topic, before: { offset: 5 } });
   const { keys, gaps, isComplete } = await search({ topic, direction, cursor, limit: 2 });
   const [rest, first] = direction === 'forward' ? ['fghij', 2] : ['hgf', 0];
   expect([keys.join(''), isComplete]).toEqual([rest, false]);
@@ -328,7 +328,7 @@ test('with a node down, the other partitions are searched and the result says wh
     6,
     Array.from({ length: 60 }, (_, index) => ({ partition: index % 6, key: `${index}`, value: '', timestamp: startMs + index })),
   );
-  const lost = (await admin.describeTopic({ topic: 'halved' })).partitions
+  const lost = (await admin.describeTopic('halved')).partitions
     .filter(({ leaderId }) => leaderId === 3)
     .map(({ partition }) => partition);
   const { cursor } = await admin.searchRecords({ topic: 'halved', limit: 1 });

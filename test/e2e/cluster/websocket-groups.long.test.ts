@@ -2,6 +2,7 @@ import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { freeze } from '../../support/freeze.js';
+import { adminMessage, adminResponseOf } from '../../support/gateway/admin-message.js';
 import { openClient, outcomeOf, WebSocketMember } from '../../support/groups/websocket-member.js';
 import { killAll } from '../../support/node-process.mjs';
 
@@ -24,8 +25,8 @@ async function startGroup(sessionTimeoutMs: number) {
     cluster.gateways.map((gateway) => WebSocketMember.join(gateway, { groupId: 'g', topics: ['t'] })),
   );
   await expect.poll(() => all.map(({ owned }) => owned.length), { timeout: 30_000 }).toEqual([2, 2, 2]);
-  const described = await client.request({ describeGroup: { groupId: 'g' } });
-  const coordinatorId = described.body === 'describeGroup' ? described.describeGroup.coordinatorId : expect.unreachable();
+  const described = await client.request(adminMessage('describeGroup', { group: 'g' }));
+  const { coordinatorId = expect.unreachable() } = adminResponseOf(described) as { coordinatorId?: number };
   client.close();
   const local = all[coordinatorId - 1] as WebSocketMember;
   return { cluster, coordinatorId, local, others: all.filter((member) => member !== local) };

@@ -6,6 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { encodeAssignment } from '../../../ts/coordinator/groups/records/consumer-protocol.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { adminMessage } from '../../support/gateway/admin-message.js';
 import { Consumer, newest } from '../../support/groups/consumer.js';
 import { at, openClient, outcomeOf, WebSocketMember } from '../../support/groups/websocket-member.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
@@ -307,9 +308,8 @@ describe('hostile input', () => {
   const committing = (offset: object, fields = {}) => ({
     commitOffsets: { groupId, offsets: [{ ...at('t-0', 1), ...offset }], ...fields },
   });
-  const resetting = (fields: object) => ({
-    resetGroupOffsets: { groupId, topics: [{ topic: 't' }], to: { end: {} }, ...fields },
-  });
+  const resetting = (fields: object) =>
+    adminMessage('resetGroupOffsets', { group: groupId, topics: [{ topic: 't' }], to: 'latest', ...fields });
   const manyTopics = Array.from({ length: 20_000 }, (_, index) => ({ topic: `t${index}` }));
   const rejected: Readonly<Record<string, readonly Draft<ClientMessage>[]>> = {
     'invalid-request': [
@@ -323,14 +323,16 @@ describe('hostile input', () => {
       committing({ topic: long, position: undefined }),
       committing({ position: { offset: 1, leaderEpoch: uint32Max } }),
       { fetchOffsets: { groupId: long } },
-      { describeGroup: {} },
-      { describeGroup: { groupId: long } },
-      { deleteGroup: { groupId: long } },
-      resetting({ groupId: '' }),
-      resetting({ groupId: long }),
+      adminMessage('describeGroup'),
+      adminMessage('describeGroup', { group: '\ud800' }),
+      adminMessage('describeGroup', []),
+      adminMessage('describeGroup', { group: long }),
+      adminMessage('deleteGroup', { group: long }),
+      resetting({ group: '' }),
+      resetting({ group: long }),
       resetting({ to: undefined }),
       resetting({ to: {} }),
-      resetting({ to: undefined, shiftBack: uint64Max }),
+      resetting({ to: { shift: -uint64Max } }),
     ],
     'invalid-regular-expression': [joining({ pattern: long }), joining({ pattern: '((a{999}){999}){999}' })],
     'unsupported-assignor': [joining({ assignor: long }), joining({ assignor: '😀'.repeat(9_999) })],
@@ -342,7 +344,7 @@ describe('hostile input', () => {
     'unknown-partition': [committing({ partition: uint32Max }), resetting({ topics: [{ topic: 't', partitions: [uint32Max] }] })],
     'stale-topic-id': [committing({ position: { offset: 1, topicId: new Uint8Array(3) } })],
     'offset-out-of-range': [committing({ position: { offset: uint64Max } })],
-    'limit-exceeded': [{ describeGroup: { groupId: '\0'.repeat(200_000) } }],
+    'limit-exceeded': [adminMessage('describeGroup', { group: '\0'.repeat(200_000) })],
   };
 
   test.each([1, 2, 3])('invalid requests through node %i get short, specific errors and create no group', async (nodeId) => {

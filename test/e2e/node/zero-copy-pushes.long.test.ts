@@ -3,6 +3,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { adminMessage } from '../../support/gateway/admin-message.js';
 import { Client } from '../../support/gateway/client.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
@@ -159,7 +160,7 @@ test('a deleted topic’s files are removed although a stalled subscriber holds 
   slow.stall();
   await new Promise((resolve) => setTimeout(resolve, 300));
   const before = segmentsIn(data);
-  await producer.request({ deleteTopic: { name: topic } });
+  await producer.request(adminMessage('deleteTopic', { topic }));
   // Fill the journal of every shard, to reach the one that held the topic. Consecutive partitions are on consecutive shards.
   const partitions = readdirSync(join(data, 'journal')).length;
   await producer.request({ createTopic: { name: 'other', partitions } });

@@ -1,5 +1,8 @@
 import { AuthenticationError, AuthorizationError } from '@millrace/client';
-import { type AdminApi, adminClient } from '@millrace/client/admin';
+import { type Admin, adminClient } from '@millrace/client/admin';
+import { restTransport } from '@millrace/client/internal/admin/client';
+import { createAdmin } from '@millrace/client/internal/admin/methods';
+import { sendWith } from '@millrace/client/internal/http/client';
 import { adminOperations } from '@millrace/protocol/admin/operations/index';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -11,7 +14,7 @@ type Responses = Record<string, { content: Record<string, { schema: object }> }>
 
 let node: RunningNode;
 /** A super user's client, which checks each response against the node's OpenAPI document. */
-let admin: AdminApi;
+let admin: Admin;
 
 beforeAll(async () => {
   node = await startSecuredNode(['--offsets-topic-num-partitions', '1']);
@@ -19,19 +22,17 @@ beforeAll(async () => {
   const { paths } = body as { paths: Record<string, Record<string, { responses: Responses }>> };
   const ajv = new Ajv2020({ allowUnionTypes: true, validateFormats: false });
   // The first address is dead.
-  const methods = Object.entries(adminClient(['127.0.0.1:1', node.url], { auth: userAuth('admin') })).map(([name, call]) => {
+  const transport = restTransport(['127.0.0.1:1', node.url], { auth: userAuth('admin') }, sendWith(fetch));
+  const call: typeof transport.call = async (name, request) => {
     const { route = '', status = 200 } = adminOperations[name] ?? {};
     const [method = '', path = ''] = route.split(' ');
     const schema = paths[path]?.[method.toLowerCase()]?.responses[status]?.content['application/json']?.schema ?? false;
-    const checked = async (request: unknown) => {
-      const response = await call(request);
-      expect(ajv.validate(schema, response ?? {}), `${name}: ${ajv.errorsText()}`).toBe(true);
-      return response;
-    };
-    return [name, checked];
-  });
-  admin = Object.fromEntries(methods);
-  await admin.createTopic({ name: 'orders', partitions: 2, configs: { 'retention.ms': 60_000 } });
+    const response = await transport.call(name, request);
+    expect(ajv.validate(schema, response ?? {}), `${name}: ${ajv.errorsText()}`).toBe(true);
+    return response;
+  };
+  admin = createAdmin({ call }, {} as never);
+  await admin.createTopic('orders', { partitions: 2, configs: { 'retention.ms': '60000' } });
 });
 afterAll(() => node.kill('SIGKILL'));
 
@@ -41,7 +42,7 @@ test('describes the cluster and the node, and changes the log level', async () =
   expect(await admin.describeUsage()).toMatchObject({ nodes: [{ nodeId: 1 }] });
   await admin.setLogLevel({ level: 'warn' });
   expect(await admin.describeNode()).toMatchObject({ nodeId: 1, logLevel: 'warn' });
-  expect(await admin.describeTopic({ topic: 'orders' })).toMatchObject({ partitions: [{ highWatermark: 0 }, {}] });
+  expect(await admin.describeTopic('orders')).toMatchObject({ usage: [{ highWatermark: 0 }, {}] });
 });
 
 test('a single node may not stop, and cannot have three voters', async () => {
@@ -80,13 +81,13 @@ test('reaches the mirror and backup services', async () => {
 test('a user may call what its ACLs allow, with a password or a token', async () => {
   const alice = adminClient(node.url, { auth: userAuth('alice') });
   await expect(alice.describeRebalance()).rejects.toBeInstanceOf(AuthorizationError);
-  await admin.createAcls({ acls: [{ resourceType: 'cluster', principal: 'User:alice', operation: 'describe' }] });
+  await admin.createAcls([{ resourceType: 'cluster', principal: 'User:alice', operation: 'describe' }]);
   const withToken = adminClient(node.url, { auth: { token: async () => (await alice.issueToken()).token } });
   await expect.poll(() => withToken.describeRebalance()).toMatchObject({ isRunning: false });
   await expect(withToken.startScrub()).rejects.toBeInstanceOf(AuthorizationError);
   await expect(adminClient(node.url).describeCluster()).rejects.toBeInstanceOf(AuthenticationError);
-  await admin.setQuotas({ entity: { user: 'bob' }, values: { producer_byte_rate: 1024 } });
-  expect((await admin.listQuotas()).quotas).toContainEqual({ entity: { user: 'bob' }, values: { producer_byte_rate: 1024 } });
+  await admin.setQuotas({ user: 'bob' }, { producer_byte_rate: 1024 });
+  expect(await admin.listQuotas()).toContainEqual({ entity: { user: 'bob' }, values: { producer_byte_rate: 1024 } });
 });
 
 test("an invalid request throws the node's message, which names the field", async () => {

@@ -27,7 +27,7 @@ beforeAll(async () => {
   data = join(await newDirectory(), 'data');
   node = await startSecuredNode(twoShards, data);
   await setAcls(await connectAs(node.kafka, 'admin'), [aclOf('cluster', 'kafka-cluster', 'all', { principal: 'User:bob' })]);
-  await adminAs('admin').createTopic({ name: 'prices' });
+  await adminAs('admin').createTopic('prices');
 });
 
 test('neither permissions on the cluster nor a scoped token of a super user suffice to change the super users', async () => {

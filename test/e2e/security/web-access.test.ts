@@ -5,6 +5,7 @@ import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/users
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { adminMessage } from '../../support/gateway/admin-message.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
@@ -43,7 +44,7 @@ describe('on a secured node', () => {
     expect((await logIn(node.gateway, { token: 'x'.repeat(40_000) })).closed?.code).toBe(1009);
     const hasty = await dial(node.gateway);
     void hasty.request(helloWith({ username: 'admin', password: 'wrong' }));
-    void hasty.request({ deleteTopic: { name: 'prices' } });
+    void hasty.request(adminMessage('deleteTopic', { topic: 'prices' }));
     await hasty.until(() => hasty.closed !== undefined);
     expect(hasty.messages.map(({ body }) => body)).toEqual(['error']);
     expect(node.log.join()).not.toContain(password);

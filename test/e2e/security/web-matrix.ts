@@ -1,6 +1,8 @@
+import { adminOperations } from '@millrace/protocol/admin/operations/index';
 import type { Acl } from '@millrace/protocol/security/acl';
 import { beforeAll, expect, test } from 'vitest';
 import { requestNames } from '../../../ts/gateway/websocket/messages/names.js';
+import { adminResponseOf } from '../../support/gateway/admin-message.js';
 import type { Client } from '../../support/gateway/client.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';
 import type { RunningNode } from '../../support/node-process.mjs';
@@ -18,7 +20,8 @@ interface Sender {
   readonly socket: Client;
 }
 
-const titleOf = ({ request }: WebCase) => (typeof request === 'string' ? request : (Object.keys(request)[0] ?? ''));
+const titleOf = ({ request }: WebCase) =>
+  typeof request === 'string' ? request : (('admin' in request ? request.admin?.operation : Object.keys(request)[0]) ?? '');
 const denialsIn = (response: unknown) => errorNamesIn(response).filter((name) => name.endsWith('-authorization-failed'));
 
 function expectDenied(each: WebCase, need: Acl, response: unknown): void {
@@ -39,7 +42,7 @@ export function testWebMatrix(options: readonly string[]): void {
 
   const senderWith = async (auth?: StaticAuth): Promise<Sender> => ({ auth, socket: await logIn(node.gateway, auth) });
   const send = ({ auth, socket }: Sender, { request, json }: WebCase): Promise<unknown> =>
-    typeof request === 'string' ? rest(node.url, auth, request, json) : socket.request(request);
+    typeof request === 'string' ? rest(node.url, auth, request, json) : socket.request(request).then(adminResponseOf);
 
   beforeAll(async () => {
     node = await startSecuredNode([
@@ -69,7 +72,8 @@ export function testWebMatrix(options: readonly string[]): void {
   test('every WebSocket request and every HTTP route has a case', async () => {
     const titles = cases.map(titleOf);
     // Credit has no response, and concerns only a subscription that was authorized.
-    expect(requestNames.filter((name) => !titles.includes(name))).toEqual(['credit']);
+    const names = requestNames.flatMap((name) => (name === 'admin' ? Object.keys(adminOperations) : name));
+    expect(names.filter((name) => !titles.includes(name))).toEqual(['credit']);
     const { paths } = (await rest(node.url, undefined, 'GET /openapi.json')).body as { paths: Record<string, object> };
     const routes = Object.entries(paths).flatMap(([path, item]) =>
       Object.keys(item).map((method) => `${method.toUpperCase()} ${path}`),
@@ -143,7 +147,7 @@ export function testWebMatrix(options: readonly string[]): void {
   test('a client with exactly the permissions of a request is served', async () => {
     const before = await state();
     // Listing connections takes a second. Revoking tokens would end this test's logins, so administration.test.ts does that.
-    const skipped = ['GET /api/v1/connections', 'revokeTokens', 'DELETE /api/v1/tokens'];
+    const skipped = ['GET /api/v1/connections', 'listConnections', 'revokeTokens', 'DELETE /api/v1/tokens'];
     for (const each of cases.filter((candidate) => !skipped.includes(titleOf(candidate)))) {
       await setAcls(admin, each.needs);
       const response = await send(alice, each);

@@ -5,6 +5,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { leaderWaitMs } from '../../../ts/gateway/partitions/leader-waits.js';
 import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/remote-shard.js';
 import { noNode } from '../../../ts/model/cluster.js';
+import { adminMessage, adminResponseOf } from '../../support/gateway/admin-message.js';
 import type { Client } from '../../support/gateway/client.js';
 import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
 import { metricsOf, valuesBy } from '../../support/metrics.js';
@@ -402,9 +403,11 @@ test('a resumed subscription starts without a partition that stays offline, and 
 test('a topic is described from all its leaders, without the partition that is offline', async () => {
   const client = await start([1, noNode, 3]);
   await write(client, 'a', 2);
-  expect(await client.request({ describeTopic: { name: 't' } })).toMatchObject({
-    describeTopic: { usage: [{ partition: 0 }, { partition: 2, highWatermark: 1, followers: [{ nodeId: 9, lag: 1 }] }] },
+  const described = adminResponseOf(await client.request(adminMessage('describeTopic', { topic: 't' })));
+  expect(described).toMatchObject({
+    partitions: [{ highWatermark: 0 }, {}, { highWatermark: 1, followers: [{ nodeId: 9, lag: 1 }] }],
   });
+  expect(described).not.toHaveProperty('partitions.1.highWatermark');
 });
 
 test('a subscription to a remote partition ends when the topic is deleted', async () => {

@@ -52,7 +52,7 @@ test('an unknown topic fails immediately unless this client just created it', as
   const topic = server.topic('lagging');
   server.topics.delete('lagging');
   const describing = admin.describeTopic('lagging');
-  await until(() => server.requests.filter((body) => body === 'describeTopic').length > 2);
+  await until(() => server.requests.filter((body) => body === 'admin').length > 3);
   server.topics.set('lagging', topic);
   expect((await describing).name).toBe('lagging');
 

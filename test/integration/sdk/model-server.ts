@@ -44,7 +44,7 @@ export class ModelServer {
   partitionsDefault = 3;
   isAutoCreating = true;
   isUp = true;
-  features = ['filters'];
+  features = ['filters', 'admin'];
   /** 0 stands for no time. */
   nowMs = () => 0;
   /** When true, all messages from the server are dropped. */
@@ -165,6 +165,32 @@ export class ModelServer {
     });
   }
 
+  #operate(operation: string, { name = '', topic: given = '', partitions = 0, validateOnly = false }): object | ErrorName {
+    const topicName = given || name;
+    if (operation === 'describeCluster')
+      return { clusterId: this.clusterId, controllerId: 1, nodes: [{ nodeId: 1, gateway: 'model:1' }] };
+    if (operation === 'describeNode') return { nodeId: 1, version: 'model', isReady: true };
+    const isNew = operation === 'createTopic';
+    if (isNew && this.topics.has(name)) return 'topic-exists';
+    const topic = isNew ? new ModelTopic(partitions || this.partitionsDefault) : this.topics.get(topicName);
+    if (topic === undefined) return 'unknown-topic';
+    if (isNew && !validateOnly) this.topics.set(name, topic);
+    if (operation === 'deleteTopic') this.replace(topicName);
+    if (operation === 'createPartitions') this.grow(topicName, partitions);
+    const partitionStatuses = description(topicName, topic).partitions;
+    const summary = { name: topicName, topicId: Buffer.from(topic.topicIdBytes).toString('hex'), durability: 'fsync' };
+    if (operation !== 'describeTopic') return { ...summary, partitionStatuses };
+    return {
+      ...summary,
+      partitions: topic.partitions.map(({ logStart, end }, index) => ({
+        ...partitionStatuses[index],
+        logStart,
+        highWatermark: end,
+      })),
+      configs: [{ name: 'retention.ms', value: '604800000', source: 'default' }, ...topic.configs],
+    };
+  }
+
   administer(message: ClientMessage): Draft<ServerMessage> {
     this.requests.push(message.body);
     const intercepted = this.intercept(message);
@@ -179,31 +205,18 @@ export class ModelServer {
         if (!validateOnly) this.topics.set(name, topic);
         return { createTopic: { topic: description(name, topic) } };
       }
-      case 'deleteTopic':
-        this.replace(message.deleteTopic.name);
-        return { deleteTopic: {} };
-      case 'addPartitions': {
-        const { name, partitions } = message.addPartitions;
-        this.grow(name, partitions);
-        return { addPartitions: { topic: description(name, this.topic(name)) } };
+      case 'admin': {
+        const response = this.#operate(message.admin.operation, JSON.parse(new TextDecoder().decode(message.admin.json)));
+        return typeof response === 'string'
+          ? { error: wireError(response) }
+          : { admin: { json: Buffer.from(JSON.stringify(response)) } };
       }
-      case 'alterTopic':
-        return { alterTopic: {} };
       case 'describeTopic': {
         const topic = this.topics.get(message.describeTopic.name);
         if (topic === undefined) return { error: wireError('unknown-topic') };
-        const usage = topic.partitions.map(({ logStart, end }, partition) => ({
-          partition,
-          logStartOffset: logStart,
-          highWatermark: end,
-        }));
         const configs = [{ name: 'retention.ms', value: '604800000' }, ...topic.configs];
-        return { describeTopic: { topic: description(message.describeTopic.name, topic), configs, usage } };
+        return { describeTopic: { topic: description(message.describeTopic.name, topic), configs } };
       }
-      case 'describeCluster':
-        return { describeCluster: { clusterId: this.clusterId, controllerId: 1, nodes: [{ nodeId: 1, gateway: 'model:1' }] } };
-      case 'describeNode':
-        return { describeNode: { nodeId: 1, version: 'model', isReady: true } };
       case 'listOffsets': {
         const { topic: name, at } = message.listOffsets;
         if (!this.topics.has(name)) return { error: wireError('unknown-topic') };

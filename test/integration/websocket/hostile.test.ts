@@ -26,6 +26,7 @@ import { Budget } from '../../../ts/gateway/websocket/message-assembler.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
 import { noServices } from '../../../ts/model/services.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
+import { adminMessage } from '../../support/gateway/admin-message.js';
 import { quietAuthorization } from '../../support/gateway/authorization.js';
 import { cursorOptions, keyReads } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
@@ -131,6 +132,7 @@ class Harness implements Socket {
       true,
     );
     this.connection = new Connection(this, {
+      routePortsFor: () => ({ operations: this.connection.operations, sizeMax: 1 << 20 }) as never,
       heldMessages: new Budget(0),
       scheduler: quietScheduler({ cluster, clock }),
       operations: {
@@ -248,7 +250,8 @@ const body: fc.Arbitrary<Draft<ClientMessage>> = fc.oneof(
     { hello: { version: 1 } },
     { ping: {} },
     { allocateProducer: {} },
-    { describeNode: {} },
+    adminMessage('describeNode'),
+    adminMessage('constructor'),
     {},
   ),
   fc
@@ -285,9 +288,12 @@ const body: fc.Arbitrary<Draft<ClientMessage>> = fc.oneof(
   fc.record({ topic: name, partitions: fc.array(number, { maxLength: 3 }), at: start }).map((listOffsets) => ({ listOffsets })),
   fc.record({ topics: fc.array(name, { maxLength: 3 }), createMissing: fc.boolean() }).map((metadata) => ({ metadata })),
   fc.record({ name, partitions: fc.nat(3), validateOnly: fc.boolean() }).map((createTopic) => ({ createTopic })),
-  name.map((each) => ({ deleteTopic: { name: each } })),
-  fc.record({ name, partitions: fc.nat(4), validateOnly: fc.boolean() }).map((addPartitions) => ({ addPartitions })),
-  fc.constant({ listTransactions: {} }),
+  name.map((each) => adminMessage('deleteTopic', { topic: each })),
+  fc
+    .record({ name, partitions: fc.nat(4), validateOnly: fc.boolean() })
+    .map(({ name: topic, ...rest }) => adminMessage('createPartitions', { topic, ...rest })),
+  fc.constant(adminMessage('listTransactions')),
+  name.map((each) => adminMessage('describeTopic', { topic: each })),
   name.map((each) => ({ describeTopic: { name: each } })),
 );
 

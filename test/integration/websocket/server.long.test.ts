@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { adminMessage, adminResponseOf } from '../../support/gateway/admin-message.js';
 import { Client } from '../../support/gateway/client.js';
 import { batchOf, TestGateway } from '../../support/gateway/test-gateway.js';
 
@@ -22,8 +23,8 @@ test('delivers every record once to thousands of subscribers, and cleans up when
   await producer.until(() => true);
   for (let tries = 0; server.gateway.web.connectionsCount > 1 && tries < 10_000; tries++)
     await new Promise((resolve) => setImmediate(resolve));
-  const described = await producer.request({ describeNode: {} });
-  expect(described).toMatchObject({ describeNode: { connections: 1, subscriptions: 0 } });
+  const described = await producer.request(adminMessage('describeNode'));
+  expect(adminResponseOf(described)).toMatchObject({ connections: 1, subscriptions: 0 });
   await producer.produce('t', batchOf(['last']));
   producer.close();
 });

@@ -5,6 +5,7 @@ import { encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { afterEach, expect, test } from 'vitest';
 import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
+import { adminMessage, adminResponseOf } from '../../support/gateway/admin-message.js';
 import { Client } from '../../support/gateway/client.js';
 import { batchOf, TestGateway } from '../../support/gateway/test-gateway.js';
 
@@ -318,21 +319,19 @@ test('serves offset lookups by time, topic administration, producer ids and the 
       ],
     },
   });
-  expect(await client.request({ addPartitions: { name: 't', partitions: 3 } })).toMatchObject({ body: 'addPartitions' });
-  expect(await client.request({ alterTopic: { name: 't', set: { 'retention.ms': '5' } } })).toMatchObject({
-    body: 'alterTopic',
-  });
+  const call = async (operation: string, request = {}) => adminResponseOf(await client.request(adminMessage(operation, request)));
+  expect(await call('createPartitions', { topic: 't', partitions: 3 })).toMatchObject({ partitions: 3 });
+  expect(await call('alterTopicConfigs', { topic: 't', set: { 'retention.ms': '5' } })).toEqual({});
+  expect(await call('describeTopic', { topic: 't' })).toMatchObject({ partitions: [{ highWatermark: 2 }, {}, {}] });
   const described = await client.request({ describeTopic: { name: 't' } });
   expect(described).toMatchObject({
-    describeTopic: { usage: [{ highWatermark: 2 }, {}, {}], configs: [{ name: 'retention.ms', value: '5', source: 2 }] },
+    describeTopic: { configs: [{ name: 'retention.ms', value: '5', source: 2 }] },
   });
   expect(await client.request({ allocateProducer: {} })).toMatchObject({ allocateProducer: { producerId: 1 } });
   expect(await client.request({ allocateProducer: {} })).toMatchObject({ allocateProducer: { producerId: 2 } });
-  expect(await client.request({ describeNode: {} })).toMatchObject({
-    describeNode: { isReady: true, shards: 1, connections: 1, diskFree: 8 },
-  });
-  expect(await client.request({ deleteTopic: { name: 't' } })).toMatchObject({ body: 'deleteTopic' });
-  expect(errorOf(await client.request({ deleteTopic: { name: 't' } }))).toBe('unknown-topic');
+  expect(await call('describeNode')).toMatchObject({ isReady: true, shards: 1, connections: 1, diskFree: 8 });
+  expect(await call('deleteTopic', { topic: 't' })).toHaveProperty('topicId');
+  expect(errorOf(await client.request(adminMessage('deleteTopic', { topic: 't' })))).toBe('unknown-topic');
 });
 
 test.each([

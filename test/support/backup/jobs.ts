@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { AdminApi, BackupJob } from '@millrace/client/admin';
+import type { Admin, BackupJob } from '@millrace/client/admin';
 import { newDirectory } from '../directory.js';
 
 /** Writes a file for --backup-encryption-key-file. */
@@ -12,14 +12,14 @@ export async function newKeyFile(): Promise<{ readonly path: string; readonly ke
 }
 
 /** Waits until a job has ended, in whatever state. */
-export async function endOf(admin: AdminApi, starting: BackupJob | Promise<BackupJob>): Promise<BackupJob> {
+export async function endOf(admin: Admin, starting: BackupJob | Promise<BackupJob>): Promise<BackupJob> {
   let job = await starting;
   while (job.state === 'running') job = await admin.describeBackupJob({ id: job.id, waitMs: 10_000 });
   return job;
 }
 
 /** Waits until a job has ended, and throws its error unless it has succeeded. */
-export async function successOf(admin: AdminApi, starting: BackupJob | Promise<BackupJob>): Promise<BackupJob> {
+export async function successOf(admin: Admin, starting: BackupJob | Promise<BackupJob>): Promise<BackupJob> {
   const job = await endOf(admin, starting);
   if (job.state !== 'succeeded') throw new Error(job.error ?? job.state);
   return job;

@@ -1,9 +1,11 @@
 // What each WebSocket request and HTTP route needs, written independently of the gateway's own rules.
 
+import { adminOperations } from '@millrace/protocol/admin/operations/index';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Acl, AclOperation } from '@millrace/protocol/security/acl';
+import { adminMessage } from '../gateway/admin-message.js';
 import { aclOf } from './kafka-acls.js';
 import type { Resources } from './kafka-cases.js';
 import { batchWith } from './web-clients.js';
@@ -39,11 +41,10 @@ const backupRequests = Object.entries({
 export const publicRoutes = ['GET /healthz', 'GET /readyz', 'GET /openapi.json', 'GET /api/v1/identity'];
 
 export function webSocketCases(resources: Resources): readonly WebCase[] {
-  const { group: groupId, consumerGroup, shareGroup, transactionalId, doomedGroup, doomedTopics, newTopics } = resources;
+  const { group: groupId, consumerGroup, shareGroup, transactionalId, newTopics } = resources;
   const { name: topic, topicId } = resources.topic;
   const [read, write, describe] = [onTopic(topic, 'read'), onTopic(topic, 'write'), onTopic(topic, 'describe')];
   const transact = aclOf('transactional-id', transactionalId, 'write');
-  const describeTransaction = aclOf('transactional-id', transactionalId, 'describe');
   const entriesFor = (name: string) => [{ topic: name, partition: 0, batch: batchWith('a') }];
   const offsets = [{ topic, partition: 0, position: { offset: 1 } }];
   const key = Buffer.from('other');
@@ -54,11 +55,6 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
   return [
     needing({ ping: {} }),
     needing({ refreshLogin: { token: 'invalid' } }),
-    needing({ issueToken: {} }),
-    needing({ issueToken: { subject: 'ann', scope: {} } }),
-    needing({ revokeSubject: { subject: 'ann' } }),
-    needing({ revokeSubject: { user: 'dave', all: true } }, onCluster('alter')),
-    needing({ revokeSubject: { subject: 'ann', user: 'bob' } }, onCluster('alter')),
     needing({ produce: { entries: entriesFor(topic) } }, write),
     needing({ produce: { entries: entriesFor(topic), transactionalId } }, transact, write),
     needing({ produce: { entries: entriesFor(written) } }, onTopic(written, 'write'), onTopic(written, 'create')),
@@ -76,24 +72,12 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ metadata: { topics: [looked], createMissing: true } }, onTopic(looked, 'describe'), onTopic(looked, 'create')),
     listing({ metadata: {} }, topic, describe),
     needing({ createTopic: { name: newTopics[0] } }, onTopic(newTopics[0], 'create')),
-    needing({ deleteTopic: { name: doomedTopics[0].name } }, onTopic(doomedTopics[0].name, 'delete')),
-    needing({ addPartitions: { name: topic, partitions: 2 } }, onTopic(topic, 'alter')),
-    needing({ alterTopic: { name: topic, set: { 'retention.ms': '1000000' } } }, onTopic(topic, 'alter-configs')),
     listing({ describeTopic: { name: topic } }, 'retention.ms', describe, onTopic(topic, 'describe-configs')),
-    needing({ describeNode: {} }, onCluster('describe')),
-    needing({ describeCluster: {} }, onCluster('describe')),
-    needing({ electLeaders: {} }, onCluster('alter')),
-    needing({ listQuotas: {} }, onCluster('describe-configs')),
-    needing({ setQuotas: { quotas: { user: 'bystander' } } }, onCluster('alter-configs')),
     needing({ initTransactions: { transactionalId, timeoutMs: 10_000 } }, transact),
     needing({ sendOffsets: { transactionalId, producer, groupId, offsets } }, transact, onGroup(groupId, 'read'), read),
     needing({ endTransaction: { transactionalId, producer } }, transact),
     needing({ fetchOffsets: { groupId, topics: [{ topic }] } }, onGroup(groupId, 'describe'), describe),
     listing({ fetchOffsets: { groupId } }, topic, onGroup(groupId, 'describe'), describe),
-    listing({ listTransactions: { includeIdle: true } }, transactionalId, describeTransaction),
-    needing({ describeTransaction: { transactionalId } }, describeTransaction),
-    needing({ abortTransaction: { transactionalId } }, transact),
-    needing({ abortTransaction: { hanging: { topic } } }, onCluster('alter')),
     needing({ joinGroup: { ...member, topics: [topic] } }, onGroup(consumerGroup, 'read'), describe),
     needing({ groupHeartbeat: { memberId: 'non-member' } }),
     needing({ leaveGroup: { ...member, memberId: 'non-member' } }, onGroup(consumerGroup, 'read')),
@@ -104,12 +88,6 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
       read,
     ),
     needing({ findServer: { topic } }, describe),
-    listing({ listGroups: {} }, groupId, onGroup(groupId, 'describe')),
-    listing({ describeGroup: { groupId } }, topic, onGroup(groupId, 'describe'), describe),
-    needing({ resetGroupOffsets: { groupId, topics: [{ topic }], to: { end: {} } } }, onGroup(groupId, 'read'), read),
-    needing({ describeGroupConfigs: { groupId } }, onGroup(groupId, 'describe-configs')),
-    needing({ alterGroupConfigs: { groupId, set: { 'share.delivery.count.limit': '3' } } }, onGroup(groupId, 'alter-configs')),
-    needing({ deleteGroup: { groupId: doomedGroup } }, onGroup(doomedGroup, 'delete')),
     needing({ joinQueue: { ...worker, topics: [topic] } }, onGroup(shareGroup, 'read'), read),
     needing({ acquire: { memberId: 'non-member' } }),
     needing(
@@ -123,16 +101,21 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
       read,
     ),
     needing({ leaveQueue: worker }, onGroup(shareGroup, 'read')),
-    needing({ listUsers: {} }, onCluster('describe')),
-    needing({ createUser: { name: 'carol', password: 'the first' } }, onCluster('alter')),
-    needing({ setUserPassword: { name: 'carol', password: 'the second' } }, onCluster('alter')),
-    needing({ deleteUser: { name: 'carol' } }, onCluster('alter')),
-    needing({ revokeTokens: {} }, onCluster('alter')),
-    needing({ createAcls: { acls: [read] } }, onCluster('alter')),
-    needing({ listAcls: {} }, onCluster('describe')),
-    needing({ deleteAcls: read }, onCluster('alter')),
-    needing({ explainAccess: read }, onCluster('describe')),
+    ...httpCases(resources).flatMap(asAdminMessage),
   ];
+}
+
+/** The same case on a WebSocket, if its route is that of an admin operation. */
+function asAdminMessage({ request, json, ...needs }: WebCase): readonly WebCase[] {
+  const [target = '', query] = String(request).split('?');
+  const parsed = (text: string) => (/^(\d+|true)$/.test(text) ? JSON.parse(text) : text);
+  return Object.entries(adminOperations).flatMap(([name, { route }]) => {
+    const match = new RegExp(`^${route.replace(/{(\w+)}/g, '(?<$1>[^/]+)')}$`).exec(target);
+    if (match === null) return [];
+    const parameters = [...Object.entries(match.groups ?? {}), ...new URLSearchParams(query)];
+    const fields = Object.fromEntries(parameters.map(([field, text]) => [field, parsed(text)]));
+    return { ...needs, request: adminMessage(name, { ...fields, ...json }) };
+  });
 }
 
 export const firstSchema = { schema: '"int"', guid: '5810b015-8ec4-f806-9984-0d56f2a18e5e' };
@@ -246,6 +229,8 @@ export function httpCases(resources: Resources): readonly WebCase[] {
       onTopic(topic, 'alter'),
       onTopic(topic, 'alter-configs'),
     ),
+    posting(`POST ${path}/partitions`, { partitions: 3 }, onTopic(topic, 'alter')),
+    posting(`PATCH ${path}/configs`, { set: { 'retention.ms': 2_000_000 } }, onTopic(topic, 'alter-configs')),
     posting(`POST ${path}/trim`, { before: { offset: 0 } }, onTopic(topic, 'delete')),
     needing(`DELETE /api/v1/topics/${doomedTopics[0].name}`, onTopic(doomedTopics[0].name, 'delete')),
     posting(`POST ${path}/records`, { records }, write),

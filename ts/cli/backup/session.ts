@@ -2,7 +2,7 @@
 
 import { setMaxListeners } from 'node:events';
 import { AuthorizationError, MillraceError } from '@millrace/client';
-import type { AdminApi } from '@millrace/client/admin';
+import type { Admin } from '@millrace/client/admin';
 import { retry } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { credentialsIn } from '@millrace/common/s3/credentials';
@@ -115,7 +115,7 @@ export function bucketRequestOf(options: BucketOptions, name: 'to' | 'from'): Ba
 export function followJob(
   options: ClientOptions,
   terminal: Terminal,
-  start: (admin: AdminApi) => Promise<BackupJob>,
+  start: (admin: Admin) => Promise<BackupJob>,
   onSuccess: (job: BackupJob, notify: Job['notify']) => ExitReason,
 ): Promise<ExitReason> {
   return withClient(options, terminal, async (_, addresses) => {

@@ -1,29 +1,29 @@
 import { AuthenticationError, AuthorizationError, ConnectionError, MillraceError, ServerError } from '@millrace/client';
-import { type AdminApi, adminClient, type FailedResponse } from '@millrace/client/admin';
+import { type Admin, adminClient, type FailedResponse } from '@millrace/client/admin';
 import { tryParseJson } from '@millrace/common/json';
 import { formatAddress } from '@millrace/common/quantities';
 import type { GatewayAddress } from './bootstrap.js';
 
 /** The admin API of one node. Each call makes one attempt. */
-export function adminAt(address: GatewayAddress): AdminApi {
+export function adminAt(address: GatewayAddress): Admin {
   return withPlainErrors(connectAdmin([address], false));
 }
 
 /** For a command that follows long work: a call tries each address in turn, through restarts and elections of up to 30 s. */
-export function adminAtAny(addresses: readonly GatewayAddress[]): AdminApi {
+export function adminAtAny(addresses: readonly GatewayAddress[]): Admin {
   return withPlainErrors(connectAdmin(addresses, true));
 }
 
-export function connectAdmin(addresses: readonly GatewayAddress[], retry: boolean): AdminApi {
+export function connectAdmin(addresses: readonly GatewayAddress[], retry: boolean): Admin {
   const { ssl = false, auth } = addresses[0] ?? {};
   return adminClient(addresses.map(formatAddress), { ssl, retry, ...(auth && { auth }) });
 }
 
 /** Replaces the SDK's errors, whose hints are for programs and whose codes would make a rejected request a usage error. */
-function withPlainErrors(admin: AdminApi): AdminApi {
+function withPlainErrors(admin: Admin): Admin {
   const methods = Object.entries(admin).map(([name, call]) => [
     name,
-    (request: unknown) => call(request).catch((error: Error) => Promise.reject(plainError(error))),
+    (...values: unknown[]) => call(...values).catch((error: Error) => Promise.reject(plainError(error))),
   ]);
   return Object.fromEntries(methods);
 }

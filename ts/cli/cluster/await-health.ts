@@ -58,7 +58,7 @@ async function check(addresses: readonly GatewayAddress[], requestReport: Reques
   }
   try {
     // The whole report queries every node, so it is requested only at the end.
-    const problems = healthProblems(await adminAt(found).describeCluster());
+    const problems = healthProblems(await adminAt(found).describeCluster({ includeTopics: false }));
     if (problems !== '') return problems;
     const report = await requestReport(found);
     if (report.node.isStarting) return `node ${report.node.nodeId} is starting`;

@@ -56,7 +56,7 @@ export class ClusterPoller {
   /** Asks the current node once, and adds the addresses of the nodes that it names. */
   async learnAddresses(): Promise<ClusterStatus> {
     const current = this.#addresses[0] as GatewayAddress;
-    const status = await adminAt(current).describeCluster();
+    const status = await adminAt(current).describeCluster({ includeTopics: false });
     for (const address of status.nodes.flatMap(({ gateway }) => parseAddress(gateway) ?? [])) {
       const isKnown = this.#addresses.some(({ host, port }) => host === address.host && port === address.port);
       if (!isKnown) this.#addresses = [...this.#addresses, { ...current, ...address }];

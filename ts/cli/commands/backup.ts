@@ -1,6 +1,6 @@
 // The commands that start with `millrace backup`.
 
-import type { AdminApi } from '@millrace/client/admin';
+import type { Admin } from '@millrace/client/admin';
 import { parseDuration } from '@millrace/common/quantities';
 import type { BackupSummary, RestoreResult } from '@millrace/protocol/admin/backup';
 import { findManifests, listBackups, readManifest } from '../../services/backup/bucket/manifest.js';
@@ -196,7 +196,7 @@ export const backupSchedule = defineCommand({
   },
 });
 
-function changeOf(given: Invocation<typeof options>['options']): ((admin: AdminApi) => Promise<void>) | undefined {
+function changeOf(given: Invocation<typeof options>['options']): ((admin: Admin) => Promise<void>) | undefined {
   const { to: url, endpoint, region, every = '1h', keep = 48, verify, rate, now, off, cancel: id } = given;
   if (id !== undefined && (off || now || url !== undefined))
     throw new UsageError('--cancel cannot be combined with --to, --now or --off');

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { AdminApi } from '@millrace/client/admin';
+import type { Admin } from '@millrace/client/admin';
 import { durationText } from '@millrace/common/quantities';
 import { movesPerNodeLimit, partDone, type RebalancePreview, type RebalanceProgress } from '@millrace/protocol/admin/rebalance';
 import type { ExitReason } from '../../model/exit-codes.js';
@@ -66,14 +66,14 @@ export const command = defineCommand({
   },
 });
 
-async function nextStep(admin: AdminApi, { movesCount }: RebalancePreview): Promise<string> {
+async function nextStep(admin: Admin, { movesCount }: RebalancePreview): Promise<string> {
   const { isRunning } = await admin.describeRebalance();
   if (isRunning) return 'a rebalance is running; follow it with --execute, or end it with --stop\n';
   return movesCount === 0 ? '' : 'to run this plan, add --execute\n';
 }
 
 /** The outcome is judged by a new plan, which also covers moves that were skipped and a rebalance that was stopped. */
-async function awaitBalance(admin: AdminApi, plan: RebalancePreview, isJson: boolean, terminal: Terminal): Promise<ExitReason> {
+async function awaitBalance(admin: Admin, plan: RebalancePreview, isJson: boolean, terminal: Terminal): Promise<ExitReason> {
   const startMs = performance.now();
   if (plan.movesCount > 0) terminal.error('millrace: rebalancing; this continues after Ctrl-C, and --stop ends it\n');
   await follow(admin, startMs, terminal);
@@ -89,7 +89,7 @@ async function awaitBalance(admin: AdminApi, plan: RebalancePreview, isJson: boo
   return 'failed';
 }
 
-async function follow(admin: AdminApi, startMs: number, terminal: Terminal): Promise<void> {
+async function follow(admin: Admin, startMs: number, terminal: Terminal): Promise<void> {
   let latest: RebalanceProgress | undefined;
   const snapshot = () => ({
     count: latest?.doneCount ?? 0,

@@ -2,14 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, ElectionResult } from '@millrace/client';
-import type {
-  AdminApi,
-  ClusterVersions,
-  ConnectionUsage,
-  NodeScrubStatus,
-  NodeStatus,
-  ScrubProgress,
-} from '@millrace/client/admin';
+import type { Admin, ClusterVersions, ConnectionUsage, NodeScrubStatus, NodeStatus, ScrubProgress } from '@millrace/client/admin';
 import { durationText, parseAddress } from '@millrace/common/quantities';
 import { noNode } from '../../model/cluster.js';
 import { logLevels } from '../../model/config/log-level.js';
@@ -67,7 +60,7 @@ export const clusterStatus = defineCommand({
 /** Uses REST, because a node that is starting or has been cut off for long accepts no WebSocket client. */
 async function requestReport(address: GatewayAddress): Promise<StatusReport> {
   const admin = adminAt(address);
-  const cluster = await admin.describeCluster();
+  const cluster = await admin.describeCluster({ includeTopics: false });
   // A node of an earlier release has no scrub or no verdict.
   const [node, { nodes: scrub }, verdict] = await Promise.all([
     admin.describeNode(),
@@ -299,7 +292,7 @@ function isBusy({ status }: NodeScrubStatus): boolean {
   return status !== undefined && (status.progress?.isRequested === true || status.repairingCount > 0);
 }
 
-async function untilSettled(admin: AdminApi, first: readonly NodeScrubStatus[], terminal: Terminal) {
+async function untilSettled(admin: Admin, first: readonly NodeScrubStatus[], terminal: Terminal) {
   const startMs = performance.now();
   /** Each node's latest progress. A node that has finished no longer reports any. */
   const seen = new Map<number, ScrubProgress>();

@@ -2,7 +2,7 @@
 
 import { posix } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { AdminApi } from '@millrace/client/admin';
+import type { Admin } from '@millrace/client/admin';
 import type { DriveDescription } from '@millrace/protocol/admin/generated/api';
 import { driveMovesMax, isOffline } from '../../model/drives.js';
 import type { ExitReason } from '../../model/exit-codes.js';
@@ -37,7 +37,7 @@ export const driveList = defineCommand({
     return withGateway(options, terminal, async (address) => {
       const admin = adminAt(address);
       const isWanted = ({ nodeId }: { readonly nodeId: number }) => nodeId === (options.node ?? nodeId);
-      const [all, { nodes }] = await Promise.all([admin.describeDrives(), admin.describeCluster()]);
+      const [all, { nodes }] = await Promise.all([admin.describeDrives(), admin.describeCluster({ includeTopics: false })]);
       if (options.node !== undefined && !nodes.some(isWanted)) throw new UsageError(`the cluster has no node ${options.node}`);
       const drives = all.drives.filter(isWanted);
       const hasReported = (nodeId: number) => drives.some((drive) => drive.nodeId === nodeId && drive.dataSize !== undefined);
@@ -92,7 +92,7 @@ export const driveDrain = defineCommand({
 
 const nameOf = ({ nodeId, path }: Drive) => `the drive ${path} of node ${nodeId}`;
 
-async function followDrain(admin: AdminApi, drive: Drive, terminal: Terminal): Promise<ExitReason> {
+async function followDrain(admin: Admin, drive: Drive, terminal: Terminal): Promise<ExitReason> {
   const startedAt = performance.now();
   let [total, left, reportedAt] = [0, 0, startedAt];
   const now = () => ({

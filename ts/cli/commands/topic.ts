@@ -304,7 +304,7 @@ export const topicTrim = defineCommand({
       if (typeof before === 'object' && 'timestamp' in before)
         terminal.error(`millrace: --before ${options.before} is ${new Date(before.timestamp).toJSON() ?? 'in the far future'}\n`);
       const request = { topic: name, before, partitions, validateOnly: !execute };
-      const trimmed = await adminAt((addresses as Addresses)[0]).deleteRecords(request);
+      const trimmed = await adminAt((addresses as Addresses)[0]).trimTopic(request);
       terminal.out(options.json ? `${JSON.stringify({ dryRun: !execute, ...trimmed })}\n` : formatTrim(trimmed, execute));
       const failures = trimmed.partitions.filter(({ error }) => error !== undefined);
       for (const each of failures) terminal.error(`millrace: ${name} ${each.partition}: ${each.error?.message}\n`);
@@ -313,13 +313,13 @@ export const topicTrim = defineCommand({
   },
 });
 
-function parseBefore(text: string | undefined): AdminRequest<'deleteRecords'>['before'] {
+function parseBefore(text: string | undefined): AdminRequest<'trimTopic'>['before'] {
   if (text === undefined) throw new UsageError('--before is required, such as --before 7d to keep the last seven days');
   const end = parseEnd('--before', text);
   return typeof end === 'object' && 'time' in end ? { timestamp: Number(end.time) } : end;
 }
 
-function formatTrim({ partitions }: AdminResponse<'deleteRecords'>, isExecuted: boolean): string {
+function formatTrim({ partitions }: AdminResponse<'trimTopic'>, isExecuted: boolean): string {
   const rows = partitions.map(({ partition, previousLogStart = 0, logStart }) =>
     logStart === undefined ? [partition, '-', '-', '-'] : [partition, previousLogStart, logStart, logStart - previousLogStart],
   );

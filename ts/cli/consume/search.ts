@@ -1,7 +1,7 @@
 // `millrace consume --search`. The node searches the stored records, and this prints its pages.
 
 import type { Client, Isolation, RecordFilter, StartPosition } from '@millrace/client';
-import type { AdminApi, AdminRequest, FoundRecord, SearchPage } from '@millrace/client/admin';
+import type { Admin, AdminRequest, FoundRecord, SearchPage } from '@millrace/client/admin';
 import { readFrame } from '@millrace/client/internal/registry/framing';
 import type { Inspector } from '@millrace/client/internal/registry/inspector';
 import { bytesOfView } from '@millrace/protocol/admin/found-records';
@@ -33,7 +33,7 @@ const pageCountMax = 1000;
 /** Searches the topics one after the other. The command fails if a part of one could not be read or printed. */
 export async function search(
   client: Client,
-  admin: AdminApi,
+  admin: Admin,
   topics: readonly string[],
   settings: SearchSettings,
   terminal: Terminal,

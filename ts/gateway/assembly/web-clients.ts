@@ -49,6 +49,7 @@ export class WebClients {
         { groupRouting: operations.groupRouting, deadlines, clock },
         { perConnectionMax: settings.limits.subscriptionsMax, totalMax: settings.membersMax },
       ),
+      routePortsFor: (requests) => this.#http.portsFor(requests),
       responses: new ResponseBatcher(),
       server: `millrace/${ports.node.version}`,
       unreadSizeMax: settings.unreadSizeMax,

@@ -154,7 +154,8 @@ export class HttpHandler {
     for (const { route, segments } of this.#patterns) {
       const path = match(segments, given);
       if (path === undefined) continue;
-      if (route.method === method) return this.#refusal(request, route.isForApplications) ?? this.#call(route, request, path);
+      if (route.method === method)
+        return this.#refusal(request, route.isForApplications === true) ?? this.#call(route, request, path);
       allowed.push(route.method);
     }
     if (allowed.length > 0) return notAllowed(allowed, isRegistry);
@@ -169,6 +170,11 @@ export class HttpHandler {
   #refusal({ transport, path }: HttpRequest, isForApplications = false): HttpResponse | undefined {
     const refusal = isForApplications ? undefined : this.#ports.operations.administrationRefusal(transport);
     return refusal && { ...failureAt(path, refusal), status: 403 };
+  }
+
+  /** The dependencies of a request that runs in this queue. */
+  portsFor(requests: RequestQueue): RoutePorts {
+    return { ...this.#ports, records: this.#recordsFor(requests) };
   }
 
   #recordsFor(requests: RequestQueue): RecordViews {

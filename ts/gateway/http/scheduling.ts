@@ -9,11 +9,14 @@ import type { Route } from './route.js';
 
 /** `JSON.stringify` recurses, and runs out of stack after a few thousand levels. */
 const depthMax = 256;
-const tooDeep = `the body has more than ${depthMax} levels of nested JSON`;
+export const tooDeep = `the body has more than ${depthMax} levels of nested JSON`;
 const [quote, backslash, comma, openArray, closeArray, openObject, closeObject] = Buffer.from('"\\,[]{}');
 
 /** Counts the items and levels of a JSON text without parsing it. Stops once it has more than `elementsMax` items. */
-function measureJson(text: Uint8Array, elementsMax: number): { readonly elementsCount: number; readonly isTooDeep: boolean } {
+export function measureJson(
+  text: Uint8Array,
+  elementsMax: number,
+): { readonly elementsCount: number; readonly isTooDeep: boolean } {
   let [elementsCount, depth, isInString] = [0, 0, false];
   for (let at = 0; at < text.length && elementsCount <= elementsMax && depth <= depthMax; at++) {
     const byte = text[at];

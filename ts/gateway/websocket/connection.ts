@@ -13,6 +13,8 @@ import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Batches, DebugLog } from '../../model/ports.js';
 import { Access } from '../authorization/access.js';
 import { isUntrusted } from '../authorization/caller.js';
+import type { RoutePorts } from '../http/route.js';
+import { measureJson } from '../http/scheduling.js';
 import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
 import { ConnectionQueues } from '../queues/connection-queues.js';
@@ -39,9 +41,10 @@ import { closeCodes } from './frames.js';
 import { ConnectionIdentity, type IdentityEvents } from './identity.js';
 import type { Budget } from './message-assembler.js';
 import { toJoinGroup, toJoinQueue } from './messages/access-rules.js';
+import { quotaOfOperation } from './messages/admin.js';
 import { wireEvent } from './messages/event.js';
 import { wireMemberEvent } from './messages/group-members.js';
-import { type MessageContext, wireError } from './messages/handler.js';
+import { type MessageContext, tooMuchUnread, wireError } from './messages/handler.js';
 import type { RequestName } from './messages/names.js';
 import { type AppendResult, wireResult } from './messages/produce.js';
 import { dispatchRequest } from './messages/table.js';
@@ -49,11 +52,11 @@ import type { Flushable, ResponseBatcher } from './response-batcher.js';
 import { closeCodeOf, type Incoming, protocolVersion, Session, type Verdict } from './session.js';
 import { MessageThrottle } from './throttle.js';
 
-const supportedFeatures = ['filters', 'services'];
+const supportedFeatures = ['filters', 'services', 'admin'];
 
 /** Requests that are cheap to start, and then wait or work elsewhere. A visitor's count as this much memory and time. */
 const waitingRequests = {
-  names: new Set<RequestName>(['fetch', 'getRecord', 'listOffsets', 'describeTopic', 'findServer', 'allocateProducer']),
+  names: new Set<RequestName>(['fetch', 'getRecord', 'listOffsets', 'admin', 'findServer', 'allocateProducer']),
   size: 16 << 10,
   costMs: 0.5,
 };
@@ -116,6 +119,7 @@ export interface ConnectionPorts {
   readonly unreadSizeMax: number;
   readonly count: ConnectionCounts;
   readonly log: DebugLog;
+  routePortsFor(requests: RequestQueue): RoutePorts;
   onClosed(connection: Connection): void;
 }
 
@@ -253,7 +257,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   decode(bytes: Uint8Array, elementsMax: number): DecodedRequest {
     const decoded = decodeClientMessage(bytes, elementsMax);
-    const { elementsCount } = decoded;
+    const json = decoded.ok && decoded.value.body === 'admin' ? decoded.value.admin.json : undefined;
+    const elementsCount = decoded.elementsCount + (json ? measureJson(json, elementsMax).elementsCount + (json.length >> 8) : 0);
     const start = () => {
       const { settings } = this.#ports.scheduler;
       if (elementsCount > elementsMax) this.abort({ error: 'limit-exceeded', message: tooManyElements(elementsMax, settings) });
@@ -288,7 +293,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   #admit(message: Request, bytes: Uint8Array): void {
-    const verdict = this.#throttle?.admit(message.body, message.requestId, bytes) ?? 'start';
+    const byteQuota = message.body === 'admin' ? quotaOfOperation(message.admin.operation) : undefined;
+    const verdict = this.#throttle?.admit(message.body, message.requestId, bytes, byteQuota) ?? 'start';
     if (verdict === 'start' || verdict === 'exempt') watchRequest(this.#dispatch(message));
     else if (verdict !== 'held') this.fail(message.requestId, verdict);
     if (verdict !== 'start' && verdict !== 'held') this.onUndelayed(bytes.length);
@@ -345,7 +351,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     return dispatchRequest(this, message, this.#accessFor(message.body));
   }
 
-  #accessFor(request: RequestName): Access {
+  #accessFor(request: string): Access {
     const { principal } = this.identity.caller;
     return new Access(this.operations, { principal, protocol: 'websocket', request, clientId: this.client });
   }
@@ -480,6 +486,23 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   // Implementation of `MessageContext`.
 
+  routeContextFor(operation: string) {
+    return {
+      ...this.#ports.routePortsFor(this.#requests),
+      requests: this.#requests,
+      caller: this.identity.caller,
+      access: this.#accessFor(operation),
+      rejection: undefined,
+      transport: this.transport,
+      host: '',
+      isAbandoned: () => this.flow.isClosed,
+    };
+  }
+
+  chargeSent(size: number, scannedSize: number): void {
+    this.#throttle?.chargeSent(size, scannedSize);
+  }
+
   canSend(size: number): boolean {
     return this.#ports.subscriptions.sendBudget.canSendResponse(this.flow, size);
   }
@@ -527,10 +550,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       return;
     }
     if (!this.canSend(batches.size)) {
-      this.fail(requestId, {
-        error: 'overloaded',
-        message: 'too much unread data is buffered; read earlier responses and retry',
-      });
+      this.fail(requestId, tooMuchUnread);
       return;
     }
     this.#onResponded(requestId);

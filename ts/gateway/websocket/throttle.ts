@@ -77,9 +77,13 @@ export class MessageThrottle implements PushQuota {
    * Decides whether a request starts now, is held, or fails. A produce is charged when it is accepted, which reserves its turn
    * among all connections that share the quota.
    */
-  admit(request: RequestName, requestId: number, bytes: Uint8Array): 'start' | 'exempt' | 'held' | Failure {
+  admit(
+    request: RequestName,
+    requestId: number,
+    bytes: Uint8Array,
+    byteQuota = byteQuotas[request],
+  ): 'start' | 'exempt' | 'held' | Failure {
     if (neverHeld.has(request) || (request === 'queueHeartbeat' && bytes.length <= heartbeatSizeMax)) return 'exempt';
-    const byteQuota = byteQuotas[request];
     const throttle = this.quota.meter?.throttle(byteQuota);
     const mustWait = throttle !== undefined || this.#lanes.has(byteQuota);
     const release = mustWait ? this.#reserve(bytes.length + messageOverhead, throttle, byteQuota) : undefined;

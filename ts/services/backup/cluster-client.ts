@@ -1,5 +1,4 @@
 import { type Admin, type FetchBatchesOptions, MillraceError, type StoredBatches } from '@millrace/client';
-import type { AdminApi } from '@millrace/client/admin';
 import { backoffMs, retry } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import type { ErrorName } from '@millrace/protocol/errors';
@@ -22,11 +21,11 @@ export function isTransient(error: unknown): boolean {
 /** A job's access to the cluster. It waits through elections and restarts for up to two minutes. */
 export class ClusterClient {
   readonly #admin: Admin;
-  readonly #api: AdminApi;
+  readonly #api: Admin;
   readonly #signal: AbortSignal;
 
   /** `api` must not retry by itself. */
-  constructor(admin: Admin, api: AdminApi, signal: AbortSignal) {
+  constructor(admin: Admin, api: Admin, signal: AbortSignal) {
     this.#admin = admin;
     this.#api = api;
     this.#signal = signal;
@@ -41,11 +40,11 @@ export class ClusterClient {
   }
 
   /** Like `call`, for the REST operations that backups need. */
-  request<T>(attempt: (api: AdminApi) => Promise<T>): Promise<T> {
+  request<T>(attempt: (api: Admin) => Promise<T>): Promise<T> {
     return this.call(() => this.requestOnce(attempt));
   }
 
-  requestOnce<T>(attempt: (api: AdminApi) => Promise<T>): Promise<T> {
+  requestOnce<T>(attempt: (api: Admin) => Promise<T>): Promise<T> {
     return attempt(this.#api);
   }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { HttpResponse } from '../http/client.js';
+import type { HttpResponse, Send } from '../http/client.js';
 import { type AdminClientOptions, createAdminClient } from './client.js';
 
 const failure = (status: number, name: string) => ({ status, text: JSON.stringify({ error: { name, message: name } }) });
@@ -8,12 +8,13 @@ const refused = Object.assign(new Error('refused'), { isUnsent: true });
 /** A client whose first attempts have these outcomes. Later ones succeed. */
 function clientWith(outcomes: (HttpResponse | Error)[], options: AdminClientOptions = {}) {
   const sent: string[] = [];
-  const admin = createAdminClient(['a:1', 'b:1'], options, async (url, { method, body }) => {
+  const send: Send = async (url, { method, body }) => {
     sent.push(`${method} ${url} ${body}`);
     const outcome = outcomes.shift() ?? { status: 200, text: '{}' };
     if (outcome instanceof Error) throw outcome;
     return outcome;
-  });
+  };
+  const admin = createAdminClient(['a:1', 'b:1'], options, send, () => expect.unreachable());
   return { admin, sent };
 }
 
@@ -33,7 +34,7 @@ test('a misspelled filter, and a name that would select another route, are not s
   const { admin, sent } = clientWith([]);
   await expect(admin.deleteAcls({ principle: 'User:a' } as never)).rejects.toThrow("did you mean 'principal'?");
   for (const group of ['', '.', '..', undefined as never])
-    await expect(admin.describeGroupConfigs({ group })).rejects.toMatchObject({ code: 'invalid-argument' });
+    await expect(admin.describeGroupConfigs(group)).rejects.toMatchObject({ code: 'invalid-argument' });
   expect(sent).toEqual([]);
 });
 
@@ -60,7 +61,7 @@ test('an unknown topic, and an operation that the node lacks, fail at once', asy
 
 test('without retries, a failure moves the next call to the next address', async () => {
   const { admin, sent } = clientWith([refused], { retry: false });
-  await expect(admin.describeCluster()).rejects.toMatchObject({ code: 'connection-failed' });
-  await admin.describeCluster();
+  await expect(admin.describeNode()).rejects.toMatchObject({ code: 'connection-failed' });
+  await admin.describeNode();
   expect(sent.map((line) => line[11]).join('')).toBe('ab');
 });

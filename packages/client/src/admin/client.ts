@@ -1,9 +1,10 @@
 import { tryParseJson } from '@millrace/common/json';
-import { type AdminApi, adminRoutes } from '@millrace/protocol/admin/generated/api';
+import { type AdminCalls, adminRoutes } from '@millrace/protocol/admin/generated/api';
+import type { AdminRoute } from '@millrace/protocol/admin/route';
 import { type ErrorName, errors } from '@millrace/protocol/errors';
-import { aBoolean, anObject, checkArgument, checkOptions, describe, unknownName } from '../core/arguments.js';
-import type { GatewayAddresses } from '../core/client.js';
+import { aBoolean, checkOptions, describe } from '../core/arguments.js';
 import { errorForName, invalidArgument, type MillraceError, ServerError } from '../core/errors.js';
+import { topicNotFound } from '../core/recent-topics.js';
 import {
   defaultAttemptTimeoutMs,
   HttpClient,
@@ -13,6 +14,9 @@ import {
   type Send,
   wasNotSent,
 } from '../http/client.js';
+import type { Fields } from './arguments.js';
+import type { DataPathMethods } from './data-path.js';
+import { type Admin, type AdminTransport, createAdmin } from './methods.js';
 
 export interface AdminClientOptions extends HttpOptions {
   /** With `false`, each call makes one attempt. A failure still moves the next call to the next address. */
@@ -24,37 +28,62 @@ export interface FailedResponse extends HttpResponse {
   readonly host: string;
 }
 
-type Route = (typeof adminRoutes)[keyof AdminApi] & { readonly timeoutMs?: number };
-type Fields = Readonly<Record<string, unknown>>;
-
 /** By default, a call may take this much longer than one attempt. That outlasts a restart or an election. */
 const retryTimeMs = 20_000;
 
-/** Returns an object with one method for each admin operation. */
-export function createAdminClient(addresses: GatewayAddresses, options: AdminClientOptions, send: Send): AdminApi {
+/** Lends an `Admin` that has a WebSocket. */
+type Connect = (options: HttpOptions) => Promise<{ readonly admin: Admin; close(): unknown }>;
+
+/** Operations use REST. Only a method of the data path calls `connect`, and closes the connection before it returns. */
+export function createAdminClient(
+  addresses: string | readonly string[],
+  options: AdminClientOptions,
+  send: Send,
+  connect: Connect,
+): Admin {
+  const connected = <Name extends keyof DataPathMethods>(name: Name) =>
+    (async (...values: unknown[]) => {
+      const { retry, ...login } = options;
+      const client = await connect(login);
+      return Reflect.apply(client.admin[name], undefined, values).finally(() => client.close());
+    }) as DataPathMethods[Name];
+  return createAdmin(restTransport(addresses, options, send), {
+    ensureTopic: connected('ensureTopic'),
+    deleteRecords: connected('deleteRecords'),
+    importBatches: connected('importBatches'),
+    fetchBatches: connected('fetchBatches'),
+    listOpenTransactions: connected('listOpenTransactions'),
+    listOffsets: connected('listOffsets'),
+    fetchOffsets: connected('fetchOffsets'),
+    commitOffsets: connected('commitOffsets'),
+    ping: connected('ping'),
+  });
+}
+
+export function restTransport(addresses: string | readonly string[], options: AdminClientOptions, send: Send): AdminTransport {
   checkOptions('adminClient', options, { ...httpOptionsShape, retry: aBoolean });
   const { retry = true, requestTimeoutMs } = options;
   const http = new HttpClient(addresses, options, send, { name: 'the node', basePath: '', errorFrom });
-  const call = async (name: string, route: Route, request: Fields) => {
-    checkArgument(name, 'the request', request, anObject);
+  const call = async (name: keyof AdminCalls, request: Fields) => {
+    const route = adminRoutes[name];
     const { path, body } = encode(name, route, request);
     const attemptTimeoutMs = route.timeoutMs ?? defaultAttemptTimeoutMs;
     const timeoutMs = requestTimeoutMs ?? attemptTimeoutMs + (retry ? retryTimeMs : 0);
-    return http.request(route.method, path, body, undefined, {
+    const response = http.request(route.method, path, body, undefined, {
       timeoutMs,
       attemptTimeoutMs: retry && route.isRepeatable ? attemptTimeoutMs : timeoutMs,
       isRetriable: (error) => retry && (route.isRepeatable ? isTransient(error) : wasNotSent(error)),
     });
+    return response.catch((error: MillraceError) => {
+      const isMissing = error.code === 'unknown-topic' && route.method === 'GET' && 'topic' in request;
+      throw isMissing ? Object.assign(topicNotFound(String(request['topic'])), { cause: error.cause }) : error;
+    });
   };
-  const methods = Object.entries(adminRoutes).map(([name, route]) => [
-    name,
-    (request: Fields = {}) => call(name, route, request),
-  ]);
-  return Object.fromEntries(methods);
+  return { call };
 }
 
 /** Distributes a request's fields over the path, the query and the body. The node validates the body. */
-function encode(name: string, { path: pattern, query, hasBody }: Route, request: Fields) {
+function encode(name: string, { path: pattern, query, hasBody }: AdminRoute, request: Fields) {
   const rest: Record<string, unknown> = { ...request };
   const known: string[] = [...query];
   const path = pattern.replace(/{(\w+)}/g, (_, field: string) => {
@@ -67,8 +96,6 @@ function encode(name: string, { path: pattern, query, hasBody }: Route, request:
   });
   const given = query.flatMap((field): [string, string][] => (rest[field] === undefined ? [] : [[field, `${rest[field]}`]]));
   for (const field of known) delete rest[field];
-  const [unknown] = hasBody ? [] : Object.keys(rest);
-  if (unknown !== undefined) throw unknownName(name, 'field', unknown, known);
   return { path: given.length === 0 ? path : `${path}?${new URLSearchParams(given)}`, body: hasBody ? rest : undefined };
 }
 

@@ -2,3 +2,4 @@
 
 export type * from '@millrace/protocol/admin/generated/api';
 export type { AdminClientOptions, FailedResponse } from './client.js';
+export type { Admin } from './methods.js';

@@ -1,6 +1,8 @@
 import type { Clock, Random } from '@millrace/common/clock';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { Admin } from './admin.js';
+import type { Admin } from '../admin/methods.js';
+import type { HttpOptions, Send } from '../http/client.js';
+import { connectedAdmin } from './admin.js';
 import {
   aBoolean,
   aFunction,
@@ -133,6 +135,8 @@ export interface Runtime {
   readonly random: Random;
   readonly codecs: CodecLoaders;
   readonly observe: Observer;
+  /** Sends HTTP requests with the client's TLS settings. The default is `fetch`. */
+  readonly httpSender?: (options: HttpOptions) => Send;
   /** The kind of connection that also connects to partition leaders, if the platform has one. */
   readonly directConnection?: typeof Connection;
   /**
@@ -204,7 +208,7 @@ export class Client {
       closeTimeoutMs,
     };
     this.tracing = tracing;
-    this.admin = new Admin(this.#context, requestTimeoutMs);
+    this.admin = connectedAdmin(this.#context, options, runtime.httpSender);
     this.#lookups = new Lookups(this.#context, requestTimeoutMs);
     this.#endLookups = new EndLookups(this.#lookups);
     this.#removeWakeListener = runtime.onWake(() => connection.wake());

@@ -3,24 +3,11 @@
 // Decoded messages keep the defaults of absent fields on their prototype, where JSON.stringify and spread do not see them.
 // These functions therefore copy each field explicitly.
 
-import type {
-  ClusterStatus,
-  NodeStatus,
-  PartitionHealth,
-  PartitionStatus,
-  QuorumStatus,
-} from '@millrace/protocol/admin/cluster-status';
+import type { ClusterStatus, PartitionHealth, PartitionStatus } from '@millrace/protocol/admin/cluster-status';
 import { worstHealth } from '@millrace/protocol/admin/cluster-status';
-import type { TransactionStatus } from '@millrace/protocol/admin/transaction-status';
+import type { NodeReport, TopicReport } from '@millrace/protocol/admin/generated/api';
 import { topicIdOf } from '@millrace/protocol/ids';
-import {
-  type AckedDurability,
-  type ConfigSourceName,
-  configSourceNameOf,
-  durabilityNameOf,
-  nodeStateOf,
-  partitionHealthOf,
-} from '@millrace/protocol/proto/enums';
+import { type AckedDurability, durabilityNameOf, partitionHealthOf } from '@millrace/protocol/proto/enums';
 import type * as wire from '@millrace/protocol/proto/generated/messages';
 import { ProtocolError } from './errors.js';
 
@@ -40,24 +27,12 @@ export interface TopicDescription {
 }
 
 /** Status of the node that handled the request. */
-export interface NodeDescription {
-  readonly nodeId: number;
-  readonly version: string;
-  readonly uptimeMs: number;
-  readonly isReady: boolean;
-  /** Why the node is not ready. If it is ready, any warnings for the operator. */
-  readonly reasons: readonly string[];
-  readonly shards: number;
-  readonly connections: number;
-  readonly subscriptions: number;
-  readonly dataSize: number;
-  readonly diskFree: number;
-}
+export type NodeDescription = NodeReport;
 
 export interface TopicConfig {
   readonly name: string;
   readonly value: string;
-  readonly source: ConfigSourceName | undefined;
+  readonly source: 'default' | 'node' | 'topic' | undefined;
   readonly documentation: string;
   readonly isReadOnly: boolean;
 }
@@ -98,131 +73,44 @@ export interface TopicDetails extends TopicDescription {
   readonly usage: readonly PartitionUsage[];
 }
 
-export interface ClusterDescription extends ClusterStatus {
+export interface ClusterDescription extends Omit<ClusterStatus, 'topicSummaries'> {
   readonly topics: readonly TopicDescription[];
 }
 
 export function topicOf(topic: wire.TopicDescription | null): TopicDescription {
   if (topic === null) throw new ProtocolError('unexpected-reply', 'the response contains no topic');
-  const partitions = topic.partitions.map(partitionOf);
-  return {
-    name: topic.name,
-    topicId: topicIdOf(topic.topicId) ?? '',
-    durability: durabilityNameOf(topic.durability) ?? 'none',
-    replicationFactor: partitions[0]?.replicas.length ?? 1,
-    minInSyncReplicas: topic.minInSyncReplicas || 1,
-    health: worstHealth(partitions),
-    partitions,
-  };
+  const { name, minInSyncReplicas } = topic;
+  const facts = { name, topicId: topicIdOf(topic.topicId) ?? '', durability: durabilityNameOf(topic.durability) ?? 'none' };
+  // A value from a newer node can only name another kind of trouble.
+  const partitions = topic.partitions.map((each) => partitionOf(each, partitionHealthOf(each.health) ?? 'under-replicated'));
+  return topicWith({ ...facts, minInSyncReplicas: minInSyncReplicas || 1 }, partitions);
 }
 
-function partitionOf(description: wire.PartitionDescription): PartitionDescription {
+export function topicWith(
+  { name, topicId, durability, minInSyncReplicas }: Omit<TopicDescription, 'replicationFactor' | 'health' | 'partitions'>,
+  statuses: readonly PartitionStatus[],
+): TopicDescription {
+  const partitions = statuses.map((each) => partitionOf(each, each.health));
+  const replicationFactor = partitions[0]?.replicas.length ?? 1;
+  return { name, topicId, durability, replicationFactor, minInSyncReplicas, health: worstHealth(partitions), partitions };
+}
+
+function partitionOf(description: Omit<PartitionStatus, 'health'>, health: PartitionHealth): PartitionDescription {
   const { partition, leaderId, leaderEpoch, replicas, inSyncReplicas, eligibleLeaderReplicas } = description;
-  // A value from a newer node can only name another kind of trouble.
-  const health = partitionHealthOf(description.health) ?? 'under-replicated';
   return { partition, leaderId, leaderEpoch, replicas, inSyncReplicas, eligibleLeaderReplicas, health };
 }
 
-export function topicDetailsOf({ topic, configs, usage }: wire.DescribeTopicResponse): TopicDetails {
-  return {
-    ...topicOf(topic),
-    configs: configs.map(({ name, value, source, documentation, isReadOnly }) => {
-      return { name, value, source: configSourceNameOf(source), documentation, isReadOnly };
-    }),
-    usage: usage.map(
-      ({
-        partition,
-        logStartOffset,
-        highWatermark,
-        lastStableOffset,
-        size,
-        segments,
-        followers,
-        compaction,
-        tiering,
-        keyIndexSize,
-      }) => {
-        const lags = followers.map(({ nodeId, lag }) => ({ nodeId, lag }));
-        return {
-          partition,
-          logStartOffset,
-          highWatermark,
-          lastStableOffset,
-          size,
-          segments,
-          followers: lags,
-          ...(typeof keyIndexSize === 'number' && { keyIndexSize }),
-          ...(compaction && { compaction: compactionOf(compaction) }),
-          ...(tiering && { tiering: tieringOf(tiering) }),
-        };
-      },
-    ),
-  };
-}
-
-function tieringOf({ localStartOffset, remoteEndOffset, remoteSize, uploadLagSize }: wire.TieringState) {
-  return { localStartOffset, remoteEndOffset, remoteSize, uploadLagSize };
-}
-
-function compactionOf({ cleanedOffset, dirtySize, isUncleanable }: wire.CompactionState) {
-  return { cleanedOffset, dirtySize, isUncleanable };
-}
-
-export function nodeOf(reply: wire.DescribeNodeResponse): NodeDescription {
-  const { nodeId, version, uptimeMs, isReady, reasons, shards, connections, subscriptions, dataSize, diskFree } = reply;
-  return { nodeId, version, uptimeMs, isReady, reasons, shards, connections, subscriptions, dataSize, diskFree };
-}
-
-export function clusterStatusOf(reply: wire.DescribeClusterResponse): ClusterStatus {
-  const { clusterId, controllerId, quorum, topics, partitions, underReplicated, underMinIsr, offline, notOnPreferredLeader } =
-    reply;
-  return {
-    clusterId,
-    controllerId,
-    nodes: reply.nodes.map(nodeStatusOf),
-    quorum: quorum === null ? undefined : quorumOf(quorum),
-    counts: { topics, partitions, underReplicated, underMinIsr, offline, notOnPreferredLeader },
-    unhealthy: reply.unhealthy.flatMap(({ topic, description }) => (description ? { topic, ...partitionOf(description) } : [])),
-  };
-}
-
-function nodeStatusOf(node: wire.NodeStatus): NodeStatus {
-  const { nodeId, version, shards, gateway, kafka, leaders, replicas } = node;
-  const state = nodeStateOf(node.state) ?? 'fenced';
-  return {
-    nodeId,
-    state,
-    ...((node.departure === 'draining' || node.departure === 'removing') && { departure: node.departure }),
-    rack: node.rack ?? undefined,
-    version,
-    shards,
-    gateway,
-    kafka,
-    peer: node.peer ?? undefined,
-    leaders,
-    replicas,
-  };
-}
-
-function quorumOf({ epoch, commitIndex, members }: wire.QuorumStatus): QuorumStatus {
-  return {
-    epoch,
-    commitIndex,
-    members: members.map(({ nodeId, isVoter, lag, silentMs }) => ({ nodeId, isVoter, lag, silentMs: silentMs ?? undefined })),
-  };
-}
-
-export function transactionOf(status: wire.TransactionStatus | null): TransactionStatus {
-  if (status === null) throw new ProtocolError('unexpected-reply', 'the response contains no transaction');
-  return {
-    transactionalId: status.transactionalId ?? undefined,
-    producerId: status.producerId,
-    producerEpoch: status.producerEpoch,
-    state: status.state as TransactionStatus['state'],
-    timeoutMs: status.timeoutMs ?? undefined,
-    ageMs: status.ageMs ?? undefined,
-    partitions: status.partitions.map(({ topic, partition, firstOffset, heldBack }) => {
-      return { topic, partition, firstOffset: firstOffset ?? undefined, heldBack };
-    }),
-  };
+export function topicDetailsOf(topic: TopicReport): TopicDetails {
+  const usage = topic.partitions.flatMap((report): PartitionUsage | [] => {
+    const { partition, logStart = 0, highWatermark, lastStable = 0, size = 0, segments = 0, followers = [] } = report;
+    const { keyIndexSize, compaction, tiering } = report;
+    if (highWatermark === undefined) return [];
+    return {
+      ...{ partition, logStartOffset: logStart, highWatermark, lastStableOffset: lastStable, size, segments, followers },
+      ...(keyIndexSize !== undefined && { keyIndexSize }),
+      ...(compaction && { compaction }),
+      ...(tiering && { tiering }),
+    };
+  });
+  return { ...topicWith(topic, topic.partitions), configs: topic.configs as readonly TopicConfig[], usage };
 }

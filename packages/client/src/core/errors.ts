@@ -380,7 +380,11 @@ export function fromWireError(wire: WireError, resource?: string): MillraceError
 }
 
 /** The server's messages for these errors may leave the topic out, because a request can also identify a topic by its id. */
-const topicErrors: readonly (ErrorName | undefined)[] = ['unknown-topic', 'unknown-partition', 'topic-authorization-failed'];
+export const topicErrors: readonly (ErrorName | undefined)[] = [
+  'unknown-topic',
+  'unknown-partition',
+  'topic-authorization-failed',
+];
 
 /** Like `fromWireError`, for a request about one topic or partition. An error that is caused by the topic always names it. */
 export function fromTopicError(wire: WireError, topic: string | undefined, partition?: number): MillraceError {

@@ -1,5 +1,4 @@
-import type { IssueTokenRequest } from '@millrace/protocol/proto/generated/messages';
-import type { Draft } from '@millrace/protocol/proto/messages';
+import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
 import { isKeyLimited, type ScopeEntry } from '@millrace/protocol/security/principal';
 import { parseTokenLimits, type TopicLimit } from '@millrace/protocol/security/token-limits';
 import type { VisitorLimits } from '@millrace/protocol/security/visitor';
@@ -34,19 +33,12 @@ const tokenShape: Shape<TokenOptions> = {
   allowKafka: aBoolean,
 };
 
-export function tokenRequest(options: TokenOptions): Draft<IssueTokenRequest> {
+export function tokenRequest(options: TokenOptions): AdminRequest<'issueToken'> {
   checkOptions('issueToken', options, tokenShape);
   const { lifetimeMs, allowKafka } = options;
   if (lifetimeMs !== undefined) checkRange('lifetimeMs', lifetimeMs, 1, Number.MAX_SAFE_INTEGER);
   const limits = parseTokenLimits(options as Readonly<Record<string, unknown>>);
   if (!limits.ok) throw invalidArgument(`issueToken: ${limits.error}`);
-  const { subject, scope } = limits.value;
-  const entries = scope?.map((entry) => ({ ...entry, keyLimit: isKeyLimited(entry) ? entry : undefined }));
-  const named = Object.entries(options.limits ?? {}).map(([name, value]) => ({ name, value }));
-  return { lifetimeMs, allowKafka, subject, limits: named, scope: entries && { entries } };
-}
-
-/** Whether an older node would ignore a part of the request, and so issue a wider token. */
-export function needsKeyLimits({ subject, scope }: Draft<IssueTokenRequest>): boolean {
-  return subject !== undefined || scope?.entries?.some(({ keyLimit }) => keyLimit !== undefined) === true;
+  // A node that knows no key limits would ignore them and issue a wider token. It does reject `readTopics`, as an unknown field.
+  return { lifetimeMs, allowKafka, ...limits.value, ...(limits.value.scope?.some(isKeyLimited) && { readTopics: [] }) };
 }

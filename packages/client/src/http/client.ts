@@ -3,14 +3,18 @@
 import { systemClock } from '@millrace/common/clock';
 import { tryParseJson } from '@millrace/common/json';
 import { aNumber, checkRange, requestTimeoutMsMax } from '../core/arguments.js';
-import type { ConnectOptions, GatewayAddresses } from '../core/client.js';
-import { anAuthOption, CredentialSource, checkAuthOptions } from '../core/connection/credentials.js';
+import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from '../core/connection/credentials.js';
 import { gatewayUrls } from '../core/connection/gateway-url.js';
-import { anSslOption } from '../core/connection/ssl.js';
+import { anSslOption, type SslOptions } from '../core/connection/ssl.js';
 import { withRetries } from '../core/context.js';
 import { ConnectionError, type MillraceError, ProtocolError, reasonOf } from '../core/errors.js';
 
-export type HttpOptions = Pick<ConnectOptions, 'ssl' | 'auth' | 'requestTimeoutMs'>;
+/** These mean the same as for `connect`. */
+export interface HttpOptions {
+  readonly ssl?: boolean | SslOptions | undefined;
+  readonly auth?: AuthOptions | undefined;
+  readonly requestTimeoutMs?: number | undefined;
+}
 
 export const httpOptionsShape = { ssl: anSslOption, auth: anAuthOption, requestTimeoutMs: aNumber };
 
@@ -58,7 +62,7 @@ export class HttpClient {
   /** The index of the address to try next. It moves on after a failure. */
   #index = 0;
 
-  constructor(addresses: GatewayAddresses, options: HttpOptions, send: Send, api: HttpApi) {
+  constructor(addresses: string | readonly string[], options: HttpOptions, send: Send, api: HttpApi) {
     if (options.auth !== undefined) checkAuthOptions(options.auth);
     this.#urls = gatewayUrls(addresses, Boolean(options.ssl)).map((url) =>
       url.replace(/^ws/, 'http').replace(/\/v1$/, api.basePath).replace(/\/$/, ''),

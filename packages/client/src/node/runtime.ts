@@ -8,6 +8,7 @@ import { codecLoaders } from '../core/compression/loaders.js';
 import { DirectConnection } from '../core/direct/direct-connection.js';
 import type { Observer } from '../core/observer.js';
 import { version } from '../core/version.js';
+import { nodeSender } from '../http/node.js';
 import { dial, dialWithSsl } from './websocket.js';
 
 const compress = promisify<Uint8Array, Buffer>(zlib.gzip);
@@ -30,6 +31,7 @@ export const nodeRuntime: Runtime = {
   name: `millrace-js/${version} node/${process.versions.node}`,
   dial,
   dialWithSsl,
+  httpSender: nodeSender,
   clock: systemClock,
   random: Math.random,
   codecs: { ...codecLoaders, gzip: async () => gzip },

@@ -11,7 +11,7 @@ import {
   TimeoutError,
   UnknownTopicError,
 } from '@millrace/client';
-import type { AdminApi } from '@millrace/protocol/admin/generated/api';
+import type { Admin } from '@millrace/client/admin';
 import type { FieldError } from '../api/config.js';
 import {
   type ApiRequest,
@@ -60,14 +60,14 @@ const responseTimeoutMs = 2 * requestLifetimeMs;
  * after. A change that fails with a `TimeoutError` may have been made.
  */
 export class ConnectorAdmin {
-  readonly #admin: AdminApi;
+  readonly #admin: Admin;
   readonly #client: Client;
   readonly #group: string;
   readonly #closing = new AbortController();
   #table: Table<string, unknown> | undefined;
 
   /** `admin` is an `adminClient` with the same credentials as `client`. `group` is the workers' `--group`. */
-  constructor(client: Client, admin: AdminApi, group = defaultGroup) {
+  constructor(client: Client, admin: Admin, group = defaultGroup) {
     this.#admin = admin;
     this.#client = client;
     this.#group = group;

@@ -38,7 +38,7 @@ class ClusterMonitor {
 
   async #poll(): Promise<void> {
     try {
-      this.#status.value = ready(await poll('describeCluster'));
+      this.#status.value = ready(await poll('describeCluster', { includeTopics: false }));
     } catch (error) {
       // The last known status lists the other nodes, which the user needs most when this one is down.
       if (this.#status.value.is !== 'ready' || isDenial(error)) this.#status.value = loadFailure(error);

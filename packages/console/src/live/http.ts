@@ -1,7 +1,7 @@
 // The console's HTTP requests. Its token is kept in the tab's session storage and attached by this code, never as a cookie. A
 // request that another site makes the browser send therefore carries no credentials.
 
-import { type AdminApi, type AdminClientOptions, type AdminResponse, adminClient } from '@millrace/client/admin';
+import { type Admin, type AdminClientOptions, adminClient } from '@millrace/client/admin';
 import { isDenial, type Loaded, loadFailure, ready } from './loaded.js';
 import { startPolling } from './polling.js';
 
@@ -34,7 +34,7 @@ export function setGatewayOrigins(current: string, all: readonly string[]): void
 }
 
 /** The admin API of the node that the console uses now, by default with the stored token. */
-export function admin(options: AdminClientOptions = {}): AdminApi {
+export function admin(options: AdminClientOptions = {}): Admin {
   const token = storedToken();
   return adminClient(origins[0], {
     auth: token ? { token } : undefined,
@@ -77,10 +77,10 @@ export function pollMetrics(): Promise<string> {
 }
 
 /** Calls an admin operation for a view that polls it. */
-export function poll<Name extends keyof AdminApi>(
+export function poll<Name extends keyof Admin>(
   name: Name,
-  ...request: Parameters<AdminApi[Name]>
-): Promise<AdminResponse<Name>> {
+  ...request: Parameters<Admin[Name]>
+): Promise<Awaited<ReturnType<Admin[Name]>>> {
   return unlessDenied(JSON.stringify([name, request]), () => Reflect.apply(quickAdmin()[name], undefined, request));
 }
 

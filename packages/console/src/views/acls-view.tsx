@@ -5,7 +5,7 @@ import { admin, poll } from '../live/http.js';
 import { Field } from '../parts/field.js';
 import { SecurityList } from './security-list.js';
 
-const listAcls = async (): Promise<readonly Acl[]> => (await poll('listAcls')).acls;
+const listAcls = (): Promise<readonly Acl[]> => poll('listAcls');
 
 /** The operations that some request needs, for each type of resource. */
 const operationsByType: Readonly<Record<string, readonly AclOperation[]>> = {
@@ -48,14 +48,11 @@ const prefixOption = 'the pattern "prefixed"';
 async function createUnlessUseless(acl: Acl): Promise<void> {
   const reason = whyAclNeverMatches(acl, prefixOption);
   if (reason !== undefined) throw new Error(reason);
-  await admin().createAcls({ acls: [acl] });
+  await admin().createAcls([acl]);
 }
 
 async function warningsAbout(acl: Acl): Promise<readonly string[]> {
-  const users = await poll('listUsers').then(
-    ({ users }) => users,
-    () => undefined,
-  );
+  const users = await poll('listUsers').catch(() => undefined);
   const userNames = users?.map(({ name }) => name);
   return aclWarnings([acl], userNames, prefixOption);
 }

@@ -46,7 +46,7 @@ const trimKinds = {
 } as const;
 type TrimKind = keyof typeof trimKinds;
 
-function parseBefore(kind: TrimKind, text: string): AdminRequest<'deleteRecords'>['before'] {
+function parseBefore(kind: TrimKind, text: string): AdminRequest<'trimTopic'>['before'] {
   if (kind === 'end') return kind;
   const number = kind === 'time' ? parseTimestamp(text, Date.now()) : parseCount(text.replaceAll(/[,_\s]/g, ''));
   if (number === undefined) throw new Error(`“${text}” is not ${kind === 'time' ? 'a time' : 'an offset'}.`);
@@ -74,14 +74,14 @@ export function TrimTopic({ watch, partitionsCount }: PartitionsProps) {
   const showPreview = async () => {
     const submitted = form.value;
     const partitions = partition === '' ? undefined : [Number(partition)];
-    const planned = await admin().deleteRecords({ topic, partitions, before: parseBefore(kind, text), validateOnly: true });
+    const planned = await admin().trimTopic({ topic, partitions, before: parseBefore(kind, text), validateOnly: true });
     if (form.value === submitted) preview.value = planned.partitions;
   };
 
   // The offsets of the preview are sent, so that records that have arrived since then stay.
   const trim = async (planned: readonly TrimmedPartition[]) => {
     for (const { partition: number, logStart: offset = 0 } of planned.filter((each) => trimmedCount(each) > 0)) {
-      const { partitions } = await admin().deleteRecords({ topic, partitions: [number], before: { offset } });
+      const { partitions } = await admin().trimTopic({ topic, partitions: [number], before: { offset } });
       const error = partitions[0]?.error;
       if (error) throw new Error(`Partition ${number} and those after it may not have been trimmed: ${error.message}`);
     }

@@ -50,7 +50,7 @@ export function QuotasView() {
 }
 
 async function loadQuotas(): Promise<readonly Quota[]> {
-  return (await poll('listQuotas')).quotas.flatMap(({ entity, values, isNodeDefault = false }) =>
+  return (await poll('listQuotas')).flatMap(({ entity, values, isNodeDefault = false }) =>
     Object.entries(values).map(([name, value]) => ({ entity, name: name as QuotaName, value, isNodeDefault })),
   );
 }
@@ -125,5 +125,5 @@ function QuotaFields() {
 
 /** The value `null` removes the quota. */
 function setQuota(entity: QuotaEntity, name: string, value: number | null): Promise<void> {
-  return admin().setQuotas({ entity, values: { [name]: value } });
+  return admin().setQuotas(entity, { [name]: value });
 }

@@ -77,8 +77,11 @@ interface GroupSettingsProps {
 export function GroupSettings({ client, groupId, isQueue }: GroupSettingsProps) {
   const changing = useSignal<string | undefined>(undefined);
   const changesCount = useSignal(0);
-  const loaded = useLoaded(() => quickAdmin().describeGroupConfigs({ group: groupId }), [groupId, changesCount.value]);
-  const configs = loaded.is === 'ready' ? loaded.value.configs : [];
+  const loaded = useLoaded(
+    () => quickAdmin().describeGroupConfigs(groupId, { includeDocumentation: true }),
+    [groupId, changesCount.value],
+  );
+  const configs = loaded.is === 'ready' ? loaded.value : [];
   const settings = configs.filter((setting) => isOwnSetting(setting) || setting.name.startsWith('consumer.') !== isQueue);
   const edited = settings.find(({ name }) => name === changing.value);
   return (

@@ -3,7 +3,7 @@ import { Field } from '../parts/field.js';
 import { useConsole } from './context.js';
 import { SecurityList } from './security-list.js';
 
-const listUsers = async () => (await poll('listUsers')).users;
+const listUsers = () => poll('listUsers');
 
 export function UsersView() {
   const { principal } = useConsole().session;
@@ -17,9 +17,9 @@ export function UsersView() {
       whenEmpty="Clients that log in with a certificate or through an identity provider need no user."
       whenDeleted="This closes the user's connections and ends its tokens. Its ACLs stay, and apply to a later user of the same name."
       load={listUsers}
-      create={(field) => admin().createUser({ name: field('name').trim(), password: field('password') })}
+      create={(field) => admin().createUser(field('name').trim(), field('password'))}
       whyKept={({ name }) => (principal === `User:${name}` ? 'You are logged in as this user.' : undefined)}
-      remove={({ name }) => admin().deleteUser({ user: name })}
+      remove={({ name }) => admin().deleteUser(name)}
     >
       <Field label="Name" hint="A new user can do only what the ACLs allow it.">
         <input type="text" name="name" autocomplete="off" spellcheck={false} required />

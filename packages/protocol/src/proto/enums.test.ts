@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { errors } from '../errors.js';
-import { configSources, durabilities, durabilityNameOf, errorNameOf, nodeStates, partitionHealths, retries } from './enums.js';
+import { configSources, durabilities, durabilityNameOf, errorNameOf, partitionHealths, retries } from './enums.js';
 import { millrace } from './generated/messages.js';
 
 const { v1 } = millrace;
@@ -31,7 +31,6 @@ test('the name tables match the protobuf enums exactly', () => {
   expect(retries).toEqual(entriesOf(v1.Retry, 'RETRY_'));
   expect(configSources).toEqual(entriesOf(v1.ConfigSource, 'CONFIG_SOURCE_'));
   expect(partitionHealths).toEqual(entriesOf(v1.PartitionHealth, 'PARTITION_HEALTH_'));
-  expect(nodeStates).toEqual(entriesOf(v1.NodeState, 'NODE_STATE_'));
   const { unspecified, ...rest } = entriesOf(v1.Durability, 'DURABILITY_');
   expect(durabilities).toEqual({ none: unspecified, ...rest });
   expect([durabilityNameOf(2), durabilityNameOf(7)]).toEqual(['fsync', undefined]);

@@ -33,19 +33,12 @@ export const configSources = {
   node: v1.ConfigSource.CONFIG_SOURCE_NODE,
   topic: v1.ConfigSource.CONFIG_SOURCE_TOPIC,
 } as const;
-export type ConfigSourceName = keyof typeof configSources;
 
 export const partitionHealths = {
   healthy: v1.PartitionHealth.PARTITION_HEALTH_HEALTHY,
   'under-replicated': v1.PartitionHealth.PARTITION_HEALTH_UNDER_REPLICATED,
   'under-min-isr': v1.PartitionHealth.PARTITION_HEALTH_UNDER_MIN_ISR,
   offline: v1.PartitionHealth.PARTITION_HEALTH_OFFLINE,
-} as const;
-
-export const nodeStates = {
-  active: v1.NodeState.NODE_STATE_ACTIVE,
-  stopping: v1.NodeState.NODE_STATE_STOPPING,
-  fenced: v1.NodeState.NODE_STATE_FENCED,
 } as const;
 
 const errorCodes = Object.fromEntries(Object.entries(errors).map(([name, { code }]) => [name, code]));
@@ -60,7 +53,5 @@ export const acksNameOf = nameLookup(acks);
 export const durabilityNameOf = nameLookup(durabilities);
 export const isolationNameOf = nameLookup(isolations);
 export const retryNameOf = nameLookup(retries);
-export const configSourceNameOf = nameLookup(configSources);
 export const partitionHealthOf = nameLookup(partitionHealths);
-export const nodeStateOf = nameLookup(nodeStates);
 export const errorNameOf = nameLookup(errorCodes as Readonly<Record<ErrorName, number>>);

@@ -56,8 +56,8 @@ test('keeps a oneof member that has its default value', () => {
 });
 
 test('uses the last of two bodies and leaves an unknown body undefined', () => {
-  const two = [encodeClientMessage({ requestId: 1, ping: {} }), encodeClientMessage({ requestId: 2, describeNode: {} })];
-  expect(decodeClient(Buffer.concat(two)).body).toBe('describeNode');
+  const two = [encodeClientMessage({ requestId: 1, ping: {} }), encodeClientMessage({ requestId: 2, metadata: {} })];
+  expect(decodeClient(Buffer.concat(two)).body).toBe('metadata');
   const unknown = new protobuf.Writer()
     .uint32(8)
     .uint32(5)
@@ -100,7 +100,7 @@ test('accepts any map key without prototype pollution', () => {
 });
 
 test('rejects a string that is not valid UTF-8', () => {
-  const bytes = encodeClientMessage({ requestId: 1, deleteTopic: { name: 'ab' } });
+  const bytes = encodeClientMessage({ requestId: 1, describeTopic: { name: 'ab' } });
   bytes[bytes.length - 1] = 0xff;
   expect(decodeClientMessage(bytes)).toMatchObject({ ok: false, error: 'malformed' });
 });

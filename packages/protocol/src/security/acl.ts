@@ -80,18 +80,21 @@ export interface AccessQuestion {
   readonly host?: string | undefined;
 }
 
+export const verdictReasons = [
+  'outside-scope',
+  'super-user',
+  'service-topic',
+  'denying-acl',
+  'allowing-acl',
+  'unprotected-resource',
+  'no-denying-acl',
+  'no-allowing-acl',
+] as const;
+
 export interface Verdict {
   readonly isAllowed: boolean;
   /** The rule that decided. */
-  readonly reason:
-    | 'outside-scope'
-    | 'super-user'
-    | 'service-topic'
-    | 'denying-acl'
-    | 'allowing-acl'
-    | 'unprotected-resource'
-    | 'no-denying-acl'
-    | 'no-allowing-acl';
+  readonly reason: (typeof verdictReasons)[number];
   /** The ACL that decided, if one did. */
   readonly acl?: Acl;
 }

@@ -32,7 +32,7 @@ export interface QuotaEntry {
   readonly entity: QuotaEntity;
   readonly values: QuotaValues;
   /** Marks the `quota.default` settings of the node that responds, which `setQuotas` cannot remove. */
-  readonly isNodeDefault?: true;
+  readonly isNodeDefault?: boolean | undefined;
 }
 
 /** A node's `quota.default` settings. */
@@ -90,7 +90,7 @@ export interface AppliedQuota {
   readonly value: number;
   /** The clients that share it: those with the same value in each field that is present. */
   readonly group: QuotaEntity;
-  readonly isNodeDefault?: true;
+  readonly isNodeDefault?: boolean | undefined;
 }
 
 export type AppliedQuotas = Partial<Record<QuotaName, AppliedQuota>>;

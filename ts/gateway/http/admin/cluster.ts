@@ -9,6 +9,7 @@ import { ofVisibleTopics, visibleCluster, visibleDamage } from '../../authorizat
 import { electLeaders } from '../../operations/elect-leaders.js';
 import { describeCluster } from '../../operations/metadata.js';
 import { type AdminContext, type AdminHandlers, audited, invalid, mapped, partitionResults } from './handler.js';
+import { topicSummaries } from './topics.js';
 
 function setDeparture({ operations, access }: AdminContext, change: string, request: DepartureRequest) {
   const { nodeId, throttle } = request;
@@ -22,15 +23,17 @@ function scrub({ operations, access }: AdminContext, starts: boolean) {
 const ifAny = (driveProblems: readonly string[]) => (driveProblems.length > 0 ? { driveProblems } : {});
 
 export const clusterHandlers = {
-  async describeCluster(_, { operations, access, transport }) {
+  async describeCluster({ includeTopics }, context) {
+    const { operations, access, transport } = context;
     const cluster = visibleCluster(access, await describeCluster(operations));
     const { view } = operations.routing;
     const links = linkProblems(view.nodes);
-    const problems = {
+    const extras = {
+      ...(includeTopics && { topicSummaries: topicSummaries(context, true) }),
       ...ifAny(driveProblems(view).map(({ nodeId, drive }) => describeDrive(nodeId, drive))),
       ...(links.length > 0 && { linkProblems: links }),
     };
-    return ok({ ...cluster, nodes: withGatewaysFor(transport, cluster.nodes), clocks: operations.node.clocks(), ...problems });
+    return ok({ ...cluster, nodes: withGatewaysFor(transport, cluster.nodes), clocks: operations.node.clocks(), ...extras });
   },
   describeVersions: (_, { operations }) => ok(clusterVersions(operations.routing.view)),
   describeUsage: (_, { operations }) => mapped(operations.commands.describeUsage(), (nodes) => ({ nodes })),

@@ -1,5 +1,5 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { AdminApi, AdminRequest, AdminResponse, PartitionResults } from '@millrace/protocol/admin/generated/api';
+import type { AdminCalls, AdminRequest, AdminResponse, PartitionResults } from '@millrace/protocol/admin/generated/api';
 import type { ReassignmentResult } from '@millrace/protocol/admin/reassignment';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ClientTransport } from '../../../model/config/listeners.js';
@@ -10,7 +10,7 @@ import type { RouteContext } from '../route.js';
 
 export interface AdminContext extends RouteContext {
   readonly transport: ClientTransport;
-  /** The request's Host header. */
+  /** The request's Host header. Empty on a WebSocket. */
   readonly host: string;
   /** Whether the connection has closed, so that no response can be sent. */
   readonly isAbandoned: (() => boolean) | undefined;
@@ -21,12 +21,12 @@ export interface AdminContext extends RouteContext {
 type Outcome<T> = Result<T, Failure>;
 
 /** The value of an operation that declares no response is ignored. Bytes are a response that is already encoded as JSON. */
-type ResponseValue<Name extends keyof AdminApi> =
+type ResponseValue<Name extends keyof AdminCalls> =
   undefined extends AdminResponse<Name> ? unknown : AdminResponse<Name> | Uint8Array;
 
 /** A handler gets a request that has passed its operation's access rule and schemas. */
 export type AdminHandlers = {
-  readonly [Name in keyof AdminApi]: (
+  readonly [Name in keyof AdminCalls]: (
     request: AdminRequest<Name>,
     context: AdminContext,
   ) => Outcome<ResponseValue<Name>> | Promise<Outcome<ResponseValue<Name>>>;

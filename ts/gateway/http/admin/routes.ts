@@ -12,7 +12,7 @@ import { clusterHandlers } from './cluster.js';
 import { driveHandlers } from './drives.js';
 import { followingHandlers } from './following.js';
 import { groupHandlers } from './groups.js';
-import type { AdminHandlers } from './handler.js';
+import type { AdminContext, AdminHandlers } from './handler.js';
 import { historyHandlers } from './history.js';
 import { mirrorHandlers } from './mirrors.js';
 import { recordHandlers } from './records.js';
@@ -36,6 +36,16 @@ const handlers: AdminHandlers = {
   ...backupHandlers,
   ...securityHandlers,
 };
+
+/** `request` must have passed the operation's access rule, and the schemas that the handler's types were generated from. */
+export async function runOperation(name: string, request: Fields, context: Omit<AdminContext, 'chargeScanned'>) {
+  let scannedSize = 0;
+  const chargeScanned = (size: number) => {
+    scannedSize += size;
+  };
+  const result = await handlers[name as keyof AdminHandlers](request as never, { ...context, chargeScanned });
+  return { result, scannedSize };
+}
 
 export const adminRoutes: readonly Route[] = Object.entries(adminOperations).map(([name, operation]) => {
   const { route, body, response = object({}), status = 200, errors = {} } = operation;
@@ -63,20 +73,9 @@ export const adminRoutes: readonly Route[] = Object.entries(adminOperations).map
       if (!given.ok) return badRequest(given.error);
       const fields = parseBody(operation, request);
       if (!fields.ok) return badRequest(fields.error);
-      // The schemas that the request has passed are those that the handler's types were generated from.
-      const checked = { ...fields.value, ...given.value } as never;
-      let scannedSize = 0;
-      const chargeScanned = (size: number) => {
-        scannedSize += size;
-      };
       const { transport, isAbandoned } = request;
-      const result = await handlers[name as keyof AdminHandlers](checked, {
-        ...context,
-        transport,
-        host: request.header('host'),
-        isAbandoned,
-        chargeScanned,
-      });
+      const caller = { ...context, transport, host: request.header('host'), isAbandoned };
+      const { result, scannedSize } = await runOperation(name, { ...fields.value, ...given.value }, caller);
       if (!result.ok) return { ...failure(result.error), scannedSize };
       if (status === 204) return { status, headers: {}, body: '' };
       if (result.value instanceof Uint8Array) return { ...encodedJson(status, result.value), scannedSize };

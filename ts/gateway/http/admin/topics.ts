@@ -12,19 +12,27 @@ import { trimTopic } from '../../operations/delete-records.js';
 import { describeTopic } from '../../operations/describe-topic.js';
 import type { Start } from '../../partitions/start.js';
 import { errorJson } from '../responses.js';
-import { type AdminHandlers, mapped, toConfigChange } from './handler.js';
+import { type AdminContext, type AdminHandlers, mapped, toConfigChange } from './handler.js';
 
-const summaryOf = (topic: TopicRoute): TopicSummary => ({
-  name: topic.name,
-  topicId: topic.topicId,
-  durability: topic.durability,
-  partitions: topic.partitions.length,
-  replicationFactor: topic.partitions[0] && replicationFactorOf(topic.partitions[0]),
-  minInSyncReplicas: topic.minInSyncReplicas,
-  health: worstHealth(topic.partitions.map((route) => partitionStatus(topic, route))),
-});
+function summaryOf(topic: TopicRoute, includePartitions = false): TopicSummary {
+  const partitionStatuses = topic.partitions.map((route) => partitionStatus(topic, route));
+  return {
+    name: topic.name,
+    topicId: topic.topicId,
+    durability: topic.durability,
+    partitions: topic.partitions.length,
+    replicationFactor: topic.partitions[0] && replicationFactorOf(topic.partitions[0]),
+    minInSyncReplicas: topic.minInSyncReplicas,
+    health: worstHealth(partitionStatuses),
+    ...(includePartitions && { partitionStatuses }),
+  };
+}
 
-function toStart(before: AdminRequest<'deleteRecords'>['before']): Start {
+export function topicSummaries({ operations, access }: AdminContext, includePartitions = false): readonly TopicSummary[] {
+  return visibleTopics(access, [...operations.routing.view.topics()]).map((topic) => summaryOf(topic, includePartitions));
+}
+
+function toStart(before: AdminRequest<'trimTopic'>['before']): Start {
   if (before === 'end') return { at: 'end' };
   return 'offset' in before
     ? { at: 'offset', offset: offset(before.offset) }
@@ -32,9 +40,8 @@ function toStart(before: AdminRequest<'deleteRecords'>['before']): Start {
 }
 
 export const topicHandlers = {
-  listTopics: (_, { operations, access }) =>
-    ok({ topics: visibleTopics(access, [...operations.routing.view.topics()]).map(summaryOf) }),
-  createTopic({ name, partitions, replicationFactor, configs, validateOnly = false }, { operations, access }) {
+  listTopics: ({ includePartitions }, context) => ok({ topics: topicSummaries(context, includePartitions) }),
+  createTopic({ name, partitions, replicationFactor, configs, validateOnly = false, includePartitions }, { operations, access }) {
     const denial = access.check(actions.createTopic(name));
     if (denial !== undefined) return failed(denial);
     const topic = {
@@ -43,7 +50,9 @@ export const topicHandlers = {
       ...(partitions === undefined ? {} : { partitions }),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
     };
-    return mapped(auditedCommands(operations.commands, access).createTopic(topic, validateOnly), summaryOf);
+    return mapped(auditedCommands(operations.commands, access).createTopic(topic, validateOnly), (created) =>
+      summaryOf(created, includePartitions),
+    );
   },
   describeTopic: ({ topic }, { operations, access }) =>
     new Promise((resolve) => {
@@ -82,7 +91,13 @@ export const topicHandlers = {
     const now = operations.routing.topic(topic);
     return now === undefined ? failed({ error: 'unknown-topic' }) : ok(summaryOf(now));
   },
-  deleteRecords: ({ topic, partitions = [], before, validateOnly = false }, { operations, access }) =>
+  alterTopicConfigs: ({ topic, validateOnly = false, ...configs }, { operations, access }) =>
+    auditedCommands(operations.commands, access).alterTopic(topic, toConfigChange(configs), validateOnly),
+  createPartitions: ({ topic, partitions, validateOnly = false, includePartitions }, { operations, access }) =>
+    mapped(auditedCommands(operations.commands, access).addPartitions(topic, partitions, validateOnly), (grown) =>
+      summaryOf(grown, includePartitions),
+    ),
+  trimTopic: ({ topic, partitions = [], before, validateOnly = false }, { operations, access }) =>
     mapped(trimTopic(operations.leaders, access, { topic, partitions, before: toStart(before), validateOnly }), (trimmed) => ({
       partitions: trimmed.map(({ partition, result }) => ({
         partition,

@@ -42,14 +42,27 @@ export function findProblem(schema: JsonSchema, value: unknown, path = ''): stri
 /** Completes the sentence "x must be …". */
 function expected(given: JsonSchema): string {
   // Converting to JSON gives the documented schema of a value that is `checkedByHandler`.
-  const { type, enum: choices, anyOf, required, minItems, maxLength, minimum }: JsonSchema = JSON.parse(JSON.stringify(given));
+  const {
+    type,
+    enum: choices,
+    anyOf,
+    required,
+    minItems,
+    minLength,
+    maxLength,
+    minimum,
+  }: JsonSchema = JSON.parse(JSON.stringify(given));
   if (choices !== undefined) return `one of ${choices.join(', ')}`;
   if (anyOf !== undefined) return anyOf.map(expected).join(', or ');
   const range = minimum === undefined ? '' : ` from ${minimum === Number.MIN_SAFE_INTEGER ? '-(2^53 - 1)' : minimum} to 2^53 - 1`;
   const texts: Readonly<Record<string, string>> = {
     object: required === undefined ? 'an object' : `an object with ${required.join(', ')}`,
     array: minItems === undefined ? 'an array' : 'an array that is not empty',
-    string: maxLength === undefined ? 'a string' : `a string of at most ${maxLength} characters`,
+    string: minLength
+      ? 'a string that is not empty'
+      : maxLength === undefined
+        ? 'a string'
+        : `a string of at most ${maxLength} characters`,
     integer: `an integer${range}`,
     number: `a number${range}`,
     boolean: 'true or false',

@@ -3,7 +3,6 @@
 
 import { topicIdOf } from '@millrace/protocol/ids';
 import { type Action, actions } from '@millrace/protocol/security/actions';
-import { toAbort } from '../../authorization/web-rules.js';
 import type { BodyOf, MessageContext } from './handler.js';
 import type { RequestName } from './names.js';
 
@@ -46,9 +45,6 @@ const toCommit = ({ groupId, offsets }: BodyOf<'commitOffsets'>) => [
 export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Name>> } = {
   ping: 'own-state',
   refreshLogin: 'own-state',
-  // A token can never do more than its issuer, so a permission is needed only to name a subject.
-  issueToken: 'per-resource',
-  revokeSubject: 'per-resource',
 
   produce: 'per-resource',
   allocateProducer: () => [actions.allocateProducer],
@@ -65,23 +61,16 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   listOffsets: ({ topic }) => [actions.describeTopic(topic)],
   deleteRecords: ({ topic }) => [actions.deleteRecords(topic)],
 
+  // Each operation declares its own rule, and whether it is for applications.
+  admin: 'per-resource',
   metadata: 'per-resource',
   createTopic: ({ name }) => [actions.createTopic(name)],
-  deleteTopic: ({ name }) => [actions.deleteTopic(name)],
-  addPartitions: ({ name }) => [actions.addPartitions(name)],
-  alterTopic: ({ name }) => [actions.alterTopicConfigs(name)],
   describeTopic: ({ name }) => [actions.describeTopic(name)],
-  describeNode: () => [actions.describeCluster],
-  describeCluster: () => [actions.describeCluster],
-  electLeaders: () => [actions.alterCluster],
 
   initTransactions: ({ transactionalId }) => [actions.transact(transactionalId)],
   sendOffsets: (body) => [actions.transact(body.transactionalId), ...toCommit(body)],
   endTransaction: ({ transactionalId }) => [actions.transact(transactionalId)],
   fetchOffsets: ({ groupId, topics }) => [actions.describeGroup(groupId), ...distinctTopics(topics).map(actions.describeTopic)],
-  listTransactions: 'per-resource',
-  describeTransaction: ({ transactionalId }) => [actions.describeTransaction(transactionalId)],
-  abortTransaction: (body) => [body.target === 'transactionalId' ? toAbort(body.transactionalId) : actions.abortTransaction],
 
   joinGroup: (body) => toJoinGroup(body).map(named),
   groupHeartbeat: 'own-state',
@@ -90,44 +79,23 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   commitOffsets: toCommit,
   commitProgress: ({ groupId, topic }) => [actions.joinGroup(groupId), actions.consume(topic)],
   findServer: ({ topic }) => [actions.describeTopic(topic)],
-  listGroups: 'per-resource',
-  describeGroup: ({ groupId }) => [actions.describeGroup(groupId)],
-  // The operation checks the topics, because the request need not name them.
-  resetGroupOffsets: ({ groupId }) => [actions.joinGroup(groupId)],
-  deleteGroup: ({ groupId }) => [actions.deleteGroup(groupId)],
-  describeGroupConfigs: ({ groupId }) => [actions.describeGroupConfigs(groupId)],
-  alterGroupConfigs: ({ groupId }) => [actions.alterGroupConfigs(groupId)],
-
-  listQuotas: () => [actions.describeClusterConfigs],
-  setQuotas: () => [actions.alterClusterConfigs],
 
   joinQueue: (body) => toJoinQueue(body).map(named),
   acquire: 'own-state',
   acknowledge: ({ groupId, ranges }, context) => toHoldRecords(groupId, ranges, context),
   queueHeartbeat: ({ groupId, partitions }, context) => toHoldRecords(groupId, partitions, context),
   leaveQueue: ({ groupId }) => [actions.joinGroup(groupId)],
-
-  listUsers: () => [actions.describeCluster],
-  createUser: () => [actions.alterCluster],
-  setUserPassword: () => [actions.alterCluster],
-  deleteUser: () => [actions.alterCluster],
-  revokeTokens: () => [actions.alterCluster],
-  createAcls: () => [actions.alterCluster],
-  listAcls: () => [actions.describeCluster],
-  deleteAcls: () => [actions.alterCluster],
-  explainAccess: () => [actions.describeCluster],
 };
 
 /**
  * The requests that are not administration (../../authorization/administration.ts). Streams and Connect are applications too. They
- * create and trim their own topics, and manage their own groups and transactions.
+ * create and trim their own topics.
  */
 export const applicationRequests: ReadonlySet<RequestName> = new Set<RequestName>([
-  ...(['ping', 'refreshLogin', 'issueToken', 'revokeSubject'] as const),
+  ...(['ping', 'refreshLogin'] as const),
   ...(['produce', 'allocateProducer', 'subscribe', 'unsubscribe', 'credit', 'fetch', 'getRecord', 'listOffsets'] as const),
-  ...(['metadata', 'describeTopic', 'createTopic', 'addPartitions', 'deleteRecords'] as const),
-  ...(['initTransactions', 'sendOffsets', 'endTransaction', 'listTransactions', 'abortTransaction'] as const),
+  ...(['admin', 'metadata', 'describeTopic', 'createTopic', 'deleteRecords'] as const),
+  ...(['initTransactions', 'sendOffsets', 'endTransaction'] as const),
   ...(['joinGroup', 'groupHeartbeat', 'leaveGroup', 'commitOffsets', 'fetchOffsets'] as const),
-  ...(['describeGroup', 'resetGroupOffsets', 'deleteGroup', 'describeGroupConfigs', 'alterGroupConfigs'] as const),
   ...(['joinQueue', 'acquire', 'acknowledge', 'queueHeartbeat', 'leaveQueue', 'commitProgress', 'findServer'] as const),
 ]);

@@ -1,21 +1,27 @@
-// Handlers of the requests about the cluster and its nodes.
+// Handlers of the requests about the connection and the cluster's metadata.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import { nodeStates } from '@millrace/protocol/proto/enums';
 import { actions } from '@millrace/protocol/security/actions';
 import { withGatewaysFor } from '../../../model/config/listeners.js';
 import type { ClusterView } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
-import { checkAutoCreation, visibleCluster, visibleTopics } from '../../authorization/web-rules.js';
-import { electLeaders as electLeadersOperation } from '../../operations/elect-leaders.js';
-import { describeCluster as describeClusterOperation, findTopics } from '../../operations/metadata.js';
-import { type MessageHandler, wireError } from './handler.js';
-import { wirePartition, wireTopic } from './topics.js';
+import { checkAutoCreation, visibleTopics } from '../../authorization/web-rules.js';
+import { findTopics } from '../../operations/metadata.js';
+import type { MessageHandler } from './handler.js';
+import { wireTopic } from './topics.js';
 
 export const ping: MessageHandler<'ping'> = (context, requestId) => {
   const { clock, leaders } = context.operations;
   context.respond(requestId, { pong: { nowMs: clock.wallMs(), paceMs: context.paceMs, ...leaders.reachability } });
+};
+
+export const refreshLogin: MessageHandler<'refreshLogin'> = async (context, requestId, { token }) => {
+  const failure = await context.identity.refresh(token);
+  // The old token's producer IDs must end now, and not at a reconnect, when the fate of the batches in flight is unknown.
+  if (context.identity.caller.principal.tokenId !== undefined) context.grants.revoke();
+  if (failure === undefined) context.respond(requestId, { refreshLogin: { identity: context.identity.description } });
+  else context.fail(requestId, failure);
 };
 
 /** Maximum number of topics that one request may create. */
@@ -56,54 +62,3 @@ function allowedTopics(
   const allowed = names.filter((_, index) => denials[index] === undefined);
   return allowed.length === 0 && denials[0] !== undefined ? failed(denials[0]) : ok(allowed);
 }
-
-export const describeNode: MessageHandler<'describeNode'> = (context, requestId) => {
-  const { node, routing, counts } = context.operations;
-  const reasons = node.notReadyReasons();
-  context.respond(requestId, {
-    describeNode: {
-      nodeId: routing.view.nodeId,
-      version: node.version,
-      uptimeMs: Math.floor(node.uptimeMs()),
-      isReady: reasons.length === 0,
-      reasons,
-      shards: routing.shards.length,
-      ...counts(),
-      dataSize: node.dataSize(),
-      diskFree: node.diskFree(),
-    },
-  });
-};
-
-export const describeCluster: MessageHandler<'describeCluster'> = async (context, requestId, _body, access) => {
-  const { clusterId, controllerId, nodes, quorum, counts, unhealthy } = visibleCluster(
-    access,
-    await describeClusterOperation(context.operations),
-  );
-  context.respond(requestId, {
-    describeCluster: {
-      clusterId,
-      controllerId,
-      nodes: withGatewaysFor(context.transport, nodes).map((node) => ({ ...node, state: nodeStates[node.state] })),
-      quorum,
-      ...counts,
-      unhealthy: unhealthy.map((partition) => ({ topic: partition.topic, description: wirePartition(partition) })),
-    },
-  });
-};
-
-export const electLeaders: MessageHandler<'electLeaders'> = async (context, requestId, { isUnclean, partitions }, access) => {
-  const named = partitions.map(({ topic, partition }) => ({ topic, partition }));
-  const kind = isUnclean ? 'unclean' : 'preferred';
-  const result = await electLeadersOperation(context.operations, access, {
-    kind,
-    ...(named.length > 0 && { partitions: named }),
-  });
-  if (!result.ok) return context.fail(requestId, result.error);
-  const results = result.value.map(({ topic, partition, failure }) => ({
-    topic,
-    partition,
-    error: failure && wireError(failure),
-  }));
-  context.respond(requestId, { electLeaders: { results } });
-};

@@ -10,6 +10,7 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { Batches } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
+import type { AdminContext } from '../../http/admin/handler.js';
 import type { ConnectionMembers } from '../../members/members.js';
 import type { Operations } from '../../operations/operations.js';
 import type { ConnectionQueues } from '../../queues/connection-queues.js';
@@ -20,6 +21,11 @@ import type { ConnectionIdentity } from '../identity.js';
 import type { BodyName } from '../session.js';
 
 const retryAfterMs = 200;
+
+export const tooMuchUnread: Failure = {
+  error: 'overloaded',
+  message: 'too much unread data is buffered; read earlier responses and retry',
+};
 
 export function wireError({ error, message, retry: retryOverride, recordIndex }: Failure): Draft<WireError> {
   const { code, retry: defaultRetry, text } = errorRow(error);
@@ -47,6 +53,10 @@ export interface MessageContext {
   readonly transport: ClientTransport;
   readonly identity: ConnectionIdentity;
   readonly grants: ConnectionGrants;
+  /** What the handler of this admin operation needs. */
+  routeContextFor(operation: string): Omit<AdminContext, 'chargeScanned'>;
+  /** Counts a response, or the bytes of the log that were scanned for it, against the client's read quota. */
+  chargeSent(size: number, scannedSize: number): void;
   /** Whether there is memory for a response of this size. */
   canSend(size: number): boolean;
   /** Queues a response. It is sent in a microtask, together with the connection's other responses. */

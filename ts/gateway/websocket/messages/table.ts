@@ -1,16 +1,9 @@
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Access } from '../../authorization/access.js';
 import { type AccessRule, accessRules, applicationRequests } from './access-rules.js';
-import { describeCluster, describeNode, electLeaders, metadata, ping } from './cluster.js';
+import { admin } from './admin.js';
+import { metadata, ping, refreshLogin } from './cluster.js';
 import { fetch, getRecord, listOffsets } from './fetch.js';
-import {
-  alterGroupConfigs,
-  deleteGroup,
-  describeGroup,
-  describeGroupConfigs,
-  listGroups,
-  resetGroupOffsets,
-} from './group-admin.js';
 import { groupHeartbeat, joinGroup, leaveGroup } from './group-members.js';
 import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
@@ -18,30 +11,13 @@ import type { RequestName } from './names.js';
 import { allocateProducer, importBatches, listOpenTransactions, produce } from './produce.js';
 import { acknowledge, acquire, joinQueue, leaveQueue, queueHeartbeat } from './queues.js';
 import { commitProgress, findServer } from './requests.js';
-import {
-  createAcls,
-  createUser,
-  deleteAcls,
-  deleteUser,
-  explainAccess,
-  issueToken,
-  listAcls,
-  listQuotas,
-  listUsers,
-  refreshLogin,
-  revokeSubject,
-  revokeTokens,
-  setQuotas,
-  setUserPassword,
-} from './security-admin.js';
 import { credit, subscribe, unsubscribe } from './subscribe.js';
-import { addPartitions, alterTopic, createTopic, deleteRecords, deleteTopic, describeTopic } from './topic-admin.js';
-import { abortTransaction, describeTransaction, endTransaction, initTransactions, listTransactions } from './transactions.js';
+import { createTopic, deleteRecords, describeTopic } from './topic-admin.js';
+import { endTransaction, initTransactions } from './transactions.js';
 
 const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   ping,
   refreshLogin,
-  issueToken,
   produce,
   allocateProducer,
   importBatches,
@@ -53,51 +29,25 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   getRecord,
   listOffsets,
   deleteRecords,
+  admin,
   metadata,
   createTopic,
-  deleteTopic,
-  addPartitions,
-  alterTopic,
   describeTopic,
-  describeNode,
-  describeCluster,
-  electLeaders,
   initTransactions,
   sendOffsets,
   endTransaction,
   fetchOffsets,
-  listTransactions,
-  describeTransaction,
-  abortTransaction,
   joinGroup,
   groupHeartbeat,
   leaveGroup,
   commitOffsets,
   commitProgress,
   findServer,
-  listGroups,
-  describeGroup,
-  resetGroupOffsets,
-  deleteGroup,
-  describeGroupConfigs,
-  alterGroupConfigs,
-  listQuotas,
-  setQuotas,
   joinQueue,
   acquire,
   acknowledge,
   queueHeartbeat,
   leaveQueue,
-  listUsers,
-  createUser,
-  setUserPassword,
-  deleteUser,
-  revokeSubject,
-  revokeTokens,
-  createAcls,
-  listAcls,
-  deleteAcls,
-  explainAccess,
 };
 
 export function dispatchRequest(

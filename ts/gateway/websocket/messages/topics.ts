@@ -16,6 +16,6 @@ export function wireTopic(topic: TopicRoute): Draft<TopicDescription> {
   };
 }
 
-export function wirePartition(status: PartitionStatus): Draft<PartitionDescription> {
+function wirePartition(status: PartitionStatus): Draft<PartitionDescription> {
   return { ...status, health: partitionHealths[status.health] };
 }

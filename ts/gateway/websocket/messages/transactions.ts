@@ -1,7 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
-import { visibleTransaction, visibleTransactions } from '../../authorization/web-rules.js';
-import * as admin from '../../operations/transaction-admin.js';
+import { askCoordinator } from '../../operations/transaction-admin.js';
 import type { MessageHandler } from './handler.js';
 
 export const missingProducer: Failure = { error: 'invalid-request', message: 'the request has no producer' };
@@ -12,7 +11,7 @@ export const identityOf = ({ producerId, producerEpoch }: ProducerIdentity): Pro
 export const initTransactions: MessageHandler<'initTransactions'> = async (context, requestId, body) => {
   const { transactionalId, timeoutMs, current } = body;
   const request = { transactionalId, timeoutMs, ...(current && { current: identityOf(current) }) };
-  const result = await admin.askCoordinator(context.operations, 'init', request);
+  const result = await askCoordinator(context.operations, 'init', request);
   if (result.ok) context.respond(requestId, { initTransactions: { producer: result.value } });
   else context.fail(requestId, result.error);
 };
@@ -21,36 +20,7 @@ export const endTransaction: MessageHandler<'endTransaction'> = async (context, 
   const { transactionalId, producer, isCommit } = body;
   if (producer === null) return context.fail(requestId, missingProducer);
   const request = { transactionalId, ...identityOf(producer), isCommit, transactionVersion: 2, waitsForMarkers: true } as const;
-  const result = await admin.askCoordinator(context.operations, 'end', request);
+  const result = await askCoordinator(context.operations, 'end', request);
   if (result.ok) context.respond(requestId, { endTransaction: { producer: result.value } });
-  else context.fail(requestId, result.error);
-};
-
-export const listTransactions: MessageHandler<'listTransactions'> = async (context, requestId, { includeIdle }, access) => {
-  const result = await visibleTransactions(access, () => admin.listTransactions(context.operations, includeIdle));
-  if (result.ok) context.respond(requestId, { listTransactions: { transactions: result.value } });
-  else context.fail(requestId, result.error);
-};
-
-export const describeTransaction: MessageHandler<'describeTransaction'> = async (
-  context,
-  requestId,
-  { transactionalId },
-  access,
-) => {
-  const result = await admin.describeTransaction(context.operations, transactionalId);
-  if (result.ok) context.respond(requestId, { describeTransaction: { transaction: visibleTransaction(access, result.value) } });
-  else context.fail(requestId, result.error);
-};
-
-export const abortTransaction: MessageHandler<'abortTransaction'> = async (context, requestId, body, access) => {
-  if (body.target === undefined)
-    return context.fail(requestId, { error: 'invalid-request', message: 'the request has no target' });
-  const result = await admin.abortTransaction(
-    context.operations,
-    access,
-    body.target === 'hanging' ? body.hanging : body.transactionalId,
-  );
-  if (result.ok) context.respond(requestId, { abortTransaction: { isAborted: result.value } });
   else context.fail(requestId, result.error);
 };

@@ -140,7 +140,10 @@ export class NodeEngine implements ShareService {
     const { tierLocation: location, close, ...buckets } = connectBuckets(bucket, this.#accessFor(bucket), options, ownTier);
     try {
       // The service's `fetch` ignores the address.
-      const api = createAdminClient('localhost', { retry: false }, sendWith(fetch));
+      const api = createAdminClient('localhost', { retry: false }, sendWith(fetch), async () => ({
+        admin: client.admin,
+        close: () => undefined,
+      }));
       const tier = location && { location, catalog: serviceOn<BackupCatalog>(cluster.view.nodeId, 'tier') };
       return await use({ ...control, ...buckets, keyring, wallMs }, new ClusterClient(client.admin, api, control.signal), tier);
     } finally {

@@ -16,7 +16,6 @@ import {
   ConnectionError,
   closedError,
   connectionLost,
-  fromTopicError,
   fromWireError,
   LimitExceededError,
   ProtocolError,
@@ -37,7 +36,7 @@ import {
 } from './lifecycle.js';
 import { NodeCheck } from './node-check.js';
 import { NodeClock } from './node-clock.js';
-import { PendingRequests } from './pending.js';
+import { extractResponse, PendingRequests } from './pending.js';
 import { StallWatch } from './stall-watch.js';
 import { TokenRefresh } from './token-refresh.js';
 import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
@@ -156,6 +155,11 @@ export class Connection {
   /** The server's handshake response. Undefined unless the connection is open. */
   get welcome(): Welcome | undefined {
     return this.#phase.name === 'open' ? this.#welcome : undefined;
+  }
+
+  /** The address that the connection uses or last tried. */
+  get url(): string {
+    return this.#addresses.current;
   }
 
   /** The limits announced in the most recent handshake. */
@@ -346,11 +350,12 @@ export class Connection {
   ): Promise<unknown> {
     const { observe, clock } = this.#runtime;
     const startedAt = this.#now();
+    const name = ('admin' in body && body.admin?.operation) || responseType;
     return new Promise((resolve, reject) => {
       const end = (error?: Error & { readonly code?: string }) => {
         cancel();
         const failure = error === undefined ? {} : { error: error.code ?? error.name };
-        observe('request.end', { body: responseType, durationMs: this.#now() - startedAt, ...failure });
+        observe('request.end', { body: name, durationMs: this.#now() - startedAt, ...failure });
         if (error !== undefined) reject(error);
       };
       const id = this.#pending.add({
@@ -365,7 +370,7 @@ export class Connection {
       });
       const cancel = clock.after(timeoutMs, () => {
         this.#pending.abandon(id);
-        end(timedOut(responseType, timeoutMs));
+        end(timedOut(name, timeoutMs));
       });
       // A property after a spread would give each message its own hidden class in V8, which makes encoding several times slower.
       this.#send(encodeClientMessage({ requestId: id, ...body }));
@@ -451,7 +456,12 @@ export class Connection {
 
   get #hello(): Draft<Hello> {
     const { client, credentials } = this.#settings;
-    return { version: protocolVersion, client, features: [filtersFeature, servicesFeature], credentials: credentials?.current };
+    return {
+      version: protocolVersion,
+      client,
+      features: [filtersFeature, servicesFeature, 'admin'],
+      credentials: credentials?.current,
+    };
   }
 
   #logIn(): void {
@@ -678,20 +688,4 @@ function featureUsedBy(body: Draft<ClientMessage>): string | undefined {
   if (body.subscribe?.latestValues) return 'latest values';
   if (body.subscribe?.sampleMs) return 'sampleMs';
   return body.subscribe?.tagPushes ? 'several consumers of one topic on a client' : undefined;
-}
-
-/** The topic that a request is about, if it names exactly one. */
-function topicNamedBy(body: Draft<ClientMessage>): string | undefined {
-  const { topic, name, topics } = Object(Object.values(body)[0]);
-  const named: unknown = topic ?? name ?? (topics?.length === 1 ? topics[0] : undefined);
-  return typeof named === 'string' ? named : undefined;
-}
-
-function extractResponse(message: ServerMessage, responseType: Body, request: Draft<ClientMessage>): unknown {
-  if (message.body === 'error') return fromTopicError(message.error, topicNamedBy(request));
-  if (message.body === responseType) return (message as unknown as Record<string, unknown>)[responseType];
-  return new ProtocolError(
-    'unexpected-reply',
-    `expected a ${responseType} response, but got ${message.body ?? 'an unknown message'}`,
-  );
 }

@@ -1,4 +1,6 @@
-import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { ClientMessage, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import { fromTopicError, ProtocolError } from '../errors.js';
 
 /** A request that is waiting for its response. */
 export interface PendingRequest {
@@ -44,4 +46,20 @@ export class PendingRequests {
     this.#pending.clear();
     for (const pending of all) pending?.settle({ error });
   }
+}
+
+/** The topic that a request is about, if it names exactly one. */
+function topicNamedBy(body: Draft<ClientMessage>): string | undefined {
+  const { topic, name, topics } = Object(Object.values(body)[0]);
+  const named: unknown = topic ?? name ?? (topics?.length === 1 ? topics[0] : undefined);
+  return typeof named === 'string' ? named : undefined;
+}
+
+export function extractResponse(message: ServerMessage, responseType: string, request: Draft<ClientMessage>): unknown {
+  if (message.body === 'error') return fromTopicError(message.error, topicNamedBy(request));
+  if (message.body === responseType) return (message as unknown as Record<string, unknown>)[responseType];
+  return new ProtocolError(
+    'unexpected-reply',
+    `expected a ${responseType} response, but got ${message.body ?? 'an unknown message'}`,
+  );
 }

@@ -1,18 +1,9 @@
 // The state of the cluster and its nodes, the voters, leader elections, safe stops, draining and scrubbing.
 
 import { actions } from '../../security/actions.js';
-import { departures, logLevels, nodeStates, partitionHealths } from '../cluster-status.js';
+import { departures, logLevels, nodeStates } from '../cluster-status.js';
 import * as is from './schema.js';
-
-export const partitionStatus = {
-  partition: is.integer(),
-  leaderId: is.integer("The leader's node ID, or 0 if the partition has no leader"),
-  leaderEpoch: is.integer(),
-  replicas: is.nodeIds('Node ids, with the preferred leader first'),
-  inSyncReplicas: is.nodeIds(),
-  eligibleLeaderReplicas: is.nodeIds('Replicas that are not in sync, but are known to hold every committed record'),
-  health: is.oneOf(partitionHealths),
-};
+import { partitionStatus, topicSummary } from './topics.js';
 
 const nodeStatus = is.named('NodeStatus', {
   nodeId: is.integer(),
@@ -43,7 +34,7 @@ const voterStatus = is.named(
     count: is.integer('The number of voters that the cluster wants'),
     chosen: is.nodeIds('The voters that an operator has named. Empty if the controller chooses them'),
   },
-  'The voters, and how they are chosen. Only REST reports this',
+  'The voters, and how they are chosen',
 );
 
 const quorum = is.named(
@@ -68,10 +59,10 @@ const clocks = is.named(
       "The nodes whose system clock is further than clock.max.skew.ms from the cluster's time, or else from this node's",
     ),
   },
-  "The nodes' clocks, as one node sees them. Only REST reports them",
+  "The nodes' clocks, as one node sees them",
 );
 
-const driveProblems = is.optional(is.array(is.string(), 'A sentence for each drive that is not online. Only REST reports them'));
+const driveProblems = is.optional(is.array(is.string(), 'A sentence for each drive that is not online'));
 
 const clusterStatus = is.named(
   'ClusterStatus',
@@ -89,11 +80,12 @@ const clusterStatus = is.named(
     }),
     unhealthy: is.array(
       is.object({ topic: is.string(), ...partitionStatus, reason: is.optional(is.string()) }),
-      'At most 100 of the partitions that are not healthy, worst first. Only REST gives the reason why one is offline',
+      'At most 100 of the partitions that are not healthy, worst first. An offline one has a reason',
     ),
+    topicSummaries: is.optional(is.array(topicSummary, 'Present if the request has includeTopics')),
     clocks: is.optional(clocks),
     driveProblems,
-    linkProblems: is.optional(is.array(is.string(), 'A sentence for each failing link between nodes. Only REST reports them')),
+    linkProblems: is.optional(is.array(is.string(), 'A sentence for each failing link between nodes')),
   },
   'The cluster as one node knows it. Without a controller, this is the last state that the node learned',
 );
@@ -207,7 +199,9 @@ export const clusterOperations: is.AdminOperations = {
     summary: 'Describe the cluster: its nodes, controller, metadata quorum and unhealthy partitions',
     access: () => [actions.describeCluster],
     isStatus: true,
+    parameters: { includeTopics: is.optional(is.boolean('Adds the topics and their partitions to the response')) },
     response: clusterStatus,
+    signature: 'adapted',
   },
   describeVersions: {
     route: 'GET /api/v1/cluster/versions',
@@ -270,6 +264,7 @@ export const clusterOperations: is.AdminOperations = {
       ),
     }),
     response: is.partitionResults,
+    signature: 'adapted',
   },
   checkStop: {
     route: 'GET /api/v1/cluster/ok-to-stop',

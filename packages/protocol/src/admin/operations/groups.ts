@@ -1,4 +1,4 @@
-// Consumer groups, share groups and transactions. The WebSocket's admin messages return the same types.
+// Consumer groups, share groups and transactions.
 
 import { actions } from '../../security/actions.js';
 import { transactionStates } from '../transaction-status.js';
@@ -65,10 +65,10 @@ const groupConfig = is.named('GroupConfigStatus', {
   name: is.string(),
   value: is.string('The value in effect'),
   source: is.oneOf(['default', 'node', 'group'], 'group if it is set on the group, and node if it comes from a broker setting'),
-  documentation: is.optional(is.string('What the config does. The WebSocket protocol leaves it out')),
+  documentation: is.optional(is.string('What the config does')),
 });
 
-const parameters = { group: is.string('Group id') };
+const parameters = { group: is.nonEmptyString('Group id') };
 const groupId = is.object({ groupId: is.string() });
 const [notFound, hasMembers] = ['The group does not exist', 'The group has members. Nothing is changed'];
 
@@ -78,6 +78,7 @@ export const groupOperations: is.AdminOperations = {
     summary: "List the cluster's groups",
     access: 'per-resource',
     response: is.object({ groups: is.array(groupSummary) }),
+    signature: { result: 'groups' },
   },
   describeGroup: {
     route: 'GET /api/v1/groups/{group}',
@@ -93,6 +94,8 @@ export const groupOperations: is.AdminOperations = {
       deadLetterTopic: is.optional(is.string('The dead-letter topic. Only a share group can have one')),
     }),
     errors: { 404: notFound },
+    isForApplications: 'websocket',
+    signature: { arguments: ['group'] },
   },
   deleteGroup: {
     route: 'DELETE /api/v1/groups/{group}',
@@ -101,6 +104,8 @@ export const groupOperations: is.AdminOperations = {
     parameters,
     response: groupId,
     errors: { 404: notFound, 409: hasMembers },
+    isForApplications: 'websocket',
+    signature: { arguments: ['group'], result: null },
   },
   resetGroupOffsets: {
     route: 'POST /api/v1/groups/{group}/reset',
@@ -110,6 +115,8 @@ export const groupOperations: is.AdminOperations = {
     body: reset,
     response: is.object({ changes: is.array(offsetChange) }),
     errors: { 404: 'A topic or partition does not exist, or the group does not and no topic is named', 409: hasMembers },
+    isForApplications: 'websocket',
+    signature: { arguments: ['group'], result: 'changes' },
   },
   describeGroupConfigs: {
     route: 'GET /api/v1/groups/{group}/configs',
@@ -117,6 +124,8 @@ export const groupOperations: is.AdminOperations = {
     access: ({ group = '' }) => [actions.describeGroupConfigs(group)],
     parameters,
     response: is.object({ configs: is.array(groupConfig) }),
+    isForApplications: 'websocket',
+    signature: 'adapted',
   },
   alterGroupConfigs: {
     route: 'PATCH /api/v1/groups/{group}/configs',
@@ -125,7 +134,8 @@ export const groupOperations: is.AdminOperations = {
     parameters,
     body: is.object(is.configChange),
     response: groupId,
-    isRepeatable: true,
+    isForApplications: 'websocket',
+    signature: 'adapted',
   },
 };
 
@@ -158,14 +168,17 @@ export const transactionOperations: is.AdminOperations = {
     access: 'per-resource',
     parameters: { idle: is.optional(is.boolean('Also lists the transactional IDs that have no open transaction')) },
     response: is.object({ transactions: is.array(transaction) }),
+    isForApplications: 'websocket',
+    signature: 'adapted',
   },
   describeTransaction: {
     route: 'GET /api/v1/transactions/{id}',
     summary: 'Describe the current transaction of a transactional id',
     access: ({ id = '' }) => [actions.describeTransaction(id)],
-    parameters: { id: is.string('Transactional id') },
+    parameters: { id: is.nonEmptyString('Transactional id') },
     response: transaction,
     errors,
+    signature: { arguments: ['id'] },
   },
   abortTransaction: {
     route: 'POST /api/v1/transactions/abort',
@@ -177,5 +190,7 @@ export const transactionOperations: is.AdminOperations = {
     ]),
     response: is.object({ isAborted: is.boolean('False if the id had no open transaction') }),
     errors,
+    isForApplications: 'websocket',
+    signature: 'adapted',
   },
 };

@@ -4,6 +4,9 @@
 import type { TProperties, TSchema } from 'typebox';
 import * as Type from 'typebox';
 import type { Action } from '../../security/actions.js';
+import type { Signature } from '../route.js';
+
+export type { JsonSchema } from '../route.js';
 
 export type HttpMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
@@ -43,34 +46,25 @@ export interface AdminOperation {
   readonly timeoutMs?: number;
   /** Served, like a public route, also while the node serves no clients. It must change nothing and show no records. */
   readonly isStatus?: true;
-  /** Served on every listener. Other routes are administration (ts/gateway/authorization/administration.ts). */
-  readonly isForApplications?: true;
+  /**
+   * Served on every listener. Other routes are administration (ts/gateway/authorization/administration.ts). `websocket` leaves the
+   * REST route out. It marks what Streams and Connect need to manage their own topics, groups and transactions.
+   */
+  readonly isForApplications?: true | 'websocket';
+  /**
+   * By default, the SDK's method takes the request and returns the response. An `adapted` method converts them, and is written in
+   * packages/client/src/admin/methods.ts.
+   */
+  readonly signature?: Signature | 'adapted';
 }
 
 export type AdminOperations = Readonly<Record<string, AdminOperation>>;
-
-/** The parts of JSON Schema that the functions below produce. */
-export interface JsonSchema {
-  readonly type?: string | readonly string[];
-  readonly title?: string;
-  readonly description?: string;
-  readonly format?: string;
-  readonly enum?: readonly string[];
-  readonly anyOf?: readonly JsonSchema[];
-  readonly properties?: Readonly<Record<string, JsonSchema>>;
-  readonly required?: readonly string[];
-  readonly additionalProperties?: JsonSchema | false;
-  readonly propertyNames?: JsonSchema;
-  readonly items?: JsonSchema;
-  readonly minItems?: number;
-  readonly maxLength?: number;
-  readonly minimum?: number;
-}
 
 const described = (description?: string) => (description === undefined ? {} : { description });
 
 export const optional = Type.Optional;
 export const string = (description?: string, options?: object) => Type.String({ ...described(description), ...options });
+export const nonEmptyString = (description: string) => string(description, { minLength: 1 });
 export const password = string(undefined, { format: 'password' });
 export const boolean = (description?: string) => Type.Boolean(described(description));
 export const number = (description?: string) => Type.Number(described(description));

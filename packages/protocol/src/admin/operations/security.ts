@@ -1,7 +1,7 @@
-// Logins, tokens, users, ACLs and quotas. The WebSocket and Kafka handlers share the rules for the values of ACLs, quotas and
+// Logins, tokens, users, ACLs and quotas. The Kafka handlers share the rules for the values of ACLs, quotas and
 // token limits, so those are checked by the handlers.
 
-import { aclFields, aclOperations, patternTypes, permissions, resourceTypes } from '../../security/acl.js';
+import { aclFields, aclOperations, patternTypes, permissions, resourceTypes, verdictReasons } from '../../security/acl.js';
 import { actions } from '../../security/actions.js';
 import { scramMechanisms } from '../../security/credentials.js';
 import { entityFields, quotaNames } from '../../security/quotas.js';
@@ -102,6 +102,7 @@ export const securityOperations: is.AdminOperations = {
     response: is.object({ token: is.string('The new token, as a JWT'), expiresAtMs: is.integer() }),
     status: 201,
     isRepeatable: true,
+    signature: 'adapted',
   },
   revokeSubject: {
     route: 'POST /api/v1/tokens/revocations',
@@ -112,6 +113,7 @@ export const securityOperations: is.AdminOperations = {
       subject: is.string(),
       user: is.optional(is.string("The user that issued the tokens. By default the caller's")),
     }),
+    signature: { arguments: ['subject'] },
   },
   revokeIssuer: {
     route: 'DELETE /api/v1/users/{user}/tokens',
@@ -119,6 +121,7 @@ export const securityOperations: is.AdminOperations = {
     access: 'per-resource',
     isForApplications: true,
     parameters: { user: is.string('The user that issued the tokens') },
+    signature: { arguments: ['user'] },
   },
   revokeTokens: {
     route: 'DELETE /api/v1/tokens',
@@ -147,6 +150,7 @@ export const securityOperations: is.AdminOperations = {
         }),
       ),
     }),
+    signature: { result: 'users' },
   },
   createUser: {
     route: 'POST /api/v1/users',
@@ -156,17 +160,20 @@ export const securityOperations: is.AdminOperations = {
     response: userName,
     status: 201,
     errors: { 409: 'The user already exists' },
+    signature: { arguments: ['name', 'password'], result: null },
   },
   setUserPassword: {
     ...ofUser,
     route: 'PUT /api/v1/users/{user}/password',
     summary: "Change a user's password, and end its connections and tokens, except those of visitors",
     body: is.object({ password: is.password }),
+    signature: { arguments: ['user', 'password'], result: null },
   },
   deleteUser: {
     ...ofUser,
     route: 'DELETE /api/v1/users/{user}',
     summary: 'Delete a user, and end its connections and tokens. Its ACLs stay',
+    signature: { arguments: ['user'], result: null },
   },
   listAcls: {
     ...aclFilter,
@@ -174,6 +181,7 @@ export const securityOperations: is.AdminOperations = {
     summary: 'List the ACLs that match a filter',
     access: () => [actions.describeCluster],
     response: acls,
+    signature: { result: 'acls' },
   },
   createAcls: {
     route: 'POST /api/v1/acls',
@@ -182,7 +190,7 @@ export const securityOperations: is.AdminOperations = {
     body: is.object({ acls: is.array(newAcl) }),
     response: acls,
     status: 201,
-    isRepeatable: true,
+    signature: { arguments: ['acls'], result: 'acls' },
   },
   deleteAcls: {
     ...aclFilter,
@@ -190,6 +198,7 @@ export const securityOperations: is.AdminOperations = {
     summary: 'Delete the ACLs that match a filter, which must have at least one field, and return them',
     access: () => [actions.alterCluster],
     response: acls,
+    signature: { result: 'acls' },
   },
   explainAccess: {
     route: 'GET /api/v1/acls/explain',
@@ -205,7 +214,13 @@ export const securityOperations: is.AdminOperations = {
       ),
     },
     isQueryStrict: true,
-    response: is.object({ isAllowed: is.boolean(), reason: is.string(), acl: is.optional(acl), message: is.string() }),
+    response: is.object({
+      isAllowed: is.boolean(),
+      reason: is.oneOf(verdictReasons),
+      acl: is.optional(acl),
+      message: is.string(),
+    }),
+    signature: {},
   },
   listQuotas: {
     route: 'GET /api/v1/quotas',
@@ -219,6 +234,7 @@ export const securityOperations: is.AdminOperations = {
         }),
       ),
     }),
+    signature: { result: 'quotas' },
   },
   setQuotas: {
     route: 'PATCH /api/v1/quotas',
@@ -229,6 +245,6 @@ export const securityOperations: is.AdminOperations = {
       values: is.checkedByHandler(is.object(is.optionalFields(quotaNames, is.nullable(is.number())), 'null removes a quota')),
     }),
     status: 204,
-    isRepeatable: true,
+    signature: 'adapted',
   },
 };

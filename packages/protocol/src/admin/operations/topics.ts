@@ -1,9 +1,18 @@
 import { actions } from '../../security/actions.js';
 import { partitionHealths } from '../cluster-status.js';
-import { partitionStatus } from './cluster.js';
 import * as is from './schema.js';
 
-const summary = is.named('TopicSummary', {
+export const partitionStatus = {
+  partition: is.integer(),
+  leaderId: is.integer("The leader's node ID, or 0 if the partition has no leader"),
+  leaderEpoch: is.integer(),
+  replicas: is.nodeIds('Node ids, with the preferred leader first'),
+  inSyncReplicas: is.nodeIds(),
+  eligibleLeaderReplicas: is.nodeIds('Replicas that are not in sync, but are known to hold every committed record'),
+  health: is.oneOf(partitionHealths),
+};
+
+const topicFields = {
   name: is.string(),
   topicId: is.string(),
   durability: is.oneOf(['fsync', 'buffered']),
@@ -11,7 +20,14 @@ const summary = is.named('TopicSummary', {
   replicationFactor: is.optional(is.integer()),
   minInSyncReplicas: is.integer(),
   health: is.oneOf(partitionHealths, 'The health of its worst partition'),
+};
+
+export const topicSummary = is.named('TopicSummary', {
+  ...topicFields,
+  partitionStatuses: is.optional(is.array(is.object(partitionStatus), 'Present if the request has includePartitions')),
 });
+
+const includePartitions = is.optional(is.boolean('Adds the leader, replicas and health of each partition to the response'));
 
 const partitionReport = is.named(
   'PartitionReport',
@@ -43,12 +59,15 @@ export const topicOperations: is.AdminOperations = {
     summary: 'List the topics',
     access: 'per-resource',
     isForApplications: true,
-    response: is.object({ topics: is.array(summary) }),
+    parameters: { includePartitions },
+    response: is.object({ topics: is.array(topicSummary) }),
+    signature: 'adapted',
   },
   createTopic: {
     route: 'POST /api/v1/topics',
     summary: 'Create a topic',
     access: 'per-resource',
+    parameters: { includePartitions },
     body: is.object({
       name: is.string(),
       partitions: is.optional(is.count()),
@@ -56,8 +75,10 @@ export const topicOperations: is.AdminOperations = {
       configs: is.optional(is.configValues),
       validateOnly: is.validateOnly,
     }),
-    response: summary,
+    response: topicSummary,
     status: 201,
+    isForApplications: 'websocket',
+    signature: 'adapted',
   },
   describeTopic: {
     ...ofTopic,
@@ -66,20 +87,48 @@ export const topicOperations: is.AdminOperations = {
     access: ({ topic = '' }) => [actions.describeTopic(topic)],
     isForApplications: true,
     response: is.named('TopicReport', {
-      ...summary.properties,
+      ...topicFields,
       partitions: is.array(partitionReport),
-      configs: is.array(is.object({ name: is.string(), value: is.string(), source: is.string() })),
+      configs: is.array(
+        is.object({
+          name: is.string(),
+          value: is.string(),
+          source: is.string(),
+          documentation: is.string(),
+          isReadOnly: is.boolean(),
+        }),
+      ),
     }),
+    signature: 'adapted',
   },
   alterTopic: {
     ...ofTopic,
     route: 'PATCH /api/v1/topics/{topic}',
-    summary: 'Change the configs of a topic or add partitions',
+    summary: 'Change the configs of a topic and add partitions, in one request',
     access: 'per-resource',
     body: is.object({ ...is.configChange, partitions: is.optional(is.count('The new total number of partitions')) }),
-    response: summary,
+    response: topicSummary,
   },
-  deleteRecords: {
+  alterTopicConfigs: {
+    ...ofTopic,
+    route: 'PATCH /api/v1/topics/{topic}/configs',
+    summary: 'Change the configs of a topic',
+    access: ({ topic = '' }) => [actions.alterTopicConfigs(topic)],
+    body: is.object(is.configChange),
+    signature: 'adapted',
+  },
+  createPartitions: {
+    ...ofTopic,
+    route: 'POST /api/v1/topics/{topic}/partitions',
+    summary: 'Add partitions to a topic',
+    access: ({ topic = '' }) => [actions.addPartitions(topic)],
+    parameters: { ...ofTopic.parameters, includePartitions },
+    body: is.object({ partitions: is.count('The new total number of partitions'), validateOnly: is.validateOnly }),
+    response: topicSummary,
+    isForApplications: 'websocket',
+    signature: 'adapted',
+  },
+  trimTopic: {
     ...ofTopic,
     route: 'POST /api/v1/topics/{topic}/trim',
     summary: "Delete the oldest records of a topic's partitions, permanently",
@@ -105,5 +154,6 @@ export const topicOperations: is.AdminOperations = {
     summary: 'Delete a topic and all of its records',
     access: ({ topic = '' }) => [actions.deleteTopic(topic)],
     response: is.object({ topicId: is.string() }),
+    signature: { arguments: ['topic'], result: null },
   },
 };

@@ -17,6 +17,8 @@ export declare const millrace: {
     readonly Ping: Codec<Ping>;
     readonly Pong: Codec<Pong>;
     readonly Goodbye: Codec<Goodbye>;
+    readonly AdminRequest: Codec<AdminRequest>;
+    readonly AdminResponse: Codec<AdminResponse>;
     readonly MetadataRequest: Codec<MetadataRequest>;
     readonly MetadataResponse: Codec<MetadataResponse>;
     readonly NodeDescription: Codec<NodeDescription>;
@@ -24,23 +26,11 @@ export declare const millrace: {
     readonly PartitionDescription: Codec<PartitionDescription>;
     readonly CreateTopicRequest: Codec<CreateTopicRequest>;
     readonly CreateTopicResponse: Codec<CreateTopicResponse>;
-    readonly DeleteTopicRequest: Codec<DeleteTopicRequest>;
-    readonly DeleteTopicResponse: Codec<DeleteTopicResponse>;
-    readonly AddPartitionsRequest: Codec<AddPartitionsRequest>;
-    readonly AddPartitionsResponse: Codec<AddPartitionsResponse>;
-    readonly AlterTopicRequest: Codec<AlterTopicRequest>;
-    readonly AlterTopicResponse: Codec<AlterTopicResponse>;
     readonly DescribeTopicRequest: Codec<DescribeTopicRequest>;
     readonly DescribeTopicResponse: Codec<DescribeTopicResponse>;
     readonly ConfigDescription: Codec<ConfigDescription>;
-    readonly PartitionUsage: Codec<PartitionUsage>;
-    readonly TieringState: Codec<TieringState>;
-    readonly CompactionState: Codec<CompactionState>;
-    readonly FollowerLag: Codec<FollowerLag>;
     readonly DeleteRecordsRequest: Codec<DeleteRecordsRequest>;
     readonly DeleteRecordsResponse: Codec<DeleteRecordsResponse>;
-    readonly DescribeNodeRequest: Codec<DescribeNodeRequest>;
-    readonly DescribeNodeResponse: Codec<DescribeNodeResponse>;
     readonly ProduceRequest: Codec<ProduceRequest>;
     readonly ProduceEntry: Codec<ProduceEntry>;
     readonly ProduceResponse: Codec<ProduceResponse>;
@@ -48,16 +38,6 @@ export declare const millrace: {
     readonly AllocateProducerRequest: Codec<AllocateProducerRequest>;
     readonly AllocateProducerResponse: Codec<AllocateProducerResponse>;
     readonly Error: Codec<Error>;
-    readonly DescribeClusterRequest: Codec<DescribeClusterRequest>;
-    readonly DescribeClusterResponse: Codec<DescribeClusterResponse>;
-    readonly NodeStatus: Codec<NodeStatus>;
-    readonly QuorumStatus: Codec<QuorumStatus>;
-    readonly QuorumMemberStatus: Codec<QuorumMemberStatus>;
-    readonly UnhealthyPartition: Codec<UnhealthyPartition>;
-    readonly TopicPartition: Codec<TopicPartition>;
-    readonly ElectLeadersRequest: Codec<ElectLeadersRequest>;
-    readonly ElectLeadersResponse: Codec<ElectLeadersResponse>;
-    readonly ElectionResult: Codec<ElectionResult>;
     readonly StartAt: Codec<StartAt>;
     readonly Beginning: Codec<Beginning>;
     readonly End: Codec<End>;
@@ -104,23 +84,6 @@ export declare const millrace: {
     readonly CommitOffsetsResponse: Codec<CommitOffsetsResponse>;
     readonly FetchOffsetsRequest: Codec<FetchOffsetsRequest>;
     readonly FetchOffsetsResponse: Codec<FetchOffsetsResponse>;
-    readonly ListGroupsRequest: Codec<ListGroupsRequest>;
-    readonly ListGroupsResponse: Codec<ListGroupsResponse>;
-    readonly GroupSummary: Codec<GroupSummary>;
-    readonly DescribeGroupRequest: Codec<DescribeGroupRequest>;
-    readonly DescribeGroupResponse: Codec<DescribeGroupResponse>;
-    readonly GroupMember: Codec<GroupMember>;
-    readonly GroupPartition: Codec<GroupPartition>;
-    readonly ResetGroupOffsetsRequest: Codec<ResetGroupOffsetsRequest>;
-    readonly ResetGroupOffsetsResponse: Codec<ResetGroupOffsetsResponse>;
-    readonly OffsetChange: Codec<OffsetChange>;
-    readonly DeleteGroupRequest: Codec<DeleteGroupRequest>;
-    readonly DeleteGroupResponse: Codec<DeleteGroupResponse>;
-    readonly DescribeGroupConfigsRequest: Codec<DescribeGroupConfigsRequest>;
-    readonly DescribeGroupConfigsResponse: Codec<DescribeGroupConfigsResponse>;
-    readonly GroupConfig: Codec<GroupConfig>;
-    readonly AlterGroupConfigsRequest: Codec<AlterGroupConfigsRequest>;
-    readonly AlterGroupConfigsResponse: Codec<AlterGroupConfigsResponse>;
     readonly ImportBatchesRequest: Codec<ImportBatchesRequest>;
     readonly ImportBatchesResponse: Codec<ImportBatchesResponse>;
     readonly ListOpenTransactionsRequest: Codec<ListOpenTransactionsRequest>;
@@ -131,12 +94,6 @@ export declare const millrace: {
     readonly Identity: Codec<Identity>;
     readonly RefreshLoginRequest: Codec<RefreshLoginRequest>;
     readonly RefreshLoginResponse: Codec<RefreshLoginResponse>;
-    readonly IssueTokenRequest: Codec<IssueTokenRequest>;
-    readonly VisitorLimit: Codec<VisitorLimit>;
-    readonly TokenScope: Codec<TokenScope>;
-    readonly ScopeEntry: Codec<ScopeEntry>;
-    readonly ScopeKeys: Codec<ScopeKeys>;
-    readonly IssueTokenResponse: Codec<IssueTokenResponse>;
     readonly JoinQueueRequest: Codec<JoinQueueRequest>;
     readonly JoinQueueResponse: Codec<JoinQueueResponse>;
     readonly AcquireRequest: Codec<AcquireRequest>;
@@ -153,32 +110,12 @@ export declare const millrace: {
     readonly HeldRecords: Codec<HeldRecords>;
     readonly LeaveQueueRequest: Codec<LeaveQueueRequest>;
     readonly LeaveQueueResponse: Codec<LeaveQueueResponse>;
-    readonly Quotas: Codec<Quotas>;
-    readonly Quota: Codec<Quota>;
-    readonly ListQuotasRequest: Codec<ListQuotasRequest>;
-    readonly ListQuotasResponse: Codec<ListQuotasResponse>;
-    readonly SetQuotasRequest: Codec<SetQuotasRequest>;
-    readonly SetQuotasResponse: Codec<SetQuotasResponse>;
     readonly CommitProgressRequest: Codec<CommitProgressRequest>;
     readonly ReportedProgress: Codec<ReportedProgress>;
     readonly CommitProgressResponse: Codec<CommitProgressResponse>;
     readonly StoredProgress: Codec<StoredProgress>;
     readonly FindServerRequest: Codec<FindServerRequest>;
     readonly FindServerResponse: Codec<FindServerResponse>;
-    readonly ListUsersRequest: Codec<ListUsersRequest>;
-    readonly ListUsersResponse: Codec<ListUsersResponse>;
-    readonly UserSummary: Codec<UserSummary>;
-    readonly UserCredential: Codec<UserCredential>;
-    readonly UserPasswordRequest: Codec<UserPasswordRequest>;
-    readonly DeleteUserRequest: Codec<DeleteUserRequest>;
-    readonly RevokeTokensRequest: Codec<RevokeTokensRequest>;
-    readonly RevokeSubjectRequest: Codec<RevokeSubjectRequest>;
-    readonly SecurityChangeResponse: Codec<SecurityChangeResponse>;
-    readonly AclFields: Codec<AclFields>;
-    readonly CreateAclsRequest: Codec<CreateAclsRequest>;
-    readonly AclsResponse: Codec<AclsResponse>;
-    readonly ExplainAccessRequest: Codec<ExplainAccessRequest>;
-    readonly ExplainAccessResponse: Codec<ExplainAccessResponse>;
     readonly ProducerIdentity: Codec<ProducerIdentity>;
     readonly InitTransactionsRequest: Codec<InitTransactionsRequest>;
     readonly InitTransactionsResponse: Codec<InitTransactionsResponse>;
@@ -186,22 +123,12 @@ export declare const millrace: {
     readonly SendOffsetsResponse: Codec<SendOffsetsResponse>;
     readonly EndTransactionRequest: Codec<EndTransactionRequest>;
     readonly EndTransactionResponse: Codec<EndTransactionResponse>;
-    readonly ListTransactionsRequest: Codec<ListTransactionsRequest>;
-    readonly ListTransactionsResponse: Codec<ListTransactionsResponse>;
-    readonly DescribeTransactionRequest: Codec<DescribeTransactionRequest>;
-    readonly DescribeTransactionResponse: Codec<DescribeTransactionResponse>;
-    readonly TransactionStatus: Codec<TransactionStatus>;
-    readonly TransactionPartition: Codec<TransactionPartition>;
-    readonly AbortTransactionRequest: Codec<AbortTransactionRequest>;
-    readonly HangingTransaction: Codec<HangingTransaction>;
-    readonly AbortTransactionResponse: Codec<AbortTransactionResponse>;
     readonly PartitionHealth: { readonly PARTITION_HEALTH_HEALTHY: 0; readonly PARTITION_HEALTH_UNDER_REPLICATED: 1; readonly PARTITION_HEALTH_UNDER_MIN_ISR: 2; readonly PARTITION_HEALTH_OFFLINE: 3 };
     readonly ConfigSource: { readonly CONFIG_SOURCE_DEFAULT: 0; readonly CONFIG_SOURCE_NODE: 1; readonly CONFIG_SOURCE_TOPIC: 2 };
     readonly Durability: { readonly DURABILITY_UNSPECIFIED: 0; readonly DURABILITY_BUFFERED: 1; readonly DURABILITY_FSYNC: 2 };
     readonly Acks: { readonly ACKS_ALL: 0; readonly ACKS_LEADER: 1; readonly ACKS_NONE: 2 };
     readonly ErrorCode: { readonly ERROR_CODE_NONE: 0; readonly ERROR_CODE_MALFORMED: 1; readonly ERROR_CODE_UNSUPPORTED_VERSION: 2; readonly ERROR_CODE_UNEXPECTED_MESSAGE: 3; readonly ERROR_CODE_LIMIT_EXCEEDED: 4; readonly ERROR_CODE_IDLE: 5; readonly ERROR_CODE_SHUTTING_DOWN: 6; readonly ERROR_CODE_INVALID_REQUEST: 7; readonly ERROR_CODE_TIMED_OUT: 8; readonly ERROR_CODE_INTERNAL: 9; readonly ERROR_CODE_OVERLOADED: 10; readonly ERROR_CODE_NO_CONTROLLER: 11; readonly ERROR_CODE_UNKNOWN_TOPIC: 20; readonly ERROR_CODE_UNKNOWN_PARTITION: 21; readonly ERROR_CODE_TOPIC_EXISTS: 22; readonly ERROR_CODE_INVALID_TOPIC: 23; readonly ERROR_CODE_INVALID_CONFIG: 24; readonly ERROR_CODE_INVALID_PARTITIONS: 25; readonly ERROR_CODE_INVALID_REPLICATION_FACTOR: 26; readonly ERROR_CODE_STALE_TOPIC_ID: 27; readonly ERROR_CODE_NOT_LEADER: 28; readonly ERROR_CODE_DELETION_INCOMPLETE: 29; readonly ERROR_CODE_INVALID_ASSIGNMENT: 30; readonly ERROR_CODE_POLICY_VIOLATION: 31; readonly ERROR_CODE_LEADER_NOT_AVAILABLE: 32; readonly ERROR_CODE_LEADER_CHANGED: 33; readonly ERROR_CODE_OFFSET_NOT_AVAILABLE: 34; readonly ERROR_CODE_ELECTION_NOT_NEEDED: 35; readonly ERROR_CODE_PREFERRED_LEADER_NOT_AVAILABLE: 36; readonly ERROR_CODE_ELIGIBLE_LEADERS_NOT_AVAILABLE: 37; readonly ERROR_CODE_NO_REASSIGNMENT_IN_PROGRESS: 38; readonly ERROR_CODE_CORRUPT_BATCH: 40; readonly ERROR_CODE_BATCH_TOO_LARGE: 41; readonly ERROR_CODE_INVALID_TIMESTAMP: 42; readonly ERROR_CODE_OUT_OF_ORDER_SEQUENCE: 43; readonly ERROR_CODE_UNKNOWN_PRODUCER: 44; readonly ERROR_CODE_PRODUCER_FENCED: 45; readonly ERROR_CODE_DUPLICATE_SEQUENCE: 46; readonly ERROR_CODE_INVALID_BATCH: 47; readonly ERROR_CODE_UNSUPPORTED_COMPRESSION: 48; readonly ERROR_CODE_NO_TRANSACTION: 49; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS: 50; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND: 51; readonly ERROR_CODE_TRANSACTION_COORDINATOR_FENCED: 52; readonly ERROR_CODE_OFFSET_CONFLICT: 53; readonly ERROR_CODE_READ_ONLY_TOPIC: 54; readonly ERROR_CODE_STORAGE_FAILED: 60; readonly ERROR_CODE_DISK_FULL: 61; readonly ERROR_CODE_OFFSET_OUT_OF_RANGE: 62; readonly ERROR_CODE_CORRUPT_LOG: 63; readonly ERROR_CODE_DURABILITY_UNAVAILABLE: 64; readonly ERROR_CODE_UNCONFIRMED: 65; readonly ERROR_CODE_COORDINATOR_NOT_AVAILABLE: 70; readonly ERROR_CODE_NOT_COORDINATOR: 71; readonly ERROR_CODE_COORDINATOR_LOAD_IN_PROGRESS: 72; readonly ERROR_CODE_CONCURRENT_TRANSACTIONS: 73; readonly ERROR_CODE_INVALID_PRODUCER_ID_MAPPING: 74; readonly ERROR_CODE_INVALID_TRANSACTION_TIMEOUT: 75; readonly ERROR_CODE_TRANSACTIONAL_ID_NOT_FOUND: 76; readonly ERROR_CODE_TRANSACTION_ABORTABLE: 77; readonly ERROR_CODE_UNSTABLE_OFFSET_COMMIT: 78; readonly ERROR_CODE_GROUP_ID_NOT_FOUND: 80; readonly ERROR_CODE_NON_EMPTY_GROUP: 81; readonly ERROR_CODE_UNKNOWN_MEMBER_ID: 82; readonly ERROR_CODE_STALE_MEMBER_EPOCH: 83; readonly ERROR_CODE_UNRELEASED_INSTANCE_ID: 84; readonly ERROR_CODE_FENCED_INSTANCE_ID: 85; readonly ERROR_CODE_UNSUPPORTED_ASSIGNOR: 86; readonly ERROR_CODE_INVALID_REGULAR_EXPRESSION: 87; readonly ERROR_CODE_GROUP_MAX_SIZE_REACHED: 88; readonly ERROR_CODE_INCONSISTENT_GROUP_PROTOCOL: 89; readonly ERROR_CODE_INVALID_RECORD_STATE: 100; readonly ERROR_CODE_TOPIC_AUTHORIZATION_FAILED: 110; readonly ERROR_CODE_GROUP_AUTHORIZATION_FAILED: 111; readonly ERROR_CODE_CLUSTER_AUTHORIZATION_FAILED: 112; readonly ERROR_CODE_TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 113; readonly ERROR_CODE_SECURITY_DISABLED: 114; readonly ERROR_CODE_AUTHENTICATION_FAILED: 115; readonly ERROR_CODE_SESSION_ENDED: 116; readonly ERROR_CODE_TOO_MANY_LOGINS: 117; readonly ERROR_CODE_UNKNOWN_USER: 118; readonly ERROR_CODE_USER_EXISTS: 119; readonly ERROR_CODE_UNACCEPTABLE_CREDENTIAL: 120; readonly ERROR_CODE_QUOTA_EXCEEDED: 130; readonly ERROR_CODE_REMOTE_READ_PENDING: 140; readonly ERROR_CODE_REMOTE_STORAGE_FAILED: 141; readonly ERROR_CODE_UNKNOWN_BACKUP_JOB: 157; readonly ERROR_CODE_UNKNOWN_MIRROR: 160; readonly ERROR_CODE_UNKNOWN_KEY: 161 };
     readonly Retry: { readonly RETRY_NEVER: 0; readonly RETRY_LATER: 1; readonly RETRY_RECONNECT: 2; readonly RETRY_REFRESH: 3 };
-    readonly NodeState: { readonly NODE_STATE_ACTIVE: 0; readonly NODE_STATE_STOPPING: 1; readonly NODE_STATE_FENCED: 2 };
     readonly Isolation: { readonly ISOLATION_READ_COMMITTED: 0; readonly ISOLATION_READ_UNCOMMITTED: 1 };
   };
 };
@@ -213,7 +140,6 @@ export type ClientMessage = {
   | { readonly body: 'hello'; readonly hello: Hello }
   | { readonly body: 'ping'; readonly ping: Ping }
   | { readonly body: 'refreshLogin'; readonly refreshLogin: RefreshLoginRequest }
-  | { readonly body: 'issueToken'; readonly issueToken: IssueTokenRequest }
   | { readonly body: 'produce'; readonly produce: ProduceRequest }
   | { readonly body: 'allocateProducer'; readonly allocateProducer: AllocateProducerRequest }
   | { readonly body: 'importBatches'; readonly importBatches: ImportBatchesRequest }
@@ -227,49 +153,23 @@ export type ClientMessage = {
   | { readonly body: 'getRecord'; readonly getRecord: GetRecordRequest }
   | { readonly body: 'metadata'; readonly metadata: MetadataRequest }
   | { readonly body: 'createTopic'; readonly createTopic: CreateTopicRequest }
-  | { readonly body: 'deleteTopic'; readonly deleteTopic: DeleteTopicRequest }
-  | { readonly body: 'addPartitions'; readonly addPartitions: AddPartitionsRequest }
-  | { readonly body: 'alterTopic'; readonly alterTopic: AlterTopicRequest }
   | { readonly body: 'describeTopic'; readonly describeTopic: DescribeTopicRequest }
-  | { readonly body: 'describeNode'; readonly describeNode: DescribeNodeRequest }
-  | { readonly body: 'describeCluster'; readonly describeCluster: DescribeClusterRequest }
-  | { readonly body: 'electLeaders'; readonly electLeaders: ElectLeadersRequest }
+  | { readonly body: 'admin'; readonly admin: AdminRequest }
   | { readonly body: 'initTransactions'; readonly initTransactions: InitTransactionsRequest }
   | { readonly body: 'sendOffsets'; readonly sendOffsets: SendOffsetsRequest }
   | { readonly body: 'endTransaction'; readonly endTransaction: EndTransactionRequest }
   | { readonly body: 'fetchOffsets'; readonly fetchOffsets: FetchOffsetsRequest }
-  | { readonly body: 'listTransactions'; readonly listTransactions: ListTransactionsRequest }
-  | { readonly body: 'describeTransaction'; readonly describeTransaction: DescribeTransactionRequest }
-  | { readonly body: 'abortTransaction'; readonly abortTransaction: AbortTransactionRequest }
   | { readonly body: 'joinGroup'; readonly joinGroup: JoinGroupRequest }
   | { readonly body: 'groupHeartbeat'; readonly groupHeartbeat: GroupHeartbeatRequest }
   | { readonly body: 'leaveGroup'; readonly leaveGroup: LeaveGroupRequest }
   | { readonly body: 'commitOffsets'; readonly commitOffsets: CommitOffsetsRequest }
-  | { readonly body: 'listGroups'; readonly listGroups: ListGroupsRequest }
-  | { readonly body: 'describeGroup'; readonly describeGroup: DescribeGroupRequest }
-  | { readonly body: 'resetGroupOffsets'; readonly resetGroupOffsets: ResetGroupOffsetsRequest }
-  | { readonly body: 'deleteGroup'; readonly deleteGroup: DeleteGroupRequest }
-  | { readonly body: 'describeGroupConfigs'; readonly describeGroupConfigs: DescribeGroupConfigsRequest }
-  | { readonly body: 'alterGroupConfigs'; readonly alterGroupConfigs: AlterGroupConfigsRequest }
   | { readonly body: 'commitProgress'; readonly commitProgress: CommitProgressRequest }
   | { readonly body: 'findServer'; readonly findServer: FindServerRequest }
-  | { readonly body: 'listQuotas'; readonly listQuotas: ListQuotasRequest }
-  | { readonly body: 'setQuotas'; readonly setQuotas: SetQuotasRequest }
   | { readonly body: 'joinQueue'; readonly joinQueue: JoinQueueRequest }
   | { readonly body: 'acquire'; readonly acquire: AcquireRequest }
   | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeRequest }
   | { readonly body: 'leaveQueue'; readonly leaveQueue: LeaveQueueRequest }
   | { readonly body: 'queueHeartbeat'; readonly queueHeartbeat: QueueHeartbeatRequest }
-  | { readonly body: 'listUsers'; readonly listUsers: ListUsersRequest }
-  | { readonly body: 'createUser'; readonly createUser: UserPasswordRequest }
-  | { readonly body: 'setUserPassword'; readonly setUserPassword: UserPasswordRequest }
-  | { readonly body: 'deleteUser'; readonly deleteUser: DeleteUserRequest }
-  | { readonly body: 'revokeTokens'; readonly revokeTokens: RevokeTokensRequest }
-  | { readonly body: 'createAcls'; readonly createAcls: CreateAclsRequest }
-  | { readonly body: 'listAcls'; readonly listAcls: AclFields }
-  | { readonly body: 'deleteAcls'; readonly deleteAcls: AclFields }
-  | { readonly body: 'explainAccess'; readonly explainAccess: ExplainAccessRequest }
-  | { readonly body: 'revokeSubject'; readonly revokeSubject: RevokeSubjectRequest }
   | { readonly body?: undefined }
 );
 
@@ -282,7 +182,6 @@ export type ServerMessage = {
   | { readonly body: 'pong'; readonly pong: Pong }
   | { readonly body: 'goodbye'; readonly goodbye: Goodbye }
   | { readonly body: 'refreshLogin'; readonly refreshLogin: RefreshLoginResponse }
-  | { readonly body: 'issueToken'; readonly issueToken: IssueTokenResponse }
   | { readonly body: 'produce'; readonly produce: ProduceResponse }
   | { readonly body: 'allocateProducer'; readonly allocateProducer: AllocateProducerResponse }
   | { readonly body: 'importBatches'; readonly importBatches: ImportBatchesResponse }
@@ -297,52 +196,26 @@ export type ServerMessage = {
   | { readonly body: 'getRecord'; readonly getRecord: GetRecordResponse }
   | { readonly body: 'metadata'; readonly metadata: MetadataResponse }
   | { readonly body: 'createTopic'; readonly createTopic: CreateTopicResponse }
-  | { readonly body: 'deleteTopic'; readonly deleteTopic: DeleteTopicResponse }
-  | { readonly body: 'addPartitions'; readonly addPartitions: AddPartitionsResponse }
-  | { readonly body: 'alterTopic'; readonly alterTopic: AlterTopicResponse }
   | { readonly body: 'describeTopic'; readonly describeTopic: DescribeTopicResponse }
-  | { readonly body: 'describeNode'; readonly describeNode: DescribeNodeResponse }
-  | { readonly body: 'describeCluster'; readonly describeCluster: DescribeClusterResponse }
-  | { readonly body: 'electLeaders'; readonly electLeaders: ElectLeadersResponse }
+  | { readonly body: 'admin'; readonly admin: AdminResponse }
   | { readonly body: 'initTransactions'; readonly initTransactions: InitTransactionsResponse }
   | { readonly body: 'sendOffsets'; readonly sendOffsets: SendOffsetsResponse }
   | { readonly body: 'endTransaction'; readonly endTransaction: EndTransactionResponse }
   | { readonly body: 'fetchOffsets'; readonly fetchOffsets: FetchOffsetsResponse }
-  | { readonly body: 'listTransactions'; readonly listTransactions: ListTransactionsResponse }
-  | { readonly body: 'describeTransaction'; readonly describeTransaction: DescribeTransactionResponse }
-  | { readonly body: 'abortTransaction'; readonly abortTransaction: AbortTransactionResponse }
   | { readonly body: 'joinGroup'; readonly joinGroup: JoinGroupResponse }
   | { readonly body: 'groupHeartbeat'; readonly groupHeartbeat: GroupHeartbeatResponse }
   | { readonly body: 'leaveGroup'; readonly leaveGroup: LeaveGroupResponse }
   | { readonly body: 'commitOffsets'; readonly commitOffsets: CommitOffsetsResponse }
-  | { readonly body: 'listGroups'; readonly listGroups: ListGroupsResponse }
-  | { readonly body: 'describeGroup'; readonly describeGroup: DescribeGroupResponse }
-  | { readonly body: 'resetGroupOffsets'; readonly resetGroupOffsets: ResetGroupOffsetsResponse }
-  | { readonly body: 'deleteGroup'; readonly deleteGroup: DeleteGroupResponse }
-  | { readonly body: 'describeGroupConfigs'; readonly describeGroupConfigs: DescribeGroupConfigsResponse }
-  | { readonly body: 'alterGroupConfigs'; readonly alterGroupConfigs: AlterGroupConfigsResponse }
   | { readonly body: 'groupAssignment'; readonly groupAssignment: GroupAssignment }
   | { readonly body: 'groupHeartbeatDue'; readonly groupHeartbeatDue: GroupHeartbeatDue }
   | { readonly body: 'groupMemberEnded'; readonly groupMemberEnded: GroupMemberEnded }
   | { readonly body: 'commitProgress'; readonly commitProgress: CommitProgressResponse }
   | { readonly body: 'findServer'; readonly findServer: FindServerResponse }
-  | { readonly body: 'listQuotas'; readonly listQuotas: ListQuotasResponse }
-  | { readonly body: 'setQuotas'; readonly setQuotas: SetQuotasResponse }
   | { readonly body: 'joinQueue'; readonly joinQueue: JoinQueueResponse }
   | { readonly body: 'acquire'; readonly acquire: AcquireResponse }
   | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeResponse }
   | { readonly body: 'leaveQueue'; readonly leaveQueue: LeaveQueueResponse }
   | { readonly body: 'queueHeartbeat'; readonly queueHeartbeat: QueueHeartbeatResponse }
-  | { readonly body: 'listUsers'; readonly listUsers: ListUsersResponse }
-  | { readonly body: 'createUser'; readonly createUser: SecurityChangeResponse }
-  | { readonly body: 'setUserPassword'; readonly setUserPassword: SecurityChangeResponse }
-  | { readonly body: 'deleteUser'; readonly deleteUser: SecurityChangeResponse }
-  | { readonly body: 'revokeTokens'; readonly revokeTokens: SecurityChangeResponse }
-  | { readonly body: 'createAcls'; readonly createAcls: AclsResponse }
-  | { readonly body: 'listAcls'; readonly listAcls: AclsResponse }
-  | { readonly body: 'deleteAcls'; readonly deleteAcls: AclsResponse }
-  | { readonly body: 'explainAccess'; readonly explainAccess: ExplainAccessResponse }
-  | { readonly body: 'revokeSubject'; readonly revokeSubject: SecurityChangeResponse }
   | { readonly body?: undefined }
 );
 
@@ -351,7 +224,7 @@ export interface Hello {
   readonly version: number;
   /** Client name and version for the server's log, such as "millrace-js/0.1.0". */
   readonly client: string;
-  /** Optional features that the client supports. They are "filters" (see SubscribeRequest) and "services" (see request.proto). */
+  /** Optional features that the client supports. They are "filters" (see SubscribeRequest), "services" (see request.proto) and "admin" (see AdminRequest). */
   readonly features: readonly string[];
   /** A client that sends credentials must wait for Welcome before it sends anything else. Without them, the client is identified by its TLS certificate, or is anonymous. */
   readonly credentials: Credentials | null;
@@ -414,6 +287,19 @@ export interface Goodbye {
   readonly reason: string;
   /** How long to wait before reconnecting to this node. Other nodes can be tried at once. */
   readonly reconnectAfterMs: number;
+}
+
+/** Calls an operation of docs/generated/admin-operations.md, under the access rules and quotas of its REST route. */
+export interface AdminRequest {
+  /** The operation's name, such as "describeGroup". */
+  readonly operation: string;
+  /** A JSON object in UTF-8, with the route's parameters and the fields of its body. */
+  readonly json: Uint8Array;
+}
+
+export interface AdminResponse {
+  /** The route's response, a JSON object in UTF-8. */
+  readonly json: Uint8Array;
 }
 
 export interface MetadataRequest {
@@ -479,35 +365,6 @@ export interface CreateTopicResponse {
   readonly topic: TopicDescription | null;
 }
 
-export interface DeleteTopicRequest {
-  readonly name: string;
-}
-
-export interface DeleteTopicResponse {
-  readonly topicId: Uint8Array;
-}
-
-export interface AddPartitionsRequest {
-  readonly name: string;
-  /** The new total number of partitions, not the number to add. */
-  readonly partitions: number;
-  readonly validateOnly: boolean;
-}
-
-export interface AddPartitionsResponse {
-  readonly topic: TopicDescription | null;
-}
-
-export interface AlterTopicRequest {
-  readonly name: string;
-  readonly set: Readonly<Record<string, string>>;
-  /** Names of configs to reset to their defaults. */
-  readonly reset: readonly string[];
-  readonly validateOnly: boolean;
-}
-
-export interface AlterTopicResponse {}
-
 export interface DescribeTopicRequest {
   readonly name: string;
 }
@@ -515,8 +372,6 @@ export interface DescribeTopicRequest {
 export interface DescribeTopicResponse {
   readonly topic: TopicDescription | null;
   readonly configs: readonly ConfigDescription[];
-  /** Omits partitions that have no leader, or whose leader did not respond within two seconds. */
-  readonly usage: readonly PartitionUsage[];
 }
 
 export interface ConfigDescription {
@@ -525,49 +380,6 @@ export interface ConfigDescription {
   readonly source: number;
   readonly documentation: string;
   readonly isReadOnly: boolean;
-}
-
-export interface PartitionUsage {
-  readonly partition: number;
-  readonly logStartOffset: number;
-  readonly highWatermark: number;
-  readonly size: number;
-  readonly segments: number;
-  /** Omits followers that have not reported to the current leader. */
-  readonly followers: readonly FollowerLag[];
-  /** Where the oldest open transaction begins, or else the high watermark. */
-  readonly lastStableOffset: number;
-  /** Present if the topic is compacted, once the leader's log cleaner has surveyed the partition. */
-  readonly compaction: CompactionState | null;
-  /** Present if the topic has tiered storage. `size` and `segments` then cover only the local log. */
-  readonly tiering: TieringState | null;
-  /** The part of `size` that is the key index. Absent if the leader has none. */
-  readonly keyIndexSize: number | null;
-}
-
-export interface TieringState {
-  /** Records below this offset are read from the bucket. */
-  readonly localStartOffset: number;
-  /** The first offset that has not been uploaded. */
-  readonly remoteEndOffset: number;
-  readonly remoteSize: number;
-  /** Bytes of sealed segments that are not uploaded yet. */
-  readonly uploadLagSize: number;
-}
-
-export interface CompactionState {
-  /** The log is compacted below this offset. */
-  readonly cleanedOffset: number;
-  /** Size of the segments that are not compacted, including the active one. */
-  readonly dirtySize: number;
-  /** Whether the last attempt to compact the log failed. */
-  readonly isUncleanable: boolean;
-}
-
-export interface FollowerLag {
-  readonly nodeId: number;
-  /** How many offsets the follower is behind the leader's log end. */
-  readonly lag: number;
 }
 
 /** Advances a partition's log start offset. Fails for a topic whose cleanup.policy is only compact. */
@@ -579,22 +391,6 @@ export interface DeleteRecordsRequest {
 }
 
 export interface DeleteRecordsResponse {}
-
-export interface DescribeNodeRequest {}
-
-export interface DescribeNodeResponse {
-  readonly nodeId: number;
-  readonly version: string;
-  readonly uptimeMs: number;
-  readonly isReady: boolean;
-  /** Why the node is not ready. If it is ready, any warnings for the operator. */
-  readonly reasons: readonly string[];
-  readonly shards: number;
-  readonly connections: number;
-  readonly subscriptions: number;
-  readonly dataSize: number;
-  readonly diskFree: number;
-}
 
 export interface ProduceRequest {
   readonly acks: number;
@@ -651,93 +447,6 @@ export interface Error {
   readonly retryAfterMs: number;
   /** The position in its batch of the record that made a produce fail, counted from 0. Absent if the error names no record. */
   readonly recordIndex: number | null;
-}
-
-export interface DescribeClusterRequest {}
-
-/** The cluster as the responding node knows it. Without a controller, this is the last state that the node learned. */
-export interface DescribeClusterResponse {
-  readonly clusterId: string;
-  /** 0 during an election, and while the node cannot reach a majority of the voters. */
-  readonly controllerId: number;
-  /** All registered nodes, including those that are down. */
-  readonly nodes: readonly NodeStatus[];
-  /** Absent if there is no controller, or if it did not respond within a second. */
-  readonly quorum: QuorumStatus | null;
-  readonly topics: number;
-  readonly partitions: number;
-  /** Partitions that have a leader, but fewer in-sync replicas than replicas. Includes those below their minimum. */
-  readonly underReplicated: number;
-  readonly underMinIsr: number;
-  readonly offline: number;
-  /** Partitions whose preferred leader is in sync but does not lead. */
-  readonly notOnPreferredLeader: number;
-  /** At most 100 of the partitions that are not healthy, worst first. */
-  readonly unhealthy: readonly UnhealthyPartition[];
-}
-
-export interface NodeStatus {
-  readonly nodeId: number;
-  readonly state: number;
-  readonly rack: string | null;
-  readonly version: string;
-  readonly shards: number;
-  /** Advertised addresses, as host:port. */
-  readonly gateway: string;
-  readonly kafka: readonly string[];
-  readonly peer: string | null;
-  /** Partitions that the node leads. */
-  readonly leaders: number;
-  /** Partitions of which the node has a replica, including those that it leads. */
-  readonly replicas: number;
-  /** "draining" or "removing". Absent unless the node is leaving the cluster. */
-  readonly departure: string | null;
-}
-
-/** The Raft group that replicates the cluster's metadata. */
-export interface QuorumStatus {
-  /** Raft's term. It increases with each controller election. */
-  readonly epoch: number;
-  readonly commitIndex: number;
-  readonly members: readonly QuorumMemberStatus[];
-}
-
-export interface QuorumMemberStatus {
-  readonly nodeId: number;
-  /** A member that does not vote is a learner. */
-  readonly isVoter: boolean;
-  /** Committed metadata entries that the node has not stored. */
-  readonly lag: number;
-  /** Time since the controller last heard from the node. Absent if it never has. */
-  readonly silentMs: number | null;
-}
-
-export interface UnhealthyPartition {
-  readonly topic: string;
-  readonly description: PartitionDescription | null;
-}
-
-export interface TopicPartition {
-  readonly topic: string;
-  readonly partition: number;
-}
-
-export interface ElectLeadersRequest {
-  /** If false, leadership moves to each partition's first replica, provided that it is in sync. If true, each offline partition gets any live replica as its leader, which can lose acknowledged records. */
-  readonly isUnclean: boolean;
-  /** Empty means every partition that needs this kind of election. */
-  readonly partitions: readonly TopicPartition[];
-}
-
-export interface ElectLeadersResponse {
-  readonly results: readonly ElectionResult[];
-}
-
-export interface ElectionResult {
-  readonly topic: string;
-  readonly partition: number;
-  /** Absent if a leader was elected. */
-  readonly error: Error | null;
 }
 
 /** The position at which to start reading a partition. */
@@ -1108,120 +817,6 @@ export interface FetchOffsetsResponse {
   readonly offsets: readonly GroupOffset[];
 }
 
-export interface ListGroupsRequest {}
-
-export interface ListGroupsResponse {
-  /** The groups of the whole cluster, ordered by id. */
-  readonly groups: readonly GroupSummary[];
-}
-
-export interface GroupSummary {
-  readonly groupId: string;
-  /** "classic", "consumer" or "share". */
-  readonly type: string;
-  /** Kafka's name: Empty, Stable, Assigning, Reconciling, PreparingRebalance or CompletingRebalance. */
-  readonly state: string;
-}
-
-export interface DescribeGroupRequest {
-  readonly groupId: string;
-}
-
-export interface DescribeGroupResponse {
-  readonly group: GroupSummary | null;
-  readonly coordinatorId: number;
-  /** Empty if the group has not chosen one. */
-  readonly assignor: string;
-  readonly members: readonly GroupMember[];
-  /** Every partition that is assigned or has an offset, ordered by topic and partition. */
-  readonly partitions: readonly GroupPartition[];
-  /** Only a share group can have one. */
-  readonly deadLetterTopic: string | null;
-}
-
-export interface GroupMember {
-  readonly memberId: string;
-  readonly instanceId: string | null;
-  readonly clientId: string;
-  readonly clientHost: string;
-  readonly assignment: readonly TopicPartitions[];
-}
-
-export interface GroupPartition {
-  readonly topic: string;
-  readonly partition: number;
-  /** The committed offset, or a share group's start offset. Absent if there is none. */
-  readonly offset: number | null;
-  /** Absent if the partition's leader did not respond. */
-  readonly highWatermark: number | null;
-  /** The number of offsets that the group has yet to process. Absent if either of the above is. */
-  readonly lag: number | null;
-  /** The records in a share group's lag that are postponed, and those whose dead letters are not written yet. */
-  readonly postponed: number | null;
-  readonly archiving: number | null;
-}
-
-/** Fails with NON_EMPTY_GROUP, and changes nothing, if the group has members. A group that does not exist is created. */
-export type ResetGroupOffsetsRequest = {
-  readonly groupId: string;
-  /** Empty means every partition in which the group has an offset. A topic without partitions means all of them. */
-  readonly topics: readonly TopicPartitions[];
-  /** Reports the changes without making them. */
-  readonly dryRun: boolean;
-} & (
-  | { readonly target: 'to'; readonly to: StartAt }
-  | { readonly target: 'shiftForward'; readonly shiftForward: number }
-  | { readonly target: 'shiftBack'; readonly shiftBack: number }
-  | { readonly target?: undefined }
-);
-
-export interface ResetGroupOffsetsResponse {
-  readonly changes: readonly OffsetChange[];
-}
-
-export interface OffsetChange {
-  readonly topic: string;
-  readonly partition: number;
-  readonly before: number | null;
-  readonly after: number;
-}
-
-/** Deletes a group and its offsets. Fails with NON_EMPTY_GROUP if it has members. */
-export interface DeleteGroupRequest {
-  readonly groupId: string;
-}
-
-export interface DeleteGroupResponse {}
-
-/** A group need not exist to have configs, and deleting a group keeps them. */
-export interface DescribeGroupConfigsRequest {
-  readonly groupId: string;
-}
-
-export interface DescribeGroupConfigsResponse {
-  /** Every group config, ordered by name. */
-  readonly configs: readonly GroupConfig[];
-}
-
-export interface GroupConfig {
-  readonly name: string;
-  /** The value in effect. */
-  readonly value: string;
-  /** "group" if it is set on the group, "node" if it comes from a broker setting, or "default". */
-  readonly source: string;
-}
-
-/** Changes the named configs and keeps the others. If one is invalid, it fails with INVALID_CONFIG and changes nothing. */
-export interface AlterGroupConfigsRequest {
-  readonly groupId: string;
-  readonly set: Readonly<Record<string, string>>;
-  /** Names of configs to reset to their defaults. */
-  readonly reset: readonly string[];
-  readonly validateOnly: boolean;
-}
-
-export interface AlterGroupConfigsResponse {}
-
 /** Appends batches that already have their offsets, with ACKS_ALL. The topic must have read.only=true. OFFSET_CONFLICT means that nothing was stored. After any other error, some of the first batches may have been stored. */
 export interface ImportBatchesRequest {
   readonly topic: string;
@@ -1285,56 +880,6 @@ export interface RefreshLoginRequest {
 
 export interface RefreshLoginResponse {
   readonly identity: Identity | null;
-}
-
-/** Issues a token for the connection's principal. It never outlives the connection's login, and can do only what the ACLs allow that principal at the time of each request. Anonymous clients and tokens with a scope cannot issue tokens. */
-export interface IssueTokenRequest {
-  /** 0 means 15 minutes. The server cuts it to token.max.lifetime.ms. */
-  readonly lifetimeMs: number;
-  /** If absent, the token can do everything that its issuer can. */
-  readonly scope: TokenScope | null;
-  /** A token with a scope works only on the gateway, unless this also lets it log in on Kafka listeners. */
-  readonly allowKafka: boolean;
-  /** Names the token's holder, in 1 to 255 characters. Quotas, audit events and revocation then apply to that subject. It needs a scope, and fails if an ACL denies the user create-tokens on the cluster. */
-  readonly subject: string | null;
-  /** Changes the default limits of a visitor. It needs a scope. */
-  readonly limits: readonly VisitorLimit[];
-}
-
-export interface VisitorLimit {
-  /** Such as "maxBatchSize". docs/operating/public-gateway.md lists them. */
-  readonly name: string;
-  readonly value: number;
-}
-
-export interface TokenScope {
-  /** At most 100. A request must be covered by one of them, so an empty list permits nothing. */
-  readonly entries: readonly ScopeEntry[];
-}
-
-export interface ScopeEntry {
-  /** "topic", "group", "cluster" or "transactional-id". */
-  readonly resourceType: string;
-  /** "literal" or "prefixed". */
-  readonly patternType: string;
-  readonly resourceName: string;
-  /** An ACL operation, such as "read" or "describe-configs". */
-  readonly operation: string;
-  /** Limits "read" or "write" on a topic to the records with these keys. If present but empty, it allows no record. */
-  readonly keyLimit: ScopeKeys | null;
-}
-
-export interface ScopeKeys {
-  readonly keys: readonly string[];
-  readonly keyPrefixes: readonly string[];
-}
-
-export interface IssueTokenResponse {
-  readonly token: string;
-  /** In milliseconds since the Unix epoch. */
-  readonly expiresAtMs: number;
-  /** False from an older server, which ignores `subject` and `key_limit`. A client that sent either must then discard the token. */
-  readonly supportsKeyLimits: boolean;
 }
 
 /** The membership lasts as long as this connection. When that closes, the member's records are released, unless the node has sent Goodbye: the client can then still acknowledge them through another node. */
@@ -1468,37 +1013,6 @@ export interface LeaveQueueRequest {
 
 export interface LeaveQueueResponse {}
 
-/** The quotas of one entity. An absent name does not matter, and an empty one means the default user, client id or address. */
-export interface Quotas {
-  readonly user: string | null;
-  readonly clientId: string | null;
-  /** Cannot be combined with a user or client id. */
-  readonly ip: string | null;
-  readonly values: readonly Quota[];
-  /** In ListQuotasResponse, marks the quota.default settings of the node that responds. */
-  readonly isNodeDefault: boolean;
-}
-
-export interface Quota {
-  /** Such as producer_byte_rate. */
-  readonly name: string;
-  /** A decimal number, such as 1048576 or 0.5. In SetQuotasRequest, an empty value removes the quota. */
-  readonly value: string;
-}
-
-export interface ListQuotasRequest {}
-
-export interface ListQuotasResponse {
-  readonly entities: readonly Quotas[];
-}
-
-/** Changes the named quotas of one entity, and keeps its others. */
-export interface SetQuotasRequest {
-  readonly quotas: Quotas | null;
-}
-
-export interface SetQuotasResponse {}
-
 /** Tells the group which requests a server has started and finished. Any connection can send this, also after the server has left the group. Keep one in flight per server. The group's committed offset becomes that of the oldest unfinished request. */
 export interface CommitProgressRequest {
   readonly groupId: string;
@@ -1553,99 +1067,6 @@ export interface FindServerResponse {
   readonly hasServer: boolean;
 }
 
-export interface ListUsersRequest {}
-
-export interface ListUsersResponse {
-  /** In order of their names. */
-  readonly users: readonly UserSummary[];
-}
-
-export interface UserSummary {
-  /** Without the "User:" prefix, as in every request about users. */
-  readonly name: string;
-  readonly credentials: readonly UserCredential[];
-}
-
-export interface UserCredential {
-  /** "SCRAM-SHA-256" or "SCRAM-SHA-512". */
-  readonly mechanism: string;
-  readonly iterations: number;
-}
-
-/** The node stores only keys that it derives from the password. */
-export interface UserPasswordRequest {
-  readonly name: string;
-  readonly password: string;
-}
-
-/** Ends the user's connections and tokens on every node. Its ACLs stay. */
-export interface DeleteUserRequest {
-  readonly name: string;
-}
-
-/** Ends every token that this cluster has issued, and the connections that use them. */
-export interface RevokeTokensRequest {}
-
-/** Ends the tokens that one subject has now, and the connections that use them. Tokens that are issued later work. */
-export interface RevokeSubjectRequest {
-  readonly subject: string;
-  /** The user that issued the tokens, without "User:". If absent, the connection's own. */
-  readonly user: string | null;
-  /** Ends all of that user's tokens instead. Leave the subject empty, so that an older node rejects the request. */
-  readonly all: boolean;
-}
-
-export interface SecurityChangeResponse {}
-
-/** An ACL, or a filter for ACLs. In a filter, an absent field matches every ACL. */
-export interface AclFields {
-  /** "topic", "group", "cluster", "transactional-id", "delegation-token" or "user". */
-  readonly resourceType: string | null;
-  /** "literal" (the default of a new ACL) or "prefixed". In a filter, "match" selects every pattern that covers resource_name. */
-  readonly patternType: string | null;
-  /** A new ACL on the cluster needs no name. */
-  readonly resourceName: string | null;
-  /** Such as "User:alice". */
-  readonly principal: string | null;
-  /** An IP address, or "*" (the default of a new ACL). */
-  readonly host: string | null;
-  /** Kafka's name in lower case with dashes, such as "read" or "describe-configs". */
-  readonly operation: string | null;
-  /** "allow" (the default of a new ACL) or "deny". */
-  readonly permission: string | null;
-}
-
-/** If one ACL is invalid, none is created. Creating an ACL that exists is not an error. */
-export interface CreateAclsRequest {
-  readonly acls: readonly AclFields[];
-}
-
-/** The ACLs that were created, listed or deleted, with all their fields. */
-export interface AclsResponse {
-  readonly acls: readonly AclFields[];
-}
-
-/** Asks whether a principal, which need not exist, may perform an operation on a resource. */
-export interface ExplainAccessRequest {
-  readonly principal: string;
-  readonly operation: string;
-  readonly resourceType: string;
-  /** Absent asks about at least one resource of the type. */
-  readonly resourceName: string | null;
-  /** The principal's IP address. By default, that of this connection. */
-  readonly host: string | null;
-}
-
-export interface ExplainAccessResponse {
-  readonly isAllowed: boolean;
-  /** "super-user", "service-topic", "denying-acl", "allowing-acl", "unprotected-resource", "no-denying-acl" or "no-allowing-acl". */
-  readonly reason: string;
-  /** The ACL that decided, if one did. */
-  readonly acl: AclFields | null;
-  /** One sentence for a person. */
-  readonly message: string;
-}
-
 export interface ProducerIdentity {
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -1689,62 +1110,4 @@ export interface EndTransactionRequest {
 export interface EndTransactionResponse {
   /** The identity for the next transaction. Sequence numbers start at 0 again. */
   readonly producer: ProducerIdentity | null;
-}
-
-export interface ListTransactionsRequest {
-  /** Also lists the transactional ids that have no open transaction. */
-  readonly includeIdle: boolean;
-}
-
-export interface ListTransactionsResponse {
-  /** The open transactions come first, oldest first. */
-  readonly transactions: readonly TransactionStatus[];
-}
-
-export interface DescribeTransactionRequest {
-  readonly transactionalId: string;
-}
-
-export interface DescribeTransactionResponse {
-  readonly transaction: TransactionStatus | null;
-}
-
-export interface TransactionStatus {
-  /** Absent if no coordinator knows the producer. */
-  readonly transactionalId: string | null;
-  readonly producerId: number;
-  readonly producerEpoch: number;
-  /** The coordinator's state under Kafka's name: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort. A transaction that is open in a partition is Hanging if no coordinator will end it, and Unknown if its coordinator did not respond. */
-  readonly state: string;
-  readonly timeoutMs: number | null;
-  /** Time since the transaction began. Absent unless it is open. */
-  readonly ageMs: number | null;
-  readonly partitions: readonly TransactionPartition[];
-}
-
-export interface TransactionPartition {
-  readonly topic: string;
-  readonly partition: number;
-  /** The transaction's first offset in the partition, which committed readers cannot pass. Absent if it has no records there, or if the partition's leader did not respond. */
-  readonly firstOffset: number | null;
-  /** The number of offsets from `first_offset` to the high watermark. */
-  readonly heldBack: number;
-}
-
-export type AbortTransactionRequest = {} & (
-  | { readonly target: 'transactionalId'; readonly transactionalId: string }
-  | { readonly target: 'hanging'; readonly hanging: HangingTransaction }
-  | { readonly target?: undefined }
-);
-
-/** The request is rejected if a coordinator still tracks the transaction, because aborting only one partition of it would break its atomicity. */
-export interface HangingTransaction {
-  readonly topic: string;
-  readonly partition: number;
-  readonly firstOffset: number;
-}
-
-export interface AbortTransactionResponse {
-  /** False if the transactional id had no open transaction. */
-  readonly isAborted: boolean;
 }

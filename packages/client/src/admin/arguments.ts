@@ -1,0 +1,152 @@
+// The arguments of the admin methods, and the checks that the SDK makes before it sends them.
+
+import type { AdminRoute, JsonSchema } from '@millrace/protocol/admin/route';
+import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
+import type { QuotaEntity } from '@millrace/protocol/security/quotas';
+import {
+  aBoolean,
+  aCount,
+  anObject,
+  arrayOf,
+  aString,
+  checkArgument,
+  checkOptions,
+  objectOf,
+  oneOf,
+  type Rule,
+  required,
+  rule,
+  type Shape,
+  unknownName,
+} from '../core/arguments.js';
+import { invalidArgument, type MillraceError } from '../core/errors.js';
+import { aName } from '../core/transaction/options.js';
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+export interface ChangeOptions {
+  /** Validates the request without applying it. */
+  readonly validateOnly?: boolean;
+}
+
+export interface NewTopic extends ChangeOptions {
+  /** Number of partitions. Defaults to the node's `num.partitions`. */
+  readonly partitions?: number;
+  /** Number of replicas of each partition. Defaults to the cluster's setting, which is 3 on three or more nodes. */
+  readonly replicationFactor?: number;
+  /** Topic configs under their Kafka names, plus Millrace's `durability`. */
+  readonly configs?: Readonly<Record<string, string>>;
+}
+
+export const changeShape: Shape<ChangeOptions> = { validateOnly: aBoolean };
+export const topicShape: Shape<Omit<NewTopic, 'validateOnly'>> = {
+  partitions: aCount,
+  replicationFactor: aCount,
+  configs: objectOf(aString),
+};
+
+export interface ElectionOptions {
+  /**
+   * `preferred` (the default) moves leadership back to each partition's first replica, if that is in sync. `unclean` gives each
+   * offline partition any live replica as its leader, and can lose acknowledged records.
+   */
+  readonly type?: 'preferred' | 'unclean';
+  /** By default, every partition that needs this type of election. */
+  readonly partitions?: readonly { readonly topic: string; readonly partition: number }[];
+}
+
+export interface ElectionResult {
+  readonly topic: string;
+  readonly partition: number;
+  /** Undefined if a leader was elected. */
+  readonly error: MillraceError | undefined;
+}
+
+const isTopicPartition = (value: unknown) => {
+  const { topic, partition } = Object(value);
+  return aString.test(topic) && aCount.test(partition);
+};
+
+export const electionShape: Shape<ElectionOptions> = {
+  type: oneOf('preferred', 'unclean'),
+  partitions: arrayOf('{ topic, partition }', rule('', isTopicPartition)),
+};
+
+const aNameOrDefault = rule(
+  'a name, or null for the default',
+  (value) => value === null || (value !== '' && aString.test(value)),
+);
+export const quotaEntityShape: Shape<QuotaEntity> = { user: aNameOrDefault, clientId: aNameOrDefault, ip: aNameOrDefault };
+export const quotaValues = objectOf(rule('a number or null', (value) => value === null || typeof value === 'number'));
+
+export const hangingShape: Shape<HangingTransaction> = {
+  topic: required(aString),
+  partition: required(aCount),
+  firstOffset: required(aCount),
+};
+
+/** Configs by their Kafka names. A null value resets a config to its default. */
+export type ConfigValues = Readonly<Record<string, string | null>>;
+
+export function configChange(method: string, configs: ConfigValues, options: ChangeOptions) {
+  checkArgument(method, 'configs', configs, objectOf(rule('a string or null', (value) => value === null || aString.test(value))));
+  checkOptions(method, options, changeShape);
+  const rows = Object.entries(configs);
+  const set = Object.fromEntries(rows.filter((row): row is [string, string] => row[1] !== null));
+  const reset = rows.flatMap(([config, value]) => (value === null ? [config] : []));
+  return { set, reset, validateOnly: options.validateOnly };
+}
+
+/** Builds the request from the arguments of a generated method. */
+export function requestOf(method: string, route: AdminRoute, values: readonly unknown[]): Fields {
+  const { arguments: names = [], checks } = route;
+  const [options = {}] = values.slice(names.length);
+  if (checks === undefined) {
+    checkArgument(method, 'the request', options, anObject);
+    const known = [...route.query, ...route.path.split('/').flatMap((part) => (part.startsWith('{') ? part.slice(1, -1) : []))];
+    // The node validates a body, but a URL would silently drop a misspelled field.
+    const unknown = route.hasBody ? undefined : Object.keys(options as Fields).find((name) => !known.includes(name));
+    if (unknown !== undefined) throw unknownName(method, 'field', unknown, known);
+    return options as Fields;
+  }
+  // `checkArgument` would quote the values, and either may hold the password if the caller mixed them up.
+  if (names.includes('password') && !names.every((_, index) => aString.test(values[index])))
+    throw invalidArgument(`${method}: the name and the password must be strings`);
+  const positional = Object.fromEntries(names.map((name, index) => [name, values[index]]));
+  const rules = Object.entries(shapeOf(checks));
+  const others = rules.filter(([name]) => !names.includes(name));
+  for (const [name, expected] of rules) if (name in positional) checkArgument(method, `the ${name}`, positional[name], expected);
+  if (others.length > 0) checkOptions(method, options, Object.fromEntries(others));
+  const request = others.length > 0 ? { ...(options as Fields), ...positional } : positional;
+  for (const [name, { items }] of Object.entries(checks.properties ?? {}))
+    if (items?.properties) for (const item of (request[name] ?? []) as unknown[]) checkOptions(method, item, shapeOf(items));
+  return request;
+}
+
+function shapeOf({ properties = {}, required: names = [] }: JsonSchema): Readonly<Record<string, Rule>> {
+  const fields = Object.entries(properties);
+  return Object.fromEntries(
+    fields.map(([name, field]) => [name, names.includes(name) ? required(ruleOf(field)) : ruleOf(field)]),
+  );
+}
+
+function ruleOf({ type, enum: choices, anyOf, properties, items, minItems = 0, minLength, minimum }: JsonSchema): Rule {
+  if (choices !== undefined) return oneOf(...choices);
+  if (anyOf !== undefined) {
+    const rules = anyOf.map(ruleOf);
+    return rule(rules.map(({ expected }) => expected).join(' or '), (value) => rules.some(({ test }) => test(value)));
+  }
+  if (properties !== undefined) {
+    const fields = Object.entries(properties);
+    const test = (value: Fields) =>
+      Object.keys(value).length === fields.length && fields.every(([name, field]) => ruleOf(field).test(value[name]));
+    return rule(`{ ${Object.keys(properties).join(', ')} }`, (value) => test(Object(value)));
+  }
+  if (items !== undefined) {
+    const item = items.properties ? anObject : ruleOf(items);
+    const expected = `${minItems > 0 ? 'a non-empty' : 'an'} array in which each item is ${item.expected}`;
+    return rule(expected, (value) => Array.isArray(value) && value.length >= minItems && value.every(item.test));
+  }
+  if (type === 'integer') return minimum === 0 ? aCount : rule('an integer', Number.isSafeInteger);
+  return minLength ? aName : rule(`a ${type}`, (value) => typeof value === type);
+}

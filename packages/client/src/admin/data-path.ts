@@ -1,0 +1,129 @@
+// The methods of `Admin` that use the WebSocket messages of producers and consumers. They have no REST route.
+
+import type { ClientMessage, MetadataRequest } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../core/arguments.js';
+import type { Body } from '../core/connection/connection.js';
+import { type IsolationOption, isolationShape } from '../core/consumer/isolation.js';
+import type { Positions, StartPosition } from '../core/consumer/positions.js';
+import { type Context, withRetries } from '../core/context.js';
+import { type TopicDescription, topicOf } from '../core/descriptions.js';
+import type { MillraceError } from '../core/errors.js';
+import { type ListedOffset, Lookups } from '../core/lookups.js';
+import {
+  type FetchBatchesOptions,
+  fetchBatchesRequest,
+  type ImportOptions,
+  importRequest,
+  type OpenTransaction,
+  type StoredBatches,
+  storedBatchesOf,
+} from '../core/stored-batches.js';
+import { type ConsumedOffsets, fetchStableOffsets, pendingOffsets } from '../core/transaction/offsets.js';
+import { aName } from '../core/transaction/options.js';
+import { type NewTopic, topicShape } from './arguments.js';
+
+/** A change may have succeeded although it seemed to fail, so it is sent again only if the node has refused to start it. */
+export const wasNotStarted = ({ code }: MillraceError) => code === 'shutting-down';
+
+export async function findTopics(context: Context, timeoutMs: number, metadata: Draft<MetadataRequest>) {
+  const { topics } = await withRetries(context, timeoutMs, (ms) => context.connection.call({ metadata }, 'metadata', ms));
+  return topics.map(topicOf);
+}
+
+export type DataPathMethods = ReturnType<typeof dataPathMethods>;
+
+export function dataPathMethods(context: Context, timeoutMs: number) {
+  const { connection, recentTopics } = context;
+  const change = <Name extends Body>(body: Draft<ClientMessage>, responseType: Name) =>
+    withRetries(context, timeoutMs, (ms) => connection.call(body, responseType, ms), wasNotStarted);
+  const queryTopic = <T>(topic: string, request: (timeoutMs: number) => Promise<T>) =>
+    withRetries(context, timeoutMs, (ms) => recentTopics.request(topic, () => request(ms)));
+  return {
+    /**
+     * Describes a topic, first creating it if it does not exist. An existing topic is left unchanged, whatever the options.
+     * Without options, this relies on auto-creation, and resolves to undefined if the node has that turned off.
+     */
+    async ensureTopic(name: string, options?: Omit<NewTopic, 'validateOnly'>): Promise<TopicDescription | undefined> {
+      checkTopicName('ensureTopic', name);
+      if (options !== undefined) checkOptions('ensureTopic', options, topicShape);
+      const [found] = await findTopics(context, timeoutMs, { topics: [name], createMissing: options === undefined });
+      if (found !== undefined && options === undefined) recentTopics.add(name);
+      if (found !== undefined || options === undefined) return found;
+      const created = await change({ createTopic: { name, ...options } }, 'createTopic').catch((error: MillraceError) => {
+        // Another client may have created it after the lookup above.
+        if (error.code !== 'topic-exists') throw error;
+      });
+      recentTopics.add(name);
+      const { topic } =
+        created ?? (await queryTopic(name, (ms) => connection.call({ describeTopic: { name } }, 'describeTopic', ms)));
+      return topicOf(topic);
+    },
+
+    /** Deletes a partition's records below `offset`. */
+    async deleteRecords(topic: string, partition: number, offset: number): Promise<void> {
+      checkTopicName('deleteRecords', topic);
+      checkArgument('deleteRecords', 'the partition', partition, aCount);
+      checkArgument('deleteRecords', 'offset', offset, aCount);
+      await change({ deleteRecords: { topic, partition, offset } }, 'deleteRecords');
+    },
+
+    /**
+     * Appends batches at their own offsets to a topic with `read.only=true`. If the log does not end at `expectedEndOffset`, it fails
+     * with `offset-conflict` and stores nothing. After any other failure, some of the first batches may have been stored.
+     */
+    async importBatches(options: ImportOptions): Promise<{ readonly endOffset: number }> {
+      const body = { importBatches: importRequest(options) };
+      const { endOffset } = await connection.call(body, 'importBatches', timeoutMs);
+      return { endOffset };
+    },
+
+    /** Reads batches exactly as they are stored, including markers and aborted batches. */
+    async fetchBatches(options: FetchBatchesOptions): Promise<StoredBatches> {
+      const body = { fetch: fetchBatchesRequest(options) };
+      const { topic, maxWaitMs = 0 } = options;
+      const reply = await queryTopic(topic, (ms) => connection.call(body, 'fetch', ms + maxWaitMs));
+      return storedBatchesOf(reply, options);
+    },
+
+    /** Lists a partition's transactions that have no marker yet, including imported ones. If there are very many, only some. */
+    async listOpenTransactions(topic: string, partition: number): Promise<readonly OpenTransaction[]> {
+      checkTopicName('listOpenTransactions', topic);
+      checkArgument('listOpenTransactions', 'the partition', partition, aCount);
+      const body = { listOpenTransactions: { topic, partition } };
+      const reply = await queryTopic(topic, (ms) => connection.call(body, 'listOpenTransactions', ms));
+      return reply.transactions.map(({ producerId, producerEpoch, firstOffset }) => ({ producerId, producerEpoch, firstOffset }));
+    },
+
+    /** Resolves `from` to an offset in each of the given partitions, or in all partitions if none are given. */
+    async listOffsets(
+      topic: string,
+      from: StartPosition,
+      partitions: readonly number[] = [],
+      options: IsolationOption = {},
+    ): Promise<readonly ListedOffset[]> {
+      checkTopicName('listOffsets', topic);
+      checkArgument('listOffsets', 'partitions', partitions, partitionNumbers);
+      checkOptions('listOffsets', options, isolationShape);
+      return new Lookups(context, timeoutMs).listOffsets(topic, from, partitions, options);
+    },
+
+    /** Returns a consumer group's committed offsets. Waits for any open transaction that has offsets of the group. */
+    async fetchOffsets(groupId: string): Promise<Positions> {
+      checkArgument('fetchOffsets', 'groupId', groupId, aName);
+      return fetchStableOffsets(context, timeoutMs, groupId);
+    },
+
+    /** Stores exact offsets for a group, which need not exist. Fails with `non-empty-group` if the group has members. */
+    async commitOffsets(groupId: string, offsets: ConsumedOffsets['offsets']): Promise<void> {
+      await change({ commitOffsets: pendingOffsets({ groupId, offsets }, 'commitOffsets') }, 'commitOffsets');
+    },
+
+    /** Returns the round-trip time of an empty request, in milliseconds. */
+    async ping(): Promise<number> {
+      const startedAt = context.clock.monotonicMs();
+      await connection.call({ ping: {} }, 'pong', timeoutMs);
+      return context.clock.monotonicMs() - startedAt;
+    },
+  };
+}

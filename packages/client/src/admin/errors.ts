@@ -1,0 +1,14 @@
+import type { ErrorDetails } from '@millrace/protocol/admin/generated/api';
+import { type ErrorName, errors } from '@millrace/protocol/errors';
+import { errorForName, type MillraceError, ServerError, topicErrors } from '../core/errors.js';
+
+export function errorOf({ name, message }: ErrorDetails): MillraceError {
+  return Object.hasOwn(errors, name) ? errorForName(name as ErrorName, message) : new ServerError('unknown-error', message);
+}
+
+/** Adds the topic's name to an error that is caused by the topic, if the node's message lacks it. */
+export function namingTopic(error: MillraceError, topic: unknown, partition?: number): MillraceError {
+  if (topic === undefined || !topicErrors.includes(error.code as ErrorName) || error.reason.includes(`'${topic}'`)) return error;
+  const resource = partition === undefined ? `topic '${topic}'` : `${topic}-${partition}`;
+  return Object.assign(error, { message: `${resource}: ${error.message}`, reason: `${resource}: ${error.reason}` });
+}

@@ -1,0 +1,201 @@
+// The admin API, independent of its transport. Each declared operation gets a method from its row in the generated table. Those
+// that are declared as `adapted` also convert their arguments or their result.
+
+import {
+  type AdminCalls,
+  type AdminRequest,
+  type AdminResponse,
+  adminRoutes,
+  type DeclaredMethods,
+  type TopicSummary,
+} from '@millrace/protocol/admin/generated/api';
+import type { GroupConfigStatus } from '@millrace/protocol/admin/group-status';
+import type { HangingTransaction, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
+import type { QuotaEntity, QuotaName } from '@millrace/protocol/security/quotas';
+import type { IssuedToken } from '@millrace/protocol/security/token-limits';
+import { aBoolean, aCount, arrayOf, aString, checkArgument, checkOptions, checkTopicName } from '../core/arguments.js';
+import {
+  type ClusterDescription,
+  type TopicDescription,
+  type TopicDetails,
+  topicDetailsOf,
+  topicWith,
+} from '../core/descriptions.js';
+import type { MillraceError } from '../core/errors.js';
+import { type TokenOptions, tokenRequest } from '../core/tokens.js';
+import { aName } from '../core/transaction/options.js';
+import {
+  type ChangeOptions,
+  type ConfigValues,
+  changeShape,
+  configChange,
+  type ElectionOptions,
+  type ElectionResult,
+  electionShape,
+  type Fields,
+  hangingShape,
+  type NewTopic,
+  quotaEntityShape,
+  quotaValues,
+  requestOf,
+  topicShape,
+} from './arguments.js';
+import type { DataPathMethods } from './data-path.js';
+import { errorOf, namingTopic } from './errors.js';
+
+/**
+ * The admin API, from `client.admin` or `adminClient`. Requests that are safe to repeat are retried. Others are sent again only if
+ * the first attempt certainly had no effect.
+ */
+export interface Admin extends DeclaredMethods, ReturnType<typeof adaptedMethods>, DataPathMethods {}
+
+export interface AdminTransport {
+  /** Sends an operation's request, with retries, and returns the response. */
+  call(name: keyof AdminCalls, request: Fields): Promise<unknown>;
+  /** A cheaper way to list topics than the operation, if the transport has one. */
+  findTopics?(names: readonly string[]): Promise<readonly TopicDescription[]>;
+}
+
+type Call = <Name extends keyof AdminCalls>(name: Name, request: AdminRequest<Name>) => Promise<AdminResponse<Name>>;
+
+export function createAdmin(transport: AdminTransport, dataPath: DataPathMethods): Admin {
+  const call = (name: keyof AdminCalls, request: Fields) =>
+    transport.call(name, request).catch((error) => Promise.reject(namingTopic(error, request['topic'] ?? request['name'])));
+  const declared = Object.entries(adminRoutes).map(([name, route]) => [
+    name,
+    async (...values: unknown[]) => {
+      const response = (await call(name as keyof AdminCalls, requestOf(name, route, values))) as Fields;
+      if (route.result === null) return undefined;
+      return route.result === undefined ? response : response[route.result];
+    },
+  ]);
+  return { ...Object.fromEntries(declared), ...adaptedMethods(call as Call, transport), ...dataPath };
+}
+
+function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
+  /** A node of the previous release ignores `includePartitions`. */
+  const topicOf = async (topic: TopicSummary, exists = true) =>
+    topicWith(topic, topic.partitionStatuses ?? (exists ? (await call('describeTopic', { topic: topic.name })).partitions : []));
+  /** A node of the previous release has only the combined operation. */
+  const orAlterTopic = (request: AdminRequest<'alterTopic'>) => (error: MillraceError) =>
+    error.code === 'unsupported-version' ? call('alterTopic', request) : Promise.reject(error);
+  const listTopics = async (names: readonly string[]) => {
+    if (findTopics !== undefined) return findTopics(names);
+    const { topics } = await call('listTopics', { includePartitions: true });
+    const byName = new Map(topics.map((topic) => [topic.name, topic]));
+    const named = names.length === 0 ? topics : [...new Set(names)].flatMap((name) => byName.get(name) ?? []);
+    return Promise.all(named.map((topic) => topicOf(topic)));
+  };
+  return {
+    /**
+     * Describes the cluster's nodes, metadata quorum and topics, and lists its unhealthy partitions. `includeTopics: false` leaves
+     * `topics` empty, which is much cheaper for a large cluster.
+     */
+    async describeCluster(options: { readonly includeTopics?: boolean } = {}): Promise<ClusterDescription> {
+      checkOptions('describeCluster', options, { includeTopics: aBoolean });
+      if (options.includeTopics === false) return { ...(await call('describeCluster', {})), topics: [] };
+      // A node that is not ready serves this operation, but not `listTopics`.
+      const [{ topicSummaries: topics, ...status }, found] = await Promise.all([
+        call('describeCluster', { includeTopics: !findTopics }),
+        findTopics?.([]),
+      ]);
+      return { ...status, topics: found ?? (await (topics ? Promise.all(topics.map((each) => topicOf(each))) : listTopics([]))) };
+    },
+
+    /** Elects partition leaders. Returns one result per partition that was named, or else per partition that needed an election. */
+    async electLeaders(options: ElectionOptions = {}): Promise<readonly ElectionResult[]> {
+      checkOptions('electLeaders', options, electionShape);
+      const partitions = options.partitions?.map(({ topic, partition }) => ({ topic, partition }));
+      if (partitions?.length === 0) return [];
+      const { results } = await call('electLeaders', { type: options.type, partitions });
+      return results.map(({ topic, partition, error }) => ({
+        topic,
+        partition,
+        error: error && namingTopic(errorOf(error), topic, partition),
+      }));
+    },
+
+    /** Describes the named topics, omitting those that do not exist. Lists all topics if `names` is empty. */
+    async listTopics(names: readonly string[] = []): Promise<readonly TopicDescription[]> {
+      checkArgument('listTopics', 'names', names, arrayOf('strings', aString));
+      return listTopics(names);
+    },
+
+    /** Describes a topic's partitions, follower lag, configs and sizes. If the topic does not exist, this fails at once instead of retrying. */
+    async describeTopic(name: string): Promise<TopicDetails> {
+      checkTopicName('describeTopic', name);
+      return topicDetailsOf(await call('describeTopic', { topic: name }));
+    },
+
+    async createTopic(name: string, topic: NewTopic = {}): Promise<TopicDescription> {
+      checkTopicName('createTopic', name);
+      checkOptions('createTopic', topic, { ...topicShape, ...changeShape });
+      // A count of 0 stands for the default.
+      const counts = { partitions: topic.partitions || undefined, replicationFactor: topic.replicationFactor || undefined };
+      return topicOf(await call('createTopic', { name, ...topic, ...counts, includePartitions: true }), !topic.validateOnly);
+    },
+
+    /** Increases a topic's partition count. `partitions` is the new total, not the number to add. */
+    async createPartitions(name: string, partitions: number, options: ChangeOptions = {}): Promise<TopicDescription> {
+      checkTopicName('createPartitions', name);
+      checkArgument('createPartitions', 'partitions', partitions, aCount);
+      checkOptions('createPartitions', options, changeShape);
+      const request = { topic: name, partitions, ...options };
+      return topicOf(await call('createPartitions', { ...request, includePartitions: true }).catch(orAlterTopic(request)));
+    },
+
+    /** Changes topic configs, given under their Kafka names. A null value resets that config to its default. */
+    async alterTopicConfigs(name: string, configs: ConfigValues, options: ChangeOptions = {}): Promise<void> {
+      checkTopicName('alterTopicConfigs', name);
+      const request = { topic: name, ...configChange('alterTopicConfigs', configs, options) };
+      await call('alterTopicConfigs', request).catch(orAlterTopic(request));
+    },
+
+    /** Lists every group config with its value in effect. The group need not exist. */
+    async describeGroupConfigs(
+      groupId: string,
+      options: { readonly includeDocumentation?: boolean } = {},
+    ): Promise<readonly GroupConfigStatus[]> {
+      checkArgument('describeGroupConfigs', 'groupId', groupId, aName);
+      checkOptions('describeGroupConfigs', options, { includeDocumentation: aBoolean });
+      const { configs } = await call('describeGroupConfigs', { group: groupId });
+      return options.includeDocumentation ? configs : configs.map(({ documentation, ...config }) => config);
+    },
+
+    /** Changes group configs, such as `share.isolation.level`. A null value resets that config. The group need not exist. */
+    async alterGroupConfigs(groupId: string, configs: ConfigValues, options: ChangeOptions = {}): Promise<void> {
+      checkArgument('alterGroupConfigs', 'groupId', groupId, aName);
+      await call('alterGroupConfigs', { group: groupId, ...configChange('alterGroupConfigs', configs, options) });
+    },
+
+    /** Lists the cluster's open transactions, oldest first. `includeIdle` adds the transactional ids that have none. */
+    async listTransactions(options: { readonly includeIdle?: boolean } = {}): Promise<readonly TransactionStatus[]> {
+      checkOptions('listTransactions', options, { includeIdle: aBoolean });
+      return (await call('listTransactions', { idle: options.includeIdle })).transactions;
+    },
+
+    /**
+     * Aborts the open transaction of a transactional id, or a hanging transaction in one partition. Resolves to false if the id has
+     * no open transaction.
+     */
+    async abortTransaction(target: string | HangingTransaction): Promise<boolean> {
+      if (typeof target === 'object') checkOptions('abortTransaction', target, hangingShape);
+      else checkArgument('abortTransaction', 'transactionalId', target, aName);
+      return (await call('abortTransaction', typeof target === 'object' ? target : { transactionalId: target })).isAborted;
+    },
+
+    /** Issues a short-lived token for this client's principal, such as one that lets a browser read some topics. */
+    async issueToken(options: TokenOptions = {}): Promise<IssuedToken> {
+      return call('issueToken', tokenRequest(options));
+    },
+
+    /** Changes the named quotas of an entity, and keeps its others. A null name is the default entity. A null value removes the quota. */
+    async setQuotas(entity: QuotaEntity, values: Readonly<Partial<Record<QuotaName, number | null>>>): Promise<void> {
+      checkOptions('setQuotas', entity, quotaEntityShape);
+      checkArgument('setQuotas', 'values', values, quotaValues);
+      // JSON turns NaN and Infinity into null, which would remove the quota. As text, the node rejects them.
+      const sent = Object.entries(values).map(([name, value]) => [name, Number.isFinite(value ?? 0) ? value : String(value)]);
+      await call('setQuotas', { entity, values: Object.fromEntries(sent) });
+    },
+  };
+}
