@@ -2,7 +2,7 @@ import { AuthenticationError, AuthorizationError } from '@millrace/client';
 import { type Admin, adminClient } from '@millrace/client/admin';
 import { restTransport } from '@millrace/client/internal/admin/client';
 import { createAdmin } from '@millrace/client/internal/admin/methods';
-import { sendWith } from '@millrace/client/internal/http/client';
+import { nodeSender } from '@millrace/client/internal/http/node';
 import { adminOperations } from '@millrace/protocol/admin/operations/index';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -22,7 +22,7 @@ beforeAll(async () => {
   const { paths } = body as { paths: Record<string, Record<string, { responses: Responses }>> };
   const ajv = new Ajv2020({ allowUnionTypes: true, validateFormats: false });
   // The first address is dead.
-  const transport = restTransport(['127.0.0.1:1', node.url], { auth: userAuth('admin') }, sendWith(fetch));
+  const transport = restTransport(['127.0.0.1:1', node.url], { auth: userAuth('admin') }, nodeSender({}));
   const call: typeof transport.call = async (name, request) => {
     const { route = '', status = 200 } = adminOperations[name] ?? {};
     const [method = '', path = ''] = route.split(' ');

@@ -58,9 +58,17 @@ export interface AdminTransport {
 
 type Call = <Name extends keyof AdminCalls>(name: Name, request: AdminRequest<Name>) => Promise<AdminResponse<Name>>;
 
+/** Replaces unpaired surrogates, as the SDK does in every other message. */
+const wellFormed = (request: Fields): Fields =>
+  JSON.parse(
+    JSON.stringify(request, (_, value) => (typeof value === 'string' ? value.replace(/\p{Surrogate}/gu, '\ufffd') : value)),
+  );
+
 export function createAdmin(transport: AdminTransport, dataPath: DataPathMethods): Admin {
   const call = (name: keyof AdminCalls, request: Fields) =>
-    transport.call(name, request).catch((error) => Promise.reject(namingTopic(error, request['topic'] ?? request['name'])));
+    transport
+      .call(name, wellFormed(request))
+      .catch((error) => Promise.reject(namingTopic(error, request['topic'] ?? request['name'])));
   const declared = Object.entries(adminRoutes).map(([name, route]) => [
     name,
     async (...values: unknown[]) => {
