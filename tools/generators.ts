@@ -1,11 +1,9 @@
-import { join } from 'node:path';
 import { fullName, type MetricDefinitions } from '@millrace/common/metrics/definitions';
 import { builtInTaskMetrics, connectMetrics } from '@millrace/connect/internal/worker/metrics';
 import { errors } from '@millrace/protocol/errors';
 import type { Versions } from '@millrace/protocol/kafka/api';
 import { apis } from '@millrace/protocol/kafka/apis';
 import { type TopicConfigRow, topicConfigs } from '@millrace/protocol/topic-config';
-import { root } from '#paths';
 import { cleanerMetrics } from '#ts/broker/cleaner/metrics';
 import { limitMetric } from '#ts/broker/health/bottleneck';
 import { balanceMetricDefinitions, clusterMetricDefinitions } from '#ts/broker/health/cluster-metrics';
@@ -33,10 +31,6 @@ import { commandRegistry } from './command-registry.js';
 import { connectSettings } from './connect-settings.js';
 import { grafanaDashboard } from './dashboard.js';
 import { profileSchema } from './profile-schema.js';
-import { protocolJavascript } from './protocol/javascript.js';
-import { protocolTypes } from './protocol/types.js';
-
-export const protocol = [join(root, 'proto'), 'millrace/v1/session.proto'] as const;
 
 const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/BENCHMARKS.md': benchmarksPage,
@@ -54,8 +48,6 @@ const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'examples/grafana-dashboard.json': grafanaDashboard,
   'hardware-profiles/schema.json': profileSchema,
   'packages/protocol/src/admin/generated/api.ts': adminTypes,
-  'packages/protocol/src/proto/generated/messages.js': () => protocolJavascript(...protocol),
-  'packages/protocol/src/proto/generated/messages.d.ts': () => protocolTypes(...protocol),
   'ts/cli/registry.ts': commandRegistry,
 };
 

@@ -12,6 +12,7 @@ import { apis } from '@millrace/protocol/kafka/apis';
 import { type TopicConfigRow, topicConfigs } from '@millrace/protocol/topic-config';
 import ts from 'typescript';
 import { root } from '#paths';
+import { loadProtocol } from '#protocol-types';
 import { historySchemas } from '#ts/broker/history/reports';
 import { copyCall, statusCall, verifyCall } from '#ts/broker/repair/peer-requests';
 import { connectionOptions } from '#ts/cli/client/bootstrap';
@@ -30,8 +31,7 @@ import { GroupConfigTable } from '#ts/model/config/group-config';
 import { exitCodes } from '#ts/model/exit-codes';
 import { metadataFeatures } from '#ts/model/metadata-features';
 import { handshakeSchemas, peerVersions } from '#ts/rpc/peer/hello';
-import { metricSets, protocol } from './generators.js';
-import { loadProtocol } from './protocol/types.js';
+import { metricSets } from './generators.js';
 import { compilerOptions, entryPoints } from './release/library-package.js';
 import type { Surface } from './tidy/surface-rule.js';
 
@@ -139,7 +139,7 @@ function peers(add: Add): void {
 }
 
 function websocket(add: Add): void {
-  const { types, enums } = loadProtocol(...protocol);
+  const { types, enums } = loadProtocol();
   for (const { name, fieldsArray } of types) {
     const fields = fieldsArray.map(({ id, name, type, repeated, map, partOf }) => {
       const presence = partOf === null ? '' : partOf.isProto3Optional ? '?' : `(${partOf.name})`;

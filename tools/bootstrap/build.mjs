@@ -6,6 +6,7 @@ import { buildConsole, isConsoleFresh } from './console.mjs';
 import { install, isInstalled } from './install.mjs';
 import { areModulesFresh, buildModules } from './modules.mjs';
 import { cliMain, nodeModules } from './paths.mjs';
+import { buildProtocol, isProtocolFresh } from './protocol.mjs';
 
 /**
  * @typedef {object} Product
@@ -24,6 +25,7 @@ const chains = [
   [{ isFresh: isAddonFresh, make: buildAddon }],
   [
     { isFresh: isInstalled, make: install },
+    { isFresh: isProtocolFresh, make: buildProtocol },
     { isFresh: areModulesFresh, make: buildModules },
     { isFresh: isBundleFresh, make: buildBundle },
     { isFresh: isConsoleFresh, make: buildConsole },

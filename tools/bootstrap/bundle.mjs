@@ -1,6 +1,5 @@
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { dist, nodeModules, packageLock, packages, root, sdkInputs, sourceCondition } from './paths.mjs';
 import { precompress } from './precompress.mjs';
@@ -34,28 +33,6 @@ const loadedOnDemand = {
     build.onResolve({ filter: /^\.\/(gzip|gunzip|snappy|lz4|zstd|tracing)\.js$/ }, ({ kind, path }) =>
       kind === 'dynamic-import' ? { path: path.replace('./', './sdk-'), external: true } : undefined,
     );
-  },
-};
-
-/** @type {import('esbuild').Plugin} */
-const schemaCodec = {
-  name: 'schema-codec',
-  async setup(build) {
-    for (const { filter, contents } of await codecReplacements()) build.onLoad({ filter }, () => ({ contents }));
-  },
-};
-
-/**
- * Removes Kafka's error codes and the default messages from the table of errors. The broker sends a message with each error.
- * @type {import('esbuild').Plugin}
- */
-const shortErrorTable = {
-  name: 'short-error-table',
-  setup(build) {
-    build.onLoad({ filter: /protocol\/src\/errors\.ts$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replaceAll(/\bkafka: -?\d+,|\btext:\s+('[^'\n]*'|"[^"\n]*"),?/g, ''),
-      loader: 'ts',
-    }));
   },
 };
 
@@ -114,8 +91,8 @@ export async function buildBundle() {
   };
   const main = await esbuild.build({
     ...options,
-    entryPoints: { sdk: join(client, 'browser', 'index.ts') },
-    plugins: [loadedOnDemand, schemaCodec, shortErrorTable],
+    entryPoints: { sdk: join(client, 'browser', 'standalone.ts') },
+    plugins: [loadedOnDemand],
   });
   const onDemand = await esbuild.build({
     ...options,
@@ -133,7 +110,7 @@ export async function buildBundle() {
       'sdk-registry': join(registry, 'browser.ts'),
       ...Object.fromEntries(Object.entries(formats).map(([name, path]) => [name, join(registry, path.replace(/js$/, 'ts'))])),
     },
-    plugins: [externalFormats, sharedErrors, schemaCodec, shortErrorTable],
+    plugins: [externalFormats, sharedErrors],
   });
   const sources = [main, onDemand, extensions].flatMap(({ metafile }) => Object.keys(metafile?.inputs ?? {}));
   writeFileSync(sdkInputs, JSON.stringify(sources));

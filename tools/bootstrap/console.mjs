@@ -1,6 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { consoleOutput, dist, packageLock, packages, root } from './paths.mjs';
 import { precompress } from './precompress.mjs';
@@ -31,9 +30,7 @@ function hasAllOutputs() {
 export async function buildConsole() {
   const stamp = inputs();
   const { build } = await import('vite');
-  const replacements = await codecReplacements();
-  const load = (/** @type {string} */ path) => replacements.find(({ filter }) => filter.test(path))?.contents;
-  await build({ configFile: configuration, plugins: [{ name: 'schema-codec', load }] });
+  await build({ configFile: configuration });
   await precompress(filesUnder(consoleOutput, (path) => !path.endsWith('.map')));
   writeStamp(stampFile, stamp);
 }

@@ -9,6 +9,9 @@ export const consoleOutput = at('dist/console/');
 /** A JSON list of the files that are bundled into the browser SDK, which has no source maps. */
 export const sdkInputs = at('dist/sdk/browser-inputs.json');
 export const packages = at('packages');
+export const protoFolder = at('proto');
+/** The file in `protoFolder` that imports all others. */
+export const protoEntry = 'millrace/v1/session.proto';
 export const nodeModules = at('node_modules');
 export const packageLock = at('package-lock.json');
 export const addon = at('dist/millrace.node');

@@ -1,5 +1,4 @@
-import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from '@millrace/client';
@@ -10,6 +9,7 @@ import { root } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { launch } from './chromium.js';
+import { packClient, projectWithClient } from './packed-client.js';
 
 // Runs react-app.tsx in a project outside the repository, with the published package, Vite and Chromium.
 
@@ -17,13 +17,11 @@ removeDirectoriesAfterwards();
 vi.setConfig({ testTimeout: 240_000 });
 
 const folder = mkdtempSync(join(tmpdir(), 'millrace-react-'));
-const packageFolder = join(folder, 'package');
 const patiently = { timeout: 60_000 };
 let browser: Browser;
 
 beforeAll(async () => {
-  execFileSync(process.execPath, [join(root, 'dist/tools/client-package.js'), packageFolder]);
-  execFileSync('npm', ['pack', '--silent', packageFolder], { cwd: folder });
+  packClient(folder);
   browser = await launch();
 }, 240_000);
 
@@ -33,25 +31,11 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** Lays out a project as npm does, for the tarball or for a link to the package's folder. */
 function newProject(isLinked: boolean): string {
-  const project = mkdtempSync(join(folder, 'project-'));
-  const [modules, installed] = [join(project, 'node_modules'), join(project, 'node_modules/@millrace/client')];
-  mkdirSync(isLinked ? join(installed, '..') : installed, { recursive: true });
-  if (isLinked) symlinkSync(packageFolder, installed);
-  else {
-    const tarball = readdirSync(folder).find((name) => name.endsWith('.tgz')) ?? '';
-    execFileSync('tar', ['-xzf', join(folder, tarball), '-C', installed, '--strip-components=1']);
-    cpSync(join(packageFolder, 'node_modules'), modules, { recursive: true });
-  }
+  const project = projectWithClient(folder, 'app.tsx', isLinked);
   for (const name of ['react', 'react-dom', 'scheduler'])
-    cpSync(join(root, 'node_modules', name), join(modules, name), { recursive: true });
+    cpSync(join(root, 'node_modules', name), join(project, 'node_modules', name), { recursive: true });
   cpSync(new URL('react-app.tsx', import.meta.url), join(project, 'app.tsx'));
-  writeFileSync(join(project, 'package.json'), '{"type":"module"}');
-  writeFileSync(
-    join(project, 'index.html'),
-    '<link rel="icon" href="data:,"><body><script type="module" src="/app.tsx"></script>',
-  );
   return project;
 }
 

@@ -1,6 +1,6 @@
 import { Connection } from '@millrace/client/internal/core/connection/connection';
 import type { Transport, TransportEvents } from '@millrace/client/internal/core/connection/transport';
-import { systemClock } from '@millrace/common/clock';
+import { nodeRuntime } from '@millrace/client/internal/node/runtime';
 import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, decodeClientMessage, encodeServerMessage } from '@millrace/protocol/proto/messages';
 import { expect, test } from 'vitest';
@@ -40,7 +40,7 @@ function scripted(respond: (body: string | undefined, requestId: number) => read
       close: () => undefined,
     };
   };
-  const connection = new Connection(settings, { dial, clock: systemClock, random: Math.random, observe: () => undefined });
+  const connection = new Connection(settings, { ...nodeRuntime, dial });
   return { connection, dialed, received };
 }
 

@@ -1,6 +1,7 @@
 import { Client, type ConnectOptions, type Runtime } from '@millrace/client/internal/core/client';
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import type { InstrumentationEvents } from '@millrace/client/internal/core/observer';
+import { nodeRuntime } from '@millrace/client/internal/node/runtime';
 import { type Clock, systemClock } from '@millrace/common/clock';
 import { onTestFinished } from 'vitest';
 import type { ModelServer } from './model-server.js';
@@ -30,6 +31,8 @@ export async function connectToModel(
     clock,
     random: Math.random,
     codecs,
+    messages: nodeRuntime.messages,
+    extras: nodeRuntime.extras,
     observe: (name, detail) => observed.push([name, detail]),
     onWake: (callback) => {
       wake = callback;

@@ -2,6 +2,7 @@ import { Client, type ConnectOptions } from '@millrace/client/internal/core/clie
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import type { Dial, TransportEvents } from '@millrace/client/internal/core/connection/transport';
 import { DirectConnection } from '@millrace/client/internal/core/direct/direct-connection';
+import { nodeRuntime } from '@millrace/client/internal/node/runtime';
 import { decodeClientMessage, decodeServerMessage, encodeServerMessage } from '@millrace/protocol/proto/messages';
 import { onTestFinished } from 'vitest';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
@@ -119,6 +120,8 @@ export class ModelNodes {
         clock: this.clock,
         random: () => 0.5,
         codecs: codecLoaders,
+        messages: nodeRuntime.messages,
+        extras: nodeRuntime.extras,
         observe: (name, detail) => {
           if (name === 'connection.lost' && 'reason' in detail) this.losses.push(detail.reason);
           if (name === 'direct.lost' && 'reason' in detail) this.directLosses.push(detail.reason);

@@ -1,5 +1,7 @@
-import { decode, encode, type Field, unpackSchema } from '@millrace/client/internal/browser/schema-codec';
+import { type Field, parseSchema, schemaCodec } from '@millrace/client/internal/browser/schema-codec';
 import type { Result } from '@millrace/common/result';
+import { basicTable } from '@millrace/protocol/proto/generated/basic-table';
+import { fullTable } from '@millrace/protocol/proto/generated/full-table';
 import {
   decodeClientMessage,
   decodeServerMessage,
@@ -8,11 +10,11 @@ import {
 } from '@millrace/protocol/proto/messages';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { clientSchema, packSchema } from '../../../tools/bootstrap/client-schema.mjs';
 
-// Compares the codec of sdk.js with the generated one, on random messages of every type.
+// Compares the codec of browsers with the generated one, on random messages of every type.
 
-const { schema } = await clientSchema();
+const schema = parseSchema(fullTable);
+const { encode, decode } = schemaCodec(fullTable);
 const [client, server] = [0, 1];
 const isOneof = (label: string | undefined) => label !== undefined && label !== 'repeated' && label !== 'optional';
 
@@ -50,15 +52,14 @@ const valueOrError = (type: number, result: Result<object, string>) => (result.o
 
 test('the server reads the same from a request of either encoder', () => {
   const read = (bytes: Uint8Array) => valueOrError(client, decodeClientMessage(bytes));
-  const isSame = (message: object) =>
-    void expect(read(encode(schema, client, message))).toEqual(read(encodeClientMessage(message)));
+  const isSame = (message: object) => void expect(read(encode(message))).toEqual(read(encodeClientMessage(message)));
   fc.assert(fc.property(messageOf(schema[client] ?? []), isSame), { numRuns: 400 });
   isSame({ fetch: { offset: Number.MAX_SAFE_INTEGER, maxWaitMs: 1.5 } });
 });
 
 test('both decoders read the same from a response, whole or cut short', () => {
   const isSame = (bytes: Uint8Array) =>
-    expect(valueOrError(server, decode(schema, server, bytes))).toEqual(valueOrError(server, decodeServerMessage(bytes)));
+    expect(valueOrError(server, decode(bytes))).toEqual(valueOrError(server, decodeServerMessage(bytes)));
   const property = fc.property(messageOf(schema[server] ?? []), fc.nat(), (message, cut) => {
     const bytes = encodeServerMessage(message);
     isSame(bytes);
@@ -71,6 +72,6 @@ test('both decoders read the same from a response, whole or cut short', () => {
   isSame(Uint8Array.of(0x22, 21, 0x78, 1, 0x79, ...Array(8).fill(1), 0x7a, 1, 1, 0x7d, 1, 1, 1, 1, 8, 5));
 });
 
-test('the packed schema in the bundle unpacks to the same table', () => {
-  expect(unpackSchema(JSON.parse(JSON.stringify(packSchema(schema))))).toEqual(schema);
+test('the basic table refuses to encode a request of the extras', () => {
+  expect(() => schemaCodec(basicTable).encode({ joinGroup: {} })).toThrow('lacks joinGroup');
 });

@@ -1,9 +1,8 @@
 import { tryParseJson } from '@millrace/common/json';
 import { type AdminCalls, adminRoutes } from '@millrace/protocol/admin/generated/api';
 import type { AdminRoute } from '@millrace/protocol/admin/route';
-import { type ErrorName, errors } from '@millrace/protocol/errors';
 import { aBoolean, checkOptions, describe } from '../core/arguments.js';
-import { errorForName, invalidArgument, type MillraceError, ServerError } from '../core/errors.js';
+import { errorForName, invalidArgument, isErrorName, type MillraceError, ServerError } from '../core/errors.js';
 import { topicNotFound } from '../core/recent-topics.js';
 import {
   defaultAttemptTimeoutMs,
@@ -103,8 +102,8 @@ function errorFrom({ host }: URL, response: HttpResponse): MillraceError {
   const { status, text } = response;
   const { name, message } = Object(Object(tryParseJson(text)).error);
   const problem = `${host} returned HTTP ${status}: ${message ?? text.trim().slice(0, 500)}`;
-  const error = Object.hasOwn(errors, name)
-    ? errorForName(name as ErrorName, message)
+  const error = isErrorName(name)
+    ? errorForName(name, message)
     : status === 404
       ? new ServerError('unsupported-version', `${host} does not support this operation`, false, 'upgrade the node')
       : new ServerError('unknown-error', problem, status >= 502);

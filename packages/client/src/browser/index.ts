@@ -1,40 +1,13 @@
-// Browser entry point of the SDK: binds the portable core to the page's WebSocket, timers and wake-up events.
+// Browser entry point of the npm package. It loads the extras on first use, so a bundler puts them in a file of their own.
 
-import { systemClock } from '@millrace/common/clock';
-import { type Client, type ConnectOptions, connectWith, type GatewayAddresses, type Runtime } from '../core/client.js';
-import { codecLoaders } from '../core/compression/loaders.js';
-import { version } from '../core/version.js';
-import { defaultGateway, page } from './page.js';
-import { dial } from './websocket.js';
+import { type Client, type ConnectOptions, connectWith, type GatewayAddresses } from '../core/client.js';
+import { onDemand } from './on-demand.js';
+import { defaultGateway } from './page.js';
+import { browserRuntime } from './runtime.js';
 
 export * from '../core/index.js';
 
-const runtime: Runtime = {
-  name: `millrace-js/${version} browser`,
-  dial,
-  clock: systemClock,
-  random: Math.random,
-  codecs: codecLoaders,
-  observe: () => undefined,
-  onWake,
-};
-
-/**
- * Calls `wake` when the page comes back online or becomes visible. Timers may have been suspended in the meantime, so this
- * lets the client react without waiting for a timeout. Returns a function that removes the listeners.
- */
-function onWake(wake: () => void): () => void {
-  const { document } = page;
-  const onVisible = () => {
-    if (document?.visibilityState === 'visible') wake();
-  };
-  page.addEventListener('online', wake);
-  document?.addEventListener('visibilitychange', onVisible);
-  return () => {
-    page.removeEventListener('online', wake);
-    document?.removeEventListener('visibilitychange', onVisible);
-  };
-}
+const runtime = { ...browserRuntime, ...onDemand(() => import('./complete.js'), browserRuntime.clock) };
 
 /**
  * Connects to a gateway, by default the one that served this page. With several addresses, the client uses the first that responds

@@ -1,10 +1,12 @@
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { isOffset } from '@millrace/protocol/offset';
+import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { MessageProblem } from '@millrace/protocol/proto/messages';
+import type { MessageCodec } from '../core/connection/transport.js';
 
-// A protobuf codec that interprets a table of the protocol's messages. In sdk.js and the console it takes the place of protobufjs
-// and the generated code, which are several times as large. tools/bootstrap/client-schema.mjs builds the table,
+// A protobuf codec that interprets a table of the protocol's messages. In browsers it takes the place of protobufjs
+// and the generated code, which are several times as large. tools/bootstrap/protocol/tables.mjs builds the table,
 // and test/integration/sdk/schema-codec.test.ts compares the two codecs.
 
 /** A message's index in the schema, or a scalar. `number` is any unsigned integer or enum, and `map` maps strings to strings. */
@@ -16,22 +18,33 @@ export type Field = readonly [number: number, name: string, type: FieldType, lab
 /** The fields of each message. */
 export type Schema = readonly (readonly Field[])[];
 
-/**
- * A field as the bundle stores it. Its number, and the index of its message type, are left out if they are one more than the last,
- * as most are. That makes the compressed table about a fifth smaller.
- */
-export type PackedField = readonly [name: string, type: FieldType | '', label?: string, number?: number];
+const roots = { client: 0, server: 1 };
 
-/** The inverse of `packSchema` in tools/bootstrap/client-schema.mjs. */
-export function unpackSchema(packed: readonly (readonly PackedField[])[]): Schema {
-  // Messages 0 and 1 are the roots.
-  let lastType = 1;
-  return packed.map((fields) => {
+export function schemaCodec(table: string): MessageCodec {
+  const schema = parseSchema(table);
+  const known = new Set(schema[roots.client]?.map(([, name]) => name));
+  return {
+    encode(message) {
+      for (const name of Object.keys(message)) assert(known.has(name), () => `the table of messages lacks ${name}`);
+      return encode(schema, roots.client, message);
+    },
+    decode: (bytes) => decode(schema, roots.server, bytes) as Result<ServerMessage, MessageProblem>,
+  };
+}
+
+/**
+ * A table has `;` between messages and `,` between fields, and a field is `name:type:label:number`. Its number, and the index of its
+ * message type, are left out if they are one more than the last, as most are. That makes the compressed table a fifth smaller.
+ */
+export function parseSchema(table: string): Schema {
+  let lastType = roots.server;
+  return table.split(';').map((message) => {
     let lastNumber = 0;
-    return fields.map(([name, type, label = '', number = lastNumber + 1]): Field => {
-      lastNumber = number;
-      const fullType = type === '' ? ++lastType : type;
-      return label === '' ? [number, name, fullType] : [number, name, fullType, label];
+    return (message.match(/[^,]+/g) ?? []).map((field): Field => {
+      const [name = '', type, label, number] = field.split(':');
+      lastNumber = Number(number ?? lastNumber + 1);
+      const fullType = type ? ((type in defaults ? type : Number(type)) as FieldType) : ++lastType;
+      return label ? [lastNumber, name, fullType, label] : [lastNumber, name, fullType];
     });
   });
 }
@@ -70,7 +83,7 @@ class Chunks {
   }
 }
 
-export function encode(schema: Schema, type: number, message: object): Uint8Array {
+function encode(schema: Schema, type: number, message: object): Uint8Array {
   const { list, size } = chunksOf(schema, schema[type] ?? [], message as Message);
   const bytes = new Uint8Array(size);
   let position = 0;
@@ -144,7 +157,7 @@ class Reader {
 }
 
 /** Never throws. Bytes fields are views on `bytes`. Maps are not decoded, because no response has one. */
-export function decode(schema: Schema, type: number, bytes: Uint8Array): Result<object, MessageProblem> {
+function decode(schema: Schema, type: number, bytes: Uint8Array): Result<object, MessageProblem> {
   try {
     return ok(messageOf(schema, type, bytes));
   } catch (error) {

@@ -24,3 +24,5 @@ export function lazySignal(controller: AbortController): { readonly signal: Abor
     },
   };
 }
+
+export const warn = ({ message }: Error) => console.warn(`millrace: ${message}`);

@@ -2,7 +2,6 @@ import type { Clock, Random } from '@millrace/common/clock';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import type { Admin } from '../admin/methods.js';
 import type { HttpOptions, Send } from '../http/client.js';
-import { connectedAdmin } from './admin.js';
 import {
   aBoolean,
   aFunction,
@@ -19,43 +18,35 @@ import {
   type Shape,
   timerMsMax,
 } from './arguments.js';
-import { invokeCallback } from './callbacks.js';
+import { invokeCallback, warn } from './callbacks.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { Connection } from './connection/connection.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
 import { gatewayUrls } from './connection/gateway-url.js';
 import { anSslOption, checkSslOptions, type SslOptions } from './connection/ssl.js';
-import type { Dial } from './connection/transport.js';
+import type { Dial, MessageCodec } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
 import { Consumer } from './consumer/consumer.js';
-import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
-import { type GetOptions, getRecord } from './consumer/get.js';
+import type { FetchResult } from './consumer/fetch.js';
+import type { GetOptions } from './consumer/get.js';
 import type { ConsumerOptions } from './consumer/options.js';
-import type { StartPosition } from './consumer/positions.js';
-import { checkRangeOptions, type RangeOptions, readRange } from './consumer/range.js';
+import { checkRangeOptions, type FetchOptions, type RangeOptions } from './consumer/read-options.js';
 import { Subscriptions } from './consumer/subscriptions.js';
-import { type Context, withRetries } from './context.js';
-import {
-  ConnectionError,
-  closedError,
-  invalidArgument,
-  MillraceError,
-  moreSevere,
-  ProtocolError,
-  toMillraceError,
-} from './errors.js';
-import { GroupConsumer } from './group/group-consumer.js';
+import type { Context } from './context.js';
+import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
+import type { Extras } from './extras.js';
+import type { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, hasGroupOptions } from './group/options.js';
-import { warn } from './group/stuck-handlers.js';
 import { Lookups } from './lookups.js';
 import type { Observer } from './observer.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
 import type { QueueOptions } from './queue/options.js';
-import { Queue } from './queue/queue.js';
+import type { Queue } from './queue/queue.js';
 import { RecentTopics } from './recent-topics.js';
-import { Caller, type RequestOptions, type RequestRecord } from './request/caller.js';
-import { type RequestHandler, RequestServer, type ServeOptions } from './request/server.js';
+import type { Caller, RequestOptions, RequestRecord } from './request/caller.js';
+import type { RequestHandler, ServeOptions } from './request/serve-options.js';
+import type { RequestServer } from './request/server.js';
 import type { Bytes } from './serde.js';
 import { EndLookups } from './table/ends.js';
 import type { TableKey, TableOptions } from './table/options.js';
@@ -63,7 +54,7 @@ import { type ScanListener, type ScanOptions, TopicScan } from './table/scan.js'
 import { Table } from './table/table.js';
 import type { Tracing } from './tracing.js';
 import type { TransactionalProducerOptions } from './transaction/options.js';
-import { TransactionalProducer } from './transaction/transactional-producer.js';
+import type { TransactionalProducer } from './transaction/transactional-producer.js';
 
 /** The gateways of one or more nodes of a cluster: an array, or one string with commas between them. */
 export type GatewayAddresses = string | readonly string[];
@@ -134,6 +125,8 @@ export interface Runtime {
   readonly clock: Clock;
   readonly random: Random;
   readonly codecs: CodecLoaders;
+  readonly messages: MessageCodec;
+  readonly extras: Extras;
   readonly observe: Observer;
   /** Sends HTTP requests with the client's TLS settings. The default is `fetch`. */
   readonly httpSender?: (options: HttpOptions) => Send;
@@ -160,12 +153,14 @@ export class Client {
   readonly tracing: Tracing | undefined;
   readonly #context: Context;
   readonly #requestTimeoutMs: number;
+  readonly #extras: Extras;
   readonly #lookups: Lookups;
   readonly #endLookups: EndLookups;
   readonly #removeWakeListener: () => void;
   readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
   readonly #consumers = new Set<{ close(): Promise<void> }>();
-  readonly #groupConsumers = new Set<{ close(): Promise<void> }>();
+  /** Only the request servers among them have a `topic`. */
+  readonly #groupConsumers = new Set<{ readonly topic?: string; close(): Promise<void> }>();
   #caller: Caller | undefined;
   #isClosed = false;
 
@@ -208,7 +203,8 @@ export class Client {
       closeTimeoutMs,
     };
     this.tracing = tracing;
-    this.admin = connectedAdmin(this.#context, options, runtime.httpSender);
+    this.#extras = runtime.extras;
+    this.admin = this.#extras.admin(this.#context, options, runtime.httpSender);
     this.#lookups = new Lookups(this.#context, requestTimeoutMs);
     this.#endLookups = new EndLookups(this.#lookups);
     this.#removeWakeListener = runtime.onWake(() => connection.wake());
@@ -276,7 +272,7 @@ export class Client {
   producer<Key, Value>(options: ProducerOptions<Key, Value> | TransactionalProducerOptions<Key, Value> = {}) {
     const onClosed = (): void => void this.#producers.delete(producer);
     const producer = isTransactional(options)
-      ? new TransactionalProducer(this.#context, options, onClosed)
+      ? this.#extras.transactionalProducer(this.#context, options, onClosed)
       : new Producer(this.#context, options, onClosed);
     this.#producers.add(producer);
     return producer;
@@ -292,7 +288,9 @@ export class Client {
     this.#checkOpen();
     if (hasGroupOptions(options)) {
       const ports = { context: this.#context, lookups: this.#lookups };
-      const member: GroupConsumer<Key, Value> = new GroupConsumer(options, ports, () => this.#groupConsumers.delete(member));
+      const member: GroupConsumer<Key, Value> = this.#extras.groupConsumer(options, ports, () =>
+        this.#groupConsumers.delete(member),
+      );
       this.#groupConsumers.add(member);
       return member;
     }
@@ -305,7 +303,7 @@ export class Client {
 
   /** Joins a share group, in which each record goes to one member at a time until it is acknowledged. */
   queue<Key = Uint8Array | null, Value = Uint8Array | null>(options: QueueOptions<Key, Value>): Queue<Key, Value> {
-    const queue: Queue<Key, Value> = new Queue(this.#context, options, () => this.#groupConsumers.delete(queue));
+    const queue: Queue<Key, Value> = this.#extras.queue(this.#context, options, () => this.#groupConsumers.delete(queue));
     this.#groupConsumers.add(queue);
     return queue;
   }
@@ -319,8 +317,8 @@ export class Client {
     options: RequestOptions<Key, Value, ReplyKey, Reply> = {},
   ): Promise<ConsumerRecord<ReplyKey, Reply>> {
     this.#checkOpen();
-    this.#caller ??= new Caller(this.#context, (topic) =>
-      [...this.#groupConsumers].some((each) => each instanceof RequestServer && each.topic === topic),
+    this.#caller ??= this.#extras.caller(this.#context, (topic) =>
+      [...this.#groupConsumers].some((each) => each.topic === topic),
     );
     this.#consumers.add(this.#caller);
     return await this.#caller.request(record, options);
@@ -333,7 +331,7 @@ export class Client {
   ): RequestServer {
     this.#checkOpen();
     const ports = { context: this.#context, lookups: this.#lookups };
-    const server: RequestServer = new RequestServer(
+    const server: RequestServer = this.#extras.server(
       options as ServeOptions<unknown, unknown, unknown>,
       handler as RequestHandler<unknown, unknown, unknown>,
       ports,
@@ -367,12 +365,12 @@ export class Client {
     key: string | Uint8Array,
     options: GetOptions<Key, Value> = {},
   ): Promise<ConsumerRecord<Key, Value> | undefined> {
-    return getRecord(this.#context, this.#requestTimeoutMs, { topic, key }, options);
+    return this.#extras.getRecord(this.#context, this.#requestTimeoutMs, { topic, key }, options);
   }
 
   /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
   fetch<Key = Uint8Array | null, Value = Uint8Array | null>(options: FetchOptions<Key, Value>): Promise<FetchResult<Key, Value>> {
-    return fetchOnce(this.#context, this.#requestTimeoutMs, options);
+    return this.#extras.fetchOnce(this.#context, this.#requestTimeoutMs, options);
   }
 
   /**
@@ -383,20 +381,7 @@ export class Client {
     options: RangeOptions<Key, Value>,
   ): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
     checkRangeOptions(options);
-    const { topic, partition, isolation, signal } = options;
-    const offsetOf = async (from: StartPosition) => {
-      signal?.throwIfAborted();
-      const [found] = await this.#lookups.listOffsets(topic, from, [partition], { isolation });
-      if (found === undefined)
-        throw new ProtocolError('unexpected-reply', `the response contains no offset for ${topic}-${partition}`);
-      if (found.error !== undefined) throw found.error;
-      return found.offset;
-    };
-    return readRange(options, {
-      fetch: (one) => this.fetch(one),
-      // An election can take longer than the node waits for it.
-      offsetOf: (from) => withRetries(this.#context, this.#requestTimeoutMs, () => offsetOf(from)),
-    });
+    return this.#extras.readPartition(this.#context, this.#requestTimeoutMs, this.#lookups, options);
   }
 
   /**

@@ -1,6 +1,6 @@
 import { messageOf } from '@millrace/common/result';
-import { type ErrorName, errors, type Retry } from '@millrace/protocol/errors';
-import { errorNameOf, retryNameOf } from '@millrace/protocol/proto/enums';
+import type { ErrorName, errors, Retry } from '@millrace/protocol/errors';
+import { retryNameOf } from '@millrace/protocol/proto/enums';
 import type { Error as WireError } from '@millrace/protocol/proto/generated/messages';
 
 /** Codes of errors that are raised by the client rather than returned by a node. */
@@ -17,6 +17,7 @@ type LocalCode =
   | 'delivery-uncertain'
   | 'handler-failed'
   | 'invalid-argument'
+  | 'load-failed'
   | 'max-poll-interval-exceeded'
   | 'no-server'
   | 'registry-error'
@@ -241,96 +242,103 @@ export class ServerError extends MillraceError {
 
 type ErrorClass = new (code: ErrorCode, message: string, retriable?: boolean, hint?: string) => MillraceError;
 
-const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
-  malformed: ProtocolError,
-  'unsupported-version': ProtocolError,
-  'unexpected-message': ProtocolError,
-  'limit-exceeded': LimitExceededError,
-  idle: ConnectionError,
-  'shutting-down': ConnectionError,
-  'invalid-request': InvalidArgumentError,
-  'timed-out': TimeoutError,
-  internal: ServerError,
-  overloaded: LimitExceededError,
-  'quota-exceeded': LimitExceededError,
-  'unknown-topic': UnknownTopicError,
-  'unknown-partition': UnknownTopicError,
-  'topic-exists': InvalidArgumentError,
-  'invalid-topic': InvalidArgumentError,
-  'invalid-config': InvalidArgumentError,
-  'invalid-partitions': InvalidArgumentError,
-  'invalid-replication-factor': InvalidArgumentError,
-  'invalid-assignment': InvalidArgumentError,
-  'policy-violation': InvalidArgumentError,
-  'stale-topic-id': UnknownTopicError,
-  'not-leader': UnavailableError,
-  'deletion-incomplete': StorageError,
-  'corrupt-batch': BatchRejectedError,
-  'batch-too-large': BatchRejectedError,
-  'invalid-timestamp': BatchRejectedError,
-  'out-of-order-sequence': ProducerStateError,
-  'unknown-producer': ProducerStateError,
-  'producer-fenced': ProducerFencedError,
-  'duplicate-sequence': ProducerStateError,
-  'invalid-batch': BatchRejectedError,
-  'unsupported-compression': BatchRejectedError,
-  'no-transaction': BatchRejectedError,
-  'not-enough-replicas': UnavailableError,
-  'no-controller': UnavailableError,
-  'leader-not-available': UnavailableError,
-  'leader-changed': UnavailableError,
-  'offset-not-available': UnavailableError,
-  'remote-read-pending': UnavailableError,
-  'remote-storage-failed': UnavailableError,
-  'election-not-needed': InvalidArgumentError,
-  'preferred-leader-not-available': UnavailableError,
-  'eligible-leaders-not-available': UnavailableError,
-  'no-reassignment-in-progress': InvalidArgumentError,
-  'not-enough-replicas-after-append': UnavailableError,
-  'transaction-coordinator-fenced': UnavailableError,
-  'offset-conflict': BatchRejectedError,
-  'read-only-topic': BatchRejectedError,
-  'storage-failed': StorageError,
-  'disk-full': StorageError,
-  'offset-out-of-range': OffsetOutOfRangeError,
-  'corrupt-log': CorruptDataError,
-  'durability-unavailable': BatchRejectedError,
-  unconfirmed: StorageError,
-  'coordinator-not-available': UnavailableError,
-  'not-coordinator': UnavailableError,
-  'coordinator-load-in-progress': UnavailableError,
-  'concurrent-transactions': UnavailableError,
-  'unstable-offset-commit': UnavailableError,
-  'invalid-producer-id-mapping': ProducerStateError,
-  'invalid-transaction-timeout': InvalidArgumentError,
-  'transactional-id-not-found': InvalidArgumentError,
-  'transaction-abortable': ProducerStateError,
-  'group-id-not-found': GroupError,
-  'non-empty-group': GroupError,
-  'unknown-member-id': GroupError,
-  'stale-member-epoch': GroupError,
-  'unreleased-instance-id': GroupError,
-  'fenced-instance-id': GroupError,
-  'unsupported-assignor': InvalidArgumentError,
-  'invalid-regular-expression': InvalidArgumentError,
-  'group-max-size-reached': LimitExceededError,
-  'inconsistent-group-protocol': GroupError,
-  'invalid-record-state': GroupError,
-  'topic-authorization-failed': AuthorizationError,
-  'group-authorization-failed': AuthorizationError,
-  'cluster-authorization-failed': AuthorizationError,
-  'transactional-id-authorization-failed': AuthorizationError,
-  'security-disabled': InvalidArgumentError,
-  'authentication-failed': AuthenticationError,
-  'session-ended': AuthenticationError,
-  'too-many-logins': AuthenticationError,
-  'unknown-key': InvalidArgumentError,
-  'unknown-backup-job': InvalidArgumentError,
-  'unknown-mirror': InvalidArgumentError,
-  'unknown-user': InvalidArgumentError,
-  'user-exists': InvalidArgumentError,
-  'unacceptable-credential': InvalidArgumentError,
+type Rows = typeof errors;
+
+/** Repeats two columns of the protocol's table, as the compiler checks, so that a page does not download the others. */
+const nodeErrors: { readonly [Name in ErrorName]: readonly [Rows[Name]['code'], Rows[Name]['retry'], ErrorClass] } = {
+  malformed: [1, 'never', ProtocolError],
+  'unsupported-version': [2, 'never', ProtocolError],
+  'unexpected-message': [3, 'never', ProtocolError],
+  'limit-exceeded': [4, 'never', LimitExceededError],
+  idle: [5, 'reconnect', ConnectionError],
+  'shutting-down': [6, 'reconnect', ConnectionError],
+  'invalid-request': [7, 'never', InvalidArgumentError],
+  'timed-out': [8, 'later', TimeoutError],
+  internal: [9, 'never', ServerError],
+  overloaded: [10, 'later', LimitExceededError],
+  'no-controller': [11, 'later', UnavailableError],
+  'unknown-topic': [20, 'refresh', UnknownTopicError],
+  'unknown-partition': [21, 'refresh', UnknownTopicError],
+  'topic-exists': [22, 'never', InvalidArgumentError],
+  'invalid-topic': [23, 'never', InvalidArgumentError],
+  'invalid-config': [24, 'never', InvalidArgumentError],
+  'invalid-partitions': [25, 'never', InvalidArgumentError],
+  'invalid-replication-factor': [26, 'never', InvalidArgumentError],
+  'stale-topic-id': [27, 'refresh', UnknownTopicError],
+  'not-leader': [28, 'refresh', UnavailableError],
+  'deletion-incomplete': [29, 'never', StorageError],
+  'invalid-assignment': [30, 'never', InvalidArgumentError],
+  'policy-violation': [31, 'never', InvalidArgumentError],
+  'leader-not-available': [32, 'refresh', UnavailableError],
+  'leader-changed': [33, 'refresh', UnavailableError],
+  'offset-not-available': [34, 'later', UnavailableError],
+  'election-not-needed': [35, 'never', InvalidArgumentError],
+  'preferred-leader-not-available': [36, 'later', UnavailableError],
+  'eligible-leaders-not-available': [37, 'later', UnavailableError],
+  'no-reassignment-in-progress': [38, 'never', InvalidArgumentError],
+  'corrupt-batch': [40, 'never', BatchRejectedError],
+  'batch-too-large': [41, 'never', BatchRejectedError],
+  'invalid-timestamp': [42, 'never', BatchRejectedError],
+  'out-of-order-sequence': [43, 'never', ProducerStateError],
+  'unknown-producer': [44, 'never', ProducerStateError],
+  'producer-fenced': [45, 'never', ProducerFencedError],
+  'duplicate-sequence': [46, 'never', ProducerStateError],
+  'invalid-batch': [47, 'never', BatchRejectedError],
+  'unsupported-compression': [48, 'never', BatchRejectedError],
+  'no-transaction': [49, 'never', BatchRejectedError],
+  'not-enough-replicas': [50, 'later', UnavailableError],
+  'not-enough-replicas-after-append': [51, 'later', UnavailableError],
+  'transaction-coordinator-fenced': [52, 'never', UnavailableError],
+  'offset-conflict': [53, 'never', BatchRejectedError],
+  'read-only-topic': [54, 'never', BatchRejectedError],
+  'storage-failed': [60, 'never', StorageError],
+  'disk-full': [61, 'later', StorageError],
+  'offset-out-of-range': [62, 'never', OffsetOutOfRangeError],
+  'corrupt-log': [63, 'never', CorruptDataError],
+  'durability-unavailable': [64, 'never', BatchRejectedError],
+  unconfirmed: [65, 'never', StorageError],
+  'coordinator-not-available': [70, 'later', UnavailableError],
+  'not-coordinator': [71, 'refresh', UnavailableError],
+  'coordinator-load-in-progress': [72, 'later', UnavailableError],
+  'concurrent-transactions': [73, 'later', UnavailableError],
+  'invalid-producer-id-mapping': [74, 'never', ProducerStateError],
+  'invalid-transaction-timeout': [75, 'never', InvalidArgumentError],
+  'transactional-id-not-found': [76, 'never', InvalidArgumentError],
+  'transaction-abortable': [77, 'never', ProducerStateError],
+  'unstable-offset-commit': [78, 'later', UnavailableError],
+  'group-id-not-found': [80, 'never', GroupError],
+  'non-empty-group': [81, 'never', GroupError],
+  'unknown-member-id': [82, 'never', GroupError],
+  'stale-member-epoch': [83, 'never', GroupError],
+  'unreleased-instance-id': [84, 'later', GroupError],
+  'fenced-instance-id': [85, 'never', GroupError],
+  'unsupported-assignor': [86, 'never', InvalidArgumentError],
+  'invalid-regular-expression': [87, 'never', InvalidArgumentError],
+  'group-max-size-reached': [88, 'never', LimitExceededError],
+  'inconsistent-group-protocol': [89, 'never', GroupError],
+  'invalid-record-state': [100, 'never', GroupError],
+  'topic-authorization-failed': [110, 'never', AuthorizationError],
+  'group-authorization-failed': [111, 'never', AuthorizationError],
+  'cluster-authorization-failed': [112, 'never', AuthorizationError],
+  'transactional-id-authorization-failed': [113, 'never', AuthorizationError],
+  'security-disabled': [114, 'never', InvalidArgumentError],
+  'authentication-failed': [115, 'never', AuthenticationError],
+  'session-ended': [116, 'reconnect', AuthenticationError],
+  'too-many-logins': [117, 'later', AuthenticationError],
+  'unknown-user': [118, 'never', InvalidArgumentError],
+  'user-exists': [119, 'never', InvalidArgumentError],
+  'unacceptable-credential': [120, 'never', InvalidArgumentError],
+  'quota-exceeded': [130, 'later', LimitExceededError],
+  'remote-read-pending': [140, 'later', UnavailableError],
+  'remote-storage-failed': [141, 'later', UnavailableError],
+  'unknown-backup-job': [157, 'never', InvalidArgumentError],
+  'unknown-mirror': [160, 'never', InvalidArgumentError],
+  'unknown-key': [161, 'never', InvalidArgumentError],
 };
+
+const namesByCode = new Map(Object.entries(nodeErrors).map(([name, [code]]) => [code as number, name as ErrorName]));
+
+export const isErrorName = (name: string): name is ErrorName => Object.hasOwn(nodeErrors, name);
 
 const hintByRetry: Readonly<Record<Retry, string>> = {
   never: '',
@@ -355,25 +363,18 @@ const hintByError: Readonly<Partial<Record<ErrorName, string>>> = {
   unconfirmed: 'after the node restarts, check whether the records were stored before resending them',
 };
 
-/** sdk.js is built without the table's messages. */
-const defaultMessage = (name: ErrorName): string => errors[name].text ?? name;
-
-function hintFor(name: ErrorName, retry: Retry): string {
-  return hintByError[name] ?? hintByRetry[retry];
-}
-
 /**
  * Converts an error returned by the server to a `MillraceError`. `resource` is a prefix naming the affected resource, for
  * server messages that omit it.
  */
 export function fromWireError(wire: WireError, resource?: string): MillraceError {
-  const name = errorNameOf(wire.code);
+  const name = namesByCode.get(wire.code);
   const retry = retryNameOf(wire.retry) ?? 'never';
-  const serverMessage = wire.text || (name === undefined ? `error ${wire.code}` : defaultMessage(name));
+  const serverMessage = wire.text || (name ?? `error ${wire.code}`);
   const text = resource === undefined ? serverMessage : `${resource}: ${serverMessage}`;
   if (name === undefined)
     return new ServerError('unknown-error', text, retry !== 'never', 'unrecognized error code; upgrade the client');
-  const error = new errorClasses[name](name, text, retry !== 'never', hintFor(name, retry));
+  const error = errorForName(name, text, retry);
   error.retryAfterMs = wire.retryAfterMs;
   if (error instanceof BatchRejectedError) error.recordIndex = wire.recordIndex ?? undefined;
   return error;
@@ -388,14 +389,15 @@ export const topicErrors: readonly (ErrorName | undefined)[] = [
 
 /** Like `fromWireError`, for a request about one topic or partition. An error that is caused by the topic always names it. */
 export function fromTopicError(wire: WireError, topic: string | undefined, partition?: number): MillraceError {
-  if (topic === undefined || !topicErrors.includes(errorNameOf(wire.code)) || wire.text.includes(`'${topic}'`))
+  if (topic === undefined || !topicErrors.includes(namesByCode.get(wire.code)) || wire.text.includes(`'${topic}'`))
     return fromWireError(wire);
   return fromWireError(wire, partition === undefined ? `topic '${topic}'` : `${topic}-${partition}`);
 }
 
-export function errorForName(name: ErrorName, message = defaultMessage(name)): MillraceError {
-  const { retry } = errors[name];
-  return new errorClasses[name](name, message, retry !== 'never', hintFor(name, retry));
+export function errorForName(name: ErrorName, message: string = name, retry?: Retry): MillraceError {
+  const [, usualRetry, type] = nodeErrors[name];
+  const advice = retry ?? usualRetry;
+  return new type(name, message, advice !== 'never', hintByError[name] ?? hintByRetry[advice]);
 }
 
 export const connectionLost = (why: string) =>

@@ -2,10 +2,12 @@ import { channel } from 'node:diagnostics_channel';
 import { promisify } from 'node:util';
 import * as zlib from 'node:zlib';
 import { systemClock } from '@millrace/common/clock';
+import { decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import type { Runtime } from '../core/client.js';
 import type { Codec } from '../core/compression/codec.js';
 import { codecLoaders } from '../core/compression/loaders.js';
 import { DirectConnection } from '../core/direct/direct-connection.js';
+import { extras } from '../core/extras.js';
 import type { Observer } from '../core/observer.js';
 import { version } from '../core/version.js';
 import { nodeSender } from '../http/node.js';
@@ -35,6 +37,8 @@ export const nodeRuntime: Runtime = {
   clock: systemClock,
   random: Math.random,
   codecs: { ...codecLoaders, gzip: async () => gzip },
+  messages: { encode: encodeClientMessage, decode: decodeServerMessage },
+  extras,
   observe,
   directConnection: DirectConnection,
   onWake: () => () => undefined,

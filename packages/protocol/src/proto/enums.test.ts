@@ -1,7 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { errors } from '../errors.js';
-import { configSources, durabilities, durabilityNameOf, errorNameOf, partitionHealths, retries } from './enums.js';
+import {
+  acks,
+  configSources,
+  durabilities,
+  durabilityNameOf,
+  errorNameOf,
+  isolations,
+  partitionHealths,
+  retries,
+} from './enums.js';
 import { millrace } from './generated/messages.js';
 
 const { v1 } = millrace;
@@ -28,6 +37,11 @@ test('error codes are unique and map back to their names', () => {
 });
 
 test('the name tables match the protobuf enums exactly', () => {
+  expect(acks).toEqual(entriesOf(v1.Acks, 'ACKS_'));
+  expect(isolations).toEqual({
+    read_committed: v1.Isolation.ISOLATION_READ_COMMITTED,
+    read_uncommitted: v1.Isolation.ISOLATION_READ_UNCOMMITTED,
+  });
   expect(retries).toEqual(entriesOf(v1.Retry, 'RETRY_'));
   expect(configSources).toEqual(entriesOf(v1.ConfigSource, 'CONFIG_SOURCE_'));
   expect(partitionHealths).toEqual(entriesOf(v1.PartitionHealth, 'PARTITION_HEALTH_'));

@@ -10,7 +10,7 @@ import type {
   SubscriptionEvent,
   Welcome,
 } from '@millrace/protocol/proto/generated/messages';
-import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import {
   ClusterChangedError,
   ConnectionError,
@@ -39,7 +39,7 @@ import { NodeClock } from './node-clock.js';
 import { extractResponse, PendingRequests } from './pending.js';
 import { StallWatch } from './stall-watch.js';
 import { TokenRefresh } from './token-refresh.js';
-import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
+import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type MessageCodec, type Transport } from './transport.js';
 
 export interface ConnectionSettings extends LifecycleSettings {
   /** Client name and version, shown in the server's log. */
@@ -50,6 +50,7 @@ export interface ConnectionSettings extends LifecycleSettings {
 
 export interface ConnectionRuntime {
   readonly dial: Dial;
+  readonly messages: MessageCodec;
   readonly clock: Clock;
   readonly random: Random;
   readonly observe: Observer;
@@ -292,7 +293,7 @@ export class Connection {
   /** Sends a message that has no response. Returns false if the connection is not open. */
   post(body: Draft<ClientMessage>): boolean {
     if (this.welcome === undefined) return false;
-    this.#send(encodeClientMessage(body));
+    this.#send(this.#runtime.messages.encode(body));
     return true;
   }
 
@@ -373,7 +374,7 @@ export class Connection {
         end(timedOut(name, timeoutMs));
       });
       // A property after a spread would give each message its own hidden class in V8, which makes encoding several times slower.
-      this.#send(encodeClientMessage({ requestId: id, ...body }));
+      this.#send(this.#runtime.messages.encode({ requestId: id, ...body }));
     });
   }
 
@@ -555,7 +556,6 @@ export class Connection {
   }
 
   #startNodeCheck(welcome: Welcome): void {
-    const { dial, clock } = this.#runtime;
     const { all: urls, current: currentUrl } = this.#addresses;
     const leave = (toUrl: string, reason: string, nextSilentCountMax: number) => {
       this.#silentCountMax = nextSilentCountMax;
@@ -564,8 +564,7 @@ export class Connection {
     };
     const silentCountMax = this.#silentCountMax;
     this.#nodeCheck = new NodeCheck({
-      dial,
-      clock,
+      ...this.#runtime,
       hello: () => this.#hello,
       urls,
       currentUrl,
@@ -585,7 +584,7 @@ export class Connection {
     // Update the state without rescheduling the timer for every message. The next tick re-evaluates the deadline.
     this.#phase = this.#decide({ type: 'received' }).phase;
     this.#nodeCheck?.onMessage();
-    const decoded = decodeServerMessage(bytes);
+    const decoded = this.#runtime.messages.decode(bytes);
     this.#stalls.onMessage();
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
     else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);

@@ -1,7 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { Hello, Welcome } from '@millrace/protocol/proto/generated/messages';
-import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
-import { closedNormally, type Dial } from './transport.js';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import { closedNormally, type Dial, type MessageCodec } from './transport.js';
 
 // Decides when to leave a node whose connection is still open, for a client that has several addresses. The client leaves only
 // after another node has proved better in a probe, which is a handshake on a separate, short-lived connection.
@@ -20,6 +20,7 @@ const isCutOff = ({ isIsolated, hasUnreachableLeader }: NodeStatus) => isIsolate
 
 export interface NodeCheckPorts {
   readonly dial: Dial;
+  readonly messages: MessageCodec;
   readonly clock: Clock;
   readonly hello: () => Draft<Hello>;
   readonly urls: readonly string[];
@@ -80,7 +81,7 @@ export class NodeCheck {
 
   #probe(url: string): void {
     if (this.#probes.has(url)) return;
-    const { dial, clock, hello } = this.#ports;
+    const { dial, messages, clock, hello } = this.#ports;
     const isActive = () => this.#probes.get(url) === end;
     const end = () => {
       if (!isActive()) return;
@@ -90,11 +91,11 @@ export class NodeCheck {
     };
     const cancel = clock.after(probeTimeoutMs, end);
     const transport = dial(url, {
-      onOpen: () => transport.send(encodeClientMessage({ requestId: 1, hello: hello() })),
+      onOpen: () => transport.send(messages.encode({ requestId: 1, hello: hello() })),
       onMessage: (bytes) => {
         if (!isActive()) return;
         end();
-        const decoded = decodeServerMessage(bytes);
+        const decoded = messages.decode(bytes);
         if (decoded.ok && decoded.value.body === 'welcome') this.#onWelcome(url, decoded.value.welcome);
       },
       onClose: end,

@@ -1,3 +1,5 @@
+import type { decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
+
 // The minimal WebSocket interface that each runtime implements. No callback is called before `dial` returns. `onClose` is
 // called exactly once and last, whichever side closed the socket.
 
@@ -29,3 +31,9 @@ export const subprotocol = 'millrace.v1';
 /** A connection-level error closes the WebSocket with this base plus its ErrorCode. */
 export const closeCodeBase = 4000;
 export const closedNormally = 1000;
+
+/** Node uses the generated protobuf code, which is faster. Browsers interpret a table, which is smaller. */
+export interface MessageCodec {
+  readonly encode: typeof encodeClientMessage;
+  readonly decode: typeof decodeServerMessage;
+}

@@ -1,8 +1,8 @@
 import { deferred } from '@millrace/common/async';
 import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import { partitionKey } from '@millrace/protocol/ids';
-import { aCount, checkArgument, checkOptions, checkRange, checkTopicName, partitionNumbers } from '../arguments.js';
-import { invokeCallback } from '../callbacks.js';
+import { aCount, checkArgument, checkOptions, checkRange, checkTopicName } from '../arguments.js';
+import { invokeCallback, warn } from '../callbacks.js';
 import type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
 import { consumerSettings } from '../consumer/options.js';
@@ -20,16 +20,18 @@ import { Deliveries } from './deliveries.js';
 import { Membership } from './membership.js';
 import { byTopic, OffsetLookup } from './offset-lookup.js';
 import {
+  checkPause,
   concurrencyMax,
   type GroupConsumerOptions,
   type GroupSettings,
+  notAssigned,
   type RunOptions,
   runShape,
   splitGroupOptions,
 } from './options.js';
 import type { Commit, OwnedPartition, Work } from './owned-partition.js';
 import { nameOf } from './ownership.js';
-import { stuckError, warn } from './stuck-handlers.js';
+import { stuckError } from './stuck-handlers.js';
 
 export interface PartitionLag extends TopicPartition {
   /** The next offset to read. */
@@ -265,8 +267,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     checkPartition('seek', topic, partition);
     checkPosition('seek', from);
     const owned = this.#find(topic, partition);
-    if (owned === undefined)
-      throw invalidArgument(`seek: ${partitionKey({ topic, partition })} is not assigned to this consumer`);
+    if (owned === undefined) throw notAssigned(topic, partition);
     owned.moveTo(typeof from === 'object' && 'offset' in from && !isPosition(from) ? owned.positionAt(from.offset) : from);
     this.#followSeek(owned);
   }
@@ -393,11 +394,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #setPaused(method: 'pause' | 'resume', topic: string, partitions: readonly number[] | undefined): void {
-    checkTopicName(method, topic);
-    checkArgument(method, 'partitions', partitions ?? [], partitionNumbers);
-    const { topics, pattern } = this.#settings;
-    if (pattern === '' && !topics.includes(topic))
-      throw invalidArgument(`${method}: the consumer does not subscribe to '${topic}'`);
+    checkPause(method, this.#settings, topic, partitions);
     if (this.#isClosing) return;
     const pauses = this.#pauses.get(topic) ?? new PausedPartitions();
     this.#pauses.set(topic, pauses);

@@ -1,13 +1,17 @@
+import { partitionKey } from '@millrace/protocol/ids';
 import { sessionTimeouts } from '@millrace/protocol/services';
 import {
   aBoolean,
   aFunction,
   aNumber,
   arrayOf,
+  checkArgument,
   checkOptions,
   checkRange,
+  checkTopicName,
   isPlainObject,
   oneOf,
+  partitionNumbers,
   requestTimeoutMsMax,
   required,
   rule,
@@ -173,3 +177,18 @@ export function checkMaxPollInterval(ms = 300_000): number {
 export function checkSessionTimeout(ms: number = sessionTimeouts.defaultMs): number {
   return Math.ceil(checkRange('sessionTimeoutMs', ms, sessionTimeouts.minMs, sessionTimeouts.maxMs));
 }
+
+export function checkPause(
+  method: string,
+  { topics, pattern }: GroupSettings,
+  topic: string,
+  partitions?: readonly number[],
+): void {
+  checkTopicName(method, topic);
+  checkArgument(method, 'partitions', partitions ?? [], partitionNumbers);
+  if (pattern === '' && !topics.includes(topic))
+    throw invalidArgument(`${method}: the consumer does not subscribe to '${topic}'`);
+}
+
+export const notAssigned = (topic: string, partition: number) =>
+  invalidArgument(`seek: ${partitionKey({ topic, partition })} is not assigned to this consumer`);

@@ -9,8 +9,6 @@ export function overdueError(record: RawRecord, problem: string): RecordError {
   return new RecordError('max-poll-interval-exceeded', record, problem, { retriable: true, hint });
 }
 
-export const warn = ({ message }: Error) => console.warn(`millrace: ${message}`);
-
 export function stuckError({ partition, content }: Work, { group, maxPollIntervalMs }: GroupSettings): MillraceError {
   const isBatch = content instanceof StoredRecords;
   const problem =

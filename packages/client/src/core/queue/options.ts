@@ -1,5 +1,19 @@
-import { aFunction, aNumber, arrayOf, aSignal, checkedLater, required, type Shape } from '../arguments.js';
+import { shareLimits } from '@millrace/protocol/shares';
+import {
+  aFunction,
+  aNumber,
+  arrayOf,
+  aSignal,
+  checkedLater,
+  checkOptions,
+  checkRange,
+  required,
+  type Shape,
+} from '../arguments.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
+import { startAt } from '../consumer/positions.js';
+import { invalidArgument } from '../errors.js';
+import { checkMaxPollInterval, checkSessionTimeout } from '../group/options.js';
 import type { Deserializer } from '../serde.js';
 import { aName } from '../transaction/options.js';
 
@@ -77,7 +91,7 @@ export interface QueueRunOptions<Key, Value> {
   readonly concurrency?: number;
 }
 
-export const queueShape: Shape<QueueOptions<unknown, unknown>> = {
+const queueShape: Shape<QueueOptions<unknown, unknown>> = {
   group: required(aName),
   topics: required(arrayOf('topic names', aName)),
   from: checkedLater,
@@ -91,3 +105,26 @@ export const queueShape: Shape<QueueOptions<unknown, unknown>> = {
   onError: aFunction,
   signal: aSignal,
 };
+
+/** With the group's default of five deliveries, the delays of 5, 25, 125 and 625 s outlast an outage of ten minutes. */
+export const retryDelays = { firstMs: 5_000, factor: 5 };
+
+/** The broker returns at most this many records per share fetch. */
+export const recordsMax = 5_000;
+
+const isolationHelp =
+  "queue: isolation is set for the whole group; call admin.alterGroupConfigs(group, { 'share.isolation.level': 'read_committed' }) or run millrace group alter";
+
+/** Checks the options, and applies their defaults. */
+export function queueSettings<Key, Value>(options: QueueOptions<Key, Value>) {
+  if ('isolation' in Object(options)) throw invalidArgument(isolationHelp);
+  checkOptions('queue', options, queueShape);
+  if (options.topics.length === 0) throw invalidArgument('a queue needs at least one topic');
+  return {
+    prefetch: checkRange('prefetch', options.prefetch ?? 1, 1, recordsMax),
+    retryDelayMs: checkRange('retryDelayMs', options.retryDelayMs ?? retryDelays.firstMs, 0, shareLimits.delayMsMax),
+    maxPollIntervalMs: checkMaxPollInterval(options.maxPollIntervalMs),
+    sessionTimeoutMs: checkSessionTimeout(options.sessionTimeoutMs),
+    start: options.from && startAt(options.from),
+  };
+}

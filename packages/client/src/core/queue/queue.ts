@@ -3,9 +3,8 @@ import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
 import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
 import { checkOptions, checkRange, timerMsMax } from '../arguments.js';
-import { invokeCallback, lazySignal } from '../callbacks.js';
+import { invokeCallback, lazySignal, warn } from '../callbacks.js';
 import { type ConsumerRecord, deserializeRecord, prepareRetryMs, rawRecord, type StoredRecords } from '../consumer/batch.js';
-import { startAt } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { type CloseOptions, Drain } from '../drain.js';
 import {
@@ -13,7 +12,6 @@ import {
   closedError,
   fromWireError,
   handlerFailed,
-  invalidArgument,
   MillraceError,
   nameOfError,
   type RawRecord,
@@ -21,8 +19,8 @@ import {
   reasonOf,
   toMillraceError,
 } from '../errors.js';
-import { checkMaxPollInterval, checkSessionTimeout, runShape } from '../group/options.js';
-import { overdueError, warn } from '../group/stuck-handlers.js';
+import { runShape } from '../group/options.js';
+import { overdueError } from '../group/stuck-handlers.js';
 import { Yielder } from '../group/yielder.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { deserializersOf } from '../serde.js';
@@ -34,9 +32,11 @@ import {
   type QueueOptions,
   type QueueRecord,
   type QueueRunOptions,
-  queueShape,
+  queueSettings,
   type ReleaseOptions,
+  recordsMax,
   releaseShape,
+  retryDelays,
 } from './options.js';
 
 /** An acquired record, as it was read. */
@@ -56,15 +56,6 @@ interface Delivery<Key, Value> {
 }
 
 const rawOf = ({ record, topic, lock }: Buffered): RawRecord => rawRecord(record, { topic, partition: lock.partition });
-
-/** With the group's default of five deliveries, the delays of 5, 25, 125 and 625 s outlast an outage of ten minutes. */
-const retryDelays = { firstMs: 5_000, factor: 5 };
-
-/** The broker returns at most this many records per share fetch. */
-const recordsMax = 5_000;
-
-const isolationHelp =
-  "queue: isolation is set for the whole group; call admin.alterGroupConfigs(group, { 'share.isolation.level': 'read_committed' }) or run millrace group alter";
 
 /**
  * A member of a share group. Each record goes to one member at a time, which acknowledges, releases or rejects it. Use `run`, or
@@ -99,24 +90,17 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /** Internal. Use `Client.queue`. */
   constructor(context: Context, options: QueueOptions<Key, Value>, onClosed: () => void) {
-    if ('isolation' in Object(options)) throw invalidArgument(isolationHelp);
-    checkOptions('queue', options, queueShape);
-    const { group: groupId, topics, from, signal, deadLetterTopic } = options;
-    if (topics.length === 0) throw invalidArgument('a queue needs at least one topic');
+    const { prefetch, retryDelayMs, maxPollIntervalMs, sessionTimeoutMs, start } = queueSettings(options);
+    const { group: groupId, topics, signal, deadLetterTopic } = options;
     this.#context = context;
     this.#options = options;
-    this.#prefetch = checkRange('prefetch', options.prefetch ?? 1, 1, recordsMax);
-    this.#retryDelayMs = checkRange('retryDelayMs', options.retryDelayMs ?? retryDelays.firstMs, 0, shareLimits.delayMsMax);
-    this.#maxPollIntervalMs = checkMaxPollInterval(options.maxPollIntervalMs);
-    const sessionTimeoutMs = checkSessionTimeout(options.sessionTimeoutMs);
+    this.#prefetch = prefetch;
+    this.#retryDelayMs = retryDelayMs;
+    this.#maxPollIntervalMs = maxPollIntervalMs;
     this.#drain = new Drain(context);
     this.#acknowledgements = new Acknowledgements(context, groupId);
     const onLost = () => this.#releaseBuffered();
-    this.#membership = new QueueMembership(
-      context,
-      { groupId, topics, start: from && startAt(from), deadLetterTopic, sessionTimeoutMs },
-      onLost,
-    );
+    this.#membership = new QueueMembership(context, { groupId, topics, start, deadLetterTopic, sessionTimeoutMs }, onLost);
     this.#held = new HeldRecords(context, groupId, sessionTimeoutMs, () => this.#membership.memberId);
     this.#stuckHandlers = this.#watchForStuckHandlers();
     this.#onClosed = onClosed;

@@ -8,16 +8,8 @@ import { Producer } from '../producer/producer.js';
 import { checkRecord, headerPairs, type ProducerRecord, serialize } from '../producer/record.js';
 import { type Deserializer, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
 import { aName } from '../transaction/options.js';
-import {
-  decode,
-  defaultReplyTopic,
-  defaultTimeoutMs,
-  headerNames,
-  headerText,
-  randomId,
-  sendWithRetries,
-  withPermissionHint,
-} from './protocol.js';
+import { decode, defaultReplyTopic, headerNames, headerText, randomId, sendWithRetries, withPermissionHint } from './protocol.js';
+import { defaultTimeoutMs } from './serve-options.js';
 import { ServerCheck } from './server-check.js';
 
 export type RequestRecord<Key, Value> = Omit<ProducerRecord<Key, Value>, 'timestamp'>;

@@ -15,7 +15,7 @@ import { splitGroupOptions } from '../group/options.js';
 import type { OwnedPartition } from '../group/owned-partition.js';
 import { Yielder } from '../group/yielder.js';
 import { type PartitionProgress, Progress, type RunningRequest } from './progress.js';
-import { defaultTimeoutMs } from './protocol.js';
+import { defaultTimeoutMs } from './serve-options.js';
 
 export interface DispatcherSettings {
   readonly topic: string;

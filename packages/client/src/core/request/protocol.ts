@@ -19,8 +19,6 @@ export const headerNames = {
   errorMessage: 'kafka_exception-message',
 } as const;
 
-export const defaultTimeoutMs = 30_000;
-
 export const defaultReplyTopic = (topic: string) => `${topic}.replies`;
 
 /** The last header of a name counts, as with Kafka's `lastHeader`. */

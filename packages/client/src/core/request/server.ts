@@ -1,21 +1,7 @@
 import { deferred, unlessAborted } from '@millrace/common/async';
-import {
-  aFunction,
-  aNumber,
-  arrayOf,
-  aSignal,
-  checkArgument,
-  checkedLater,
-  checkOptions,
-  checkRange,
-  describe,
-  required,
-  type Shape,
-  timerMsMax,
-} from '../arguments.js';
-import { invokeCallback, lazySignal } from '../callbacks.js';
+import { describe, timerMsMax } from '../arguments.js';
+import { invokeCallback, lazySignal, warn } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
-import { type StartPosition, startAt } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { type CloseOptions, Drain } from '../drain.js';
 import {
@@ -28,79 +14,21 @@ import {
   toMillraceError,
 } from '../errors.js';
 import type { GroupPorts } from '../group/group-consumer.js';
-import { checkSessionTimeout, concurrencyMax } from '../group/options.js';
-import { warn } from '../group/stuck-handlers.js';
 import { Producer } from '../producer/producer.js';
 import { type ProducerRecord, serialize } from '../producer/record.js';
-import { type Deserializer, type Deserializers, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
-import { aName } from '../transaction/options.js';
+import { type Deserializers, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
 import { Dispatcher, type DispatcherSettings } from './dispatcher.js';
 import type { RunningRequest } from './progress.js';
 import {
   decode,
   defaultReplyTopic,
-  defaultTimeoutMs,
   headerBytes,
   headerNames,
   headerText,
   sendWithRetries,
   withPermissionHint,
 } from './protocol.js';
-
-/** The deserializers apply to requests, and the serializer to replies. */
-export interface ServeOptions<Key, Value, Reply> {
-  readonly topic: string;
-  /** The id of a consumer group. Its servers share the topic's partitions. */
-  readonly group: string;
-  /** How many requests are handled at once, in no particular order. Default: 100. */
-  readonly concurrency?: number;
-  /** The only topics that a request may name for its reply. Default: `topic` followed by `.replies`. */
-  readonly replyTopics?: readonly string[];
-  /** The deadline of a request that has none, such as one from Spring, counted from its timestamp. Default: 30 s. */
-  readonly defaultTimeoutMs?: number;
-  /** A request fails if its handler has not returned after this long, and no longer counts towards `concurrency`. Default: 5 minutes. */
-  readonly handlerTimeoutMs?: number;
-  /** Other servers take over if this one is silent for this long, for example because it blocks its event loop. Default: 4 s. */
-  readonly sessionTimeoutMs?: number;
-  /** The start position of a new group. Default: `beginning`, so that a request can be sent before its server starts. */
-  readonly from?: StartPosition;
-  readonly keyDeserializer?: Deserializer<Key>;
-  readonly valueDeserializer?: Deserializer<Value>;
-  readonly valueSerializer?: Serializer<Reply>;
-  /**
-   * Receives a `RecordError` for each request that failed or was skipped, and the group's errors. Default: `console.warn`, at
-   * most once a second.
-   */
-  readonly onError?: (error: MillraceError) => void;
-  /** Aborting closes the server without an error. */
-  readonly signal?: AbortSignal;
-}
-
-/**
- * Returns the reply's value. What it throws reaches the caller as a `RequestFailedError`. `signal` aborts at the request's deadline,
- * after `handlerTimeoutMs`, and when the request is left to another server.
- */
-export type RequestHandler<Key, Value, Reply> = (
-  request: ConsumerRecord<Key, Value>,
-  context: { readonly signal: AbortSignal },
-  // biome-ignore lint/suspicious/noConfusingVoidType: a handler without a return statement replies with null.
-) => Reply | null | void | Promise<Reply | null | void>;
-
-const serveShape: Shape<ServeOptions<unknown, unknown, unknown>> = {
-  topic: required(aName),
-  group: required(aName),
-  concurrency: aNumber,
-  replyTopics: arrayOf('topic names', aName),
-  defaultTimeoutMs: aNumber,
-  handlerTimeoutMs: aNumber,
-  sessionTimeoutMs: aNumber,
-  from: checkedLater,
-  keyDeserializer: aFunction,
-  valueDeserializer: aFunction,
-  valueSerializer: aFunction,
-  onError: aFunction,
-  signal: aSignal,
-};
+import { type RequestHandler, type ServeOptions, serveSettings } from './serve-options.js';
 
 /** Where the reply to a request goes, and until when. */
 interface ReturnAddress {
@@ -146,12 +74,8 @@ export class RequestServer {
     ports: GroupPorts,
     onClosed: () => void,
   ) {
-    checkOptions('serve', options, serveShape);
-    checkArgument('serve', 'the handler', handler, aFunction);
-    const { topic, group, from = 'beginning', signal, onError } = options;
-    const concurrency = checkRange('concurrency', options.concurrency ?? 100, 1, concurrencyMax);
-    const sessionTimeoutMs = checkSessionTimeout(options.sessionTimeoutMs);
-    startAt(from);
+    const { from, concurrency, sessionTimeoutMs, defaultTimeoutMs, handlerTimeoutMs } = serveSettings(options, handler);
+    const { topic, group, signal, onError } = options;
     this.topic = topic;
     this.#drain = new Drain(ports.context);
     this.#context = ports.context;
@@ -159,8 +83,8 @@ export class RequestServer {
     this.#deserializers = deserializersOf(options);
     this.#serializer = options.valueSerializer ?? defaultSerializer('value');
     this.#replyTopics = options.replyTopics ?? [defaultReplyTopic(topic)];
-    this.#defaultTimeoutMs = checkRange('defaultTimeoutMs', options.defaultTimeoutMs ?? defaultTimeoutMs, 1, timerMsMax);
-    this.#handlerTimeoutMs = checkRange('handlerTimeoutMs', options.handlerTimeoutMs ?? 300_000, 1, timerMsMax);
+    this.#defaultTimeoutMs = defaultTimeoutMs;
+    this.#handlerTimeoutMs = handlerTimeoutMs;
     this.#onError = onError;
     this.#producer = new Producer(ports.context, { lingerMs: 0 }, () => undefined);
     const close = () => this.#closing.abort();

@@ -1,9 +1,8 @@
 import { aFunction, checkArgument, checkOptions, checkTopicName, oneOf } from '../arguments.js';
-import { invokeCallback, throwUncaught } from '../callbacks.js';
+import { invokeCallback, throwUncaught, warn } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import type { KeyFilter } from '../consumer/filter.js';
 import { closedError, invalidArgument, RecordError } from '../errors.js';
-import { warn } from '../group/stuck-handlers.js';
 import { type Deserializer, deserializePart, type RecordPart, text } from '../serde.js';
 import { changesBetween, type Entries, supersedes, type TableChange, type TableEntry, UnconfirmedRows } from './entries.js';
 import { copyKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';

@@ -8,7 +8,7 @@ import { Producer } from '../producer/producer.js';
 import type { Bytes } from '../serde.js';
 import { CoordinatorSession } from './coordinator-session.js';
 import { fetchStableOffsets } from './offsets.js';
-import { aName, splitOptions, type TransactionalProducerOptions, type TransactionSettings } from './options.js';
+import { aName, rejectSend, splitOptions, type TransactionalProducerOptions, type TransactionSettings } from './options.js';
 import { OpenTransaction, type Transaction } from './transaction.js';
 
 /** A producer with a `transactionalId`. It writes only in transactions, one at a time. */
@@ -71,7 +71,7 @@ export class TransactionalProducer<Key = Bytes, Value = Bytes> {
 
   /** Records can be sent only in a transaction. */
   send(_: never): never {
-    throw invalidArgument('send: this producer is transactional; use producer.transaction((tx) => tx.send(record))');
+    return rejectSend();
   }
 
   /** Aborts a transaction that has not reached its commit. Waits for its end, but only `closeTimeoutMs` without a connection. */
