@@ -1,5 +1,5 @@
 import { Inflate } from 'pako';
-import { ChunkBuffer } from './codec.js';
+import { ChunkBuffer } from './chunk-buffer.js';
 
 /** Reads gzip data with several members, which Kafka allows and a browser's `DecompressionStream` rejects. */
 export function gunzip(bytes: Uint8Array, sizeMax: number): Uint8Array {

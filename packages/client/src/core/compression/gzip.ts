@@ -1,4 +1,5 @@
-import { ChunkBuffer, type Codec } from './codec.js';
+import { ChunkBuffer } from './chunk-buffer.js';
+import type { Codec } from './codec.js';
 
 /** Gzip through the compression streams built into browsers and Node. */
 export const gzip: Codec = {

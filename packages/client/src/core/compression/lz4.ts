@@ -1,4 +1,5 @@
-import { ChunkBuffer, type Codec } from './codec.js';
+import { ChunkBuffer } from './chunk-buffer.js';
+import type { Codec } from './codec.js';
 import { compressBlock, decompressBlock } from './lz4-block.js';
 import { xxh32 } from './xxh32.js';
 

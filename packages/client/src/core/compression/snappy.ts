@@ -1,5 +1,6 @@
 import { compress, uncompress } from 'snappyjs';
-import { ChunkBuffer, type Codec } from './codec.js';
+import { ChunkBuffer } from './chunk-buffer.js';
+import type { Codec } from './codec.js';
 
 // Kafka clients use snappy-java's framing with 32 KiB blocks: "\x82SNAPPY\0", version 1, compatible version 1, then each
 // block prefixed with its size. Some clients write a single raw block without framing.

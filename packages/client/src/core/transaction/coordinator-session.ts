@@ -3,16 +3,10 @@ import type { ClientMessage } from '@millrace/protocol/proto/generated/messages'
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Body, Reply } from '../connection/connection.js';
 import { type Context, withRetries } from '../context.js';
-import {
-  closedError,
-  type MillraceError,
-  outcomeUnknown,
-  ProtocolError,
-  toMillraceError,
-  transactionAborted,
-} from '../errors.js';
+import { closedError, type MillraceError, ProtocolError, toMillraceError } from '../errors.js';
 import type { TransactionScope } from '../producer/dispatch.js';
 import type { ProducerIdentity } from '../producer/partition-sender.js';
+import { outcomeUnknown, transactionAborted } from './errors.js';
 import type { PendingOffsets } from './offsets.js';
 import type { TransactionSettings } from './options.js';
 

@@ -1,10 +1,11 @@
 import { checkedLater, checkOptions, required, rule } from '../arguments.js';
-import { ClosedError, type MillraceError, transactionAborted } from '../errors.js';
+import { ClosedError, type MillraceError } from '../errors.js';
 import { GroupConsumer } from '../group/group-consumer.js';
 import type { Producer } from '../producer/producer.js';
 import type { ProducerRecord, RecordMetadata } from '../producer/record.js';
 import type { Bytes } from '../serde.js';
 import type { CoordinatorSession } from './coordinator-session.js';
+import { transactionAborted } from './errors.js';
 import { type ConsumedOffsets, type PendingOffsets, pendingOffsets } from './offsets.js';
 
 interface MemberOffsets {
