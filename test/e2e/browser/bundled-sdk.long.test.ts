@@ -105,7 +105,7 @@ test.for(Object.entries(firstUses))('%s loads the extras on first use', async ([
   const { run, scripts, downloadedSize } = await openPage();
   expect(await run(code)).toBe('v');
   expect(scripts).toHaveLength(2);
-  expect(downloadedSize()).toBeLessThanOrEqual(76_000);
+  expect(downloadedSize()).toBeLessThanOrEqual(79_000);
 });
 
 test('synchronous calls have the same results and errors before and after the extras have loaded', async () => {

@@ -381,7 +381,7 @@ export function fromWireError(wire: WireError, resource?: string): MillraceError
 }
 
 /** The server's messages for these errors may leave the topic out, because a request can also identify a topic by its id. */
-export const topicErrors: readonly (ErrorName | undefined)[] = [
+export const topicErrors: readonly (ErrorCode | undefined)[] = [
   'unknown-topic',
   'unknown-partition',
   'topic-authorization-failed',
