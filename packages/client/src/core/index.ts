@@ -26,19 +26,20 @@ export type { ScopeEntry } from '@millrace/protocol/security/principal';
 export type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';
 export type { IssuedToken, TopicLimit } from '@millrace/protocol/security/token-limits';
 export type { VisitorLimits } from '@millrace/protocol/security/visitor';
-export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } from './admin.js';
+export type { ElectionOptions, ElectionResult, NewTopic } from '../admin/arguments.js';
+export type { Admin } from '../admin/methods.js';
 export type { Client, ConnectionChange, ConnectOptions, GatewayAddresses } from './client.js';
 export type { AuthOptions, TokenProvider } from './connection/credentials.js';
 export type { SslOptions } from './connection/ssl.js';
 export type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from './consumer/batch.js';
 export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent, Skip } from './consumer/events.js';
-export type { FetchOptions, FetchResult } from './consumer/fetch.js';
+export type { FetchResult } from './consumer/fetch.js';
 export type { KeyFilter, RecordFilter } from './consumer/filter.js';
 export type { GetOptions } from './consumer/get.js';
 export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
 export type { Position, Positions, StartPosition } from './consumer/positions.js';
-export type { RangeOptions } from './consumer/range.js';
+export type { FetchOptions, RangeOptions } from './consumer/read-options.js';
 export type {
   ClusterDescription,
   NodeDescription,
@@ -81,6 +82,7 @@ export {
 } from './errors.js';
 export type { GroupConsumer, PartitionLag } from './group/group-consumer.js';
 export type { GroupConsumerOptions, RunOptions } from './group/options.js';
+export type { ListedOffset } from './lookups.js';
 export type { InstrumentationEvents } from './observer.js';
 export type { BatchMetadata } from './producer/open-batch.js';
 export type { BatchFailure, ProducerCallbacks, ProducerOptions } from './producer/options.js';
@@ -90,7 +92,8 @@ export type { ProducerRecord, RecordMetadata } from './producer/record.js';
 export type { QueueOptions, QueueRecord, QueueRunOptions, ReleaseOptions } from './queue/options.js';
 export type { Queue } from './queue/queue.js';
 export type { RequestOptions, RequestRecord } from './request/caller.js';
-export type { RequestHandler, RequestServer, ServeOptions } from './request/server.js';
+export type { RequestHandler, ServeOptions } from './request/serve-options.js';
+export type { RequestServer } from './request/server.js';
 export {
   type Bytes,
   type ConsumerHeader,

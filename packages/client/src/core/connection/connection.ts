@@ -10,13 +10,12 @@ import type {
   SubscriptionEvent,
   Welcome,
 } from '@millrace/protocol/proto/generated/messages';
-import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import {
   ClusterChangedError,
   ConnectionError,
   closedError,
   connectionLost,
-  fromTopicError,
   fromWireError,
   LimitExceededError,
   ProtocolError,
@@ -37,10 +36,10 @@ import {
 } from './lifecycle.js';
 import { NodeCheck } from './node-check.js';
 import { NodeClock } from './node-clock.js';
-import { PendingRequests } from './pending.js';
+import { extractResponse, PendingRequests } from './pending.js';
 import { StallWatch } from './stall-watch.js';
 import { TokenRefresh } from './token-refresh.js';
-import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
+import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type MessageCodec, type Transport } from './transport.js';
 
 export interface ConnectionSettings extends LifecycleSettings {
   /** Client name and version, shown in the server's log. */
@@ -51,6 +50,7 @@ export interface ConnectionSettings extends LifecycleSettings {
 
 export interface ConnectionRuntime {
   readonly dial: Dial;
+  readonly messages: MessageCodec;
   readonly clock: Clock;
   readonly random: Random;
   readonly observe: Observer;
@@ -156,6 +156,11 @@ export class Connection {
   /** The server's handshake response. Undefined unless the connection is open. */
   get welcome(): Welcome | undefined {
     return this.#phase.name === 'open' ? this.#welcome : undefined;
+  }
+
+  /** The address that the connection uses or last tried. */
+  get url(): string {
+    return this.#addresses.current;
   }
 
   /** The limits announced in the most recent handshake. */
@@ -288,7 +293,7 @@ export class Connection {
   /** Sends a message that has no response. Returns false if the connection is not open. */
   post(body: Draft<ClientMessage>): boolean {
     if (this.welcome === undefined) return false;
-    this.#send(encodeClientMessage(body));
+    this.#send(this.#runtime.messages.encode(body));
     return true;
   }
 
@@ -346,11 +351,12 @@ export class Connection {
   ): Promise<unknown> {
     const { observe, clock } = this.#runtime;
     const startedAt = this.#now();
+    const name = ('admin' in body && body.admin?.operation) || responseType;
     return new Promise((resolve, reject) => {
       const end = (error?: Error & { readonly code?: string }) => {
         cancel();
         const failure = error === undefined ? {} : { error: error.code ?? error.name };
-        observe('request.end', { body: responseType, durationMs: this.#now() - startedAt, ...failure });
+        observe('request.end', { body: name, durationMs: this.#now() - startedAt, ...failure });
         if (error !== undefined) reject(error);
       };
       const id = this.#pending.add({
@@ -365,10 +371,10 @@ export class Connection {
       });
       const cancel = clock.after(timeoutMs, () => {
         this.#pending.abandon(id);
-        end(timedOut(responseType, timeoutMs));
+        end(timedOut(name, timeoutMs));
       });
       // A property after a spread would give each message its own hidden class in V8, which makes encoding several times slower.
-      this.#send(encodeClientMessage({ requestId: id, ...body }));
+      this.#send(this.#runtime.messages.encode({ requestId: id, ...body }));
     });
   }
 
@@ -451,7 +457,12 @@ export class Connection {
 
   get #hello(): Draft<Hello> {
     const { client, credentials } = this.#settings;
-    return { version: protocolVersion, client, features: [filtersFeature, servicesFeature], credentials: credentials?.current };
+    return {
+      version: protocolVersion,
+      client,
+      features: [filtersFeature, servicesFeature, 'admin'],
+      credentials: credentials?.current,
+    };
   }
 
   #logIn(): void {
@@ -545,7 +556,6 @@ export class Connection {
   }
 
   #startNodeCheck(welcome: Welcome): void {
-    const { dial, clock } = this.#runtime;
     const { all: urls, current: currentUrl } = this.#addresses;
     const leave = (toUrl: string, reason: string, nextSilentCountMax: number) => {
       this.#silentCountMax = nextSilentCountMax;
@@ -554,8 +564,7 @@ export class Connection {
     };
     const silentCountMax = this.#silentCountMax;
     this.#nodeCheck = new NodeCheck({
-      dial,
-      clock,
+      ...this.#runtime,
       hello: () => this.#hello,
       urls,
       currentUrl,
@@ -575,7 +584,7 @@ export class Connection {
     // Update the state without rescheduling the timer for every message. The next tick re-evaluates the deadline.
     this.#phase = this.#decide({ type: 'received' }).phase;
     this.#nodeCheck?.onMessage();
-    const decoded = decodeServerMessage(bytes);
+    const decoded = this.#runtime.messages.decode(bytes);
     this.#stalls.onMessage();
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
     else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);
@@ -678,20 +687,4 @@ function featureUsedBy(body: Draft<ClientMessage>): string | undefined {
   if (body.subscribe?.latestValues) return 'latest values';
   if (body.subscribe?.sampleMs) return 'sampleMs';
   return body.subscribe?.tagPushes ? 'several consumers of one topic on a client' : undefined;
-}
-
-/** The topic that a request is about, if it names exactly one. */
-function topicNamedBy(body: Draft<ClientMessage>): string | undefined {
-  const { topic, name, topics } = Object(Object.values(body)[0]);
-  const named: unknown = topic ?? name ?? (topics?.length === 1 ? topics[0] : undefined);
-  return typeof named === 'string' ? named : undefined;
-}
-
-function extractResponse(message: ServerMessage, responseType: Body, request: Draft<ClientMessage>): unknown {
-  if (message.body === 'error') return fromTopicError(message.error, topicNamedBy(request));
-  if (message.body === responseType) return (message as unknown as Record<string, unknown>)[responseType];
-  return new ProtocolError(
-    'unexpected-reply',
-    `expected a ${responseType} response, but got ${message.body ?? 'an unknown message'}`,
-  );
 }

@@ -1,9 +1,8 @@
 import { deferred } from '@millrace/common/async';
 import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import { partitionKey } from '@millrace/protocol/ids';
-import type { Admin } from '../admin.js';
-import { aCount, checkArgument, checkOptions, checkRange, checkTopicName, partitionNumbers } from '../arguments.js';
-import { invokeCallback } from '../callbacks.js';
+import { aCount, checkArgument, checkOptions, checkRange, checkTopicName } from '../arguments.js';
+import { invokeCallback, warn } from '../callbacks.js';
 import type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
 import { consumerSettings } from '../consumer/options.js';
@@ -13,6 +12,7 @@ import { checkPosition, isPosition, type Position, type Positions, type StartPos
 import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { Context } from '../context.js';
 import { closedError, commitFailed, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
+import type { Lookups } from '../lookups.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
@@ -20,16 +20,18 @@ import { Deliveries } from './deliveries.js';
 import { Membership } from './membership.js';
 import { byTopic, OffsetLookup } from './offset-lookup.js';
 import {
+  checkPause,
   concurrencyMax,
   type GroupConsumerOptions,
   type GroupSettings,
+  notAssigned,
   type RunOptions,
   runShape,
   splitGroupOptions,
 } from './options.js';
 import type { Commit, OwnedPartition, Work } from './owned-partition.js';
 import { nameOf } from './ownership.js';
-import { stuckError, warn } from './stuck-handlers.js';
+import { stuckError } from './stuck-handlers.js';
 
 export interface PartitionLag extends TopicPartition {
   /** The next offset to read. */
@@ -45,7 +47,7 @@ const leaseFractionMin = 0.6;
 
 export interface GroupPorts {
   readonly context: Context;
-  readonly admin: Admin;
+  readonly lookups: Lookups;
 }
 
 /**
@@ -76,14 +78,14 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #failure: { readonly error: unknown } | undefined;
 
   /** Internal. Use `Client.consumer`. */
-  constructor(options: GroupConsumerOptions<Key, Value>, { context, admin }: GroupPorts, onClosed: () => void) {
+  constructor(options: GroupConsumerOptions<Key, Value>, { context, lookups }: GroupPorts, onClosed: () => void) {
     const [settings, reading] = splitGroupOptions(options);
     const onFailed = (error: unknown) => this.#fail(error);
     const onError = (error: unknown) => invokeCallback(settings.onError, toMillraceError(error));
     this.#context = context;
     this.#settings = settings;
     this.#maxBufferedBytes = consumerSettings(reading).maxBufferedBytes;
-    this.#offsets = new OffsetLookup(context, admin, settings.group, { isolation: options.isolation });
+    this.#offsets = new OffsetLookup(context, lookups, settings.group, { isolation: options.isolation });
     this.#stuckHandlers = new StuckHandlers({
       clock: context.clock,
       maxPollIntervalMs: settings.maxPollIntervalMs,
@@ -265,8 +267,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     checkPartition('seek', topic, partition);
     checkPosition('seek', from);
     const owned = this.#find(topic, partition);
-    if (owned === undefined)
-      throw invalidArgument(`seek: ${partitionKey({ topic, partition })} is not assigned to this consumer`);
+    if (owned === undefined) throw notAssigned(topic, partition);
     owned.moveTo(typeof from === 'object' && 'offset' in from && !isPosition(from) ? owned.positionAt(from.offset) : from);
     this.#followSeek(owned);
   }
@@ -393,11 +394,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #setPaused(method: 'pause' | 'resume', topic: string, partitions: readonly number[] | undefined): void {
-    checkTopicName(method, topic);
-    checkArgument(method, 'partitions', partitions ?? [], partitionNumbers);
-    const { topics, pattern } = this.#settings;
-    if (pattern === '' && !topics.includes(topic))
-      throw invalidArgument(`${method}: the consumer does not subscribe to '${topic}'`);
+    checkPause(method, this.#settings, topic, partitions);
     if (this.#isClosing) return;
     const pauses = this.#pauses.get(topic) ?? new PausedPartitions();
     this.#pauses.set(topic, pauses);
