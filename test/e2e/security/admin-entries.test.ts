@@ -5,9 +5,10 @@ import { nodeRuntime } from '@millrace/client/internal/node/runtime';
 import { adminOperations } from '@millrace/protocol/admin/operations/index';
 import { decodeServerMessage, encodeServerMessage } from '@millrace/protocol/proto/messages';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { adminMessage } from '../../support/gateway/admin-message.js';
 import type { RunningNode } from '../../support/node-process.mjs';
 import { startSecuredNode } from '../../support/security/secured-node.js';
-import { userAuth } from '../../support/security/web-clients.js';
+import { errorNamesIn, logIn, userAuth } from '../../support/security/web-clients.js';
 
 const login = { auth: userAuth('admin') };
 const patience = { timeout: 60_000 };
@@ -169,4 +170,14 @@ test('a search on a WebSocket counts against the read quota', async () => {
   const search = () => alice.admin.searchRecords({ topic: 'large' }).catch(({ code }) => code);
   await expect.poll(search, patience).toBe('quota-exceeded');
   await alice.close();
+});
+
+test("an admin message has the limits of a REST body on its JSON's size, depth and items", async () => {
+  const socket = await logIn(node.gateway, userAuth('bob'));
+  const send = (scope: unknown) => socket.request(adminMessage('issueToken', { scope }));
+  expect(errorNamesIn(await send('x'.repeat(1 << 20)))).toEqual(['limit-exceeded']);
+  const deep = JSON.parse('['.repeat(300) + ']'.repeat(300));
+  expect(await send(deep)).toMatchObject({ error: { text: expect.stringContaining('levels of nested JSON') } });
+  void send(Array(500_000).fill(0));
+  await expect.poll(() => socket.closed?.reason, patience).toBe('limit-exceeded');
 });

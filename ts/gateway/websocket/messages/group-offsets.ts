@@ -53,7 +53,7 @@ export const fetchOffsets: MessageHandler<'fetchOffsets'> = (context, requestId,
 };
 
 /** On the wire, an empty list selects everything. */
-export function selectionOf(topics: readonly TopicPartitions[]): readonly PartitionSelection[] | undefined {
+function selectionOf(topics: readonly TopicPartitions[]): readonly PartitionSelection[] | undefined {
   if (topics.length === 0) return undefined;
   return topics.map(({ topic, partitions }) => ({ topic, partitions: partitions.length === 0 ? undefined : partitions }));
 }
