@@ -1,5 +1,7 @@
 // Helpers for byte arrays.
 
+/// <reference types="node" />
+
 /** Concatenates the parts into a new buffer. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const result = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));

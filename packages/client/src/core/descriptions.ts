@@ -26,7 +26,7 @@ export interface TopicDescription {
   readonly partitions: readonly PartitionDescription[];
 }
 
-/** Status of the node that handled the request. */
+/** Status of the node that handled the request. @public */
 export type NodeDescription = NodeReport;
 
 export interface TopicConfig {

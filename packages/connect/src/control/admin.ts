@@ -1,6 +1,7 @@
 // Manages connectors through the workers' topics, so that it needs only the cluster's address and login. It also runs in a browser.
 
 import {
+  type Admin,
   AuthorizationError,
   type Client,
   type GroupMemberStatus,
@@ -11,7 +12,6 @@ import {
   TimeoutError,
   UnknownTopicError,
 } from '@millrace/client';
-import type { Admin } from '@millrace/client/admin';
 import type { FieldError } from '../api/config.js';
 import {
   type ApiRequest,
