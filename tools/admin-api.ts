@@ -106,11 +106,14 @@ export function adminTypes(): string {
       : [],
   );
   const routes = operations.map(([name, operation]) => {
-    const { route, parameters = {}, body, response, timeoutMs, signature } = operation;
+    const { route, parameters = {}, body, response, timeoutMs, signature, undefinedFields } = operation;
     const [method, path] = route.split(' ');
     const query = Object.keys(parameters).filter((parameter) => !route.includes(`{${parameter}}`));
     const row = {
-      ...{ method, path, query, hasBody: body !== undefined, isRepeatable: isRepeatable(operation), timeoutMs },
+      ...{ method, path, timeoutMs, undefinedFields },
+      ...(query.length > 0 && { query }),
+      ...(body && { hasBody: true }),
+      ...(isRepeatable(operation) && { isRepeatable: true }),
       ...(response === undefined && { result: null }),
       ...(typeof signature === 'object' && { ...signature, checks: checksOf(requestOf(operation)) }),
     };

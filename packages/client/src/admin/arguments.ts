@@ -103,7 +103,10 @@ export function requestOf(method: string, route: AdminRoute, values: readonly un
   const [options = {}] = values.slice(names.length);
   if (checks === undefined) {
     checkArgument(method, 'the request', options, anObject);
-    const known = [...route.query, ...route.path.split('/').flatMap((part) => (part.startsWith('{') ? part.slice(1, -1) : []))];
+    const known = [
+      ...(route.query ?? []),
+      ...route.path.split('/').flatMap((part) => (part.startsWith('{') ? part.slice(1, -1) : [])),
+    ];
     // The node validates a body, but a URL would silently drop a misspelled field.
     const unknown = route.hasBody ? undefined : Object.keys(options as Fields).find((name) => !known.includes(name));
     if (unknown !== undefined) throw unknownName(method, 'field', unknown, known);

@@ -83,7 +83,7 @@ export function restTransport(addresses: string | readonly string[], options: Ad
 }
 
 /** Distributes a request's fields over the path, the query and the body. The node validates the body. */
-function encode(name: string, { path: pattern, query, hasBody }: AdminRoute, request: Fields) {
+function encode(name: string, { path: pattern, query = [], hasBody }: AdminRoute, request: Fields) {
   const rest: Record<string, unknown> = { ...request };
   const known: string[] = [...query];
   const path = pattern.replace(/{(\w+)}/g, (_, field: string) => {

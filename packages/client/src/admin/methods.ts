@@ -64,11 +64,22 @@ const wellFormed = (request: Fields): Fields =>
     JSON.stringify(request, (_, value) => (typeof value === 'string' ? value.replace(/\p{Surrogate}/gu, '\ufffd') : value)),
   );
 
+/** Creates the field at a path if it is absent. An array stands for each of its items. */
+function define(value: unknown, [field = '', ...rest]: readonly string[]): void {
+  for (const item of [value ?? []].flat() as Record<string, unknown>[]) {
+    if (rest.length > 0) define(item[field], rest);
+    else item[field] ??= undefined;
+  }
+}
+
 export function createAdmin(transport: AdminTransport, dataPath: DataPathMethods): Admin {
-  const call = (name: keyof AdminCalls, request: Fields) =>
-    transport
+  const call = async (name: keyof AdminCalls, request: Fields) => {
+    const response = await transport
       .call(name, wellFormed(request))
       .catch((error) => Promise.reject(namingTopic(error, request['topic'] ?? request['name'])));
+    for (const path of adminRoutes[name].undefinedFields ?? []) define(response, path.split('.'));
+    return response;
+  };
   const declared = Object.entries(adminRoutes).map(([name, route]) => [
     name,
     async (...values: unknown[]) => {

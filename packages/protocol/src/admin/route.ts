@@ -30,10 +30,11 @@ export interface Signature {
 export interface AdminRoute extends Signature {
   readonly method: string;
   readonly path: string;
-  readonly query: readonly string[];
-  readonly hasBody: boolean;
-  readonly isRepeatable: boolean;
+  readonly query?: readonly string[];
+  readonly hasBody?: true;
+  readonly isRepeatable?: true;
   readonly timeoutMs?: number;
+  readonly undefinedFields?: readonly string[];
   /** The schema of the request, if the operation declares a `Signature`. */
   readonly checks?: JsonSchema;
 }

@@ -202,6 +202,7 @@ export const clusterOperations: is.AdminOperations = {
     parameters: { includeTopics: is.optional(is.boolean('Adds the topics and their partitions to the response')) },
     response: clusterStatus,
     signature: 'adapted',
+    undefinedFields: ['quorum', 'quorum.members.silentMs', 'nodes.rack', 'nodes.peer'],
   },
   describeVersions: {
     route: 'GET /api/v1/cluster/versions',

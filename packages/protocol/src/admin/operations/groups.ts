@@ -96,6 +96,11 @@ export const groupOperations: is.AdminOperations = {
     errors: { 404: notFound },
     isForApplications: 'websocket',
     signature: { arguments: ['group'] },
+    undefinedFields: [
+      'deadLetterTopic',
+      'members.instanceId',
+      ...['offset', 'highWatermark', 'lag', 'postponed', 'archiving'].map((name) => `partitions.${name}`),
+    ],
   },
   deleteGroup: {
     route: 'DELETE /api/v1/groups/{group}',
@@ -117,6 +122,7 @@ export const groupOperations: is.AdminOperations = {
     errors: { 404: 'A topic or partition does not exist, or the group does not and no topic is named', 409: hasMembers },
     isForApplications: 'websocket',
     signature: { arguments: ['group'], result: 'changes' },
+    undefinedFields: ['changes.before'],
   },
   describeGroupConfigs: {
     route: 'GET /api/v1/groups/{group}/configs',
@@ -159,6 +165,7 @@ const transaction = is.named('TransactionStatus', {
   partitions: is.array(transactionPartition),
 });
 
+const transactionFields = ['transactionalId', 'timeoutMs', 'ageMs', 'partitions.firstOffset'];
 const errors = { 404: 'The id is not known' };
 
 export const transactionOperations: is.AdminOperations = {
@@ -170,6 +177,7 @@ export const transactionOperations: is.AdminOperations = {
     response: is.object({ transactions: is.array(transaction) }),
     isForApplications: 'websocket',
     signature: 'adapted',
+    undefinedFields: transactionFields.map((path) => `transactions.${path}`),
   },
   describeTransaction: {
     route: 'GET /api/v1/transactions/{id}',
@@ -179,6 +187,7 @@ export const transactionOperations: is.AdminOperations = {
     response: transaction,
     errors,
     signature: { arguments: ['id'] },
+    undefinedFields: transactionFields,
   },
   abortTransaction: {
     route: 'POST /api/v1/transactions/abort',

@@ -56,6 +56,8 @@ export interface AdminOperation {
    * packages/client/src/admin/methods.ts.
    */
   readonly signature?: Signature | 'adapted';
+  /** Paths of the optional fields that the SDK's result always has. They are `undefined` where the JSON omits them. */
+  readonly undefinedFields?: readonly string[];
 }
 
 export type AdminOperations = Readonly<Record<string, AdminOperation>>;
