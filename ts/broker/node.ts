@@ -527,7 +527,7 @@ export class Node {
     if (!statusListening.ok) return statusListening;
     const isReady = await (peer === undefined ? ready : Promise.race([ready, stopping]));
     // A ready node has the registrations of all founders, whatever their order was.
-    const refusal = isReady === true ? securityRefusal(config, this.#controlPlane.image.security) : undefined;
+    const refusal = isReady === true ? await securityRefusal(config, this.#controlPlane.image.security) : undefined;
     if (refusal !== undefined) return failed({ reason: 'wrongUsage', message: refusal });
     if (isReady === true && config['security.enable'] && peer !== undefined) this.#lease.start();
     const stored = await storeInitialUsers(isReady === true ? initialUsers : [], this.#controlPlane.commands, stopping);

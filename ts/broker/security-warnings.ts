@@ -1,14 +1,14 @@
 import { statSync } from 'node:fs';
 import type { BrokerConfig } from '../model/config/broker-config.js';
-import { developmentStartError } from '../model/config/development.js';
 import { exposures } from '../model/config/exposure.js';
 import { unsecuredStartError } from '../model/security/node-policies.js';
 import type { SecurityTables } from '../model/security/tables.js';
+import { developmentStartError } from '../security/initial-users.js';
 
 /** Why a node with these settings must not serve this cluster, or `undefined` if it may. */
-export function securityRefusal(config: BrokerConfig, tables: SecurityTables): string | undefined {
+export async function securityRefusal(config: BrokerConfig, tables: SecurityTables): Promise<string | undefined> {
   const isOmitted = !config['security.enable'] && !config['security.turn.off'];
-  return developmentStartError(config.dev, tables) ?? (isOmitted ? unsecuredStartError(tables) : undefined);
+  return (await developmentStartError(config.dev, tables)) ?? (isOmitted ? unsecuredStartError(tables) : undefined);
 }
 
 /** The ways around logins and ACLs that a starting node should log. */

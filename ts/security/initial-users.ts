@@ -5,8 +5,18 @@
 import { randomBytes } from 'node:crypto';
 import { isObject, tryParseJson } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { type InitialUser, type User, userChangesMax, userFailure } from '../model/security/users.js';
-import { deriveCredentials, passwordError } from './scram-keys.js';
+import { scramMechanisms } from '@millrace/protocol/security/credentials';
+import { developmentLogin, developmentUser } from '../model/config/development.js';
+import type { SecurityTables } from '../model/security/tables.js';
+import {
+  findUser,
+  type InitialUser,
+  initialUserMarker,
+  type User,
+  userChangesMax,
+  userFailure,
+} from '../model/security/users.js';
+import { deriveCredentials, matchesPassword, passwordError } from './scram-keys.js';
 
 /** Returns the file's text for these passwords by user name, or an error message. */
 export async function formatInitialUsers(passwords: Readonly<Record<string, string>>): Promise<Result<string, string>> {
@@ -36,4 +46,26 @@ export function parseInitialUsers(text: string): Result<readonly InitialUser[], 
     users.push({ name, ...user });
   }
   return ok(users);
+}
+
+/** Whether this is the user of `--dev` with its public password. Kafka's tools change only one mechanism at a time. */
+export async function hasDevelopmentLogin({ name, credentials }: Pick<InitialUser, 'name' | 'credentials'>): Promise<boolean> {
+  if (name !== developmentUser.name || userFailure(name, credentials) !== undefined) return false;
+  for (const mechanism of scramMechanisms) {
+    const credential = credentials[mechanism];
+    if (credential !== undefined && (await matchesPassword(mechanism, credential, developmentLogin.password))) return true;
+  }
+  return false;
+}
+
+/** Why a node must not start in this cluster, or `undefined` if it may. */
+export async function developmentStartError(isDevelopment: boolean, tables: SecurityTables): Promise<string | undefined> {
+  const wasDevelopment = tables.secrets.has(initialUserMarker(developmentUser));
+  // A secured cluster stores no users if they log in with certificates or OAuth.
+  if (isDevelopment && !wasDevelopment && (tables.users.size > 0 || tables.nodes.size > 0))
+    return 'this cluster has its own users, and --dev would add one with a public password: start without --dev, or with another --data';
+  const user = findUser(tables, developmentUser.name);
+  if (!isDevelopment && wasDevelopment && user !== undefined && (await hasDevelopmentLogin({ ...developmentUser, ...user })))
+    return 'this cluster has the user of --dev, whose password is public: start with --dev, or with another --data';
+  return undefined;
 }

@@ -1,8 +1,12 @@
 import { spawnSync } from 'node:child_process';
 import { connect } from '@millrace/client';
+import { adminClient } from '@millrace/client/admin';
 import { afterAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
+
+const auth = { username: 'dev', password: 'development' };
+const secured = ['--security-enable', '--super-users', 'User:admin'];
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -10,7 +14,7 @@ afterAll(killAll);
 test('--dev requires logins on both ports and allows only local pages, and its data cannot be started without it', async () => {
   const data = await newDirectory();
   const node = await startNode(data, ['--dev']);
-  const client = await connect(node.gateway, { auth: { username: 'dev', password: 'development' } });
+  const client = await connect(node.gateway, { auth });
   await client.producer().send({ topic: 'prices', value: 'secret' });
   await client.close();
   const statusOf = async (path: string, origin: string) => (await fetch(node.url + path, { headers: { origin } })).status;
@@ -21,7 +25,7 @@ test('--dev requires logins on both ports and allows only local pages, and its d
   const read = spawnSync('kcat', ['-b', node.kafka, '-C', '-t', 'prices', '-e', ...login.flatMap((each) => ['-X', each])]);
   expect(`${read.stdout}`).toBe('secret\n');
   await node.kill('SIGTERM');
-  await expect(startNode(data, ['--security-enable', '--super-users', 'User:admin'])).rejects.toThrow('password is public');
+  await expect(startNode(data, secured)).rejects.toThrow('password is public');
   await (await startNode(data, ['--dev'])).kill('SIGKILL');
 });
 
@@ -34,4 +38,32 @@ test('--dev does not add its user to a cluster that has others', async () => {
   await node.kill('SIGTERM');
   await expect(startNode(data, ['--dev'])).rejects.toThrow('has its own users');
   await (await startNode(data, [])).kill('SIGKILL');
+});
+
+test('--dev does not add its user to a secured cluster that has no passwords', async () => {
+  const data = await newDirectory();
+  await (await startNode(data, secured)).kill('SIGTERM');
+  await expect(startNode(data, ['--dev'])).rejects.toThrow('has its own users');
+});
+
+test('the data of --dev starts without it only once the password is a different one', async () => {
+  const data = await newDirectory();
+  const startAfterSetting = async (password: string) => {
+    const node = await startNode(data, ['--dev']);
+    await adminClient(node.url, { auth }).setUserPassword('dev', password);
+    await node.kill('SIGTERM');
+    await (await startNode(data, secured)).kill('SIGKILL');
+  };
+  await expect(startAfterSetting(auth.password)).rejects.toThrow('password is public');
+  await startAfterSetting('a long password');
+});
+
+test('restoring the users of a --dev cluster leaves out the one with the public password', async () => {
+  const source = adminClient((await startNode(await newDirectory(), ['--dev'])).url, { auth });
+  await source.createUser('alice', 'a long password');
+  const target = adminClient((await startNode(await newDirectory(), [])).url);
+  const { users } = await source.exportMetadata();
+  await target.restoreUsers({ users: users.filter(({ name }) => name === 'dev') });
+  await target.restoreUsers({ users });
+  expect((await target.listUsers()).map(({ name }) => name)).toEqual(['alice']);
 });

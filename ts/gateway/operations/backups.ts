@@ -5,6 +5,7 @@ import type { ExportedMetadata, ExportedUser, RestoredGroup } from '@millrace/pr
 import { partitionKey } from '@millrace/protocol/ids';
 import { effectiveConfig } from '@millrace/protocol/topic-config';
 import { checkFeature } from '../../model/metadata-features.js';
+import { hasDevelopmentLogin } from '../../security/initial-users.js';
 import type { Access } from '../authorization/access.js';
 import { groupConfigsOf, type Outcome, progressOf } from './group-admin.js';
 import { storeOffsets } from './group-reset.js';
@@ -48,9 +49,10 @@ export function exportMetadata(operations: Operations, access: Access): Awaited<
   });
 }
 
-/** Creates the users that do not exist. */
+/** Creates the users that do not exist, except for the user of `--dev` while its password is public. */
 export async function restoreUsers(operations: Operations, access: Access, users: readonly ExportedUser[]): Outcome<unknown> {
-  const changes = users.map((user) => ({ ...user, kind: 'create' }) as const);
+  const isPublic = await Promise.all(users.map(hasDevelopmentLogin));
+  const changes = users.filter((_, index) => !isPublic[index]).map((user) => ({ ...user, kind: 'create' }) as const);
   const results = await operations.users.alter(access.requester, changes);
   return results.find((result) => !result.ok && result.error.error !== 'user-exists') ?? ok(undefined);
 }

@@ -1,17 +1,17 @@
-// `--dev` turns logins on without certificates. Its super user has a published password, so three rules keep it out of production:
+// `--dev` turns logins on without certificates. Its super user has a published password, so four rules keep it out of production:
 //
 // 1. Every address and origin of the node is on loopback.
-// 2. It does not start in a cluster that already has users of its own.
+// 2. It does not start in a cluster that is secured or has users of its own.
 // 3. No node starts without `--dev` while that password works.
+// 4. Restoring a backup leaves that user out.
+//
+// The checks of users are in ts/security/initial-users.ts.
 
 import { isLoopback } from '@millrace/common/quantities';
-import type { SecurityTables } from '../security/tables.js';
-import { findUser, initialUserMarker } from '../security/users.js';
 import type { BrokerConfig } from './broker-config.js';
 import { adminListenersOf } from './connection-config.js';
 
 export const developmentLogin = { username: 'dev', password: 'development' } as const;
-/** A user's ID changes with its password. */
 export const developmentUser = { name: developmentLogin.username, id: 'development' } as const;
 
 export function isLocalOrigin(origin: string): boolean {
@@ -44,13 +44,4 @@ export function developmentConflict(config: BrokerConfig): string | undefined {
   const foreign = addresses.find(({ host }) => !isLoopback(host))?.host ?? config.origins?.find((each) => !isLocalOrigin(each));
   if (foreign === undefined) return undefined;
   return `--dev allows only loopback addresses, not ${foreign}, because its password is public: use 127.0.0.1, or secure the node with millrace init --secure`;
-}
-
-/** Why a node must not start in this cluster, or `undefined` if it may. */
-export function developmentStartError(isDevelopment: boolean, tables: SecurityTables): string | undefined {
-  if (isDevelopment && tables.users.size > 0 && !tables.secrets.has(initialUserMarker(developmentUser)))
-    return 'this cluster has its own users, and --dev would add one with a public password: start without --dev, or with another --data';
-  if (!isDevelopment && findUser(tables, developmentUser.name)?.id === developmentUser.id)
-    return 'this cluster has the user of --dev, whose password is public: start with --dev, or with another --data';
-  return undefined;
 }
