@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { connect } from '@millrace/client';
+import { build as bundle } from 'esbuild';
 import { installed } from '../../bench/peers/installed.js';
 
 const run = promisify(execFile);
@@ -23,8 +24,10 @@ export const previousRelease: { readonly commit: string; readonly metadataVersio
  */
 export async function previousBuild(): Promise<{ readonly main: string; readonly connect: typeof connect }> {
   const home = process.env['PREVIOUS_RELEASE_DIR'] ?? (await installed('previous-release', [pin], build));
-  // Vitest would transform every module of an `import`.
-  const sdk = createRequire(import.meta.url)(join(home, previousRelease.sdk));
+  // Unbundled, its workspaces would resolve to their sources, as ours do in tests. Vitest would transform an `import`.
+  const outfile = join(home, 'previous-sdk.cjs');
+  await bundle({ entryPoints: [join(home, previousRelease.sdk)], outfile, bundle: true, platform: 'node', logLevel: 'error' });
+  const sdk = createRequire(import.meta.url)(outfile);
   return { main: join(home, 'dist/cli/main.js'), connect: sdk.connect };
 }
 

@@ -241,7 +241,7 @@ export const errors = {
     code: 114,
     kafka: 54,
     retry: 'never',
-    text: 'security is off on this node; start it with --security-enable',
+    text: 'security is off on this node; start it with --security-enable, or for development with --dev',
   },
   'authentication-failed': { code: 115, kafka: 58, retry: 'never', text: 'the credentials are missing or invalid' },
   'session-ended': { code: 116, kafka: 58, retry: 'reconnect', text: 'the login has expired or was revoked; log in again' },

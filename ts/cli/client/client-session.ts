@@ -23,7 +23,7 @@ const steps: Readonly<Record<string, string>> = {
   'disk-full': 'free up disk space, or shorten retention: millrace topic alter NAME --config retention.ms=…',
   'timed-out': 'check whether it took effect with millrace topic describe or millrace cluster status before retrying',
   'non-empty-group': 'millrace group describe lists them',
-  'authentication-failed': 'log in with --user and its password, or with --token-file',
+  'authentication-failed': 'log in with --user and its password (or MILLRACE_USER and MILLRACE_PASSWORD), or with --token-file',
   'unknown-user': 'see millrace user list',
   'user-exists': 'change its password with millrace user set-password',
   overloaded: "retry shortly; the node's /metrics shows which resource is exhausted",

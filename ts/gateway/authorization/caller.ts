@@ -31,7 +31,8 @@ export interface CallerPorts {
 
 const loginRequired: Failure = {
   error: 'authentication-failed',
-  message: 'this cluster requires a login; give a username and password, a token or a client certificate',
+  message:
+    "this cluster requires a login; give a username and password or a token (the SDK's auth option), or a client certificate",
 };
 
 /** Case 1 above. Call it only with security on. */
