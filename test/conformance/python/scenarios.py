@@ -16,6 +16,11 @@ BEGINNING = consume_pb2.StartAt(beginning=consume_pb2.Beginning())
 END = consume_pb2.StartAt(end=consume_pb2.End())
 
 
+def delete(connection: Connection, topic: str):
+    request = admin_pb2.AdminRequest(operation="deleteTopic", json=json.dumps({"topic": topic}).encode())
+    return json.loads(connection.call(admin=request).json)
+
+
 def create(connection: Connection, name: str, partitions: int = 1, **configs: str) -> admin_pb2.TopicDescription:
     request = admin_pb2.CreateTopicRequest(name=name, partitions=partitions, configs=configs)
     return connection.call(create_topic=request).topic
@@ -63,7 +68,7 @@ def topics(address: str) -> Report:
     created = create(connection, "topics", 3)
     subscription = Subscription(connection, "topics")
     received = connection.call(metadata=admin_pb2.MetadataRequest(topics=["topics", "no-such-topic"]))
-    deleted = connection.call(delete_topic=admin_pb2.DeleteTopicRequest(name="topics"))
+    deleted_id = bytes.fromhex(delete(connection, "topics")["topicId"])
     event = connection.next_unasked().event
     after = connection.call(metadata=admin_pb2.MetadataRequest())
     return {
@@ -71,7 +76,7 @@ def topics(address: str) -> Report:
         "partitions": sorted(row.partition for row in received.topics[0].partitions),
         "leaders": sorted({row.leader_id for row in received.topics[0].partitions}),
         "durability": produce_pb2.Durability.Name(created.durability),
-        "isSameId": created.topic_id == received.topics[0].topic_id == deleted.topic_id == subscription.topic_id,
+        "isSameId": created.topic_id == received.topics[0].topic_id == deleted_id == subscription.topic_id,
         "nodes": [[node.node_id, node.gateway] for node in received.nodes],
         "event": [event.subscription_id, event.WhichOneof("what")],
         "others": len(connection.unasked),
@@ -249,7 +254,7 @@ def recreated(address: str) -> Report:
     connection.produce("recreated", 0, one("old"))
     reader = Subscription(connection, "recreated", start=BEGINNING)
     reader.read(1)
-    connection.call(delete_topic=admin_pb2.DeleteTopicRequest(name="recreated"))
+    delete(connection, "recreated")
     connection.next_unasked()
     new = create(connection, "recreated").topic_id
     connection.produce("recreated", 0, one("new"))
@@ -268,13 +273,12 @@ def errors(address: str) -> Report:
     create(connection, "errors")
     create(connection, "other")
     Subscription(connection, "errors")
-    missing = admin_pb2.DeleteTopicRequest(name="no-such-topic")
     damaged = bytearray(one("damaged"))
     damaged[-1] ^= 1
     rejected = {
         "unknownTopic": lambda: fetch(connection, "no-such-topic"),
         "unknownTopicSubscribed": lambda: Subscription(connection, "no-such-topic", subscription_id=3),
-        "unknownTopicDeleted": lambda: connection.call(delete_topic=missing),
+        "unknownTopicDeleted": lambda: delete(connection, "no-such-topic"),
         "unknownPartition": lambda: fetch(connection, "errors", partition=9),
         "topicExists": lambda: create(connection, "errors"),
         "invalidTopic": lambda: create(connection, "no such name"),
