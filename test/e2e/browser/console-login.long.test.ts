@@ -99,7 +99,7 @@ test('the Node and Cluster pages keep naming the missing permission, and ask onl
     await page.getByRole('link', { name, exact: true }).click();
     expect(await page.getByRole('alert').textContent()).toContain('needs the describe permission on the cluster');
   }
-  expect(denied.sort()).toEqual(['/api/v1/cluster', '/api/v1/node']);
+  expect(denied.sort()).toEqual(['/api/v1/cluster', '/api/v1/cluster/health', '/api/v1/node']);
 });
 
 test('the console rejects an ACL that can never match, and warns of an unknown user', async () => {
