@@ -14,7 +14,6 @@ import type { SystemClock } from '../../model/ports.js';
 import type { Authenticator, Login, LoginClient, LoginResult, ScramChallenge } from '../../model/security/login.js';
 import { parseBearer, parsePlain } from '../../security/sasl-messages.js';
 import type { LoginSettings } from '../../security/settings.js';
-import { clientName } from '../requests/client-name.js';
 import { watchRequest } from '../requests/queue.js';
 
 export interface SaslPorts {
@@ -83,7 +82,9 @@ export class SaslServer {
     const mechanism = mechanisms.find((enabled) => enabled === requested);
     if (mechanism === undefined) {
       this.close();
-      return { kind: 'unsupported', mechanisms, reason: `unsupported SASL mechanism ${clientName(requested)}` };
+      // Text that is not a mechanism's name (RFC 4422) stays out of the log, because it may be a misplaced password.
+      const name = /^[A-Z\d_-]{1,20}$/.test(requested) ? requested : '(a name has up to 20 capitals, digits and dashes)';
+      return { kind: 'unsupported', mechanisms, reason: `unsupported SASL mechanism ${name}` };
     }
     this.#state = { step: 'awaiting', mechanism, isRaw };
     return { kind: 'accepted', mechanisms };
