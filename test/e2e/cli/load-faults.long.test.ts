@@ -43,13 +43,14 @@ describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
   });
 
   // With no batch in flight at the crash, the SDK's producer carries on under a new producer ID.
-  test.runIf(protocol === 'websocket')('delivered records are lost if later records take their offsets', async () => {
-    const load = await start('--rate 4 --duration 14');
-    await copy();
-    await load.grow();
-    await restartFromCopy();
-    expect((await load.result(7)).findings.lost).toBeGreaterThanOrEqual(9);
-  });
+  if (protocol === 'websocket')
+    test('delivered records are lost if later records take their offsets', async () => {
+      const load = await start('--rate 4 --duration 14');
+      await copy();
+      await load.grow();
+      await restartFromCopy();
+      expect((await load.result(7)).findings.lost).toBeGreaterThanOrEqual(9);
+    });
 
   test('planted loss, duplicates and reordering are counted once, however many subscriptions see them', async () => {
     await expectPlantedFindings(await start('--subscriptions 2'));
@@ -79,12 +80,16 @@ describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
     },
   );
 
-  test.runIf(protocol === 'websocket')('replies that are deleted after their delivery are lost', async () => {
-    const load = await start('--delivery request --partitions 2');
-    await load.grow();
-    await load.paused(() => load.deleteBelow(5, `${load.topic}.replies`));
-    expect(await load.result(7)).toMatchObject({ findings: { lost: 5 }, examples: [expect.stringContaining('of the replies')] });
-  });
+  if (protocol === 'websocket')
+    test('replies that are deleted after their delivery are lost', async () => {
+      const load = await start('--delivery request --partitions 2');
+      await load.grow();
+      await load.paused(() => load.deleteBelow(5, `${load.topic}.replies`));
+      expect(await load.result(7)).toMatchObject({
+        findings: { lost: 5 },
+        examples: [expect.stringContaining('of the replies')],
+      });
+    });
 });
 
 test('the result says so if its topics have fewer replicas because a node is down', async () => {

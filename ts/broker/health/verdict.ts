@@ -60,6 +60,8 @@ type Report = TypeOf<typeof reportSchema>;
 const [intervalMs, responseWaitMs, askAgainMs] = [5000, 2000, 200];
 /** The most findings of one condition on one node. One more then counts the rest. */
 const findingsMax = 50;
+/** In a larger cluster, it would cost too much if every node kept asking all others. */
+const watchedNodesMax = 16;
 const alertPrefix = 'Millrace';
 
 const keyOf = ({ alert, nodeId, drive, group, topic, reason }: Omit<Finding, 'summary'> & { readonly alert: string }) =>
@@ -98,7 +100,8 @@ export class HealthVerdict {
     this.#cancelTimer = this.#ports.clock.after(intervalMs, () => this.start());
     this.check();
     // Without a controller no node is fenced, so only asking shows when one stops or starts responding.
-    if (this.#view.controllerId === noNode || this.#uncheckedSinceMs.size > 0) void this.describe();
+    const isWatching = this.#view.controllerId === noNode && this.#view.nodes.length <= watchedNodesMax;
+    if (isWatching || this.#uncheckedSinceMs.size > 0) void this.describe();
   }
 
   stop(): void {
