@@ -74,7 +74,7 @@ export class GroupProgress {
     return { ...(isUnused && { isUnused }), ...(waiting && (waiting.members === 'lost' || !isUnused) && { waiting }) };
   }
 
-  /** Ends and starts pauses. Returns the longest one that is overdue. */
+  /** Tracks how long each partition's offset has stood still. Of those over their limit, returns the one that has waited longest. */
   #follow(backlogs: readonly TimedBacklog[]) {
     const nowMs = this.#clock.monotonicMs();
     const paused = backlogs.map((backlog) => ({ ...backlog, pause: this.#pauseOf(backlog) }));

@@ -81,7 +81,7 @@ export class HealthVerdict {
   #partitions: Facts['partitions'] | undefined;
   /** When each present finding was first made. */
   #since = new Map<string, { readonly wallMs: number; readonly monotonicMs: number }>();
-  /** When each node first failed to report, since it last did. */
+  /** The time since which each node has returned no health report, by node ID. */
   #uncheckedSinceMs = new Map<number | undefined, number>();
   #round: Promise<ClusterHealth> | undefined;
   #cancelTimer: (() => void) | undefined;

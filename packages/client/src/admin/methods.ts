@@ -95,7 +95,7 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
   /** A node of the previous release ignores `includePartitions`. */
   const topicOf = async (topic: TopicSummary, exists = true) =>
     topicWith(topic, topic.partitionStatuses ?? (exists ? (await call('describeTopic', { topic: topic.name })).partitions : []));
-  /** A node of the previous release has only the combined operation. */
+  /** Falls back to `alterTopic`, with which a node of the previous release changes both configs and partitions. */
   const orAlterTopic = (request: AdminRequest<'alterTopic'>) => (error: MillraceError) =>
     error.code === 'unsupported-version' ? call('alterTopic', request) : Promise.reject(error);
   const listTopics = async (names: readonly string[]) => {

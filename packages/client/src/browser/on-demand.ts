@@ -179,12 +179,12 @@ class Pending<T extends object> {
     this.#earlyCalls.push(call);
   }
 
-  /** Asynchronous methods that wait for the object, and reject if it is closed first. */
+  /** Returns methods that call the real object once its code has loaded. They reject if `close` is called before that. */
   methods<Name extends keyof T>(...names: Name[]): Pick<T, Name> {
     return this.#methods(names, () => Promise.reject(closedError(this.#description)));
   }
 
-  /** Asynchronous methods that wait for the object, and resolve if it is closed first. */
+  /** Like `methods`, but they resolve with undefined if `close` is called before the code has loaded. */
   methodsUntilClosed<Name extends keyof T>(...names: Name[]): Pick<T, Name> {
     return this.#methods(names, () => undefined);
   }

@@ -20,7 +20,7 @@ export class RunningRequest {
   /** Set once the request is left to another server. */
   abandonedFor: MillraceError | undefined;
   onAbandoned: ((reason: MillraceError) => void) | undefined;
-  /** Set at the deadline. Called if the request is then committed while its handler still runs. */
+  /** Reports that the group's offset moves past this request while its handler still runs. Undefined before the deadline. */
   onGivenUp: (() => void) | undefined;
 
   constructor(offset: number) {
