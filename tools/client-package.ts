@@ -12,7 +12,7 @@ if (existsSync(target) && readdirSync(target).length > 0 && !isEarlierCopy()) {
   process.exit(2);
 }
 rmSync(target, { recursive: true, force: true });
-writeLibrary('client', target);
+await writeLibrary('client', target);
 copyDependencies(target);
 console.log(target);
 

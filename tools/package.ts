@@ -42,7 +42,7 @@ async function buildRelease(scratch: string): Promise<void> {
   for (const library of publishedPackages) {
     console.error(`compiling @millrace/${library}`);
     const folder = join(scratch, library);
-    writeLibrary(library, folder);
+    await writeLibrary(library, folder);
     const { name, version, dependencies } = readManifest(folder);
     await writeNotices(folder, { ecosystem: 'npm', name, version }, libraryComponents(dependencies));
     run('npm', ['pack', '--silent', '--pack-destination', output, folder]);

@@ -2,7 +2,9 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node
 import { basename, dirname, join, relative } from 'node:path';
 import ts from 'typescript';
 import { packages, root, sourceCondition } from '#paths';
+import { writeCompactBuild } from './compact-build.js';
 import { copyDocuments } from './documents.js';
+import { internalNames } from './internal-names.js';
 import { PackagingError } from './run.js';
 
 /** The workspaces that are published. */
@@ -23,7 +25,7 @@ export function readManifest(folder: string): Manifest {
  * Lays out a workspace in a new folder, ready for `npm pack`. The package gets the JavaScript and the declarations of the
  * modules that its entry points import, both its own and those of the private workspaces, which it bundles.
  */
-export function writeLibrary(name: (typeof publishedPackages)[number], target: string): void {
+export async function writeLibrary(name: (typeof publishedPackages)[number], target: string): Promise<void> {
   const folder = join(packages, name);
   const manifest = readManifest(folder);
   const bundleDependencies = Object.keys(manifest.dependencies ?? {}).filter((dependency) => dependency.startsWith('@millrace/'));
@@ -51,7 +53,27 @@ export function writeLibrary(name: (typeof publishedPackages)[number], target: s
   write(join(target, 'package.json'), JSON.stringify({ ...manifest, bundleDependencies }, undefined, 2));
   cpSync(join(root, 'LICENSE'), join(target, 'LICENSE'));
   if (existsSync(join(folder, 'README.md'))) copyDocuments(folder, ['README.md'], target);
-  if (name === 'client') embedZstdWasm(target);
+  if (name !== 'client') return;
+  embedZstdWasm(target);
+  await addCompactBuild(target, internalNames(program, sources));
+}
+
+/** The entry points that pages can import, by their file in the compact build. */
+const pageEntries = { index: '.', admin: './admin', registry: './registry', react: './react' };
+
+/** Makes the compact build the default for browsers. The condition `development`, as in Vite's server, selects the plain modules. */
+async function addCompactBuild(target: string, names: readonly string[]): Promise<void> {
+  const manifest = JSON.parse(readFileSync(join(target, 'package.json'), 'utf8'));
+  const input: Record<string, string> = {};
+  for (const [file, subpath] of Object.entries(pageEntries)) {
+    const { browser, ...others } = manifest.exports[subpath];
+    const development: string = (browser ?? others).default;
+    const types = development.replace(/js$/, 'd.ts');
+    manifest.exports[subpath] = { browser: { types, development, default: `./lib/compact/${file}.js` }, ...others };
+    input[file] = join(target, development);
+  }
+  await writeCompactBuild(input, names, join(target, 'lib/compact'));
+  write(join(target, 'package.json'), JSON.stringify(manifest, undefined, 2));
 }
 
 /** A module that users of a package can import. */

@@ -15,6 +15,8 @@ vi.setConfig({ testTimeout: 240_000 });
 
 const folder = mkdtempSync(join(tmpdir(), 'millrace-bundled-'));
 const extrasFile = '**/complete-*.js';
+/** The path of the same page with the SDK's plain modules, which Vite's development server uses. */
+const development = '/development/';
 let browser: Browser;
 let server: PreviewServer;
 let origin: string;
@@ -26,7 +28,15 @@ beforeAll(async () => {
   const config = { root: projectWithClient(folder, 'app.js'), logLevel: 'error' } as const;
   const app = "import { connect, text } from '@millrace/client'; Object.assign(window, { connect, text });";
   writeFileSync(join(config.root, 'app.js'), app);
+  // Vitest's own value would select the development build.
+  vi.stubEnv('NODE_ENV', 'production');
   await build(config);
+  await build({
+    ...config,
+    base: development,
+    build: { outDir: `dist${development}` },
+    resolve: { conditions: ['browser', 'development'] },
+  });
   server = await preview({ ...config, preview: { host: '127.0.0.1', port: 0 } });
   origin = new URL(server.resolvedUrls?.local[0] ?? '').origin;
   ({ gateway } = await startNode(join(folder, 'data'), ['--origins', origin]));
@@ -41,7 +51,7 @@ afterAll(async () => {
 });
 
 /** Opens a page with a `client`, a new `topic` that has one record, and the `options` of a member that reads it. */
-async function openPage() {
+async function openPage(path = '/') {
   const page = await browser.newPage();
   const scripts: string[] = [];
   const problems: string[] = [];
@@ -52,7 +62,7 @@ async function openPage() {
     await page.close();
     expect(problems).toEqual([]);
   });
-  await page.goto(origin);
+  await page.goto(origin + path);
   const run = (code: string) => page.evaluate(`(async () => { ${code} })()`);
   await run(`
     window.client = await connect('${gateway}');
@@ -66,16 +76,65 @@ async function openPage() {
   return { page, run, scripts, downloadedSize };
 }
 
-test('a page with a producer, a table and a consumer downloads one small script', async () => {
+test('a page with a producer and a table downloads one script of at most 35 kB, and a consumer adds 5 kB', async () => {
   const { run, scripts, downloadedSize } = await openPage();
-  const values = await run(`
-    const table = client.table(topic, asText);
-    await table.ready();
-    await table.close();
-    for await (const { value } of client.consumer({ topics: [topic], from: 'beginning', ...asText })) return [table.get('k'), value];`);
-  expect(values).toEqual(['v', 'v']);
+  expect(await run(`const table = client.table(topic, asText); await table.ready(); return table.get('k');`)).toBe('v');
   expect(scripts).toHaveLength(1);
-  expect(downloadedSize()).toBeLessThanOrEqual(47_000);
+  expect(downloadedSize()).toBeLessThanOrEqual(35_000);
+  expect(
+    await run(`for await (const { value } of client.consumer({ topics: [topic], from: 'beginning', ...asText })) return value;`),
+  ).toBe('v');
+  expect(downloadedSize()).toBeLessThanOrEqual(40_000);
+});
+
+test('results, events and errors have the same properties in the compact build as in the plain modules', async () => {
+  const calls = `
+    const results = [];
+    const note = (value) => results.push(value instanceof Error ? [value.name, value.code, value.retriable, value.hint] : value);
+    const table = client.table(topic, { filter: { keyPrefixes: ['k'] }, ...asText });
+    table.on('change', note);
+    await table.ready();
+    for (const compression of ['gzip', 'snappy', 'lz4', 'zstd'])
+      note(await client.producer({ compression }).send({ topic, key: 'k', value: compression, headers: { h: '1' } }).finally(() => table.ready()));
+    await table.close();
+    await client.producer({ onDelivery: note }).send({ topic, key: 'k', value: 'last' });
+    await client.table('missing').ready().catch(note);
+    await client.producer().send({ topic: 'no good', value: '' }).catch(note);
+    const consumer = client.consumer({ topics: [topic], from: { time: 1 }, filter: { headers: { h: '1' } }, ...asText });
+    const { value: batch } = await consumer.batches().next();
+    note([batch, ...batch.records, consumer.position(topic, partition)]);
+    note([await client.fetch({ topic, partition, offset: 0 }), await client.admin.listOffsets(topic, 'end'), await client.admin.listTopics([topic])]);
+    await client.admin.createTopic(topic).catch(note);
+    return JSON.parse(JSON.stringify(results, (name, value) => (/^(topic|topicId|name|timestamp)$/.test(name) ? typeof value : value)));`;
+  const compact = await (await openPage()).run(calls);
+  expect(compact).toContainEqual(['InvalidArgumentError', 'topic-exists', false, '']);
+  expect(compact).toEqual(await (await openPage(development)).run(calls));
+});
+
+test('the compact build rejects invalid options, and those of the extras once they have loaded', async () => {
+  const { run } = await openPage();
+  await expect(run('client.table(topic, { fliter: {} });')).rejects.toThrow("unknown option 'fliter'; the options are filter,");
+  await expect(run('client.table(topic, { filter: { keys: [1] } });')).rejects.toThrow('invalid value for keys');
+  const outcomes = await run(`
+    return Promise.all([
+      client.consumer({ topics: [] }).ready(),
+      client.consumer({ groupId: 'g', topics: [topic] }).batches().next(),
+      new Promise((_, onError) => client.queue({ ...options, prefetch: 0, onError })),
+      client.serve({ topic, group: 'g' }).closed,
+      client.read({ topic }).next(),
+    ].map(outcomeOf));`);
+  expect(outcomes).toEqual(Array(5).fill('invalid-argument'));
+});
+
+test('before its code has loaded, a consumer accepts a seek, and never gives a resume token that ignores it', async () => {
+  const { run } = await openPage();
+  const results = await run(`
+    const consumer = client.consumer({ topics: [topic], ...asText });
+    const resumed = client.consumer({ topics: [topic], from: 'beginning', resumeToken: consumer.resumeToken(), ...asText });
+    consumer.seek(topic, partition, 'beginning');
+    const first = async (records) => { for await (const { value } of records) return value; };
+    return Promise.all([outcomeOf((async () => consumer.resumeToken())()), first(consumer), first(resumed)]);`);
+  expect(results).toEqual(['invalid-argument', 'v', 'v']);
 });
 
 const firstUses = {
@@ -104,12 +163,12 @@ const firstUses = {
 test.for(Object.entries(firstUses))('%s loads the extras on first use', async ([, code]) => {
   const { run, scripts, downloadedSize } = await openPage();
   expect(await run(code)).toBe('v');
-  expect(scripts).toHaveLength(2);
-  expect(downloadedSize()).toBeLessThanOrEqual(79_000);
+  expect(scripts).toHaveLength(3);
+  expect(downloadedSize()).toBeLessThanOrEqual(73_000);
 });
 
-test('synchronous calls have the same results and errors before and after the extras have loaded', async () => {
-  const { run } = await openPage();
+test('in development, synchronous calls have the same results and errors before and after the extras have loaded', async () => {
+  const { run } = await openPage(development);
   const calls = `
     const consumer = client.consumer(options);
     return [
@@ -121,7 +180,7 @@ test('synchronous calls have the same results and errors before and after the ex
       () => client.producer({ transactionalId: 't', acks: 'none' }),
       () => client.producer({ transactionalId: 't' }).send({ topic }),
       () => client.read({ topic }),
-      () => consumer.pause('other'),
+      () => client.consumer({ topics: [] }),
       () => consumer.seek(topic, 0, 'end'),
       () => [consumer.memberId, consumer.assignment(), consumer.position(topic, 0), consumer.positions().size],
       () => consumer.signal(topic, 0).aborted,

@@ -135,7 +135,7 @@ function connectWithoutFeature(): Promise<Client> {
     if (message.ok && message.value.body === 'admin') expect.unreachable();
     if (!message.ok || message.value.body !== 'welcome') return bytes;
     const { requestId, welcome } = message.value;
-    return encodeServerMessage({ requestId, welcome: { ...welcome, features: [] } } as never);
+    return encodeServerMessage({ requestId, welcome: { ...welcome, features: ['filters'] } } as never);
   };
   return connectWith(node.gateway, login, {
     ...nodeRuntime,

@@ -615,20 +615,11 @@ test('more consumers of one topic than the node allows requests in flight share 
   expect(server.connectionsCount).toBe(1);
 });
 
-test('on a node that does not support filters, requests that need them fail, and a table without a filter still works', async () => {
-  const { server, client, consume } = await setUp({ t: 1, u: 1 });
+test('the client refuses a node that would ignore filters', async () => {
+  const { server, consume } = await setUp();
   server.features = [];
   server.dropAllConnections();
-  await client.producer().send({ topic: 't', key: 'a', value: '1' });
-  const table = client.table('t');
-  await table.ready();
-  expect([...table.keys()]).toEqual(['a']);
-  const refused = (what: string) => ({ code: 'unsupported-version', message: expect.stringContaining(what) });
-  await expect(take(consume({ topics: ['t'] }), 1)).rejects.toMatchObject(refused('several consumers'));
-  await expect(take(consume({ topics: ['u'], filter: { keys: [] } }), 1)).rejects.toMatchObject(refused('filters'));
-  await expect(take(consume({ topics: ['u'], latestValues: true }), 1)).rejects.toMatchObject(refused('latest values'));
-  await expect(client.table('u', { filter: { keys: ['a'] } }).ready()).rejects.toMatchObject(refused('filters'));
-  await expect(client.get('t', 'a')).rejects.toMatchObject(refused('lookup'));
+  await expect(take(consume({ topics: ['t'], filter: { keys: [] } }), 1)).rejects.toMatchObject({ code: 'unsupported-version' });
 });
 
 test('fails all operations when a different cluster appears at the same address', async () => {

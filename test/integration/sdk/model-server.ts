@@ -224,7 +224,14 @@ export class ModelServer {
           partition,
           offset: at?.where === 'beginning' ? logStart : end,
         }));
-        return { listOffsets: { topicId: this.topic(name).topicIdBytes, offsets } };
+        const retention = this.topic(name).configs.find((config) => config.name === 'delete.retention.ms');
+        return {
+          listOffsets: {
+            topicId: this.topic(name).topicIdBytes,
+            offsets,
+            deleteRetentionMs: retention && Number(retention.value),
+          },
+        };
       }
       default:
         return { error: wireError('invalid-request') };

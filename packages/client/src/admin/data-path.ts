@@ -9,7 +9,7 @@ import type { Positions, StartPosition } from '../core/consumer/positions.js';
 import { type Context, withRetries } from '../core/context.js';
 import { type TopicDescription, topicOf } from '../core/descriptions.js';
 import type { MillraceError } from '../core/errors.js';
-import { type ListedOffset, Lookups } from '../core/lookups.js';
+import { type ListedOffset, listOffsets } from '../core/lookups.js';
 import {
   type FetchBatchesOptions,
   fetchBatchesRequest,
@@ -105,7 +105,7 @@ export function dataPathMethods(context: Context, timeoutMs: number) {
       checkTopicName('listOffsets', topic);
       checkArgument('listOffsets', 'partitions', partitions, partitionNumbers);
       checkOptions('listOffsets', options, isolationShape);
-      return new Lookups(context, timeoutMs).listOffsets(topic, from, partitions, options);
+      return listOffsets(context, topic, from, partitions, options);
     },
 
     /** Returns a consumer group's committed offsets. Waits for any open transaction that has offsets of the group. */

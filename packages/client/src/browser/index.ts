@@ -7,7 +7,7 @@ import { browserRuntime } from './runtime.js';
 
 export * from '../core/index.js';
 
-const runtime = { ...browserRuntime, ...onDemand(() => import('./complete.js'), browserRuntime.clock) };
+const runtime = { ...browserRuntime, ...onDemand };
 
 /**
  * Connects to a gateway, by default the one that served this page. With several addresses, the client uses the first that responds

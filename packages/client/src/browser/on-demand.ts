@@ -1,171 +1,213 @@
 // Loads the extras on first use. Methods such as `client.queue` return at once, so until the code has arrived they check their options and
 // return a stand-in. Its asynchronous methods wait for the real object, and the others answer as a member that has not joined yet.
 // Once the real object exists, the stand-in forwards everything to it.
+//
+// The compact build leaves the checks to the real object, so it reports an invalid option as it does a failed load.
 
 import { deferred, unlessAborted } from '@millrace/common/async';
-import type { Clock } from '@millrace/common/clock';
+import { systemClock } from '@millrace/common/clock';
+import { isCompact } from '@millrace/common/compact';
 import { basicTable } from '@millrace/protocol/proto/generated/basic-table';
 import type { Admin } from '../admin/methods.js';
 import { invokeCallback, warn } from '../core/callbacks.js';
-import type { Runtime } from '../core/client.js';
-import { consumerSettings } from '../core/consumer/options.js';
-import { ConnectionError, closedError, type MillraceError, reasonOf } from '../core/errors.js';
+import type { MessageCodec } from '../core/connection/transport.js';
+import { encodeFilter } from '../core/consumer/filter.js';
+import { consumerSettings, selectionsOf } from '../core/consumer/options.js';
+import { emptyToken } from '../core/consumer/positions.js';
+import { checkRangeOptions } from '../core/consumer/read-options.js';
+import {
+  ConnectionError,
+  closedError,
+  invalidArgument,
+  type MillraceError,
+  notAssigned,
+  reasonOf,
+  rejectSend,
+} from '../core/errors.js';
 import type { Extras } from '../core/extras.js';
-import { checkPause, notAssigned, splitGroupOptions } from '../core/group/options.js';
+import { splitGroupOptions } from '../core/group/options.js';
 import { queueSettings } from '../core/queue/options.js';
 import { serveSettings } from '../core/request/serve-options.js';
-import { rejectSend, splitOptions } from '../core/transaction/options.js';
+import { splitOptions } from '../core/transaction/options.js';
 import { schemaCodec } from './schema-codec.js';
-
-type Parts = Pick<Runtime, 'extras' | 'messages'>;
-type Load = () => Promise<Extras>;
 
 const loadTimeoutMs = 30_000;
 
-/** Returns the parts of a runtime that call `importParts` when they first need it, and again after it has failed. */
-export function onDemand(importParts: () => Promise<Parts>, clock: Clock): Parts {
-  const importInTime = () =>
-    new Promise<Parts>((resolve, reject) => {
-      const cancel = clock.after(loadTimeoutMs, () => reject(`timed out after ${loadTimeoutMs} ms`));
-      importParts().then(resolve, reject).finally(cancel);
-    });
-  let loading: Promise<Extras> | undefined;
-  const load: Load = () =>
-    (loading ??= importInTime().then(
-      ({ extras, messages }) => {
-        // Every client of the page shares these two objects.
-        Object.assign(parts.messages, messages);
-        return Object.assign(parts.extras, extras);
-      },
-      (error: unknown) => {
-        loading = undefined;
-        const message = `a part of the SDK could not be loaded: ${reasonOf(error)}`;
-        throw new ConnectionError('load-failed', message, true, 'retry, and reload the page if that fails too');
-      },
-    ));
-  const parts = { extras: standIns(load), messages: schemaCodec(basicTable) };
-  return parts;
+/** Returns a function that imports a module, whose extras then replace their stand-ins. After a failure, the next call tries again. */
+function loaderOf(importModule: () => Promise<{ extras: Partial<Extras>; messages?: MessageCodec }>): () => Promise<void> {
+  let loading: Promise<void> | undefined;
+  return () =>
+    (loading ??= new Promise<void>((resolve, reject) => {
+      const cancel = systemClock.after(loadTimeoutMs, () => reject(`timed out after ${loadTimeoutMs} ms`));
+      importModule()
+        .then((module) => {
+          Object.assign(messages, module.messages);
+          Object.assign(extras, module.extras);
+          resolve();
+        }, reject)
+        .finally(cancel);
+    }).catch((error: unknown) => {
+      loading = undefined;
+      const message = `a part of the SDK could not be loaded: ${reasonOf(error)}`;
+      throw new ConnectionError('load-failed', message, true, 'retry, and reload the page if that fails too');
+    }));
 }
 
-function standIns(load: Load): Extras {
+const loadAll = loaderOf(() => import('./complete.js'));
+const loadConsumer = loaderOf(() => import('./plain-consumer.js'));
+const messages = schemaCodec(basicTable);
+
+/** Each of these calls its namesake once loading has replaced it. */
+const extras: Extras = {
+  admin(...args) {
+    const pending = new Pending('the client', () => extras.admin(...args));
+    // All its methods are asynchronous. Promises, JSON and frameworks probe objects for names that must stay undefined.
+    const isMethod = (name: string) => /^(?!then$|toJSON$)[a-z]/.test(name) && !(name in {});
+    const get = (target: Admin, name: keyof Admin) => (isMethod(String(name)) ? pending.methods(name)[name] : target[name]);
+    return pending.standIn(new Proxy({} as Admin, { get }));
+  },
+
+  caller(...args) {
+    const pending = new Pending('the client', () => extras.caller(...args));
+    return pending.standIn({
+      request: (record, options) => unlessAborted(pending.methods('request').request(record, options), options.signal),
+      close: pending.close,
+    });
+  },
+
+  consumer(context, given, owner) {
+    if (!isCompact) {
+      consumerSettings(given);
+      selectionsOf(given.topics, given, encodeFilter('consumer', given.filter));
+    }
+    const options = { ...given };
+    const pending = new Pending('the consumer', () => extras.consumer(context, options, owner), owner.onClosed, loadConsumer);
+    void pending.start(options);
+    return pending.standIn<'addPartition' | 'removePartition'>({
+      ...consumerMembers(pending),
+      ...pending.queuedMethods('assign', 'setFilter', 'seek', 'requestProgress'),
+      resumeToken() {
+        if (pending.hasQueuedCalls) throw invalidArgument('resumeToken: await ready() first');
+        return options.resumeToken ?? emptyToken;
+      },
+    });
+  },
+
+  groupConsumer({ ...options }, context, onClosed) {
+    if (!isCompact) consumerSettings(splitGroupOptions(options)[1]);
+    const pending = new Pending('the consumer', () => extras.groupConsumer(options, context, onClosed), onClosed);
+    void pending.start(options);
+    return pending.standIn({
+      ...consumerMembers(pending),
+      ...pending.methods('commit', 'committed', 'lag', 'seekToCommitted'),
+      memberId: undefined,
+      assignment: () => [],
+      pendingOffsets: () => ({ groupId: options.group, offsets: [] }),
+      signal: () => AbortSignal.abort(),
+      seek: (topic, partition) => {
+        throw notAssigned(topic, partition);
+      },
+    });
+  },
+
+  queue(context, given, onClosed) {
+    if (!isCompact) queueSettings(given);
+    const options = { ...given };
+    const pending = new Pending('the queue', () => extras.queue(context, options, onClosed), onClosed);
+    void pending.start(options);
+    return pending.standIn({
+      ...pending.methods('ready'),
+      ...pending.methodsUntilClosed('run'),
+      ...pending.iterators(Symbol.asyncIterator),
+      close: pending.close,
+    });
+  },
+
+  server(given, handler, context, onClosed) {
+    if (!isCompact) serveSettings(given, handler);
+    const options = { ...given };
+    const pending = new Pending('the server', () => extras.server(options, handler, context, onClosed), onClosed);
+    // A server that cannot start has stopped for good, so it does not load again.
+    const started = pending.start(options);
+    const closed = started.then((server) => server?.closed);
+    closed.catch(pending.close);
+    return pending.standIn({ topic: options.topic, closed, ready: async () => (await started)?.ready(), close: pending.close });
+  },
+
+  transactionalProducer(context, { ...options }, onClosed) {
+    if (!isCompact) splitOptions(options);
+    const pending = new Pending('the producer', () => extras.transactionalProducer(context, options, onClosed), onClosed);
+    return pending.standIn({
+      ...pending.methods('initTransactions', 'resumeToken', 'transaction'),
+      send: rejectSend,
+      close: pending.close,
+      destroy: pending.close,
+    });
+  },
+
+  fetchOnce: (...args) => unlessAborted(loadAll(), args[1]?.signal).then(() => extras.fetchOnce(...args)),
+  getRecord: (...args) => unlessAborted(loadAll(), args[2]?.signal).then(() => extras.getRecord(...args)),
+
+  readPartition(...args) {
+    if (!isCompact) checkRangeOptions(args[1]);
+    return (async function* () {
+      await loadAll();
+      yield* extras.readPartition(...args);
+    })();
+  },
+};
+
+/** The parts of a runtime. Every client of the page shares them. */
+export const onDemand: { readonly extras: Extras; readonly messages: MessageCodec } = { extras, messages };
+
+type ConsumerMember = 'ready' | 'run' | 'batches' | 'rawBatches' | 'pause' | 'resume' | typeof Symbol.asyncIterator;
+
+/** What the stand-ins of consumers with and without a group have in common. */
+function consumerMembers<T extends Record<ConsumerMember, unknown>>(pending: Pending<T>) {
   return {
-    admin(...args) {
-      const pending = new Pending(load, 'the client', (extras) => extras.admin(...args));
-      // All its methods are asynchronous. Promises, JSON and frameworks probe objects for names that must stay undefined.
-      const isMethod = (name: string) => /^(?!then$|toJSON$)[a-z]/.test(name) && !(name in {});
-      const get = (target: Admin, name: keyof Admin) => (isMethod(String(name)) ? pending.methods(name)[name] : target[name]);
-      return pending.standIn(new Proxy({} as Admin, { get }));
-    },
-
-    caller(...args) {
-      const pending = new Pending(load, 'the client', (extras) => extras.caller(...args));
-      const { request } = pending.methods('request');
-      return pending.standIn({
-        request: (record, options) => unlessAborted(request(record, options), options.signal),
-        close: pending.close,
-      });
-    },
-
-    groupConsumer({ ...options }, ports, onClosed) {
-      const [settings, reading] = splitGroupOptions(options);
-      consumerSettings(reading);
-      const pending = new Pending(load, 'the consumer', (extras) => extras.groupConsumer(options, ports, onClosed), onClosed);
-      const setPaused = (method: 'pause' | 'resume') => (topic: string, partitions?: readonly number[]) => {
-        checkPause(method, settings, topic, partitions);
-        pending.whenCreated((consumer) => consumer[method](topic, partitions));
-      };
-      void pending.start(options);
-      return pending.standIn({
-        ...pending.methods('commit', 'committed', 'lag', 'seekToCommitted'),
-        ...pending.methodsUntilClosed('ready', 'run'),
-        [Symbol.asyncIterator]: () => pending.iterator((consumer) => consumer[Symbol.asyncIterator]()),
-        batches: () => pending.iterator((consumer) => consumer.batches()),
-        rawBatches: () => pending.iterator((consumer) => consumer.rawBatches()),
-        memberId: undefined,
-        assignment: () => [],
-        position: () => undefined,
-        positions: () => new Map(),
-        pendingOffsets: () => ({ groupId: settings.group, offsets: [] }),
-        signal: () => AbortSignal.abort(),
-        seek: (topic, partition) => {
-          throw notAssigned(topic, partition);
-        },
-        pause: setPaused('pause'),
-        resume: setPaused('resume'),
-        close: pending.close,
-      });
-    },
-
-    queue(context, given, onClosed) {
-      queueSettings(given);
-      const options = { ...given };
-      const pending = new Pending(load, 'the queue', (extras) => extras.queue(context, options, onClosed), onClosed);
-      void pending.start(options);
-      return pending.standIn({
-        ...pending.methods('ready'),
-        ...pending.methodsUntilClosed('run'),
-        [Symbol.asyncIterator]: () => pending.iterator((queue) => queue[Symbol.asyncIterator]()),
-        close: pending.close,
-      });
-    },
-
-    server(given, handler, ports, onClosed) {
-      serveSettings(given, handler);
-      const options = { ...given };
-      const pending = new Pending(load, 'the server', (extras) => extras.server(options, handler, ports, onClosed), onClosed);
-      // A server that cannot start has stopped for good, so it does not load again.
-      const started = pending.start(options);
-      const closed = started.then((server) => server?.closed);
-      closed.catch(pending.close);
-      return pending.standIn({ topic: options.topic, closed, ready: async () => (await started)?.ready(), close: pending.close });
-    },
-
-    transactionalProducer(context, { ...options }, onClosed) {
-      splitOptions(options);
-      const create = (extras: Extras) => extras.transactionalProducer(context, options, onClosed);
-      const pending = new Pending(load, 'the producer', create, onClosed);
-      return pending.standIn({
-        ...pending.methods('initTransactions', 'resumeToken', 'transaction'),
-        send: rejectSend,
-        close: pending.close,
-        destroy: pending.close,
-      });
-    },
-
-    fetchOnce: async (context, timeoutMs, options) =>
-      (await unlessAborted(load(), options?.signal)).fetchOnce(context, timeoutMs, options),
-
-    getRecord: async (context, timeoutMs, key, options) =>
-      (await unlessAborted(load(), options?.signal)).getRecord(context, timeoutMs, key, options),
-
-    async *readPartition(...args) {
-      yield* (await load()).readPartition(...args);
-    },
+    ...pending.methodsUntilClosed('ready', 'run'),
+    ...pending.iterators(Symbol.asyncIterator),
+    ...pending.iterators('batches', 'rawBatches'),
+    ...pending.queuedMethods('pause', 'resume'),
+    position: () => undefined,
+    positions: () => new Map(),
+    close: pending.close,
   };
 }
 
-const invoke = (target: object, name: PropertyKey, args: unknown[]) => Reflect.apply(Reflect.get(target, name), target, args);
+// biome-ignore lint/suspicious/noExplicitAny: `standIn` and `membersOf` restore the types.
+type Untyped = any;
 
-/** An object that is created once the extras have loaded, unless it is closed first. */
+/** Returns methods that pass `handle` a function, which repeats their call on another object. */
+function membersOf<T, Name extends keyof T>(names: Name[], handle: (call: (real: T) => Untyped) => unknown): Pick<T, Name> {
+  const member = (name: Name) => [name, (...args: unknown[]) => handle((real) => (real as Untyped)[name](...args))];
+  return Object.fromEntries(names.map(member));
+}
+
+/** An object that is created once its code has loaded, unless it is closed first. */
 class Pending<T extends object> {
-  readonly #load: Load;
   readonly #description: string;
-  readonly #create: (extras: Extras) => T;
-  readonly #earlyCalls: ((real: T) => void)[] = [];
-  readonly #closed = deferred<undefined>();
+  readonly #create: () => T;
+  readonly #load: () => Promise<void>;
+  readonly #queuedCalls: ((real: T) => void)[] = [];
+  readonly #closed = deferred();
   #isClosed = false;
   #real: T | undefined;
 
-  constructor(load: Load, description: string, create: (extras: Extras) => T, onClosed?: () => void) {
-    this.#load = load;
+  constructor(description: string, create: () => T, onClosed?: () => void, load = loadAll) {
     this.#description = description;
     this.#create = create;
+    this.#load = load;
     void this.#closed.promise.then(onClosed);
+  }
+
+  get hasQueuedCalls(): boolean {
+    return this.#queuedCalls.length > 0;
   }
 
   readonly close = async (): Promise<void> => {
     this.#isClosed = true;
-    this.#closed.resolve(undefined);
+    this.#closed.resolve();
   };
 
   /** Loads now, for an object that works without being called. Nothing may be waiting for it, so a failure is also reported. */
@@ -175,64 +217,59 @@ class Pending<T extends object> {
     return created;
   }
 
-  whenCreated(call: (real: T) => void): void {
-    this.#earlyCalls.push(call);
-  }
-
   /** Returns methods that call the real object once its code has loaded. They reject if `close` is called before that. */
   methods<Name extends keyof T>(...names: Name[]): Pick<T, Name> {
-    return this.#methods(names, () => Promise.reject(closedError(this.#description)));
+    return membersOf<T, Name>(names, (call) =>
+      this.#created().then((real) => (real ? call(real) : Promise.reject(closedError(this.#description)))),
+    );
   }
 
   /** Like `methods`, but they resolve with undefined if `close` is called before the code has loaded. */
   methodsUntilClosed<Name extends keyof T>(...names: Name[]): Pick<T, Name> {
-    return this.#methods(names, () => undefined);
+    return membersOf<T, Name>(names, (call) => this.#created().then((real) => real && call(real)));
   }
 
-  /** A generator would not do, because the real iterators continue after an error or a `break`. */
-  iterator<Item>(open: (real: T) => AsyncIterator<Item>): AsyncIterableIterator<Item> {
-    const done = { done: true, value: undefined } as const;
-    let items: AsyncIterator<Item> | undefined;
-    const iterator: AsyncIterableIterator<Item> = {
-      next: async () => {
-        const real = this.#real ?? (await this.#created());
-        items ??= real && open(real);
-        return items?.next() ?? done;
-      },
-      return: async () => items?.return?.() ?? done,
-      [Symbol.asyncIterator]: () => iterator,
-    };
-    return iterator;
+  /** Returns methods without a result, which are repeated on the real object. What it throws becomes an uncaught exception. */
+  queuedMethods<Name extends keyof T>(...names: Name[]): Pick<T, Name> {
+    return membersOf<T, Name>(names, (call) => void this.#queuedCalls.push(call));
+  }
+
+  /** Returns methods that open an iterator. A generator would not do, because the real iterators continue after an error or a `break`. */
+  iterators<Name extends keyof T>(...names: Name[]): Pick<T, Name> {
+    return membersOf<T, Name>(names, (open) => {
+      const done = { done: true, value: undefined } as const;
+      let items: AsyncIterator<unknown> | undefined;
+      const iterator: AsyncIterableIterator<unknown> = {
+        next: async () => {
+          const real = this.#real ?? (await this.#created());
+          items ??= real && open(real);
+          return items?.next() ?? done;
+        },
+        return: async () => items?.return?.() ?? done,
+        [Symbol.asyncIterator]: () => iterator,
+      };
+      return iterator;
+    });
   }
 
   /** Returns an object that acts as `early` until the real one exists. The compiler checks that `early` has every member. */
-  standIn(early: Pick<T, keyof T>): T {
-    const current = () => this.#real ?? early;
+  standIn<Unused extends keyof T = never>(early: Omit<T, Unused>): T {
+    const current = (): Untyped => this.#real ?? early;
     return new Proxy(early as T, {
-      get: (_, name) => {
-        const value = Reflect.get(current(), name);
-        return typeof value === 'function' && name !== 'constructor'
-          ? (...args: unknown[]) => invoke(current(), name, args)
-          : value;
-      },
+      get: (_, name) =>
+        typeof current()[name] === 'function' && name !== 'constructor'
+          ? (...args: unknown[]) => current()[name](...args)
+          : current()[name],
       getPrototypeOf: () => Object.getPrototypeOf(current()),
     });
   }
 
-  #methods<Name extends keyof T>(names: Name[], ifClosed: () => unknown): Pick<T, Name> {
-    const call = async (name: Name, args: unknown[]) => {
-      const real = await this.#created();
-      return real ? invoke(real, name, args) : ifClosed();
-    };
-    return Object.fromEntries(names.map((name) => [name, (...args: unknown[]) => call(name, args)])) as Pick<T, Name>;
-  }
-
   /** Resolves with undefined as soon as the stand-in is closed. */
   async #created(): Promise<T | undefined> {
-    const extras = await Promise.race([this.#closed.promise, this.#load()]);
-    if (extras === undefined || this.#isClosed) return undefined;
-    this.#real ??= this.#create(extras);
-    for (const call of this.#earlyCalls.splice(0)) call(this.#real);
+    await Promise.race([this.#closed.promise, this.#load()]);
+    if (this.#isClosed) return undefined;
+    this.#real ??= this.#create();
+    for (const call of this.#queuedCalls.splice(0)) invokeCallback(call, this.#real);
     return this.#real;
   }
 }

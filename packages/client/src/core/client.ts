@@ -1,4 +1,5 @@
 import type { Clock, Random } from '@millrace/common/clock';
+import { isCompact } from '@millrace/common/compact';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import type { Admin } from '../admin/methods.js';
 import type { HttpOptions, Send } from '../http/client.js';
@@ -23,21 +24,20 @@ import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compres
 import { Connection } from './connection/connection.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
 import { gatewayUrls } from './connection/gateway-url.js';
-import { anSslOption, checkSslOptions, type SslOptions } from './connection/ssl.js';
+import { anSslOption, type SslOptions } from './connection/ssl.js';
 import type { Dial, MessageCodec } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
-import { Consumer } from './consumer/consumer.js';
+import type { Consumer } from './consumer/consumer.js';
 import type { FetchResult } from './consumer/fetch.js';
 import type { GetOptions } from './consumer/get.js';
 import type { ConsumerOptions } from './consumer/options.js';
-import { checkRangeOptions, type FetchOptions, type RangeOptions } from './consumer/read-options.js';
+import type { FetchOptions, RangeOptions } from './consumer/read-options.js';
 import { Subscriptions } from './consumer/subscriptions.js';
 import type { Context } from './context.js';
 import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
 import type { Extras } from './extras.js';
 import type { GroupConsumer } from './group/group-consumer.js';
-import { type GroupConsumerOptions, hasGroupOptions } from './group/options.js';
-import { Lookups } from './lookups.js';
+import { type GroupConsumerOptions, isMemberOption } from './group/options.js';
 import type { Observer } from './observer.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
@@ -50,7 +50,7 @@ import type { RequestServer } from './request/server.js';
 import type { Bytes } from './serde.js';
 import { EndLookups } from './table/ends.js';
 import type { TableKey, TableOptions } from './table/options.js';
-import { type ScanListener, type ScanOptions, TopicScan } from './table/scan.js';
+import { type ScanListener, type ScanOptions, type ScanPorts, TopicScan } from './table/scan.js';
 import { Table } from './table/table.js';
 import type { Tracing } from './tracing.js';
 import type { TransactionalProducerOptions } from './transaction/options.js';
@@ -152,10 +152,8 @@ export class Client {
   /** Internal. Streams and Connect create their spans with this. Undefined without OpenTelemetry. */
   readonly tracing: Tracing | undefined;
   readonly #context: Context;
-  readonly #requestTimeoutMs: number;
   readonly #extras: Extras;
-  readonly #lookups: Lookups;
-  readonly #endLookups: EndLookups;
+  readonly #scanPorts: ScanPorts;
   readonly #removeWakeListener: () => void;
   readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
   readonly #consumers = new Set<{ close(): Promise<void> }>();
@@ -170,7 +168,6 @@ export class Client {
     const closeTimeoutMs = checkRange('closeTimeoutMs', options.closeTimeoutMs ?? 5_000, 0, timerMsMax);
     const decompressedSizeMax = options.maxDecompressedBytes ?? defaultDecompressedSizeMax;
     const codecs = new Codecs(runtime.codecs, checkRange('maxDecompressedBytes', decompressedSizeMax, 1, 2 ** 31 - 1));
-    this.#requestTimeoutMs = requestTimeoutMs;
     const settings = {
       urls: gatewayUrls(addresses, Boolean(options.ssl)),
       client: options.clientId ?? runtime.name,
@@ -200,13 +197,13 @@ export class Client {
       observe,
       tracing,
       retryBackoff,
+      requestTimeoutMs,
       closeTimeoutMs,
     };
     this.tracing = tracing;
     this.#extras = runtime.extras;
     this.admin = this.#extras.admin(this.#context, options, runtime.httpSender);
-    this.#lookups = new Lookups(this.#context, requestTimeoutMs);
-    this.#endLookups = new EndLookups(this.#lookups);
+    this.#scanPorts = { context: this.#context, endLookups: new EndLookups(this.#context) };
     this.#removeWakeListener = runtime.onWake(() => connection.wake());
   }
 
@@ -287,14 +284,13 @@ export class Client {
   consumer<Key, Value>(options: ConsumerOptions<Key, Value> | GroupConsumerOptions<Key, Value>) {
     this.#checkOpen();
     if (hasGroupOptions(options)) {
-      const ports = { context: this.#context, lookups: this.#lookups };
-      const member: GroupConsumer<Key, Value> = this.#extras.groupConsumer(options, ports, () =>
+      const member: GroupConsumer<Key, Value> = this.#extras.groupConsumer(options, this.#context, () =>
         this.#groupConsumers.delete(member),
       );
       this.#groupConsumers.add(member);
       return member;
     }
-    const consumer: Consumer<Key, Value> = new Consumer(this.#context, options, {
+    const consumer: Consumer<Key, Value> = this.#extras.consumer(this.#context, options, {
       onClosed: () => this.#consumers.delete(consumer),
     });
     this.#consumers.add(consumer);
@@ -330,11 +326,10 @@ export class Client {
     handler: RequestHandler<NoInfer<Key>, NoInfer<Value>, NoInfer<Reply>>,
   ): RequestServer {
     this.#checkOpen();
-    const ports = { context: this.#context, lookups: this.#lookups };
     const server: RequestServer = this.#extras.server(
       options as ServeOptions<unknown, unknown, unknown>,
       handler as RequestHandler<unknown, unknown, unknown>,
-      ports,
+      this.#context,
       () => this.#groupConsumers.delete(server),
     );
     this.#groupConsumers.add(server);
@@ -347,16 +342,15 @@ export class Client {
     options: TableOptions<Key, Value> = {},
   ): Table<Key, Value> {
     this.#checkOpen();
-    const ports = { context: this.#context, endLookups: this.#endLookups };
-    const table: Table<Key, Value> = new Table(topic, options, ports, () => this.#consumers.delete(table));
+    const table: Table<Key, Value> = new Table(topic, options, this.#scanPorts, () => this.#consumers.delete(table));
     this.#consumers.add(table);
     return table;
   }
 
   /** @internal Reads a topic for `useStream`. The scan fails when the client closes. */
-  scan(topic: string, options: ScanOptions, listener: ScanListener): TopicScan {
+  scan(options: ScanOptions, listener: ScanListener): TopicScan {
     this.#checkOpen();
-    return new TopicScan(topic, { context: this.#context, endLookups: this.#endLookups }, options, listener);
+    return new TopicScan(this.#scanPorts, options, listener);
   }
 
   /** Resolves with the latest committed record of a key, or with undefined if there is none or it is a tombstone. */
@@ -365,12 +359,12 @@ export class Client {
     key: string | Uint8Array,
     options: GetOptions<Key, Value> = {},
   ): Promise<ConsumerRecord<Key, Value> | undefined> {
-    return this.#extras.getRecord(this.#context, this.#requestTimeoutMs, { topic, key }, options);
+    return this.#extras.getRecord(this.#context, { topic, key }, options);
   }
 
   /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
   fetch<Key = Uint8Array | null, Value = Uint8Array | null>(options: FetchOptions<Key, Value>): Promise<FetchResult<Key, Value>> {
-    return this.#extras.fetchOnce(this.#context, this.#requestTimeoutMs, options);
+    return this.#extras.fetchOnce(this.#context, options);
   }
 
   /**
@@ -380,8 +374,7 @@ export class Client {
   read<Key = Uint8Array | null, Value = Uint8Array | null>(
     options: RangeOptions<Key, Value>,
   ): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
-    checkRangeOptions(options);
-    return this.#extras.readPartition(this.#context, this.#requestTimeoutMs, this.#lookups, options);
+    return this.#extras.readPartition(this.#context, options);
   }
 
   /**
@@ -424,6 +417,14 @@ export class Client {
   }
 }
 
+/** Whether the options ask for a group. Kafka's `groupId` counts, so that its error can name the right option. */
+function hasGroupOptions<Key, Value>(options: object): options is GroupConsumerOptions<Key, Value> {
+  return (
+    isPlainObject(options) &&
+    Object.keys(options).some((name) => name.startsWith('group') || (!isCompact && isMemberOption(name)))
+  );
+}
+
 function isTransactional<Key, Value>(options: ProducerOptions<Key, Value>): options is TransactionalProducerOptions<Key, Value> {
   return isPlainObject(options) && Object.keys(options).some((name) => name.startsWith('transaction'));
 }
@@ -432,7 +433,7 @@ const anAddressList = rule('a string or an array of strings', (value) => aString
 
 export async function connectWith(addresses: GatewayAddresses, options: ConnectOptions, runtime: Runtime): Promise<Client> {
   // kafkajs takes the addresses among the options. Checking them first gives the more helpful message.
-  if (isPlainObject(addresses)) checkOptions('connect', addresses, connectShape);
+  if (!isCompact && isPlainObject(addresses)) checkOptions('connect', addresses, connectShape);
   checkArgument('connect', 'the address', addresses, anAddressList);
   checkOptions('connect', options, connectShape);
   checkOptions('connect', options.reconnect ?? {}, { initialMs: aNumber, maxMs: aNumber });
@@ -455,14 +456,14 @@ function loadTracing({ tracing = true, clientId }: ConnectOptions): Promise<Trac
   const registered = Reflect.get(globalThis, Symbol.for('opentelemetry.js.api.1'));
   if (!tracing || !registered?.trace) return undefined;
   return import('./tracing.js').then(
-    ({ Tracing }) => new Tracing(registered, clientId, tracing === true),
+    (module) => new module.Tracing(registered, clientId, tracing === true),
     (error) => void warn(new Error(`no spans are created: ${error}`)),
   );
 }
 
 function withSsl(runtime: Runtime, { ssl }: ConnectOptions): Runtime {
   if (typeof ssl !== 'object') return runtime;
-  if (runtime.dialWithSsl === undefined) throw invalidArgument('connect: a browser uses its own certificates; set ssl to true');
-  checkSslOptions(ssl);
+  if (runtime.dialWithSsl === undefined)
+    throw invalidArgument('connect: a browser uses its own certificates', '; set ssl to true');
   return { ...runtime, dial: runtime.dialWithSsl(ssl) };
 }

@@ -22,6 +22,7 @@ export interface Context {
   /** The tracing support, which exists only if the application uses OpenTelemetry. */
   readonly tracing?: Tracing | undefined;
   readonly retryBackoff: Backoff;
+  readonly requestTimeoutMs: number;
   /** How long `close` waits for a lost connection to come back. */
   readonly closeTimeoutMs: number;
 }

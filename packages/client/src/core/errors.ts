@@ -1,3 +1,4 @@
+import { isCompact } from '@millrace/common/compact';
 import { messageOf } from '@millrace/common/result';
 import type { ErrorName, errors, Retry } from '@millrace/protocol/errors';
 import { retryNameOf } from '@millrace/protocol/proto/enums';
@@ -245,7 +246,14 @@ type ErrorClass = new (code: ErrorCode, message: string, retriable?: boolean, hi
 type Rows = typeof errors;
 
 /** Repeats two columns of the protocol's table, as the compiler checks, so that a page does not download the others. */
-const nodeErrors: { readonly [Name in ErrorName]: readonly [Rows[Name]['code'], Rows[Name]['retry'], ErrorClass] } = {
+type ErrorTable = {
+  readonly [Name in ErrorName]: readonly [code: Rows[Name]['code'], retry: Rows[Name]['retry'], type: ErrorClass, hint?: string];
+};
+
+const checkNodes = 'check that enough nodes are running: millrace cluster status';
+
+/** The errors that a connection, a plain producer or a subscription can get. */
+const basicErrors = {
   malformed: [1, 'never', ProtocolError],
   'unsupported-version': [2, 'never', ProtocolError],
   'unexpected-message': [3, 'never', ProtocolError],
@@ -256,26 +264,19 @@ const nodeErrors: { readonly [Name in ErrorName]: readonly [Rows[Name]['code'], 
   'timed-out': [8, 'later', TimeoutError],
   internal: [9, 'never', ServerError],
   overloaded: [10, 'later', LimitExceededError],
-  'no-controller': [11, 'later', UnavailableError],
-  'unknown-topic': [20, 'refresh', UnknownTopicError],
+  'no-controller': [11, 'later', UnavailableError, checkNodes],
+  'unknown-topic': [20, 'refresh', UnknownTopicError, ''],
   'unknown-partition': [21, 'refresh', UnknownTopicError],
-  'topic-exists': [22, 'never', InvalidArgumentError],
   'invalid-topic': [23, 'never', InvalidArgumentError],
   'invalid-config': [24, 'never', InvalidArgumentError],
   'invalid-partitions': [25, 'never', InvalidArgumentError],
   'invalid-replication-factor': [26, 'never', InvalidArgumentError],
   'stale-topic-id': [27, 'refresh', UnknownTopicError],
   'not-leader': [28, 'refresh', UnavailableError],
-  'deletion-incomplete': [29, 'never', StorageError],
-  'invalid-assignment': [30, 'never', InvalidArgumentError],
   'policy-violation': [31, 'never', InvalidArgumentError],
-  'leader-not-available': [32, 'refresh', UnavailableError],
+  'leader-not-available': [32, 'refresh', UnavailableError, checkNodes],
   'leader-changed': [33, 'refresh', UnavailableError],
   'offset-not-available': [34, 'later', UnavailableError],
-  'election-not-needed': [35, 'never', InvalidArgumentError],
-  'preferred-leader-not-available': [36, 'later', UnavailableError],
-  'eligible-leaders-not-available': [37, 'later', UnavailableError],
-  'no-reassignment-in-progress': [38, 'never', InvalidArgumentError],
   'corrupt-batch': [40, 'never', BatchRejectedError],
   'batch-too-large': [41, 'never', BatchRejectedError],
   'invalid-timestamp': [42, 'never', BatchRejectedError],
@@ -285,18 +286,48 @@ const nodeErrors: { readonly [Name in ErrorName]: readonly [Rows[Name]['code'], 
   'duplicate-sequence': [46, 'never', ProducerStateError],
   'invalid-batch': [47, 'never', BatchRejectedError],
   'unsupported-compression': [48, 'never', BatchRejectedError],
-  'no-transaction': [49, 'never', BatchRejectedError],
-  'not-enough-replicas': [50, 'later', UnavailableError],
-  'not-enough-replicas-after-append': [51, 'later', UnavailableError],
-  'transaction-coordinator-fenced': [52, 'never', UnavailableError],
-  'offset-conflict': [53, 'never', BatchRejectedError],
+  'not-enough-replicas': [50, 'later', UnavailableError, checkNodes],
+  'not-enough-replicas-after-append': [51, 'later', UnavailableError, checkNodes],
   'read-only-topic': [54, 'never', BatchRejectedError],
-  'storage-failed': [60, 'never', StorageError],
+  'storage-failed': [
+    60,
+    'never',
+    StorageError,
+    'nothing was written; do not retry on this node until it has been restarted with a working disk; its existing data can still be read',
+  ],
   'disk-full': [61, 'later', StorageError],
   'offset-out-of-range': [62, 'never', OffsetOutOfRangeError],
   'corrupt-log': [63, 'never', CorruptDataError],
   'durability-unavailable': [64, 'never', BatchRejectedError],
-  unconfirmed: [65, 'never', StorageError],
+  unconfirmed: [
+    65,
+    'never',
+    StorageError,
+    'after the node restarts, check whether the records were stored before resending them',
+  ],
+  'topic-authorization-failed': [110, 'never', AuthorizationError],
+  'cluster-authorization-failed': [112, 'never', AuthorizationError],
+  'security-disabled': [114, 'never', InvalidArgumentError],
+  'authentication-failed': [115, 'never', AuthenticationError],
+  'session-ended': [116, 'reconnect', AuthenticationError],
+  'too-many-logins': [117, 'later', AuthenticationError],
+  'quota-exceeded': [130, 'later', LimitExceededError],
+  'remote-read-pending': [140, 'later', UnavailableError],
+  'remote-storage-failed': [141, 'later', UnavailableError],
+} satisfies Partial<ErrorTable>;
+
+const nodeErrors: ErrorTable = {
+  ...basicErrors,
+  'topic-exists': [22, 'never', InvalidArgumentError],
+  'deletion-incomplete': [29, 'never', StorageError],
+  'invalid-assignment': [30, 'never', InvalidArgumentError],
+  'election-not-needed': [35, 'never', InvalidArgumentError],
+  'preferred-leader-not-available': [36, 'later', UnavailableError, 'retry when its node is running and has caught up'],
+  'eligible-leaders-not-available': [37, 'later', UnavailableError, 'start a node that has a replica of the partition'],
+  'no-reassignment-in-progress': [38, 'never', InvalidArgumentError],
+  'no-transaction': [49, 'never', BatchRejectedError],
+  'transaction-coordinator-fenced': [52, 'never', UnavailableError],
+  'offset-conflict': [53, 'never', BatchRejectedError],
   'coordinator-not-available': [70, 'later', UnavailableError],
   'not-coordinator': [71, 'refresh', UnavailableError],
   'coordinator-load-in-progress': [72, 'later', UnavailableError],
@@ -317,28 +348,24 @@ const nodeErrors: { readonly [Name in ErrorName]: readonly [Rows[Name]['code'], 
   'group-max-size-reached': [88, 'never', LimitExceededError],
   'inconsistent-group-protocol': [89, 'never', GroupError],
   'invalid-record-state': [100, 'never', GroupError],
-  'topic-authorization-failed': [110, 'never', AuthorizationError],
   'group-authorization-failed': [111, 'never', AuthorizationError],
-  'cluster-authorization-failed': [112, 'never', AuthorizationError],
   'transactional-id-authorization-failed': [113, 'never', AuthorizationError],
-  'security-disabled': [114, 'never', InvalidArgumentError],
-  'authentication-failed': [115, 'never', AuthenticationError],
-  'session-ended': [116, 'reconnect', AuthenticationError],
-  'too-many-logins': [117, 'later', AuthenticationError],
   'unknown-user': [118, 'never', InvalidArgumentError],
   'user-exists': [119, 'never', InvalidArgumentError],
   'unacceptable-credential': [120, 'never', InvalidArgumentError],
-  'quota-exceeded': [130, 'later', LimitExceededError],
-  'remote-read-pending': [140, 'later', UnavailableError],
-  'remote-storage-failed': [141, 'later', UnavailableError],
   'unknown-backup-job': [157, 'never', InvalidArgumentError],
   'unknown-mirror': [160, 'never', InvalidArgumentError],
   'unknown-key': [161, 'never', InvalidArgumentError],
 };
 
-const namesByCode = new Map(Object.entries(nodeErrors).map(([name, [code]]) => [code as number, name as ErrorName]));
+const decodedErrors = isCompact ? (basicErrors as Partial<ErrorTable> as ErrorTable) : nodeErrors;
 
-export const isErrorName = (name: string): name is ErrorName => Object.hasOwn(nodeErrors, name);
+/** Makes the compact build decode the errors of the extras too. */
+export const decodeAllErrors = (): void => void Object.assign(decodedErrors, nodeErrors);
+
+const nameOfCode = (code: number) => (Object.keys(decodedErrors) as ErrorName[]).find((name) => decodedErrors[name][0] === code);
+
+export const isErrorName = (name: string): name is ErrorName => Object.hasOwn(decodedErrors, name);
 
 const hintByRetry: Readonly<Record<Retry, string>> = {
   never: '',
@@ -347,28 +374,12 @@ const hintByRetry: Readonly<Record<Retry, string>> = {
   refresh: 'refresh the topic metadata and retry',
 };
 
-const checkNodes = 'check that enough nodes are running: millrace cluster status';
-
-/** Specific hint for errors where the generic hint of the retry class is not enough. */
-const hintByError: Readonly<Partial<Record<ErrorName, string>>> = {
-  'unknown-topic': '',
-  'no-controller': checkNodes,
-  'leader-not-available': checkNodes,
-  'not-enough-replicas': checkNodes,
-  'not-enough-replicas-after-append': checkNodes,
-  'eligible-leaders-not-available': 'start a node that has a replica of the partition',
-  'preferred-leader-not-available': 'retry when its node is running and has caught up',
-  'storage-failed':
-    'nothing was written; do not retry on this node until it has been restarted with a working disk; its existing data can still be read',
-  unconfirmed: 'after the node restarts, check whether the records were stored before resending them',
-};
-
 /**
  * Converts an error returned by the server to a `MillraceError`. `resource` is a prefix naming the affected resource, for
  * server messages that omit it.
  */
 export function fromWireError(wire: WireError, resource?: string): MillraceError {
-  const name = namesByCode.get(wire.code);
+  const name = nameOfCode(wire.code);
   const retry = retryNameOf(wire.retry) ?? 'never';
   const serverMessage = wire.text || (name ?? `error ${wire.code}`);
   const text = resource === undefined ? serverMessage : `${resource}: ${serverMessage}`;
@@ -389,15 +400,15 @@ export const topicErrors: readonly (ErrorCode | undefined)[] = [
 
 /** Like `fromWireError`, for a request about one topic or partition. An error that is caused by the topic always names it. */
 export function fromTopicError(wire: WireError, topic: string | undefined, partition?: number): MillraceError {
-  if (topic === undefined || !topicErrors.includes(namesByCode.get(wire.code)) || wire.text.includes(`'${topic}'`))
+  if (topic === undefined || !topicErrors.includes(nameOfCode(wire.code)) || wire.text.includes(`'${topic}'`))
     return fromWireError(wire);
   return fromWireError(wire, partition === undefined ? `topic '${topic}'` : `${topic}-${partition}`);
 }
 
 export function errorForName(name: ErrorName, message: string = name, retry?: Retry): MillraceError {
-  const [, usualRetry, type] = nodeErrors[name];
+  const [, usualRetry, type, hint] = decodedErrors[name];
   const advice = retry ?? usualRetry;
-  return new type(name, message, advice !== 'never', hintByError[name] ?? hintByRetry[advice]);
+  return new type(name, message, advice !== 'never', hint ?? hintByRetry[advice]);
 }
 
 export const connectionLost = (why: string) =>
@@ -433,7 +444,17 @@ export const handlerFailed = (record: RawRecord, cause: unknown) =>
 
 export const closedError = (what: string) => new ClosedError('closed', `${what} is closed`);
 
-export const invalidArgument = (message: string) => new InvalidArgumentError('invalid-argument', message);
+/** `advice` continues the message with how to write the call instead. The compact build leaves it out. */
+export function invalidArgument(message: string, advice?: string): InvalidArgumentError {
+  return new InvalidArgumentError('invalid-argument', isCompact ? message : message + (advice ?? ''));
+}
+
+export const notAssigned = (topic: string, partition: number) =>
+  invalidArgument(`seek: ${topic}-${partition} is not assigned to this consumer`);
+
+export function rejectSend(): never {
+  throw invalidArgument('send: this producer is transactional', '; use producer.transaction((tx) => tx.send(record))');
+}
 
 /** The message of any thrown value, without a hint. */
 export function reasonOf(thrown: unknown): string {

@@ -1,4 +1,5 @@
 import { connectedAdmin } from './admin.js';
+import { Consumer } from './consumer/consumer.js';
 import { fetchOnce } from './consumer/fetch.js';
 import { getRecord } from './consumer/get.js';
 import { readPartition } from './consumer/range.js';
@@ -14,12 +15,13 @@ const factoryOf =
     new type(...args);
 
 /**
- * Everything but the connection, plain producers, plain consumers and tables. `Client` gets these from its runtime and imports
+ * Everything but the connection, plain producers and tables. `Client` gets these from its runtime and imports
  * only their types, so that a page can load them on demand.
  */
 export const extras = {
   admin: connectedAdmin,
   caller: factoryOf(Caller),
+  consumer: factoryOf(Consumer),
   groupConsumer: factoryOf(GroupConsumer),
   queue: factoryOf(Queue),
   server: factoryOf(RequestServer),

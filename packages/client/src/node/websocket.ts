@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import type { SslOptions } from '../core/connection/ssl.js';
+import { checkSslOptions, type SslOptions } from '../core/connection/ssl.js';
 import { type Dial, subprotocol } from '../core/connection/transport.js';
 import { largeMessageSizeMin, maskedFrameOf } from './masked-frame.js';
 import { adviceFor, tlsOptionsOf } from './tls.js';
@@ -12,6 +12,7 @@ const handshakeTimeoutMs = 10_000;
 export const dial: Dial = (url, events) => open(url, events, {});
 
 export function dialWithSsl(ssl: SslOptions): Dial {
+  checkSslOptions(ssl);
   const tlsOptions = tlsOptionsOf(ssl);
   return (url, events) => open(url, events, tlsOptions);
 }

@@ -1,4 +1,6 @@
 import { checkRange } from '../core/arguments.js';
+import { encodeFilter } from '../core/consumer/filter.js';
+import { consumerSettings, type Selection, selectionsOf } from '../core/consumer/options.js';
 import { sampleId } from '../core/consumer/sampler.js';
 import { invalidArgument } from '../core/errors.js';
 import type { Client, ConsumerOptions, ConsumerRecord, TableStatus } from '../core/index.js';
@@ -100,17 +102,22 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
       this.#expiryTimer = setInterval(() => this.#checkExpiry(), expiryCheckMs);
     }
     const markStale = () => this.#status === 'live' && this.#setStatus('stale');
-    this.#scan = this.#client.scan(topic, options, {
-      onRecord: (record) => this.#append(record),
-      onCaughtUp: () => this.#setStatus(this.#scan?.lag.isBehind ? 'stale' : 'live'),
-      onBehind: markStale,
-      onConnectionLost: markStale,
-      // Like a consumer, a stream continues after a truncation or a gap.
-      onInvalid: () => this.#scan?.restartCheck(),
-      // The status already reports an outage, but not why a stream is still loading.
-      onRetry: (error) => this.#status === 'loading' && this.#client.isConnected && this.#report(error),
-      onFailed: (error) => this.#fail(error),
-    });
+    const settings = consumerSettings({ ...options, topics: [topic] });
+    const [selection] = selectionsOf([topic], options, encodeFilter('useStream', options.filter)) as [Selection];
+    this.#scan = this.#client.scan(
+      { ...selection, ...settings },
+      {
+        onRecord: (record) => this.#append(record),
+        onCaughtUp: () => this.#setStatus(this.#scan?.lag.isBehind ? 'stale' : 'live'),
+        onBehind: markStale,
+        onConnectionLost: markStale,
+        // Like a consumer, a stream continues after a truncation or a gap.
+        onInvalid: () => this.#scan?.restartCheck(),
+        // The status already reports an outage, but not why a stream is still loading.
+        onRetry: (error) => this.#status === 'loading' && this.#client.isConnected && this.#report(error),
+        onFailed: (error) => this.#fail(error),
+      },
+    );
   }
 
   get #windowStartMs(): number {

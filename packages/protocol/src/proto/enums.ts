@@ -45,9 +45,9 @@ function nameLookup<Name extends string>(table: Readonly<Record<Name, number>>):
   return (value) => names.get(value);
 }
 
-export const acksNameOf = nameLookup(acks);
-export const durabilityNameOf = nameLookup(durabilities);
-export const isolationNameOf = nameLookup(isolations);
-export const retryNameOf = nameLookup(retries);
-export const partitionHealthOf = nameLookup(partitionHealths);
+export const acksNameOf = /* @__PURE__ */ nameLookup(acks);
+export const durabilityNameOf = /* @__PURE__ */ nameLookup(durabilities);
+export const isolationNameOf = /* @__PURE__ */ nameLookup(isolations);
+export const retryNameOf = /* @__PURE__ */ nameLookup(retries);
+export const partitionHealthOf = /* @__PURE__ */ nameLookup(partitionHealths);
 export const errorNameOf = (code: number) => (Object.keys(errors) as ErrorName[]).find((name) => errors[name].code === code);

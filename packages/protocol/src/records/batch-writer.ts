@@ -1,6 +1,6 @@
 import { assert } from '@millrace/common/assert';
 import type { Crc32c } from './crc32c.js';
-import { attributeBits, type CompressionName, layout, magic, noTimestamp } from './header.js';
+import { attributeBits, type CompressionName, compressions, layout, magic, noTimestamp } from './header.js';
 import type { RecordHeader } from './iterate.js';
 import { type Cursor, putVarint, varintSize } from './varint.js';
 
@@ -11,7 +11,6 @@ export interface ProducerSequence {
   readonly baseSequence: number;
 }
 
-const compressionIds: Readonly<Record<CompressionName, number>> = { none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 };
 const noHeaders: readonly RecordHeader[] = [];
 const initialSize = 4096;
 
@@ -124,7 +123,7 @@ export class BatchWriter {
     view.setInt32(layout.length, batch.length - layout.prefixSize);
     view.setInt32(layout.leaderEpoch, -1);
     view.setInt8(layout.magic, magic);
-    view.setInt16(layout.attributes, compressionIds[compression]);
+    view.setInt16(layout.attributes, compressions.indexOf(compression));
     view.setInt32(layout.lastOffsetDelta, this.#count - 1);
     view.setBigInt64(layout.firstTimestamp, BigInt(this.#firstTimestamp));
     view.setBigInt64(layout.maxTimestamp, BigInt(this.#maxTimestamp));

@@ -37,7 +37,7 @@ export const noProducerId = -1n;
 /** Attribute bits other than the compression type. */
 export const attributeBits = { logAppendTime: 1 << 3, transactional: 1 << 4, control: 1 << 5, deleteHorizon: 1 << 6 } as const;
 
-const compressions = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
+export const compressions = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
 export type CompressionName = (typeof compressions)[number];
 
 const twoPow32 = 2 ** 32;

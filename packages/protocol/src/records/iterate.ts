@@ -24,29 +24,9 @@ export interface RecordHeader {
  * stops early decodes only what it read.
  */
 export function* iterateRecords(header: BatchHeader, records: Uint8Array): Generator<Result<BatchRecord, RecordProblem>, void> {
-  const reader = new RecordReader(header, records);
-  for (let result = reader.next(); result !== undefined; result = reader.next()) {
-    yield typeof result === 'string' ? failed(result) : ok(result);
-  }
-}
-
-/** Reads a batch's records one at a time as objects. */
-export class RecordReader {
-  readonly #scan: RecordScan;
-  #isDone = false;
-
-  constructor(header: BatchHeader, records: Uint8Array) {
-    this.#scan = new RecordScan(header, records);
-  }
-
-  /** Returns the next record, or an error once. After the last record or an error, it returns undefined. */
-  next(): BatchRecord | RecordProblem | undefined {
-    const scan = this.#scan;
-    if (this.#isDone) return undefined;
-    if (scan.next()) return recordAt(scan);
-    this.#isDone = true;
-    return scan.problem;
-  }
+  const scan = new RecordScan(header, records);
+  while (scan.next()) yield ok(recordAt(scan));
+  if (scan.problem !== undefined) yield failed(scan.problem);
 }
 
 /** Creates an object for the scan's current record, with at most `headersMax` of its headers. */

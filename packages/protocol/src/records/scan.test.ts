@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { BatchWriter, stampBatch } from './batch-writer.js';
 import { crc32c } from './crc32c.js';
 import { BatchHeader, recordsOf } from './header.js';
-import { headersAt, RecordReader, recordAt } from './iterate.js';
+import { headersAt, iterateRecords, recordAt } from './iterate.js';
 import { absent, RecordScan } from './scan.js';
 
 const bytes = fc.uint8Array({ maxLength: 200 });
@@ -62,9 +62,8 @@ test('a scan of corrupted records terminates, and a reader reports the same erro
     while (scan.next()) count++;
     expect(count).toBeLessThanOrEqual(5);
     expect(scan.next()).toBe(false);
-    const reader = new RecordReader(header, bad);
-    for (let index = 0; index < count; index++) expect(typeof reader.next()).toBe('object');
-    expect([reader.next(), reader.next()]).toEqual([scan.problem, undefined]);
+    const results = [...iterateRecords(header, bad)].map((result) => result.ok || result.error);
+    expect(results).toEqual([...Array(count).fill(true), ...(scan.problem ? [scan.problem] : [])]);
   });
   fc.assert(property, { numRuns: 500 });
 });

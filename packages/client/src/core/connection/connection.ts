@@ -1,4 +1,5 @@
 import type { Clock, Random } from '@millrace/common/clock';
+import { isCompact } from '@millrace/common/compact';
 import type {
   ClientMessage,
   Credentials,
@@ -111,7 +112,7 @@ export class Connection {
   readonly #runtime: ConnectionRuntime;
   readonly #pending = new PendingRequests();
   readonly #listeners = new Set<Listener>();
-  readonly #waiters = new Set<{ resolve(): void; reject(error: Error): void }>();
+  readonly #waiters = new Set<(error?: Error) => void>();
   #phase: Phase;
   #transport: Transport | undefined;
   #welcome: Welcome | undefined;
@@ -166,11 +167,6 @@ export class Connection {
   /** The limits announced in the most recent handshake. */
   get limits(): Limits | undefined {
     return this.#limits;
-  }
-
-  /** Whether the node supports filters, latest values, tagged pushes and the lookup of a key. */
-  get hasFilters(): boolean {
-    return this.welcome?.features.includes(filtersFeature) ?? false;
   }
 
   /** Whether the node knows the messages of request.proto and the heartbeats of queues. It stays true after the node's goodbye. */
@@ -238,15 +234,16 @@ export class Connection {
       );
     }
     return new Promise((resolve, reject) => {
-      const settled = (action: () => void) => () => {
+      const settle = (error?: Error) => {
         cancel();
-        this.#waiters.delete(waiter);
-        action();
+        this.#waiters.delete(settle);
+        if (error === undefined) resolve();
+        else reject(error);
       };
-      const rejectWithTimeout = () => reject(connectionLost(`could not reconnect within ${timeoutMs} ms: ${this.lastFailure}`));
-      const cancel = this.#runtime.clock.after(timeoutMs, () => settled(rejectWithTimeout)());
-      const waiter = { resolve: settled(resolve), reject: (error: Error) => settled(() => reject(error))() };
-      this.#waiters.add(waiter);
+      const cancel = this.#runtime.clock.after(timeoutMs, () =>
+        settle(connectionLost(`could not reconnect within ${timeoutMs} ms: ${this.lastFailure}`)),
+      );
+      this.#waiters.add(settle);
     });
   }
 
@@ -273,12 +270,6 @@ export class Connection {
   ): Promise<Reply<Name>> {
     if (this.#closeError !== undefined) return Promise.reject(this.#closeError);
     if (this.welcome === undefined) return Promise.reject(connectionLost(this.lastFailure));
-    const feature = featureUsedBy(body);
-    // An older node would ignore the fields that it does not know, and send every record.
-    if (feature !== undefined && !this.hasFilters) {
-      const message = `node ${this.welcome.nodeId} (${this.welcome.server}) does not support ${feature}`;
-      return Promise.reject(new ProtocolError('unsupported-version', message, false, 'upgrade the node'));
-    }
     return this.#sendRequest(body, responseType, timeoutMs, onReply as ((reply: unknown) => void) | undefined) as Promise<
       Reply<Name>
     >;
@@ -293,7 +284,7 @@ export class Connection {
   /** Sends a message that has no response. Returns false if the connection is not open. */
   post(body: Draft<ClientMessage>): boolean {
     if (this.welcome === undefined) return false;
-    this.#send(this.#runtime.messages.encode(body));
+    this.#send(body);
     return true;
   }
 
@@ -317,7 +308,7 @@ export class Connection {
     const transport = this.#transport;
     if (transport === undefined) return;
     // A WebSocket close reason may have at most 123 bytes.
-    this.#drop(closedNormally, 'reset by the client');
+    this.#drop('reset by the client');
     this.#handleTransportClosed({ code: closedNormally, reason: cause });
   }
 
@@ -327,7 +318,7 @@ export class Connection {
     this.#handleEvent({ type: 'close' });
     this.#cancelTick();
     this.#pending.failAll(error);
-    for (const waiter of [...this.#waiters]) waiter.reject(error);
+    for (const settle of [...this.#waiters]) settle(error);
     for (const listener of [...this.#listeners]) listener.onEnd?.(error);
   }
 
@@ -355,31 +346,32 @@ export class Connection {
     return new Promise((resolve, reject) => {
       const end = (error?: Error & { readonly code?: string }) => {
         cancel();
-        const failure = error === undefined ? {} : { error: error.code ?? error.name };
-        observe('request.end', { body: name, durationMs: this.#now() - startedAt, ...failure });
+        if (!isCompact)
+          observe('request.end', {
+            body: name,
+            durationMs: this.#now() - startedAt,
+            ...(error && { error: error.code ?? error.name }),
+          });
         if (error !== undefined) reject(error);
       };
-      const id = this.#pending.add({
-        settle: (outcome) => {
-          if ('error' in outcome) return end(outcome.error);
-          const response = extractResponse(outcome.message, responseType, body);
-          if (response instanceof Error) return end(response);
-          end();
-          onReply?.(response);
-          resolve(response);
-        },
+      const id = this.#pending.add((outcome) => {
+        const response = outcome instanceof Error ? outcome : extractResponse(outcome, responseType, body);
+        if (response instanceof Error) return end(response);
+        end();
+        onReply?.(response);
+        resolve(response);
       });
       const cancel = clock.after(timeoutMs, () => {
         this.#pending.abandon(id);
         end(timedOut(name, timeoutMs));
       });
       // A property after a spread would give each message its own hidden class in V8, which makes encoding several times slower.
-      this.#send(this.#runtime.messages.encode({ requestId: id, ...body }));
+      this.#send({ requestId: id, ...body });
     });
   }
 
-  #send(bytes: Uint8Array): void {
-    this.#transport?.send(bytes);
+  #send(message: Draft<ClientMessage>): void {
+    this.#transport?.send(this.#runtime.messages.encode(message));
   }
 
   #now(): number {
@@ -394,9 +386,9 @@ export class Connection {
     return decide(this.#phase, event, this.#now(), this.#settings, this.#runtime.random);
   }
 
-  #apply({ phase, actions }: Decision): void {
+  #apply({ phase, action }: Decision): void {
     this.#phase = phase;
-    for (const action of actions) this.#runAction(action);
+    if (action !== undefined) this.#runAction(action);
     this.#cancelTick();
     const due = tickAt(this.#phase);
     if (due === undefined) return;
@@ -419,7 +411,7 @@ export class Connection {
         return;
       case 'drop':
         if (this.#transport === undefined) return;
-        this.#drop(closedNormally, 'closed by the client');
+        this.#drop('closed by the client');
         this.#notifyLost({ code: closedNormally, reason: this.#goodbye ?? 'timed out, or closed by the client' });
         return;
     }
@@ -514,8 +506,9 @@ export class Connection {
 
   #open(welcome: Welcome): void {
     if (this.#phase.name !== 'handshaking') return;
-    if (welcome.version !== protocolVersion) {
-      this.close(new ProtocolError('unsupported-version', `the server uses unsupported protocol version ${welcome.version}`));
+    // A node without filters would ignore them, and send every record.
+    if (welcome.version !== protocolVersion || !welcome.features.includes(filtersFeature)) {
+      this.close(new ProtocolError('unsupported-version', `the server uses an unsupported protocol version: ${welcome.server}`));
       return;
     }
     const { id } = this.#cluster;
@@ -543,7 +536,7 @@ export class Connection {
     if (all.length > 1) this.#startNodeCheck(welcome);
     this.#startTokenRefresh(welcome);
     this.#runtime.observe('connection.open', { url, nodeId: welcome.nodeId, clusterId: welcome.clusterId });
-    for (const waiter of [...this.#waiters]) waiter.resolve();
+    for (const settle of [...this.#waiters]) settle();
     for (const listener of [...this.#listeners]) listener.onOpen?.(welcome);
   }
 
@@ -645,10 +638,10 @@ export class Connection {
     }
   }
 
-  #drop(code: number, reason: string): void {
+  #drop(reason: string): void {
     const transport = this.#transport;
     this.#transport = undefined;
-    transport?.close(code, reason);
+    transport?.close(closedNormally, reason);
   }
 
   #handleTransportClosed(closed: CloseInfo): void {
@@ -661,7 +654,7 @@ export class Connection {
   }
 
   #notifyLost({ code, reason }: CloseInfo): void {
-    const cause = reason || (code >= closeCodeBase ? `closed with code ${code}` : this.#describeCloseCode(code));
+    const cause = reason || (code === 1006 ? `cannot reach ${this.#addresses.current}` : `closed with code ${code}`);
     // The node's own close codes follow an error message, which says more.
     if (code < closeCodeBase && (reason !== '' || code !== closedNormally)) this.#addresses.recordFailure(cause);
     this.#welcome = undefined;
@@ -673,18 +666,4 @@ export class Connection {
     this.#pending.failAll(this.#closeError ?? connectionLost(cause));
     for (const listener of [...this.#listeners]) listener.onLost?.();
   }
-
-  #describeCloseCode(code: number): string {
-    return code === 1006 ? `cannot reach ${this.#addresses.current}` : `closed with code ${code}`;
-  }
-}
-
-/** Describes the part of the feature "filters" that a request depends on, if any. */
-function featureUsedBy(body: Draft<ClientMessage>): string | undefined {
-  if ('getRecord' in body) return 'the lookup of a key';
-  if (!('subscribe' in body)) return undefined;
-  if (body.subscribe?.filter) return 'filters';
-  if (body.subscribe?.latestValues) return 'latest values';
-  if (body.subscribe?.sampleMs) return 'sampleMs';
-  return body.subscribe?.tagPushes ? 'several consumers of one topic on a client' : undefined;
 }

@@ -14,12 +14,12 @@ const half = () => 0.5;
 function runEvents(events: readonly (readonly [number, LifecycleEvent])[], from = initialDecision(0, settings)) {
   let now = 0;
   let { phase } = from;
-  const actions = [...from.actions];
+  const actions = [from.action];
   for (const [afterMs, event] of events) {
     now += afterMs;
     const decision = decide(phase, event, now, settings, half);
     phase = decision.phase;
-    actions.push(...decision.actions);
+    if (decision.action) actions.push(decision.action);
   }
   return { phase, actions, now };
 }
@@ -106,16 +106,15 @@ test('for any event sequence, has at most one transport, always has a next tick,
       const decision = decide(phase, event, now, settings, half);
       phase = decision.phase;
       if (event.type === 'lost') hasTransport = false;
-      for (const action of decision.actions) {
-        if (action === 'dial') expect(hasTransport).toBe(false);
-        else expect(hasTransport).toBe(true);
-        if (action === 'dial' || action === 'drop') hasTransport = action === 'dial';
-      }
+      const { action } = decision;
+      if (action === 'dial') expect(hasTransport).toBe(false);
+      else if (action !== undefined) expect(hasTransport).toBe(true);
+      if (action === 'dial' || action === 'drop') hasTransport = action === 'dial';
       expect(hasTransport).toBe(phase.name !== 'backoff');
       expect(tickAt(phase)).toBeTypeOf('number');
     }
     const closed = decide(phase, { type: 'close' }, now, settings, half).phase;
-    expect(decide(closed, { type: 'wake' }, now, settings, half)).toEqual({ phase: { name: 'closed' }, actions: [] });
+    expect(decide(closed, { type: 'wake' }, now, settings, half)).toEqual({ phase: { name: 'closed' } });
   });
   fc.assert(property, { numRuns: 500 });
 });

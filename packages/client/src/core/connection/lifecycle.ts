@@ -49,17 +49,16 @@ export type LifecycleEvent =
   | { readonly type: 'lost' };
 
 /**
- * Actions that connection.ts performs in order. `drop` closes the transport without producing a `lost` event.
+ * Actions that connection.ts performs. `drop` closes the transport without producing a `lost` event.
  * `suspect` reports that a ping is still unanswered, and happens only with several addresses.
  */
 export type LifecycleAction = 'dial' | 'handshake' | 'ping' | 'suspect' | 'drop';
 
 export interface Decision {
   readonly phase: Phase;
-  readonly actions: readonly LifecycleAction[];
+  readonly action?: LifecycleAction;
 }
 
-const noActions: readonly LifecycleAction[] = [];
 /** How long in-flight requests may delay the disconnect after the server's goodbye. */
 const drainMsMax = 10_000;
 /** Shorter times for a client that has other addresses to move to. `connectTimeoutMs` applies to the first round of attempts. */
@@ -72,39 +71,37 @@ export function initialDecision(now: number, settings: LifecycleSettings): Decis
 }
 
 export function decide(phase: Phase, event: LifecycleEvent, now: number, settings: LifecycleSettings, random: Random): Decision {
-  if (phase.name === 'closed') return { phase, actions: noActions };
+  if (phase.name === 'closed') return { phase };
   switch (event.type) {
     case 'close':
-      return { phase: { name: 'closed' }, actions: ['drop'] };
+      return { phase: { name: 'closed' }, action: 'drop' };
     case 'lost':
       return wait(phase, now, settings, random);
     case 'opened':
-      if (phase.name !== 'dialing') return { phase, actions: noActions };
+      if (phase.name !== 'dialing') return { phase };
       return {
         phase: { ...phase, name: 'handshaking', until: attemptDeadline(phase.attempt, now, settings) },
-        actions: ['handshake'],
+        action: 'handshake',
       };
     case 'handshake-complete':
       return welcome(phase, event.idleMsMax, now, settings);
     case 'goodbye':
-      if (phase.name !== 'open') return { phase, actions: noActions };
+      if (phase.name !== 'open') return { phase };
       return {
         phase: {
           name: 'draining',
           reconnectAfterMs: event.reconnectAfterMs,
           until: now + (hasOthers(settings) ? failover.drainMsMax : drainMsMax),
         },
-        actions: noActions,
       };
     case 'drained':
-      return phase.name === 'draining' ? dropAndWait(phase, now, settings, random) : { phase, actions: noActions };
+      return phase.name === 'draining' ? dropAndWait(phase, now, settings, random) : { phase };
     case 'received':
       return {
         phase:
           phase.name === 'open' && Number.isFinite(phase.responseDeadline)
             ? { ...phase, responseDeadline: Number.POSITIVE_INFINITY }
             : phase,
-        actions: noActions,
       };
     case 'wake':
       return wake(phase, now, settings);
@@ -131,11 +128,11 @@ function attemptDeadline(attempt: number, now: number, settings: LifecycleSettin
 }
 
 function dial(attempt: number, now: number, settings: LifecycleSettings): Decision {
-  return { phase: { name: 'dialing', attempt, until: attemptDeadline(attempt, now, settings) }, actions: ['dial'] };
+  return { phase: { name: 'dialing', attempt, until: attemptDeadline(attempt, now, settings) }, action: 'dial' };
 }
 
 function welcome(phase: Phase, idleMsMax: number, now: number, settings: LifecycleSettings): Decision {
-  if (phase.name !== 'handshaking') return { phase, actions: noActions };
+  if (phase.name !== 'handshaking') return { phase };
   // Ping three times within the server's idle timeout, and at least every 10 s to detect a dead network.
   const pingEveryMsMax = hasOthers(settings) ? failover.pingEveryMs : 10_000;
   const pingEveryMs = Math.min(idleMsMax > 0 ? idleMsMax / 3 : Number.POSITIVE_INFINITY, pingEveryMsMax);
@@ -144,24 +141,24 @@ function welcome(phase: Phase, idleMsMax: number, now: number, settings: Lifecyc
     pingAt: now + Math.max(pingEveryMs, settings.paceMs ?? 0),
     responseDeadline: Number.POSITIVE_INFINITY,
   };
-  return { phase: { name: 'open', attempt: phase.attempt, since: now, ...timing }, actions: noActions };
+  return { phase: { name: 'open', attempt: phase.attempt, since: now, ...timing } };
 }
 
 function ping(phase: Open, now: number, responseDeadline: number, paceMs = 0): Decision {
-  return { phase: { ...phase, pingAt: now + Math.max(phase.pingEveryMs, paceMs), responseDeadline }, actions: ['ping'] };
+  return { phase: { ...phase, pingAt: now + Math.max(phase.pingEveryMs, paceMs), responseDeadline }, action: 'ping' };
 }
 
 function wait(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
-  if (phase.name === 'backoff') return { phase, actions: noActions };
+  if (phase.name === 'backoff') return { phase };
   const wasStable = phase.name === 'open' && (!hasOthers(settings) || now - phase.since >= stableAfterMs);
   const attempt = 'attempt' in phase && !wasStable ? phase.attempt + 1 : 0;
   const round = attempt / settings.urls.length;
   const start = settings.paceMs ? now + random() * spreadMs(phase, attempt, now, settings.paceMs) : now;
   if (hasOthers(settings) && (round === 0 || !Number.isInteger(round)))
-    return { phase: { name: 'backoff', attempt, until: start }, actions: noActions };
+    return { phase: { name: 'backoff', attempt, until: start } };
   const delay = phase.name === 'draining' ? phase.reconnectAfterMs : 0;
   const until = start + delay + backoffMs(settings.backoff, round, random);
-  return { phase: { name: 'backoff', attempt, until }, actions: noActions };
+  return { phase: { name: 'backoff', attempt, until } };
 }
 
 /** A crowd whose attempts time out is too large for the nodes to admit at that rate, so it spreads out further. */
@@ -171,23 +168,23 @@ function spreadMs(phase: Phase, attempt: number, now: number, paceMs: number): n
 }
 
 function dropAndWait(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
-  return { phase: wait(phase, now, settings, random).phase, actions: ['drop'] };
+  return { phase: wait(phase, now, settings, random).phase, action: 'drop' };
 }
 
 function wake(phase: Phase, now: number, settings: LifecycleSettings): Decision {
   if (phase.name === 'backoff') return dial(phase.attempt, now, settings);
   // After a suspend the socket may be dead without having been closed, so this ping gets the shorter connect timeout.
-  return phase.name === 'open' ? ping(phase, now, now + settings.connectTimeoutMs) : { phase, actions: noActions };
+  return phase.name === 'open' ? ping(phase, now, now + settings.connectTimeoutMs) : { phase };
 }
 
 function tick(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
   const due = tickAt(phase);
-  if (due === undefined || now < due) return { phase, actions: noActions };
+  if (due === undefined || now < due) return { phase };
   if (phase.name === 'backoff') return dial(phase.attempt, now, settings);
   // An open connection is dropped only if a ping went unanswered. Silence alone proves nothing: timers in a hidden page fire
   // late, so no ping may have been sent.
   if (phase.name !== 'open' || now >= phase.responseDeadline) return dropAndWait(phase, now, settings, random);
   if (hasOthers(settings) && phase.responseDeadline < Number.POSITIVE_INFINITY)
-    return { phase: { ...phase, pingAt: now + phase.pingEveryMs }, actions: ['suspect'] };
+    return { phase: { ...phase, pingAt: now + phase.pingEveryMs }, action: 'suspect' };
   return ping(phase, now, Math.min(phase.responseDeadline, now + settings.pingTimeoutMs), settings.paceMs);
 }

@@ -2,10 +2,8 @@ import type { ClientMessage, ServerMessage } from '@millrace/protocol/proto/gene
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { fromTopicError, ProtocolError } from '../errors.js';
 
-/** A request that is waiting for its response. */
-export interface PendingRequest {
-  settle(outcome: { readonly message: ServerMessage } | { readonly error: Error }): void;
-}
+/** Settles a request with its response, or with the reason why none will arrive. */
+type PendingRequest = (outcome: ServerMessage | Error) => void;
 
 const idMax = 2 ** 32 - 1;
 
@@ -37,14 +35,14 @@ export class PendingRequests {
     if (!this.#pending.has(message.requestId)) return false;
     const pending = this.#pending.get(message.requestId);
     this.#pending.delete(message.requestId);
-    pending?.settle({ message });
+    pending?.(message);
     return true;
   }
 
   failAll(error: Error): void {
     const all = [...this.#pending.values()];
     this.#pending.clear();
-    for (const pending of all) pending?.settle({ error });
+    for (const pending of all) pending?.(error);
   }
 }
 

@@ -1,19 +1,10 @@
-import { sleep } from '@millrace/common/async';
-import type { Push } from '@millrace/protocol/proto/generated/messages';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../arguments.js';
 import type { Context } from '../context.js';
-import { closedError, invalidArgument, type MillraceError } from '../errors.js';
-import {
-  type ConsumerBatch,
-  type ConsumerRecord,
-  deserializeRecord,
-  prepareRetryMs,
-  RawBatch,
-  type StoredRecords,
-} from './batch.js';
+import { closedError, invalidArgument } from '../errors.js';
+import { type ConsumerBatch, type ConsumerRecord, deserializeRecord, RawBatch } from './batch.js';
+import { BatchSource, type GroupHooks } from './batch-source.js';
 import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
-import { Inbox } from './inbox.js';
 import {
   type AssignOptions,
   assignShape,
@@ -26,40 +17,15 @@ import {
 } from './options.js';
 import type { PartitionReader } from './partition-reader.js';
 import { checkPosition, encodeToken, type Position, type Positions, type StartPosition } from './positions.js';
-import { type DecodedBatch, PushReader } from './push-reader.js';
-import { TopicReader } from './topic-reader.js';
+import type { DecodedBatch } from './push-reader.js';
+import type { TopicReader } from './topic-reader.js';
 
-const windowMin = 64 * 1024;
-
-/** The client, table or group member that created a consumer. */
-interface ConsumerOwner {
+/** The client or group member that created a consumer. */
+export interface ConsumerOwner {
   readonly group?: GroupHooks;
-  readonly table?: TableHooks;
   /** Replaces the option `filter`, for conditions that the option cannot express. */
   readonly filter?: EncodedFilter;
   onClosed?(): void;
-}
-
-/** Makes a consumer read for a table or a stream. On a node that does not support latest values, it then reads every record. */
-interface TableHooks {
-  /** Called before the push moves any position. `delayMs` is how long ago the node sent it. */
-  onPushStart(push: Push, delayMs: number): void;
-  /** Called when the loop has finished with the last batch of the push. */
-  onPushEnd(push: Push): void;
-}
-
-/** Makes a consumer read for a group member. It starts without partitions, and the member adds and removes them. */
-export interface GroupHooks {
-  /** The topics that may be added. Undefined if any may. */
-  readonly topics: readonly string[] | undefined;
-  /** Awaited before a batch is returned, whole or record by record. If it removes the partition, the batch is dropped. */
-  admit(batch: DecodedBatch): Promise<void>;
-  /** Called just before the partition's position moves past a returned record, or past a batch. */
-  onDelivery(partition: PartitionReader, content: BatchRecord | StoredRecords): void;
-  /** Called when the consumer has had to wait for the node, which has let the event loop run. */
-  onWaited(): void;
-  /** Receives the retriable errors that would otherwise be thrown from the loop. */
-  onError(error: MillraceError): void;
 }
 
 /**
@@ -72,19 +38,13 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #context: Context;
   readonly #settings: ConsumerSettings;
   readonly #owner: ConsumerOwner;
-  readonly #inbox = new Inbox();
-  readonly #stopListening: () => void;
+  readonly #source: BatchSource;
   /** The filter of the topics that do not have their own. */
   #filter: EncodedFilter | undefined;
-  #readers: TopicReader[] = [];
   /** Resolves once the subscriptions of the previous assignment have ended. */
   #previousUnsubscribed: Promise<void> = Promise.resolve();
-  #pushReader: PushReader | undefined;
   #removeAbortListener: () => void = () => undefined;
   #isClosed = false;
-  readonly #closing = new AbortController();
-  #isStarted = false;
-  #connectionError: Error | undefined;
   /** The batch currently being returned record by record, and the function that reads its next record. */
   #current: DecodedBatch | undefined;
   #read: () => BatchRecord | undefined = () => undefined;
@@ -95,8 +55,6 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#settings = consumerSettings(options);
     this.#filter = owner.filter ?? encodeFilter('consumer', options.filter);
     const selections = owner.group ? [] : selectionsOf(options.topics, options, this.#filter);
-    this.#createReaders(selections);
-    this.#stopListening = this.#listen();
     const { signal } = options;
     if (signal !== undefined) {
       signal.addEventListener('abort', this.#stop, { once: true });
@@ -104,16 +62,15 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       // Defer the close so that the caller has the consumer before the close callback runs.
       if (signal.aborted) queueMicrotask(this.#stop);
     }
-    for (const reader of this.#readers) reader.start();
+    this.#source = new BatchSource(context, this.#settings, owner, selections);
   }
 
   /**
    * Resolves once every topic has been subscribed for the first time. From then on, a start position of `end` refers to a
    * fixed offset. Rejects if a topic may not be read, or has not appeared after 15 s. Another call then tries again.
    */
-  async ready(): Promise<void> {
-    await Promise.all(this.#readers.map((reader) => reader.ready()));
-    if (this.#connectionError !== undefined) throw this.#connectionError;
+  ready(): Promise<void> {
+    return this.#source.ready();
   }
 
   /**
@@ -124,10 +81,10 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     checkOptions('assign', options, assignShape);
     const selections = selectionsOf(topics, options, this.#filter);
     if (this.#isClosed) throw closedError('the consumer');
-    this.#awaitUnsubscribe(this.#closeReaders());
-    this.#discardBuffered();
-    this.#createReaders(selections);
-    const readers = this.#readers;
+    this.#unsubscribe(this.#source.readers);
+    this.#current = undefined;
+    this.#source.select(selections);
+    const { readers } = this.#source;
     this.#previousUnsubscribed.then(() => {
       for (const reader of readers) reader.start();
     });
@@ -142,7 +99,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     if (this.#isClosed) throw closedError('the consumer');
     if (topic === undefined) this.#filter = encoded;
     else checkTopicName('setFilter', topic);
-    for (const reader of topic === undefined ? this.#readers : [this.#getReader(topic)]) reader.setFilter(encoded);
+    for (const reader of topic === undefined ? this.#source.readers : [this.#getReader(topic)]) reader.setFilter(encoded);
   }
 
   /**
@@ -150,7 +107,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * positions may lag by 30 s. The node may not have seen the newest records yet, so repeat the call while you wait for an offset.
    */
   requestProgress(): void {
-    for (const reader of this.#readers) reader.requestProgress();
+    for (const reader of this.#source.readers) reader.requestProgress();
   }
 
   /** @internal Only a member of a group has `run`. This explains that to callers without a compiler. */
@@ -170,20 +127,22 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     const reader = this.#getReader(partition.topic);
     reader.remove(partition);
     if ([...reader.partitions.values()].some(({ isRemoved }) => !isRemoved)) return;
-    this.#readers = this.#readers.filter((other) => other !== reader);
-    this.#awaitUnsubscribe(reader.close());
+    this.#source.setReaders(this.#source.readers.filter((other) => other !== reader));
+    this.#unsubscribe([reader]);
   }
 
   #addReader(topic: string): TopicReader {
+    const { readers } = this.#source;
     const selection: Selection = { topic, partitions: new Map(), from: 'beginning', positions: new Map() };
-    const reader = this.#createReader(selection, this.#owner.group?.topics?.length ?? this.#readers.length + 1);
-    this.#readers.push(reader);
+    const reader = this.#source.createReader(selection, this.#owner.group?.topics?.length ?? readers.length + 1);
+    this.#source.setReaders([...readers, reader]);
     this.#previousUnsubscribed.then(() => reader.start());
     return reader;
   }
 
-  #awaitUnsubscribe(unsubscribed: Promise<void>): void {
-    this.#previousUnsubscribed = this.#previousUnsubscribed.then(() => unsubscribed);
+  #unsubscribe(readers: readonly TopicReader[]): void {
+    const closing = readers.map((reader) => reader.close());
+    this.#previousUnsubscribed = Promise.all([this.#previousUnsubscribed, ...closing]).then(() => undefined);
   }
 
   /** Moves a partition to a new position and discards its buffered records. */
@@ -235,7 +194,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #mapPartitions<T>(read: (partition: PartitionReader) => T | undefined): ReadonlyMap<string, ReadonlyMap<number, T>> {
-    const rows = this.#readers.map(({ selection, partitions }) => {
+    const rows = this.#source.readers.map(({ selection, partitions }) => {
       const values = [...partitions.values()].flatMap((partition) => {
         const value = read(partition);
         return value === undefined ? [] : [[partition.partition, value] as const];
@@ -249,13 +208,10 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#closing.abort();
     this.#owner.onClosed?.();
     this.#removeAbortListener();
-    this.#stopListening();
-    this.#discardBuffered();
-    this.#inbox.notify();
-    await this.#closeReaders();
+    this.#current = undefined;
+    await Promise.all([this.#previousUnsubscribed, this.#source.close()]);
   }
 
   /**
@@ -291,7 +247,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return this.#iterator(async () => {
       let current = this.#takeRemainder();
       while (current === undefined || current.partition.generation !== current.generation) {
-        current = await this.#nextBatch();
+        current = await this.#source.next();
         if (current === undefined) return { done: true, value: undefined };
       }
       this.#owner.group?.onDelivery(current.partition, current.records);
@@ -321,7 +277,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   async #nextFromNewBatch(): Promise<IteratorResult<ConsumerRecord<Key, Value>, undefined>> {
     for (;;) {
-      const current = await this.#nextBatch();
+      const current = await this.#source.next();
       if (current === undefined) return { done: true, value: undefined };
       this.#current = current;
       this.#read = current.records.reader();
@@ -361,96 +317,8 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return records.isEmpty ? undefined : { ...current, records };
   }
 
-  /** Returns the next non-empty batch, or undefined when consumption has ended. */
-  async #nextBatch(): Promise<DecodedBatch | undefined> {
-    for (;;) {
-      if (this.#isClosed) return undefined;
-      const pushReader = this.#pushReader;
-      // Wait for all subscriptions before the first record, so that positions taken after it cover all partitions.
-      if (!this.#isStarted) {
-        await Promise.all(this.#readers.map(({ started }) => started));
-        this.#isStarted = true;
-      } else if (pushReader === undefined) {
-        if (!(await this.#advance())) return undefined;
-      } else if (pushReader.isExhausted) {
-        this.#pushReader = undefined;
-        pushReader.release();
-        this.#owner.table?.onPushEnd(pushReader.push);
-      } else {
-        const current = await pushReader.next(this.#settings.onSkip, this.#prepare).catch(this.#handleReadError);
-        if (current === undefined) continue;
-        if (this.#owner.group) await this.#owner.group.admit(current);
-        // The consumer may have been closed or reassigned meanwhile.
-        if (this.#pushReader === pushReader) return current;
-      }
-    }
-  }
-
-  readonly #prepare = (records: StoredRecords) => records.prepare(this.#settings, this.#closing.signal);
-
-  /** The push reader keeps a batch that could not be prepared. A group member tries it again by itself. */
-  readonly #handleReadError = async (error: MillraceError): Promise<undefined> => {
-    const { group } = this.#owner;
-    if (this.#isClosed) return;
-    if (!group || !error.retriable) throw error;
-    group.onError(error);
-    await sleep(this.#context.clock, prepareRetryMs);
-  };
-
-  /** Processes the next inbox item, or waits for one. Returns false if nothing more will arrive. */
-  async #advance(): Promise<boolean> {
-    for (const reader of this.#readers) reader.resumeAfterError();
-    const { group } = this.#owner;
-    const item = this.#inbox.take();
-    if (item === undefined) {
-      if (this.#connectionError !== undefined) throw this.#connectionError;
-      if (!group && this.#readers.every(({ isFinished }) => isFinished)) return false;
-      await this.#inbox.waitForItem();
-      group?.onWaited();
-    } else if (item.kind === 'push') {
-      this.#pushReader = new PushReader(item, this.#context);
-      this.#owner.table?.onPushStart(item.push, this.#context.clock.monotonicMs() - item.sentMs);
-    } else if (item.onReached()) {
-      if (item.kind === 'event') this.#settings.onEvent(item.event);
-      else if (group && item.error.retriable) group.onError(item.error);
-      else throw item.error;
-    }
-    return true;
-  }
-
-  #createReaders(selections: readonly Selection[]): void {
-    this.#readers = selections.map((selection) => this.#createReader(selection, selections.length));
-    this.#isStarted = selections.length === 0;
-  }
-
-  #createReader(selection: Selection, topicsCount: number): TopicReader {
-    const { isolation, maxBufferedBytes, sampleMs, latestValues: latest } = this.#settings;
-    const window = Math.max(windowMin, Math.floor(maxBufferedBytes / topicsCount));
-    const latestValues = latest && { ...latest, isOptional: this.#owner.table !== undefined };
-    return new TopicReader({ ...selection, isolation, sampleMs, latestValues }, window, this.#context, this.#inbox);
-  }
-
-  #listen(): () => void {
-    return this.#context.connection.listen({
-      onOpen: () => this.#sync(),
-      onLost: () => {
-        for (const reader of this.#readers) reader.handleConnectionLost();
-      },
-      onEnd: (error) => {
-        this.#connectionError = error;
-        for (const reader of this.#readers) reader.close();
-        this.#inbox.notify();
-      },
-    });
-  }
-
-  /** Resolves once the server has ended all subscriptions. */
-  async #closeReaders(): Promise<void> {
-    await Promise.all([this.#previousUnsubscribed, ...this.#readers.map((reader) => reader.close())]);
-  }
-
   #findReader(topic: string): TopicReader | undefined {
-    return this.#readers.find(({ selection }) => selection.topic === topic);
+    return this.#source.readers.find(({ selection }) => selection.topic === topic);
   }
 
   #getReader(topic: string): TopicReader {
@@ -460,18 +328,5 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return reader;
   }
 
-  #sync(): void {
-    for (const reader of this.#readers) reader.sync();
-  }
-
-  #discardBuffered(): void {
-    this.#current = undefined;
-    this.#pushReader = undefined;
-  }
-
-  readonly #stop = (): void => {
-    this.close().catch((error: MillraceError) => {
-      this.#connectionError = error;
-    });
-  };
+  readonly #stop = (): void => void this.close();
 }

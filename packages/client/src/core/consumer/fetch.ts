@@ -37,7 +37,6 @@ const waitMsMax = 60_000;
 /** Fetches records from one offset with a single request, retrying on retriable errors. */
 export async function fetchOnce<Key, Value>(
   context: Context,
-  timeoutMs: number,
   options: FetchOptions<Key, Value>,
 ): Promise<FetchResult<Key, Value>> {
   checkOptions('fetch', options, fetchShape);
@@ -58,7 +57,7 @@ export async function fetchOnce<Key, Value>(
     isolation: wireIsolation(options),
   };
   signal?.throwIfAborted();
-  const promise = withRetries(context, timeoutMs + waitMs, (ms) => {
+  const promise = withRetries(context, context.requestTimeoutMs + waitMs, (ms) => {
     signal?.throwIfAborted();
     return context.recentTopics.request(topic, () => context.connection.call({ fetch }, 'fetch', ms));
   });

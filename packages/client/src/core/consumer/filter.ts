@@ -1,6 +1,17 @@
 import type { RecordFilter as WireFilter } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { anObject, arrayOf, checkArgument, checkOptions, objectOf, rule, type Shape } from '../arguments.js';
+import {
+  anObject,
+  arrayOf,
+  checkArgument,
+  checkOptions,
+  checkRange,
+  objectOf,
+  rule,
+  type Shape,
+  timerMsMax,
+} from '../arguments.js';
+import { encodeUtf8 } from '../serde.js';
 
 /** Strings are compared as UTF-8. */
 export interface KeyFilter {
@@ -20,11 +31,9 @@ export const aKey = rule('a string or bytes', (value) => typeof value === 'strin
 const aKeyList = arrayOf('strings or bytes', aKey);
 const filterShape: Shape<RecordFilter> = { keys: aKeyList, keyPrefixes: aKeyList, headers: objectOf(aKey) };
 
-const encoder = new TextEncoder();
-
 /** Bytes are copied, because a request may be sent again long after the call. */
 export const bytesOf = (value: string | Uint8Array): Uint8Array =>
-  typeof value === 'string' ? encoder.encode(value) : new Uint8Array(value);
+  typeof value === 'string' ? encodeUtf8(value) : new Uint8Array(value);
 
 /** Checks the form of a filter, and returns undefined if it has no conditions. The node checks its size. */
 export function encodeFilter(method: string, filter: RecordFilter | undefined): EncodedFilter | undefined {
@@ -36,3 +45,8 @@ export function encodeFilter(method: string, filter: RecordFilter | undefined): 
   if (keys === undefined && keyPrefixes === undefined) return headers.length === 0 ? undefined : { headers };
   return { keys: { keys: keys?.map(bytesOf) ?? [], prefixes: keyPrefixes?.map(bytesOf) ?? [] }, headers };
 }
+
+/** This only checks that the interval fits the protocol's field. The node enforces a lower limit. */
+export const latestValuesEvery = (intervalMs = 0) => ({
+  intervalMs: Math.ceil(checkRange('intervalMs', intervalMs, 0, timerMsMax)),
+});

@@ -17,7 +17,6 @@ const getShape: Shape<GetOptions<unknown, unknown>> = {
 /** Asks the node for the latest committed record with this key. Retries temporary errors until the timeout. */
 export async function getRecord<Key, Value>(
   context: Context,
-  timeoutMs: number,
   { topic, key }: { readonly topic: string; readonly key: string | Uint8Array },
   options: GetOptions<Key, Value>,
 ): Promise<ConsumerRecord<Key, Value> | undefined> {
@@ -26,7 +25,7 @@ export async function getRecord<Key, Value>(
   checkOptions('get', options, getShape);
   const { signal } = options;
   const body = { getRecord: { topic, key: bytesOf(key) } };
-  const reply = withRetries(context, timeoutMs, (ms) => {
+  const reply = withRetries(context, context.requestTimeoutMs, (ms) => {
     signal?.throwIfAborted();
     return context.recentTopics.request(topic, () => context.connection.call(body, 'getRecord', ms));
   });

@@ -14,5 +14,5 @@ test('a push that has been taken is freed while later ones are still queued', as
   // A WeakRef keeps its target until the current job ends.
   await setImmediate();
   runInNewContext('gc')();
-  expect([taken.deref(), inbox.size]).toEqual([undefined, 10]);
+  expect([taken.deref(), inbox.queued().length]).toEqual([undefined, 1]);
 });

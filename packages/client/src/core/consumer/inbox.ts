@@ -31,17 +31,10 @@ export class Inbox {
   /** The slots before `#head` are cleared. A push can hold a megabyte, and with a backlog the queue is never empty. */
   #items: (InboxItem | undefined)[] = [];
   #head = 0;
-  #size = 0;
-  #wake: (() => void) | undefined;
-
-  /** Total size of the queued batches, in bytes. */
-  get size(): number {
-    return this.#size;
-  }
+  readonly #waiters: (() => void)[] = [];
 
   put(item: InboxItem): void {
     this.#items.push(item);
-    if (item.kind === 'push') this.#size += item.push.batches.length;
     this.notify();
   }
 
@@ -53,36 +46,25 @@ export class Inbox {
       this.#items = this.#items.slice(this.#head);
       this.#head = 0;
     }
-    if (item.kind === 'push') this.#size -= item.push.batches.length;
     return item;
   }
 
-  /** Iterates over the queued items, oldest first. */
-  *queued(): Generator<InboxItem, void> {
-    for (let index = this.#head; index < this.#items.length; index++) yield this.#items[index] as InboxItem;
+  /** The queued items, oldest first. */
+  queued(): InboxItem[] {
+    return this.#items.slice(this.#head) as InboxItem[];
   }
 
   removeOwnedBy(owner: ItemOwner): void {
-    const kept = [...this.queued()].filter((item) => item.owner !== owner);
-    this.#items = kept;
+    this.#items = this.queued().filter((item) => item.owner !== owner);
     this.#head = 0;
-    this.#size = kept.reduce((sum, item) => sum + (item.kind === 'push' ? item.push.batches.length : 0), 0);
   }
 
   /** Resolves when an item is added or `notify` is called. */
   waitForItem(): Promise<void> {
-    return new Promise((resolve) => {
-      const previous = this.#wake;
-      this.#wake = () => {
-        previous?.();
-        resolve();
-      };
-    });
+    return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
   notify(): void {
-    const wake = this.#wake;
-    this.#wake = undefined;
-    wake?.();
+    while (this.#waiters.length > 0) this.#waiters.shift()?.();
   }
 }

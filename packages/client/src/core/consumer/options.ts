@@ -13,14 +13,15 @@ import {
   required,
   rule,
   type Shape,
-  timerMsMax,
 } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
 import { type Deserializer, deserializersOf } from '../serde.js';
+import { defaultMaxBufferedBytes } from './batch-source.js';
 import type { ConsumerEvent, Skip } from './events.js';
-import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
+import { type EncodedFilter, encodeFilter, latestValuesEvery, type RecordFilter } from './filter.js';
 import { type IsolationOption, isolationShape } from './isolation.js';
 import { decodeToken, type Position, type StartPosition, startAt } from './positions.js';
+import { Sampler } from './sampler.js';
 
 export interface TopicSelection {
   readonly topic: string;
@@ -95,7 +96,7 @@ const aTopic = rule('a name or { topic, partitions, from }', (value) => typeof v
 export interface Selection {
   readonly topic: string;
   /** The start position of each selected partition. Undefined selects all partitions. */
-  readonly partitions: ReadonlyMap<number, StartPosition> | undefined;
+  readonly partitions?: ReadonlyMap<number, StartPosition> | undefined;
   readonly from: StartPosition;
   /** Positions and unresolved seeks restored from the resume token. */
   readonly positions: ReadonlyMap<number, Position | StartPosition>;
@@ -107,9 +108,11 @@ export interface ConsumerSettings extends IsolationOption {
   readonly value: Deserializer<unknown>;
   readonly maxBufferedBytes: number;
   readonly latestValues: { readonly intervalMs: number } | undefined;
-  readonly sampleMs: number | undefined;
+  readonly sampleMs?: number | undefined;
+  /** With `sampleMs`, this creates the sampler for a partition whose history ends at `end`. */
+  readonly createSampler?: ((end: number) => Sampler) | undefined;
   readonly onEvent: (event: ConsumerEvent) => void;
-  readonly onSkip: ((skip: Skip) => void) | undefined;
+  readonly onSkip?: ((skip: Skip) => void) | undefined;
 }
 
 export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value>): ConsumerSettings {
@@ -119,9 +122,10 @@ export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value
   if (sampleMs && options.latestValues) throw invalidArgument('consumer: sampleMs cannot be combined with latestValues');
   return {
     ...deserializersOf(options),
-    maxBufferedBytes: checkRange('maxBufferedBytes', options.maxBufferedBytes ?? 4 * 1024 * 1024, 1, 2 ** 31),
+    maxBufferedBytes: checkRange('maxBufferedBytes', options.maxBufferedBytes ?? defaultMaxBufferedBytes, 1, 2 ** 31),
     latestValues: latestValuesOf(options.latestValues),
     sampleMs,
+    createSampler: sampleMs === undefined ? undefined : (end) => new Sampler(sampleMs, end),
     onEvent: options.onEvent ?? (() => undefined),
     onSkip: options.onSkip,
     isolation: options.isolation,
@@ -132,8 +136,7 @@ function latestValuesOf(option: ConsumerOptions<unknown, unknown>['latestValues'
   if (!option) return undefined;
   if (option === true) return { intervalMs: 0 };
   checkOptions('consumer: latestValues', option, { intervalMs: aNumber });
-  // This only checks that the value fits the protocol's field. The node enforces a lower limit.
-  return { intervalMs: Math.ceil(checkRange('intervalMs', option.intervalMs ?? 0, 0, timerMsMax)) };
+  return latestValuesEvery(option.intervalMs);
 }
 
 export function selectionsOf(

@@ -1,31 +1,27 @@
 import { unlessAborted } from '@millrace/common/async';
 import { type Context, withRetries } from '../context.js';
 import { ProtocolError, UnknownTopicError } from '../errors.js';
-import type { Lookups } from '../lookups.js';
+import { listOffsets } from '../lookups.js';
 import type { ConsumerRecord } from './batch.js';
 import { type FetchResult, fetchOnce } from './fetch.js';
 import { isPosition, type Position, type StartPosition } from './positions.js';
-import type { FetchOptions, RangeOptions } from './read-options.js';
+import { checkRangeOptions, type FetchOptions, type RangeOptions } from './read-options.js';
 
-export function readPartition<Key, Value>(
-  context: Context,
-  timeoutMs: number,
-  lookups: Lookups,
-  options: RangeOptions<Key, Value>,
-) {
+export function readPartition<Key, Value>(context: Context, options: RangeOptions<Key, Value>) {
+  checkRangeOptions(options);
   const { topic, partition, isolation, signal } = options;
   const offsetOf = async (from: StartPosition) => {
     signal?.throwIfAborted();
-    const [found] = await lookups.listOffsets(topic, from, [partition], { isolation });
+    const [found] = await listOffsets(context, topic, from, [partition], { isolation });
     if (found === undefined)
       throw new ProtocolError('unexpected-reply', `the response contains no offset for ${topic}-${partition}`);
     if (found.error !== undefined) throw found.error;
     return found.offset;
   };
   return readRange(options, {
-    fetch: (one) => fetchOnce(context, timeoutMs, one),
+    fetch: (one) => fetchOnce(context, one),
     // An election can take longer than the node waits for it.
-    offsetOf: (from) => withRetries(context, timeoutMs, () => offsetOf(from)),
+    offsetOf: (from) => withRetries(context, context.requestTimeoutMs, () => offsetOf(from)),
   });
 }
 

@@ -7,22 +7,17 @@ import { fromWireError, type MillraceError, toMillraceError } from '../errors.js
 import type { ConsumerEvent } from './events.js';
 import type { EncodedFilter } from './filter.js';
 import type { Inbox } from './inbox.js';
-import { type IsolationOption, wireIsolation } from './isolation.js';
+import { wireIsolation } from './isolation.js';
 import { LatestCredit } from './latest-credit.js';
-import type { Selection } from './options.js';
+import type { ConsumerSettings, Selection } from './options.js';
 import { PartitionReader } from './partition-reader.js';
 import { PausedPartitions } from './pauses.js';
 import { type Position, type StartPosition, startAt, wirePosition } from './positions.js';
-import { Sampler } from './sampler.js';
 
 /** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
 const retryTimeoutMs = 15_000;
 
-interface ReaderSelection extends Selection, IsolationOption {
-  readonly sampleMs: number | undefined;
-  /** With `isOptional`, a node that does not support latest values sends every record instead. */
-  readonly latestValues: { readonly intervalMs: number; readonly isOptional: boolean } | undefined;
-}
+type ReaderSelection = Selection & Pick<ConsumerSettings, 'isolation' | 'latestValues' | 'sampleMs' | 'createSampler'>;
 
 /**
  * Manages a consumer's subscription to one topic. The subscription is replaced after every reconnect, seek, pause, resume or
@@ -54,8 +49,7 @@ export class TopicReader {
   #skipsSampling = false;
   #isSyncing = false;
   #running: Promise<void> = Promise.resolve();
-  readonly #closing: Promise<void>;
-  #resolveClosing: () => void = () => undefined;
+  readonly #closing = deferred();
   #needsSync = false;
   #isStarted = false;
   /** An error was delivered to the application, and the affected partitions are not subscribed. */
@@ -79,13 +73,8 @@ export class TopicReader {
     this.#context = context;
     this.#inbox = inbox;
     this.#filter = selection.filter;
-    this.#closing = new Promise((resolve) => {
-      this.#resolveClosing = resolve;
-    });
-    const starts = selection.partitions ?? new Map<number, StartPosition>();
-    for (const partition of new Set([...starts.keys(), ...selection.positions.keys()])) {
-      if (selection.partitions !== undefined && !starts.has(partition)) continue;
-      const at = selection.positions.get(partition) ?? starts.get(partition) ?? selection.from;
+    for (const [partition, start] of selection.partitions ?? selection.positions) {
+      const at = selection.positions.get(partition) ?? start;
       this.partitions.set(partition, new PartitionReader(selection.topic, partition, at));
     }
   }
@@ -235,7 +224,7 @@ export class TopicReader {
       this.#isDeleted = true;
       this.#forgetSubscription();
       this.#started.resolve();
-      this.#queueEvent({ type: 'topic-deleted', topic, partition: number }, () => true);
+      this.#queueEvent({ type: 'topic-deleted', topic, partition: number });
       return;
     }
     const partition = this.partitions.get(number);
@@ -279,7 +268,7 @@ export class TopicReader {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#started.resolve();
-    this.#resolveClosing();
+    this.#closing.resolve();
     this.#inbox.removeOwnedBy(this);
     // Wait for a subscribe in flight so that it can be ended too.
     await this.#running;
@@ -339,9 +328,8 @@ export class TopicReader {
     const isAll = this.selection.partitions === undefined && (isPositionLookup || this.#pauses.isEmpty);
     if (wanted.length === 0 && !isAll) return;
     const { connection, subscriptions } = this.#context;
-    const { topic, latestValues: latest } = this.selection;
+    const { topic, latestValues } = this.selection;
     const filter = this.#filter;
-    const latestValues = latest && (connection.hasFilters || !latest.isOptional) ? { intervalMs: latest.intervalMs } : undefined;
     const sampleMs = this.#needsHistory && !this.#skipsSampling ? this.selection.sampleMs : undefined;
     const { id: subscriptionId, isTagged } = subscriptions.add(topic, this, (filter ?? latestValues ?? sampleMs) !== undefined);
     const freeSize = Math.max(1, this.#effectiveWindow - this.#bufferedSize);
@@ -408,7 +396,7 @@ export class TopicReader {
     this.#hasPositions = true;
     this.#startError = undefined;
     this.#addTopicId(topicId);
-    const { sampleMs, isolation } = this.selection;
+    const { createSampler, isolation } = this.selection;
     for (const { partition: number, offset, highWatermark, lastStableOffset } of partitions) {
       // The partition may have been added while there was no subscription.
       if (hadPositions) this.#handlePartitionAdded(number, offset, topicId);
@@ -419,10 +407,9 @@ export class TopicReader {
       if (partition.isStale) continue;
       partition.received ??= { topicId, offset, leaderEpoch: undefined };
       partition.delivered ??= partition.received;
-      if (sampleMs === undefined) continue;
       const end = isolation === 'read_uncommitted' ? highWatermark : lastStableOffset;
-      partition.sampler ??= new Sampler(sampleMs, end);
-      partition.sampler.handleSubscribed(offset, isSampled ? end : 0);
+      partition.sampler ??= createSampler?.(end);
+      partition.sampler?.handleSubscribed(offset, isSampled ? end : 0);
     }
     this.#context.observe('consumer.subscribe', { topic: this.selection.topic, partitions: partitions.length });
   }
@@ -448,7 +435,7 @@ export class TopicReader {
     }
     this.#needsSync = true;
     const pause = sleep(clock, retryDelayMs(this.#context, failure, this.#attempts++));
-    await Promise.race([pause, this.#closing]);
+    await Promise.race([pause, this.#closing.promise]);
   }
 
   /**
@@ -469,7 +456,7 @@ export class TopicReader {
     );
     for (const { partition } of removed) {
       this.partitions.delete(partition);
-      this.#queueEvent({ type: 'partition-removed', topic, partition }, () => true);
+      this.#queueEvent({ type: 'partition-removed', topic, partition });
     }
     return removed.length > 0;
   }
@@ -480,56 +467,33 @@ export class TopicReader {
     this.#addTopicId(topicId);
     const partition = new PartitionReader(this.selection.topic, number, { topicId, offset, leaderEpoch: undefined });
     this.partitions.set(number, partition);
-    const { sampleMs } = this.selection;
     // All records of a new partition are live.
-    if (sampleMs !== undefined) partition.sampler = new Sampler(sampleMs, 0);
-    this.#queueEvent({ type: 'partition-added', topic: this.selection.topic, partition: number, offset }, () => true);
+    partition.sampler = this.selection.createSampler?.(0);
+    this.#queueEvent({ type: 'partition-added', topic: this.selection.topic, partition: number, offset });
   }
 
   /** Handles an event by which the server resumes from a different position than the reader's. */
   #handlePositionChange(reader: PartitionReader, event: SubscriptionEvent): void {
     const { topic, partition } = reader;
-    switch (event.what) {
-      case 'offsetOutOfRange': {
-        const { requestedOffset, offset } = event.offsetOutOfRange;
-        this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
-          type: 'offset-out-of-range',
-          topic,
-          partition,
-          requestedOffset: requestedOffset,
-          offset,
-        });
-        return;
-      }
-      case 'truncated': {
-        const { requestedOffset, offset } = event.truncated;
-        // If the truncated pushes were all discarded, the next subscription starts before them.
-        if (reader.sampler && offset > (reader.received?.offset ?? offset)) return;
-        this.#truncateBuffered(reader, offset);
-        this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
-          type: 'truncated',
-          topic,
-          partition,
-          requestedOffset: requestedOffset,
-          offset,
-        });
-        return;
-      }
-      case 'recreated': {
-        const { newTopicId, offset } = event.recreated;
-        const topicId = topicIdOf(newTopicId);
-        if (topicId === undefined) return;
-        this.#addTopicId(topicId);
-        this.#resumeAt(reader, topicId, offset, { type: 'topic-recreated', topic, partition, topicId, offset });
-        return;
-      }
-      default:
-        return;
+    const topicId = topicIdOf(event.what === 'recreated' ? event.recreated.newTopicId : event.topicId);
+    if (topicId === undefined) return;
+    if (event.what === 'offsetOutOfRange') {
+      const { requestedOffset, offset } = event.offsetOutOfRange;
+      this.#resumeAt(reader, topicId, { type: 'offset-out-of-range', topic, partition, requestedOffset, offset });
+    } else if (event.what === 'truncated') {
+      const { requestedOffset, offset } = event.truncated;
+      // If the truncated pushes were all discarded, the next subscription starts before them.
+      if (reader.sampler && offset > (reader.received?.offset ?? offset)) return;
+      this.#truncateBuffered(reader, offset);
+      this.#resumeAt(reader, topicId, { type: 'truncated', topic, partition, requestedOffset, offset });
+    } else if (event.what === 'recreated') {
+      this.#addTopicId(topicId);
+      this.#resumeAt(reader, topicId, { type: 'topic-recreated', topic, partition, topicId, offset: event.recreated.offset });
     }
   }
 
-  #resumeAt(reader: PartitionReader, topicId: TopicId | undefined, offset: number, event: ConsumerEvent): void {
-    if (topicId === undefined) return;
+  #resumeAt(reader: PartitionReader, topicId: TopicId, event: ConsumerEvent & { readonly offset: number }): void {
+    const { offset } = event;
     const position: Position = { topicId, offset, leaderEpoch: undefined };
     reader.received = position;
     if (event.type !== 'truncated') reader.epochs = [];
@@ -564,7 +528,7 @@ export class TopicReader {
       this.#queueError(fromWireError(wire, `${topic}-${partition}`), () => reader.generation === generation);
       return;
     }
-    this.#queueEvent({ type: 'partition-failed', topic, partition, error }, () => true);
+    this.#queueEvent({ type: 'partition-failed', topic, partition, error });
     sleep(this.#context.clock, retryDelayMs(this.#context, error, this.#attempts++)).then(() => this.sync());
   }
 
@@ -581,7 +545,7 @@ export class TopicReader {
     this.#inbox.put({ kind: 'failure', owner: this, error, onReached });
   }
 
-  #queueEvent(event: ConsumerEvent, onReached: () => boolean): void {
+  #queueEvent(event: ConsumerEvent, onReached = () => true): void {
     this.#inbox.put({ kind: 'event', owner: this, event, onReached });
   }
 }

@@ -11,8 +11,7 @@ import { PausedPartitions } from '../consumer/pauses.js';
 import { checkPosition, isPosition, type Position, type Positions, type StartPosition } from '../consumer/positions.js';
 import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { Context } from '../context.js';
-import { closedError, commitFailed, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
-import type { Lookups } from '../lookups.js';
+import { closedError, commitFailed, invalidArgument, type MillraceError, notAssigned, toMillraceError } from '../errors.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
@@ -24,7 +23,6 @@ import {
   concurrencyMax,
   type GroupConsumerOptions,
   type GroupSettings,
-  notAssigned,
   type RunOptions,
   runShape,
   splitGroupOptions,
@@ -44,11 +42,6 @@ export interface PartitionLag extends TopicPartition {
 
 /** With a short session timeout, work starts only with this much of the lease left, because it may block the event loop. */
 const leaseFractionMin = 0.6;
-
-export interface GroupPorts {
-  readonly context: Context;
-  readonly lookups: Lookups;
-}
 
 /**
  * A member of a consumer group. Iterate over it with `for await`, or call `run`.
@@ -78,14 +71,14 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #failure: { readonly error: unknown } | undefined;
 
   /** Internal. Use `Client.consumer`. */
-  constructor(options: GroupConsumerOptions<Key, Value>, { context, lookups }: GroupPorts, onClosed: () => void) {
+  constructor(options: GroupConsumerOptions<Key, Value>, context: Context, onClosed: () => void) {
     const [settings, reading] = splitGroupOptions(options);
     const onFailed = (error: unknown) => this.#fail(error);
     const onError = (error: unknown) => invokeCallback(settings.onError, toMillraceError(error));
     this.#context = context;
     this.#settings = settings;
     this.#maxBufferedBytes = consumerSettings(reading).maxBufferedBytes;
-    this.#offsets = new OffsetLookup(context, lookups, settings.group, { isolation: options.isolation });
+    this.#offsets = new OffsetLookup(context, settings.group, { isolation: options.isolation });
     this.#stuckHandlers = new StuckHandlers({
       clock: context.clock,
       maxPollIntervalMs: settings.maxPollIntervalMs,

@@ -3,7 +3,7 @@ import type { IsolationOption } from '../consumer/isolation.js';
 import type { Position, StartPosition } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { ProtocolError } from '../errors.js';
-import type { Lookups } from '../lookups.js';
+import { listOffsets } from '../lookups.js';
 import { fetchStableOffsets } from '../transaction/offsets.js';
 import type { OwnedPartition } from './owned-partition.js';
 
@@ -12,13 +12,11 @@ const fetchTimeoutMs = 30_000;
 /** Looks up the offsets of a member's partitions, with one request per topic at most. */
 export class OffsetLookup {
   readonly #context: Context;
-  readonly #lookups: Lookups;
   readonly #group: string;
   readonly #isolation: IsolationOption;
 
-  constructor(context: Context, lookups: Lookups, group: string, isolation: IsolationOption) {
+  constructor(context: Context, group: string, isolation: IsolationOption) {
     this.#context = context;
-    this.#lookups = lookups;
     this.#group = group;
     this.#isolation = isolation;
   }
@@ -44,7 +42,7 @@ export class OffsetLookup {
     onOffset: (partition: OwnedPartition, offset: number) => void,
   ): Promise<void> {
     const lookups = byTopic(partitions).map(async ([topic, list]) => {
-      const listed = await this.#lookups.listOffsets(topic, from, numbersOf(list), this.#isolation);
+      const listed = await listOffsets(this.#context, topic, from, numbersOf(list), this.#isolation);
       const offsets = new Map(listed.flatMap(({ partition, offset, error }) => (error ? [] : [[partition, offset]])));
       for (const owned of list) {
         const offset = offsets.get(owned.partition);

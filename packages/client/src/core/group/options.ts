@@ -1,4 +1,3 @@
-import { partitionKey } from '@millrace/protocol/ids';
 import { sessionTimeouts } from '@millrace/protocol/services';
 import {
   aBoolean,
@@ -9,7 +8,6 @@ import {
   checkOptions,
   checkRange,
   checkTopicName,
-  isPlainObject,
   oneOf,
   partitionNumbers,
   requestTimeoutMsMax,
@@ -119,11 +117,8 @@ export interface GroupSettings extends Omit<GroupOptions, 'topics' | 'delivery'>
   readonly maxPollIntervalMs: number;
 }
 
-/** Whether the options ask for a group. Kafka's `groupId` counts, so that its error can name the right option. */
-export function hasGroupOptions<Key, Value>(options: object): options is GroupConsumerOptions<Key, Value> {
-  return (
-    isPlainObject(options) && Object.keys(options).some((name) => name.startsWith('group') || Object.hasOwn(memberShape, name))
-  );
+export function isMemberOption(name: string): boolean {
+  return Object.hasOwn(memberShape, name);
 }
 
 /** Splits the options into those of the member and those of the consumer that reads its partitions. */
@@ -189,6 +184,3 @@ export function checkPause(
   if (pattern === '' && !topics.includes(topic))
     throw invalidArgument(`${method}: the consumer does not subscribe to '${topic}'`);
 }
-
-export const notAssigned = (topic: string, partition: number) =>
-  invalidArgument(`seek: ${partitionKey({ topic, partition })} is not assigned to this consumer`);

@@ -3,7 +3,14 @@ import { acks, durabilities } from '@millrace/protocol/proto/enums';
 import type { ProduceResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Connection } from '../connection/connection.js';
 import { type Context, retryDelayMs } from '../context.js';
-import { AuthorizationError, errorForName, MillraceError, ProtocolError, toMillraceError } from '../errors.js';
+import {
+  AuthorizationError,
+  errorForName,
+  type MillraceError,
+  ProtocolError,
+  toMillraceError,
+  UnknownTopicError,
+} from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { type Outcome, outcomeOf, outcomeOfError } from './outcome.js';
@@ -127,12 +134,12 @@ export class ProduceDispatcher {
     let retryAt = Number.POSITIVE_INFINITY;
     for (const destination of this.#destinations.values()) {
       while (canSend(destination)) {
-        const { sent, notBefore } = this.#collectBatches(destination, now);
+        const { sent, size, notBefore } = this.#collectBatches(destination, now);
         if (sent.length === 0) {
           retryAt = Math.min(retryAt, notBefore);
           break;
         }
-        this.#send(destination, sent);
+        this.#send(destination, sent, size);
       }
     }
     if (retryAt < Number.POSITIVE_INFINITY) this.#drainAfter(retryAt - now);
@@ -168,7 +175,7 @@ export class ProduceDispatcher {
       waiting.delete(queue);
       this.#updateMembership(queue);
     }
-    return { sent, notBefore };
+    return { sent, size, notBefore };
   }
 
   /** Files a partition under its connection. To change connections, it sends nothing until its in-flight batches have responses. */
@@ -201,11 +208,7 @@ export class ProduceDispatcher {
     this.#cancelDrainTimer = this.#context.clock.after(delayMs, () => this.#drain());
   }
 
-  #send(destination: Destination, sent: readonly RequestBatch[]): void {
-    const size = sent.reduce(
-      (sum, { bytes, queue }) => sum + bytes.length + entryOverhead + queue.topic.length * 3,
-      requestOverhead,
-    );
+  #send(destination: Destination, sent: readonly RequestBatch[], size: number): void {
     destination.bytesInFlight += size;
     const produce = {
       acks: acks[this.#settings.acks],
@@ -223,7 +226,7 @@ export class ProduceDispatcher {
     };
     destination.connection.request({ produce }, 'produce', this.#settings.requestTimeoutMs * 2).then(
       (reply) => onResponse(() => this.#handleResponse(destination, sent, reply)),
-      (error: unknown) => onResponse(() => this.#handleFailure(destination, sent, error)),
+      (error: unknown) => onResponse(() => this.#handleFailure(destination, sent, toMillraceError(error))),
     );
   }
 
@@ -239,14 +242,14 @@ export class ProduceDispatcher {
     );
   }
 
-  #handleFailure(destination: Destination, sent: readonly RequestBatch[], error: unknown): void {
-    if (error instanceof MillraceError && connectionLossCodes.has(error.code)) return;
-    if (error instanceof ProtocolError || (error instanceof MillraceError && error.code === 'timed-out')) {
+  #handleFailure(destination: Destination, sent: readonly RequestBatch[], error: MillraceError): void {
+    if (connectionLossCodes.has(error.code)) return;
+    if (error instanceof ProtocolError || error.code === 'timed-out') {
       // Reconnect. Resending on the new connection determines whether the batches were stored.
       destination.connection.reset(error.message);
       return;
     }
-    const outcome = outcomeOfError(toMillraceError(error));
+    const outcome = outcomeOfError(error);
     this.#applyOutcomes(
       destination,
       sent,
@@ -275,25 +278,13 @@ export class ProduceDispatcher {
       const delay = retryDelayMs(this.#context, outcome.error, queue.attempts++);
       retryAt = outcome.kind === 'retry' ? clock.monotonicMs() + delay : 0;
       observe('producer.retry', { topic: queue.topic, partition: queue.partition, reason: outcome.error.code });
-      if (refreshCodes.has(outcome.error.code)) this.#onUnknownTopic(queue.topic);
+      if (outcome.error instanceof UnknownTopicError) this.#onUnknownTopic(queue.topic);
     }
     // A transaction cannot continue under another producer id, so a sequence error that a retry cannot fix is final.
     const settled = queue.sender.handleResponse(entry, outcome, retryAt);
     const isStuck = this.#transaction !== undefined && queue.sender.needsIdentity;
-    this.#onSettled(
-      queue,
-      isStuck
-        ? [
-            ...settled,
-            ...queue.sender.failAll(
-              errorForName(
-                'out-of-order-sequence',
-                'out of order sequence number: an earlier batch from this producer is missing',
-              ),
-            ),
-          ]
-        : settled,
-    );
+    const failed = isStuck ? queue.sender.failAll(errorForName('out-of-order-sequence', 'an earlier batch failed')) : [];
+    this.#onSettled(queue, [...settled, ...failed]);
     this.#updateMembership(queue);
   }
 
@@ -323,13 +314,10 @@ export class ProduceDispatcher {
    */
   #identityFor(queue: PartitionQueue): Promise<ProducerIdentity> {
     if (queue.hasHadIdentity) return this.#allocate(this.#active.get(queue));
-    if (this.#sharedIdentity === undefined) {
-      const sharedIdentity = this.#allocate();
-      this.#sharedIdentity = sharedIdentity;
-      sharedIdentity.catch(() => {
-        if (this.#sharedIdentity === sharedIdentity) this.#sharedIdentity = undefined;
-      });
-    }
+    this.#sharedIdentity ??= this.#allocate().catch((error: unknown) => {
+      this.#sharedIdentity = undefined;
+      throw error;
+    });
     return this.#sharedIdentity;
   }
 
@@ -348,5 +336,3 @@ function canSend({ connection, bytesInFlight }: Destination): boolean {
   const sizeMax = limits?.produceSizeInFlightMax || Number.POSITIVE_INFINITY;
   return welcome !== undefined && pendingRequestCount < requestsMax && bytesInFlight < sizeMax;
 }
-
-const refreshCodes: ReadonlySet<string> = new Set(['unknown-topic', 'unknown-partition', 'stale-topic-id']);

@@ -1,6 +1,6 @@
 import { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { BatchHeader } from '@millrace/protocol/records/header';
-import { type BatchRecord, iterateRecords, type RecordHeader } from '@millrace/protocol/records/iterate';
+import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';
 import { decodeHeaders } from '../consumer/batch.js';
 import type { MillraceError } from '../errors.js';
 import type { SerializedRecord } from '../serde.js';
@@ -48,10 +48,6 @@ export class OpenBatch implements SentBatch {
 
   get count(): number {
     return this.writer.count;
-  }
-
-  append(timestamp: number, key: Uint8Array | null, value: Uint8Array | null, headers: readonly RecordHeader[]): void {
-    this.writer.append(timestamp, key, value, headers);
   }
 
   /** Returns a promise for the delivery of the most recently appended record. */

@@ -1,7 +1,7 @@
 import type { ErrorName } from '@millrace/protocol/errors';
 import type { ProduceResult } from '@millrace/protocol/proto/generated/messages';
 import type { TopicPartition } from '../consumer/batch.js';
-import { fromTopicError, type MillraceError } from '../errors.js';
+import { fromTopicError, isErrorName, type MillraceError } from '../errors.js';
 
 /** The result of one attempt to send a batch, classified for the sender. */
 export type Outcome =
@@ -18,95 +18,98 @@ export type Outcome =
 /** What an error code implies about whether the batch was stored. Whether to retry comes from the server's retry hint. */
 type StorageEffect = 'stored' | 'not-stored' | 'maybe-stored' | 'sequence-gap' | 'unknown-producer';
 
-const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
-  malformed: 'not-stored',
-  'unsupported-version': 'not-stored',
-  'unexpected-message': 'not-stored',
-  'limit-exceeded': 'not-stored',
+/** The errors after which nothing was stored. As a type, the list adds nothing to a page, and a new error must still be classified. */
+type NotStored =
+  | 'malformed'
+  | 'unsupported-version'
+  | 'unexpected-message'
+  | 'limit-exceeded'
+  | 'shutting-down'
+  | 'invalid-request'
+  | 'overloaded'
+  | 'quota-exceeded'
+  | 'unknown-topic'
+  | 'unknown-partition'
+  | 'topic-exists'
+  | 'invalid-topic'
+  | 'invalid-config'
+  | 'invalid-partitions'
+  | 'invalid-replication-factor'
+  | 'invalid-assignment'
+  | 'policy-violation'
+  | 'stale-topic-id'
+  | 'not-leader'
+  | 'deletion-incomplete'
+  | 'corrupt-batch'
+  | 'batch-too-large'
+  | 'invalid-timestamp'
+  | 'producer-fenced'
+  | 'invalid-batch'
+  | 'unsupported-compression'
+  | 'no-transaction'
+  | 'not-enough-replicas'
+  | 'no-controller'
+  | 'leader-not-available'
+  | 'offset-not-available'
+  | 'remote-read-pending'
+  | 'remote-storage-failed'
+  | 'election-not-needed'
+  | 'preferred-leader-not-available'
+  | 'eligible-leaders-not-available'
+  | 'no-reassignment-in-progress'
+  | 'transaction-coordinator-fenced'
+  | 'offset-conflict'
+  | 'read-only-topic'
+  | 'storage-failed'
+  | 'disk-full'
+  | 'offset-out-of-range'
+  | 'durability-unavailable'
+  | 'coordinator-not-available'
+  | 'not-coordinator'
+  | 'coordinator-load-in-progress'
+  | 'concurrent-transactions'
+  | 'invalid-producer-id-mapping'
+  | 'invalid-transaction-timeout'
+  | 'transactional-id-not-found'
+  | 'transaction-abortable'
+  | 'unstable-offset-commit'
+  | 'group-id-not-found'
+  | 'non-empty-group'
+  | 'unknown-member-id'
+  | 'stale-member-epoch'
+  | 'unreleased-instance-id'
+  | 'fenced-instance-id'
+  | 'unsupported-assignor'
+  | 'invalid-regular-expression'
+  | 'group-max-size-reached'
+  | 'inconsistent-group-protocol'
+  | 'invalid-record-state'
+  | 'topic-authorization-failed'
+  | 'group-authorization-failed'
+  | 'cluster-authorization-failed'
+  | 'transactional-id-authorization-failed'
+  | 'security-disabled'
+  | 'authentication-failed'
+  | 'session-ended'
+  | 'too-many-logins'
+  | 'unknown-key'
+  | 'unknown-backup-job'
+  | 'unknown-mirror'
+  | 'unknown-user'
+  | 'user-exists'
+  | 'unacceptable-credential';
+
+const storageEffects: Readonly<Record<Exclude<ErrorName, NotStored>, StorageEffect>> = {
   idle: 'maybe-stored',
-  'shutting-down': 'not-stored',
-  'invalid-request': 'not-stored',
   'timed-out': 'maybe-stored',
   internal: 'maybe-stored',
-  overloaded: 'not-stored',
-  'quota-exceeded': 'not-stored',
-  'unknown-topic': 'not-stored',
-  'unknown-partition': 'not-stored',
-  'topic-exists': 'not-stored',
-  'invalid-topic': 'not-stored',
-  'invalid-config': 'not-stored',
-  'invalid-partitions': 'not-stored',
-  'invalid-replication-factor': 'not-stored',
-  'invalid-assignment': 'not-stored',
-  'policy-violation': 'not-stored',
-  'stale-topic-id': 'not-stored',
-  'not-leader': 'not-stored',
-  'deletion-incomplete': 'not-stored',
-  'corrupt-batch': 'not-stored',
-  'batch-too-large': 'not-stored',
-  'invalid-timestamp': 'not-stored',
   'out-of-order-sequence': 'sequence-gap',
   'unknown-producer': 'unknown-producer',
-  'producer-fenced': 'not-stored',
   'duplicate-sequence': 'stored',
-  'invalid-batch': 'not-stored',
-  'unsupported-compression': 'not-stored',
-  'no-transaction': 'not-stored',
-  'not-enough-replicas': 'not-stored',
-  'no-controller': 'not-stored',
-  'leader-not-available': 'not-stored',
   'leader-changed': 'maybe-stored',
-  'offset-not-available': 'not-stored',
-  'remote-read-pending': 'not-stored',
-  'remote-storage-failed': 'not-stored',
-  'election-not-needed': 'not-stored',
-  'preferred-leader-not-available': 'not-stored',
-  'eligible-leaders-not-available': 'not-stored',
-  'no-reassignment-in-progress': 'not-stored',
   'not-enough-replicas-after-append': 'maybe-stored',
-  'transaction-coordinator-fenced': 'not-stored',
-  'offset-conflict': 'not-stored',
-  'read-only-topic': 'not-stored',
-  'storage-failed': 'not-stored',
-  'disk-full': 'not-stored',
-  'offset-out-of-range': 'not-stored',
   'corrupt-log': 'maybe-stored',
-  'durability-unavailable': 'not-stored',
   unconfirmed: 'maybe-stored',
-  'coordinator-not-available': 'not-stored',
-  'not-coordinator': 'not-stored',
-  'coordinator-load-in-progress': 'not-stored',
-  'concurrent-transactions': 'not-stored',
-  'invalid-producer-id-mapping': 'not-stored',
-  'invalid-transaction-timeout': 'not-stored',
-  'transactional-id-not-found': 'not-stored',
-  'transaction-abortable': 'not-stored',
-  'unstable-offset-commit': 'not-stored',
-  'group-id-not-found': 'not-stored',
-  'non-empty-group': 'not-stored',
-  'unknown-member-id': 'not-stored',
-  'stale-member-epoch': 'not-stored',
-  'unreleased-instance-id': 'not-stored',
-  'fenced-instance-id': 'not-stored',
-  'unsupported-assignor': 'not-stored',
-  'invalid-regular-expression': 'not-stored',
-  'group-max-size-reached': 'not-stored',
-  'inconsistent-group-protocol': 'not-stored',
-  'invalid-record-state': 'not-stored',
-  'topic-authorization-failed': 'not-stored',
-  'group-authorization-failed': 'not-stored',
-  'cluster-authorization-failed': 'not-stored',
-  'transactional-id-authorization-failed': 'not-stored',
-  'security-disabled': 'not-stored',
-  'authentication-failed': 'not-stored',
-  'session-ended': 'not-stored',
-  'too-many-logins': 'not-stored',
-  'unknown-key': 'not-stored',
-  'unknown-backup-job': 'not-stored',
-  'unknown-mirror': 'not-stored',
-  'unknown-user': 'not-stored',
-  'user-exists': 'not-stored',
-  'unacceptable-credential': 'not-stored',
 };
 
 export function outcomeOf(result: ProduceResult, source?: TopicPartition): Outcome {
@@ -118,7 +121,9 @@ export function outcomeOf(result: ProduceResult, source?: TopicPartition): Outco
 /** Classifies the error of one batch or of a whole request. */
 export function outcomeOfError(error: MillraceError): Outcome {
   // An unknown error code from a newer server may have stored the batch.
-  const effect = Object.hasOwn(storageEffects, error.code) ? storageEffects[error.code as ErrorName] : 'maybe-stored';
+  const effect = isErrorName(error.code)
+    ? (storageEffects[error.code as keyof typeof storageEffects] ?? 'not-stored')
+    : 'maybe-stored';
   if (effect === 'stored') return { kind: 'stored', result: undefined };
   if (effect === 'sequence-gap' || effect === 'unknown-producer') return { kind: effect, error };
   return { kind: error.retriable ? 'retry' : 'rejected', isMaybeStored: effect === 'maybe-stored', error };

@@ -1,8 +1,9 @@
+import { assert } from '@millrace/common/assert';
 import { stampBatch } from '@millrace/protocol/records/batch-writer';
 import type { CompressionName } from '@millrace/protocol/records/header';
 import { codecUnavailable } from '../compression/codec.js';
 import type { Context } from '../context.js';
-import { MillraceError, toMillraceError } from '../errors.js';
+import { toMillraceError } from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { deduplicationWindow, type Entry, PartitionSender, type ProducerIdentity, type Settled } from './partition-sender.js';
@@ -96,7 +97,7 @@ export class PartitionQueue {
   /** Stamps the batch with the producer id and sequence assigned by the sender, and returns its bytes. */
   stampedBytes({ batch, identity, sequence }: Entry<OpenBatch>): Uint8Array {
     const { bytes } = batch;
-    if (bytes === undefined) throw new MillraceError('unknown-error', 'a batch was sent before it was closed');
+    assert(bytes !== undefined, 'a batch was sent before it was closed');
     const sequenced =
       identity === undefined || sequence === undefined
         ? undefined

@@ -224,7 +224,7 @@ export class PartitionSender<Batch extends SentBatch> {
     if (expired.length === 0) return [];
     const why = this.#lastFailure === undefined ? '' : `: ${this.#lastFailure.reason}`;
     const error = cause ?? errorForName('timed-out', `delivery timed out${why}`);
-    const settled = expired.flatMap((entry) => [...this.#reject(entry, entry.isMaybeStored, error)]);
+    const settled = expired.flatMap((entry) => this.#reject(entry, entry.isMaybeStored, error));
     this.#isRecovering = this.#recoveryAction !== 'none' || this.#isRecovering;
     return [...settled, ...this.#finishRecovery()];
   }
@@ -291,7 +291,7 @@ export class PartitionSender<Batch extends SentBatch> {
     this.#isKnownToLog = true;
     this.#storedLeaderEpoch = result?.leaderEpoch ?? this.#storedLeaderEpoch;
     this.#consecutiveIdentities = 0;
-    const settled = before.flatMap((other) => [...this.#markOvertaken(other)]);
+    const settled = before.flatMap((other) => this.#markOvertaken(other));
     return [...settled, { batch: entry.batch, result }];
   }
 

@@ -143,7 +143,8 @@ export class Producer<Key = Bytes, Value = Bytes> {
   /** Transactions need a producer that was created with a `transactionalId`. */
   transaction(_: never): never {
     throw invalidArgument(
-      "transaction: create the producer with a transactional id: client.producer({ transactionalId: 'name' })",
+      'transaction: create the producer with a transactional id',
+      ": client.producer({ transactionalId: 'name' })",
     );
   }
 
@@ -400,7 +401,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   #appendTo(queue: PartitionQueue, topic: TopicQueues, { key, value, headers, timestamp, size }: EncodedRecord): OpenBatch {
     const batch = this.#batchFor(queue, topic, size);
     const before = batch.writer.size;
-    batch.append(timestamp, key, value, headers);
+    batch.writer.append(timestamp, key, value, headers);
     const added = batch.count === 1 ? batch.writer.size : batch.writer.size - before;
     batch.reserved += added;
     this.#bufferSize += added;
@@ -510,7 +511,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
       const size = Math.min(recordSizeMax(key, value, headers), this.batchSizeLimit);
       if (queue === from || partitionAmong(batch.partitionsCount) === from.partition)
         return this.#appendTo(queue, topic, { timestamp, key, value, headers, size });
-      rejected.append(timestamp, key, value, headers);
+      rejected.writer.append(timestamp, key, value, headers);
       return rejected;
     });
     this.#bufferSize -= batch.reserved;

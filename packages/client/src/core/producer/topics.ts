@@ -92,7 +92,7 @@ export class TopicQueues {
     let missing: { readonly sinceMs: number; readonly error: UnknownTopicError } | undefined;
     const { partitions } = await withRetries(this.#context, this.#settings.deliveryTimeoutMs, async (remainingMs) => {
       try {
-        return await describeTopic(this.#context, this.name, true, remainingMs);
+        return await describeTopic(this.#context, this.name, remainingMs);
       } catch (error) {
         // The last metadata request may start just before the deadline and time out. Report the missing topic, not that timeout.
         if (error instanceof TimeoutError && missing !== undefined) throw missing.error;
@@ -114,13 +114,8 @@ export class TopicQueues {
 const refreshAfterMs = 60_000;
 const unknownTopicTimeoutMs = 15_000;
 
-async function describeTopic(
-  context: Context,
-  name: string,
-  createMissing: boolean,
-  timeoutMs: number,
-): Promise<TopicDescription> {
-  const { topics } = await context.connection.call({ metadata: { topics: [name], createMissing } }, 'metadata', timeoutMs);
+async function describeTopic(context: Context, name: string, timeoutMs: number): Promise<TopicDescription> {
+  const { topics } = await context.connection.call({ metadata: { topics: [name], createMissing: true } }, 'metadata', timeoutMs);
   const topic = topics.find((one) => one.name === name);
   if (topic === undefined || topic.partitions.length === 0) throw errorForName('unknown-topic', `topic '${name}' does not exist`);
   return topic;

@@ -8,7 +8,6 @@ import type { DecodedBatch } from '../consumer/push-reader.js';
 import { type Context, withRetries } from '../context.js';
 import type { Drain } from '../drain.js';
 import { CorruptDataError, errorForName, type MillraceError, toMillraceError } from '../errors.js';
-import type { GroupPorts } from '../group/group-consumer.js';
 import { Membership } from '../group/membership.js';
 import { OffsetLookup } from '../group/offset-lookup.js';
 import { splitGroupOptions } from '../group/options.js';
@@ -65,9 +64,9 @@ export class Dispatcher {
   #delivered: readonly [PartitionProgress, RunningRequest] | undefined;
   #cancelTimer: () => void;
 
-  constructor({ topic, concurrency, ...options }: DispatcherSettings, { context, lookups }: GroupPorts, host: DispatcherHost) {
+  constructor({ topic, concurrency, ...options }: DispatcherSettings, context: Context, host: DispatcherHost) {
     const { group, sessionTimeoutMs } = options;
-    const offsets = new OffsetLookup(context, lookups, group, {});
+    const offsets = new OffsetLookup(context, group, {});
     const commit = () => this.#commitAsMember();
     const callbacks = {
       onPartitionsAssigned: commit,
@@ -276,8 +275,7 @@ export class Dispatcher {
       try {
         const at = { topic, partition, offset: owned.positionAt(offset), maxBytes: 64 << 10 };
         const { records, next, event } = await fetchOnce<Uint8Array | null, Uint8Array | null>(
-          this.#context,
-          defaultTimeoutMs,
+          { ...this.#context, requestTimeoutMs: defaultTimeoutMs },
           at,
         );
         let isFound = false;

@@ -13,7 +13,6 @@ import {
   TimeoutError,
   toMillraceError,
 } from '../errors.js';
-import type { GroupPorts } from '../group/group-consumer.js';
 import { Producer } from '../producer/producer.js';
 import { type ProducerRecord, serialize } from '../producer/record.js';
 import { type Deserializers, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
@@ -71,14 +70,14 @@ export class RequestServer {
   constructor(
     options: ServeOptions<unknown, unknown, unknown>,
     handler: RequestHandler<unknown, unknown, unknown>,
-    ports: GroupPorts,
+    context: Context,
     onClosed: () => void,
   ) {
     const { from, concurrency, sessionTimeoutMs, defaultTimeoutMs, handlerTimeoutMs } = serveSettings(options, handler);
     const { topic, group, signal, onError } = options;
     this.topic = topic;
-    this.#drain = new Drain(ports.context);
-    this.#context = ports.context;
+    this.#drain = new Drain(context);
+    this.#context = context;
     this.#handler = handler;
     this.#deserializers = deserializersOf(options);
     this.#serializer = options.valueSerializer ?? defaultSerializer('value');
@@ -86,11 +85,11 @@ export class RequestServer {
     this.#defaultTimeoutMs = defaultTimeoutMs;
     this.#handlerTimeoutMs = handlerTimeoutMs;
     this.#onError = onError;
-    this.#producer = new Producer(ports.context, { lingerMs: 0 }, () => undefined);
+    this.#producer = new Producer(context, { lingerMs: 0 }, () => undefined);
     const close = () => this.#closing.abort();
     signal?.addEventListener('abort', close);
     if (signal?.aborted) close();
-    this.closed = this.#run({ topic, group, from, concurrency, sessionTimeoutMs }, ports)
+    this.closed = this.#run({ topic, group, from, concurrency, sessionTimeoutMs })
       .catch((error: unknown) => {
         const replies = this.#replyTopics.map((name) => `'${name}'`).join(', ');
         throw withPermissionHint(
@@ -123,7 +122,7 @@ export class RequestServer {
     await this.closed.catch(() => undefined);
   }
 
-  async #run(settings: DispatcherSettings, ports: GroupPorts): Promise<void> {
+  async #run(settings: DispatcherSettings): Promise<void> {
     const { signal } = this.#closing;
     const onError = (error: unknown) => void (signal.aborted || this.#report(error));
     // This creates the topics if the node allows it. A caller with a limited token cannot.
@@ -131,7 +130,7 @@ export class RequestServer {
     const failed = deferred<unknown>();
     try {
       await unlessAborted(this.#producer.partitionCount(settings.topic), signal);
-      this.#dispatcher = new Dispatcher(settings, ports, {
+      this.#dispatcher = new Dispatcher(settings, this.#context, {
         serve: this.#context.tracing?.processing(this.#serve, settings.group) ?? this.#serve,
         onStarted: () => void Promise.all(creations).then(() => this.#started.resolve()),
         onError: this.#report,

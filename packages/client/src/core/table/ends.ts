@@ -1,6 +1,7 @@
 import { topicIdOf } from '@millrace/protocol/ids';
+import type { Context } from '../context.js';
 import { fromTopicError } from '../errors.js';
-import type { Lookups } from '../lookups.js';
+import { requestOffsets } from '../lookups.js';
 
 export interface TopicEnds {
   readonly topicId: string;
@@ -15,13 +16,13 @@ export interface TopicEnds {
  * has one lookup in flight. That one could miss a write made before a later call, so later calls share the next one.
  */
 export class EndLookups {
-  readonly #lookups: Lookups;
+  readonly #context: Context;
   readonly #unsent = new Map<string, Promise<TopicEnds>>();
   /** These never reject. */
   readonly #inFlight = new Map<string, Promise<unknown>>();
 
-  constructor(lookups: Lookups) {
-    this.#lookups = lookups;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
   lookUp(topic: string): Promise<TopicEnds> {
@@ -39,17 +40,12 @@ export class EndLookups {
   }
 
   async #request(topic: string): Promise<TopicEnds> {
-    const { topicId, offsets, deleteRetentionMs } = await this.#lookups.requestOffsets({ topic });
+    const { topicId, offsets, deleteRetentionMs } = await requestOffsets(this.#context, { topic });
     for (const { partition, error } of offsets) if (error !== null) throw fromTopicError(error, topic, partition);
     return {
       topicId: topicIdOf(topicId) ?? '',
-      retentionMs: deleteRetentionMs ?? (await this.#retentionInConfigs(topic)),
+      retentionMs: deleteRetentionMs ?? Number.POSITIVE_INFINITY,
       offsets: new Map(offsets.map(({ partition, offset }) => [partition, offset])),
     };
-  }
-
-  /** For an older node, which shows the value only to a client that may see the topic's configs. */
-  async #retentionInConfigs(topic: string): Promise<number> {
-    return Number((await this.#lookups.topicConfig(topic, 'delete.retention.ms')) ?? Number.POSITIVE_INFINITY);
   }
 }

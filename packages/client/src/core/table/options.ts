@@ -1,5 +1,5 @@
 import { aFunction, aNumber, aSignal, checkedLater, type Shape } from '../arguments.js';
-import { encodeFilter, type KeyFilter } from '../consumer/filter.js';
+import { type EncodedFilter, encodeFilter, type KeyFilter } from '../consumer/filter.js';
 import { invalidArgument } from '../errors.js';
 import type { Deserializer } from '../serde.js';
 
@@ -27,10 +27,9 @@ export const tableShape: Shape<TableOptions<TableKey, unknown>> = {
   signal: aSignal,
 };
 
-/** Checks a table's filter, and returns a copy that the application cannot change. */
-export function copyKeyFilter(method: string, filter: KeyFilter | undefined): KeyFilter | undefined {
-  const { keys, headers = [] } = encodeFilter(method, filter) ?? {};
-  if (headers.length === 0) return keys ? { keys: keys.keys, keyPrefixes: keys.prefixes } : undefined;
+export function encodeKeyFilter(method: string, filter: KeyFilter | undefined): EncodedFilter | undefined {
+  const encoded = encodeFilter(method, filter);
+  if (!encoded?.headers?.length) return encoded;
   const reason = 'a row whose next record or tombstone lacks them would never be updated or removed';
-  throw invalidArgument(`${method}: a table cannot filter by headers, because ${reason}; filter by key, or use a consumer`);
+  throw invalidArgument(`${method}: a table cannot filter by headers`, `, because ${reason}; filter by key, or use a consumer`);
 }

@@ -1,12 +1,12 @@
 import { sleep } from '@millrace/common/async';
 import type { Push } from '@millrace/protocol/proto/generated/messages';
-import type { ConsumerRecord } from '../consumer/batch.js';
-import { Consumer } from '../consumer/consumer.js';
+import { type ConsumerRecord, rawRecord } from '../consumer/batch.js';
+import { BatchSource } from '../consumer/batch-source.js';
 import type { ConsumerEvent } from '../consumer/events.js';
-import type { ConsumerOptions } from '../consumer/options.js';
+import type { ConsumerSettings, Selection } from '../consumer/options.js';
+import type { TopicReader } from '../consumer/topic-reader.js';
 import type { Context } from '../context.js';
 import { MillraceError, UnknownTopicError } from '../errors.js';
-import { prepareOnly } from '../serde.js';
 import type { EndLookups } from './ends.js';
 import type { UnconfirmedRows } from './entries.js';
 import { Lag } from './lag.js';
@@ -17,7 +17,7 @@ export interface ScanPorts {
 }
 
 /** The scan only prepares the deserializers. Its listener gets bytes. */
-export type ScanOptions = Omit<ConsumerOptions<unknown, unknown>, 'topics'>;
+export type ScanOptions = Selection & Omit<ConsumerSettings, 'onEvent'>;
 
 /** A check that is waiting for its offsets. */
 interface PendingCheck {
@@ -80,11 +80,11 @@ const invalidatingEvents: readonly ConsumerEvent['type'][] = [
  */
 export class TopicScan {
   readonly lag: Lag;
-  readonly #topic: string;
   readonly #ports: ScanPorts;
   readonly #options: ScanOptions;
   readonly #listener: ScanListener;
-  readonly #consumer: Consumer;
+  readonly #source: BatchSource;
+  readonly #reader: TopicReader;
   readonly #stopListening: () => void;
   /** Identifies the keys that the client's token allows. Undefined until the client is connected. */
   #keyLimitsId: string | undefined;
@@ -104,22 +104,15 @@ export class TopicScan {
   #cancelTimer: () => void = () => undefined;
   #cancelProgressTimer: () => void = () => undefined;
 
-  constructor(topic: string, ports: ScanPorts, options: ScanOptions, listener: ScanListener) {
+  constructor(ports: ScanPorts, options: ScanOptions, listener: ScanListener) {
     this.#options = options;
-    this.#topic = topic;
     this.#ports = ports;
     this.#listener = listener;
     this.lag = new Lag(ports.context.clock);
     this.#verifiedMs = ports.context.clock.wallMs();
-    this.#consumer = new Consumer(
+    this.#source = new BatchSource(
       ports.context,
-      {
-        ...options,
-        topics: [topic],
-        keyDeserializer: prepareOnly(options.keyDeserializer?.prepare),
-        valueDeserializer: prepareOnly(options.valueDeserializer?.prepare),
-        onEvent: (event) => this.#handleEvent(event),
-      },
+      { ...options, onEvent: (event) => this.#handleEvent(event) },
       {
         table: {
           onPushStart: ({ partition, lagMs }, delayMs) => {
@@ -129,7 +122,9 @@ export class TopicScan {
           onPushEnd: (push) => this.#handlePushEnd(push),
         },
       },
+      [options],
     );
+    this.#reader = this.#source.readers[0] as TopicReader;
     const { connection } = ports.context;
     this.#keyLimitsId = connection.welcome && (connection.welcome.identity?.keyLimitsId ?? '');
     this.#stopListening = connection.listen({
@@ -159,7 +154,7 @@ export class TopicScan {
     this.#stopListening();
     this.#endCheck();
     this.#cancelTimer();
-    await Promise.all([this.#consumer.close(), this.#secondPass?.close()]);
+    await Promise.all([this.#source.close(), this.#secondPass?.close()]);
   }
 
   async #lookUpEnds(): Promise<void> {
@@ -174,9 +169,9 @@ export class TopicScan {
       this.#listener.onCheckStarted?.();
       try {
         // A stream waits for a missing topic, whereas the lookup fails.
-        if (!this.#options.latestValues) await this.#consumer.ready();
-        const { topicId, retentionMs, offsets } = await endLookups.lookUp(this.#topic);
-        await this.#consumer.ready();
+        if (!this.#options.latestValues) await this.#source.ready();
+        const { topicId, retentionMs, offsets } = await endLookups.lookUp(this.#options.topic);
+        await this.#source.ready();
         if (this.#options.latestValues) this.#retentionMs = retentionMs;
         if (restartsCount === this.#restartsCount && !this.#isClosed)
           this.#pending = { startedMs, startedMonotonicMs, topicId, ends: new Map(offsets) };
@@ -189,7 +184,7 @@ export class TopicScan {
     this.#advance();
     if (pending === undefined || pending !== this.#pending) return;
     // A new subscription is still catching up, and the node reports its progress without a request.
-    if (this.#hasCaughtUp && !this.#wasDisconnected) this.#consumer.requestProgress();
+    if (this.#hasCaughtUp && !this.#wasDisconnected) this.#reader.requestProgress();
     this.#repeatProgressRequest(Math.min(context.clock.monotonicMs() - pending.startedMonotonicMs, retryMs) + 2);
   }
 
@@ -200,7 +195,7 @@ export class TopicScan {
   #repeatProgressRequest(delayMs: number): void {
     const { clock, retryBackoff } = this.#ports.context;
     this.#cancelProgressTimer = clock.after(delayMs, () => {
-      this.#consumer.requestProgress();
+      this.#reader.requestProgress();
       this.#repeatProgressRequest(Math.min(2 * delayMs, retryBackoff.maxMs));
     });
   }
@@ -242,9 +237,12 @@ export class TopicScan {
   async #read(): Promise<void> {
     while (!this.#isClosed) {
       try {
-        for await (const { records } of this.#consumer.batches())
-          for (const record of records) if (!this.#isClosed) this.#listener.onRecord(record);
-        return;
+        const batch = await this.#source.next();
+        if (batch === undefined) return;
+        batch.partition.delivered = batch.end;
+        const read = batch.records.reader();
+        for (let record = read(); record !== undefined && !this.#isClosed; record = read())
+          this.#listener.onRecord(rawRecord(record, batch.partition));
       } catch (error) {
         await this.#pauseOrFail(error);
       }
@@ -264,7 +262,7 @@ export class TopicScan {
     if (this.#pending === undefined) return;
     const { ends, topicId, startedMs, startedMonotonicMs } = this.#pending;
     for (const [partition, end] of ends) {
-      const position = this.#consumer.position(this.#topic, partition);
+      const position = this.#reader.partitions.get(partition)?.delivered;
       if (position === undefined) return;
       if (position.topicId !== topicId) {
         this.#listener.onInvalid();
@@ -303,7 +301,7 @@ export class TopicScan {
     const rows = this.#listener.rowsToConfirm?.();
     if (rows === undefined || rows.isEmpty) return;
     const ignore = () => undefined;
-    this.#secondPass = new TopicScan(this.#topic, this.#ports, this.#options, {
+    this.#secondPass = new TopicScan(this.#ports, this.#options, {
       onRecord: (record) => rows.confirm(record),
       onCaughtUp: () => {
         void this.#secondPass?.close();
@@ -327,7 +325,7 @@ export class TopicScan {
 
   #handleEvent({ type }: ConsumerEvent): void {
     if (type === 'topic-deleted')
-      this.#listener.onFailed(new UnknownTopicError('topic-deleted', `topic '${this.#topic}' was deleted`));
+      this.#listener.onFailed(new UnknownTopicError('topic-deleted', `topic '${this.#options.topic}' was deleted`));
     else if (invalidatingEvents.includes(type)) this.#listener.onInvalid();
     else if (type === 'partition-failed') this.#handleStall();
     else this.#advance();

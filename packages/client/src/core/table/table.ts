@@ -1,11 +1,12 @@
 import { aFunction, checkArgument, checkOptions, checkTopicName, oneOf } from '../arguments.js';
 import { invokeCallback, throwUncaught, warn } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
-import type { KeyFilter } from '../consumer/filter.js';
+import { defaultMaxBufferedBytes } from '../consumer/batch-source.js';
+import { type EncodedFilter, type KeyFilter, latestValuesEvery } from '../consumer/filter.js';
 import { closedError, invalidArgument, RecordError } from '../errors.js';
 import { type Deserializer, deserializePart, type RecordPart, text } from '../serde.js';
 import { changesBetween, type Entries, supersedes, type TableChange, type TableEntry, UnconfirmedRows } from './entries.js';
-import { copyKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
+import { encodeKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
 import { type ScanPorts, TopicScan } from './scan.js';
 
 /**
@@ -55,7 +56,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   readonly #tombstones = new Map<Key, TableEntry<Value> & { readonly checkNumber: number }>();
   #checkNumber = 0;
   #scan: TopicScan | undefined;
-  #filter: KeyFilter | undefined;
+  #filter: EncodedFilter | undefined;
   #status: TableStatus = 'loading';
   /** While the table is reconnecting or rebuilding: the monotonic time at which its contents were last current. */
   #interruptedMs: number | undefined;
@@ -75,7 +76,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     this.#ports = ports;
     this.#key = options.keyDeserializer ?? (text.deserialize as Deserializer<Key | null>);
     this.#value = options.valueDeserializer ?? (copyBytes as Deserializer<Value>);
-    this.#filter = copyKeyFilter('table', options.filter);
+    this.#filter = encodeKeyFilter('table', options.filter);
     this.#intervalMs = options.intervalMs;
     const { signal } = options;
     const close = () => void this.close();
@@ -141,10 +142,10 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
    * the rows that came, changed and left. Await `ready()` for that moment. An equal filter has no effect.
    */
   setFilter(filter: KeyFilter | undefined): void {
-    const copy = copyKeyFilter('setFilter', filter);
+    const encoded = encodeKeyFilter('setFilter', filter);
     if (this.#status === 'closed') throw this.#closeError;
-    if (JSON.stringify(copy) === JSON.stringify(this.#filter)) return;
-    this.#filter = copy;
+    if (JSON.stringify(encoded) === JSON.stringify(this.#filter)) return;
+    this.#filter = encoded;
     void this.#scan?.close();
     this.#startScan();
     this.#markInterrupted();
@@ -181,14 +182,16 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     this.#building = building;
     this.#tombstones.clear();
     this.#scan = new TopicScan(
-      this.topic,
       this.#ports,
       {
+        topic: this.topic,
         from: 'beginning',
+        positions: new Map(),
         filter: this.#filter,
-        latestValues: { intervalMs: this.#intervalMs },
-        keyDeserializer: this.#key,
-        valueDeserializer: this.#value,
+        latestValues: latestValuesEvery(this.#intervalMs),
+        maxBufferedBytes: defaultMaxBufferedBytes,
+        key: this.#key,
+        value: this.#value,
       },
       {
         onRecord: (record) => this.#apply(record),
@@ -210,7 +213,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     const scan = this.#scan;
     const closing = scan?.close();
     this.#markInterrupted();
-    // A node without tagged pushes allows the new subscription only once the old one has ended.
+    // The old subscription counts against the connection's limit until it has ended.
     await closing;
     if (this.#status !== 'closed' && this.#scan === scan) this.#startScan();
   }
@@ -253,7 +256,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #handleCaughtUp(): void {
     if (this.#status === 'loading' && this.#hasKeys === false) {
-      this.#fail(invalidArgument(`table: no record of topic '${this.topic}' has a key; read it with a consumer instead`));
+      this.#fail(invalidArgument(`table: no record of topic '${this.topic}' has a key`, `; read it with a consumer instead`));
       return;
     }
     const [before, built, scan] = [this.#entries, this.#building, this.#scan];

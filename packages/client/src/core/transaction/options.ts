@@ -31,7 +31,3 @@ export function splitOptions<Key, Value>(
   const timeoutMs = checkRange('transactionTimeoutMs', transactionTimeoutMs, 1, timerMsMax);
   return [{ transactionalId, timeoutMs, deliveryTimeoutMs, requestTimeoutMs }, producerOptions];
 }
-
-export function rejectSend(): never {
-  throw invalidArgument('send: this producer is transactional; use producer.transaction((tx) => tx.send(record))');
-}
