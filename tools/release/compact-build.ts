@@ -7,6 +7,7 @@ import { transformSync } from 'esbuild';
 import { build, type Plugin } from 'rolldown';
 import { minify } from 'terser';
 import ts from 'typescript';
+import { PackagingError } from './run.js';
 
 /** What nearly every page imports. */
 const firstExports = ['connect', 'json', 'text'];
@@ -14,7 +15,7 @@ const firstExports = ['connect', 'json', 'text'];
 const pureCalls = ['describe', 'observe', 'this.#context.observe', 'this.#runtime.observe'];
 
 /**
- * Bundles the package's compiled modules into `folder`. `input` has the path of each entry point by its new name. The entry points
+ * Bundles the workspace's compiled modules into `folder`. `input` has the path of each entry point by its new name. The entry points
  * share their code, so that they agree about classes and the shortened names.
  */
 export async function writeCompactBuild(
@@ -50,9 +51,10 @@ export async function writeCompactBuild(
     chunks.map(async ({ code }) => (await minify(code, { module: true, ecma: 2020, compress })).code ?? ''),
   );
   const exported = new Set(files.flatMap(({ exports }) => exports));
+  const inFirstChunk = new Set(minified[0]?.match(/\w+/g));
   const shortened = shortenNames(
     minified,
-    internalNames.filter((name) => !exported.has(name)),
+    internalNames.filter((name) => inFirstChunk.has(name) && !exported.has(name)),
   );
   mkdirSync(folder, { recursive: true });
   for (const [index, { fileName }] of chunks.entries()) writeFileSync(join(folder, fileName), shortened[index] ?? '');
@@ -75,6 +77,8 @@ const compactSources: Plugin = {
 function splitCore(code: string) {
   // A public field without a value needs no declaration.
   const file = ts.createSourceFile('core.js', code.replaceAll(/^\t(?!return;)\w+;\n/gm, ''), ts.ScriptTarget.Latest, true);
+  const effect = file.statements.find((each) => !ts.isExportDeclaration(each) && declaredNames(each).length === 0);
+  if (effect) throw new PackagingError(`the SDK's modules may only declare things, but one runs: ${effect.getText()}`);
   const declarations = new Map(file.statements.flatMap((statement) => declaredNames(statement).map((name) => [name, statement])));
   const needed = new Set(firstExports.map((name) => declarations.get(name) as ts.Statement));
   const visit = (node: ts.Node) => {

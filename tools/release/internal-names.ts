@@ -3,8 +3,12 @@
 
 import ts from 'typescript';
 
-/** The modules whose types describe only the SDK's own objects. Others describe JSON, schemas or the browser. */
-const internalModule = /\/packages\/(client\/src\/(core\/|browser\/(?!page))|protocol\/src\/(records|proto)\/|common\/)/;
+/**
+ * The modules whose types describe only the SDK's own objects. The others describe JSON, schemas, or objects of the browser and of
+ * OpenTelemetry, which the checker cannot tell from ours.
+ */
+const internalModule =
+  /\/packages\/(client\/src\/(core\/(?!tracing|compression\/(?!codec))|browser\/(?!page))|protocol\/src\/(records|proto)\/|common\/src\/clock)/;
 const nodeModule = /\/client\/src\/(node|testing|core\/direct)\//;
 
 const isLibrary = (node: ts.Node) => node.getSourceFile().fileName.includes('/node_modules/');

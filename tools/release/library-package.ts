@@ -54,8 +54,8 @@ export async function writeLibrary(name: (typeof publishedPackages)[number], tar
   cpSync(join(root, 'LICENSE'), join(target, 'LICENSE'));
   if (existsSync(join(folder, 'README.md'))) copyDocuments(folder, ['README.md'], target);
   if (name !== 'client') return;
-  embedZstdWasm(target);
   await addCompactBuild(target, internalNames(program, sources));
+  embedZstdWasm(target);
 }
 
 /** The entry points that pages can import, by their file in the compact build. */
@@ -70,7 +70,7 @@ async function addCompactBuild(target: string, names: readonly string[]): Promis
     const development: string = (browser ?? others).default;
     const types = development.replace(/js$/, 'd.ts');
     manifest.exports[subpath] = { browser: { types, development, default: `./lib/compact/${file}.js` }, ...others };
-    input[file] = join(target, development);
+    input[file] = join(packages, 'client', development);
   }
   await writeCompactBuild(input, names, join(target, 'lib/compact'));
   write(join(target, 'package.json'), JSON.stringify(manifest, undefined, 2));
@@ -106,7 +106,7 @@ export function compilerOptions(): ts.CompilerOptions {
 function embedZstdWasm(target: string): void {
   const base64 = readFileSync(join(root, 'node_modules/@bokuweb/zstd-wasm/dist/web/zstd.wasm'), 'base64');
   const code = `export const zstdWasm = async () => Uint8Array.from(atob('${base64}'), (char) => char.charCodeAt(0));\n`;
-  write(join(target, 'lib/core/compression/zstd-wasm.js'), code);
+  for (const folder of ['core/compression', 'compact']) write(join(target, 'lib', folder, 'zstd-wasm.js'), code);
 }
 
 function write(path: string, text: string): void {

@@ -2,6 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
+import { buildSync } from 'esbuild';
 import type { Browser } from 'playwright-core';
 import { build, type PreviewServer, preview } from 'vite';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -63,6 +64,7 @@ async function openPage(path = '/') {
     expect(problems).toEqual([]);
   });
   await page.goto(origin + path);
+  expect(problems).toEqual([]);
   const run = (code: string) => page.evaluate(`(async () => { ${code} })()`);
   await run(`
     window.client = await connect('${gateway}');
@@ -116,14 +118,17 @@ test('the compact build rejects invalid options, and those of the extras once th
   await expect(run('client.table(topic, { fliter: {} });')).rejects.toThrow("unknown option 'fliter'; the options are filter,");
   await expect(run('client.table(topic, { filter: { keys: [1] } });')).rejects.toThrow('invalid value for keys');
   const outcomes = await run(`
+    const filtered = client.consumer({ topics: [topic], from: 'beginning' });
+    filtered.setFilter({ key: ['other'] });
     return Promise.all([
+      filtered.batches().next(),
       client.consumer({ topics: [] }).ready(),
       client.consumer({ groupId: 'g', topics: [topic] }).batches().next(),
       new Promise((_, onError) => client.queue({ ...options, prefetch: 0, onError })),
       client.serve({ topic, group: 'g' }).closed,
       client.read({ topic }).next(),
     ].map(outcomeOf));`);
-  expect(outcomes).toEqual(Array(5).fill('invalid-argument'));
+  expect(outcomes).toEqual(Array(6).fill('invalid-argument'));
 });
 
 test('before its code has loaded, a consumer accepts a seek, and never gives a resume token that ignores it', async () => {
@@ -135,6 +140,24 @@ test('before its code has loaded, a consumer accepts a seek, and never gives a r
     const first = async (records) => { for await (const { value } of records) return value; };
     return Promise.all([outcomeOf((async () => consumer.resumeToken())()), first(consumer), first(resumed)]);`);
   expect(results).toEqual(['invalid-argument', 'v', 'v']);
+});
+
+test("the compact build passes a trace on in a record's headers", async () => {
+  const { page, run } = await openPage();
+  const contents = `
+    import { propagation, trace } from '@opentelemetry/api';
+    import { W3CTraceContextPropagator } from '@opentelemetry/core';
+    import { BasicTracerProvider } from '@opentelemetry/sdk-trace-base';
+    trace.setGlobalTracerProvider(new BasicTracerProvider());
+    propagation.setGlobalPropagator(new W3CTraceContextPropagator());`;
+  const { outputFiles } = buildSync({ stdin: { contents, resolveDir: import.meta.dirname }, bundle: true, write: false });
+  await page.addScriptTag({ content: outputFiles[0]?.text ?? '' });
+  const headers = await run(`
+    const traced = await connect('${gateway}');
+    await traced.producer().send({ topic, key: 'k', value: 'traced' });
+    await traced.close();
+    return (await client.get(topic, 'k')).headers;`);
+  expect(headers).toMatchObject([{ name: 'traceparent' }]);
 });
 
 const firstUses = {

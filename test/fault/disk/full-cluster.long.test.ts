@@ -34,7 +34,8 @@ test.each(['true', 'false'])(
       const burst = values.slice(sentCount, sentCount + 24);
       sentCount += burst.length;
       producer.stdin.write(burst.map((value) => `${value.padEnd(300)}\n`).join(''));
-    }, 100).unref();
+    }, 100);
+    onTestFinished(() => clearInterval(timer));
     for (let round = 0; round < 3; round++) {
       await sleep(3000);
       await cluster.fill();

@@ -39,16 +39,20 @@ export class SmallCluster {
     return this.processes.kafkaAddresses.join();
   }
 
-  async fullCount(): Promise<number> {
+  /** What each node says about its readiness. */
+  async #readiness(): Promise<string[]> {
     const responses = await Promise.all(this.processes.gateways.map((gateway) => fetch(`http://${gateway}/readyz`)));
-    const reasons = await Promise.all(responses.map((response) => response.text()));
-    return reasons.filter((reason) => reason.includes('free up disk space')).length;
+    return Promise.all(responses.map((response) => response.text()));
+  }
+
+  async fullCount(): Promise<number> {
+    return (await this.#readiness()).filter((reason) => reason.includes('free up disk space')).length;
   }
 
   /** Fills every disk to the last byte, as another program would. */
   async fill(): Promise<void> {
     for (const disk of this.disks) disk.fill();
-    await expect.poll(() => this.fullCount(), patience).toBe(3);
+    await expect.poll(() => this.#readiness(), patience).toEqual(Array(3).fill(expect.stringContaining('free up disk space')));
   }
 
   async empty(): Promise<void> {

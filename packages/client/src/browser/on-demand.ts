@@ -87,7 +87,8 @@ const extras: Extras = {
       ...consumerMembers(pending),
       ...pending.queuedMethods('assign', 'setFilter', 'seek', 'requestProgress'),
       resumeToken() {
-        if (pending.hasQueuedCalls) throw invalidArgument('resumeToken: await ready() first');
+        if (pending.hasQueuedCalls || options.topics.some((topic) => typeof topic !== 'string'))
+          throw invalidArgument('resumeToken: await ready() first');
         return options.resumeToken ?? emptyToken;
       },
     });
@@ -229,7 +230,7 @@ class Pending<T extends object> {
     return membersOf<T, Name>(names, (call) => this.#created().then((real) => real && call(real)));
   }
 
-  /** Returns methods without a result, which are repeated on the real object. What it throws becomes an uncaught exception. */
+  /** Returns methods without a result, which are repeated on the real object. If one throws, the asynchronous methods reject. */
   queuedMethods<Name extends keyof T>(...names: Name[]): Pick<T, Name> {
     return membersOf<T, Name>(names, (call) => void this.#queuedCalls.push(call));
   }
@@ -267,9 +268,16 @@ class Pending<T extends object> {
   /** Resolves with undefined as soon as the stand-in is closed. */
   async #created(): Promise<T | undefined> {
     await Promise.race([this.#closed.promise, this.#load()]);
-    if (this.#isClosed) return undefined;
-    this.#real ??= this.#create();
-    for (const call of this.#queuedCalls.splice(0)) invokeCallback(call, this.#real);
-    return this.#real;
+    if (this.#isClosed || this.#real !== undefined) return this.#real;
+    const real = this.#create();
+    try {
+      for (const call of this.#queuedCalls) call(real);
+    } catch (error) {
+      // A consumer must not run without a filter or a seek that was asked for.
+      void (real as Untyped).close();
+      throw error;
+    }
+    this.#real = real;
+    return real;
   }
 }
