@@ -99,7 +99,7 @@ function splitCore(code: string) {
   const words = new Set(rest.match(/[\w$]+/g));
   const shared = [...needed].flatMap(declaredNames).filter((name) => words.has(name));
   return [
-    { fileName: 'first.js', code: `${first}\nexport { ${shared} };` },
+    { fileName: 'first.js', code: `${first.replaceAll(/^var /gm, 'const ')}\nexport { ${shared} };` },
     { fileName: 'core.js', code: `import { ${shared} } from './first.js';\n${rest}` },
   ];
 }

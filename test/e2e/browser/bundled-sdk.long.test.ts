@@ -31,7 +31,8 @@ beforeAll(async () => {
   writeFileSync(join(config.root, 'app.js'), app);
   // Vitest's own value would select the development build.
   vi.stubEnv('NODE_ENV', 'production');
-  await build(config);
+  // Vite changes the object that it is given.
+  await build({ ...config });
   await build({
     ...config,
     base: development,

@@ -181,7 +181,7 @@ export class Client {
       connectTimeoutMs: attemptTimeoutMs,
       pingTimeoutMs,
     };
-    const ConnectionType = (options.directConnections !== false && runtime.directConnection) || Connection;
+    const ConnectionType = (!isCompact && options.directConnections !== false && runtime.directConnection) || Connection;
     const connection = new ConnectionType(settings, runtime);
     const subscriptions = new Subscriptions(connection);
     const { clock, random, observe } = runtime;
@@ -463,7 +463,7 @@ function loadTracing({ tracing = true, clientId }: ConnectOptions): Promise<Trac
 
 function withSsl(runtime: Runtime, { ssl }: ConnectOptions): Runtime {
   if (typeof ssl !== 'object') return runtime;
-  if (runtime.dialWithSsl === undefined)
+  if (isCompact || runtime.dialWithSsl === undefined)
     throw invalidArgument('connect: a browser uses its own certificates', '; set ssl to true');
   return { ...runtime, dial: runtime.dialWithSsl(ssl) };
 }

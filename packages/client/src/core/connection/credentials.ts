@@ -1,7 +1,8 @@
 import type { Clock } from '@millrace/common/clock';
+import { messageOf } from '@millrace/common/result';
 import type { Credentials } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { aString, checkOptions, required, rule } from '../arguments.js';
+import { aString, checkOptions, rule } from '../arguments.js';
 import { AuthenticationError, invalidArgument, timedOut } from '../errors.js';
 
 /** Returns a JWT. It is called for the first connection, shortly before each token expires, and again after any failure. */
@@ -17,7 +18,7 @@ export function checkAuthOptions(auth: AuthOptions): void {
   const isToken = (typeof token === 'string' && token !== '') || typeof token === 'function';
   if (!isToken && (typeof username !== 'string' || typeof password !== 'string'))
     throw invalidArgument('connect: auth must have a username and a password, or a token', ' that is a string or a function');
-  if (!isToken) checkOptions('connect: auth', auth, { username: required(aString), password: required(aString) });
+  if (!isToken) checkOptions('connect: auth', auth, { username: aString, password: aString });
   else if (Object.keys(auth).length > 1) throw invalidArgument('connect: auth must have nothing besides its token');
 }
 
@@ -76,7 +77,7 @@ export class CredentialSource {
         }, reject);
       });
     } catch (cause) {
-      const message = `the token provider failed: ${cause instanceof Error ? cause.message : cause}`;
+      const message = `the token provider failed: ${messageOf(cause)}`;
       throw Object.assign(new AuthenticationError('authentication-failed', message, true), { cause });
     } finally {
       cancel?.();

@@ -1,6 +1,7 @@
 import { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { BatchHeader } from '@millrace/protocol/records/header';
-import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';
+import { type BatchRecord, recordAt } from '@millrace/protocol/records/iterate';
+import { RecordScan } from '@millrace/protocol/records/scan';
 import { decodeHeaders } from '../consumer/batch.js';
 import type { MillraceError } from '../errors.js';
 import type { SerializedRecord } from '../serde.js';
@@ -68,9 +69,10 @@ export class OpenBatch implements SentBatch {
   /** Decodes the records of the closed batch. */
   #records(): readonly BatchRecord[] {
     const header = this.bytes && BatchHeader.parse(this.bytes);
-    return header?.ok
-      ? [...iterateRecords(header.value, this.writer.records())].flatMap((each) => (each.ok ? each.value : []))
-      : [];
+    const records = [];
+    if (header?.ok)
+      for (const scan = new RecordScan(header.value, this.writer.records()); scan.next(); ) records.push(recordAt(scan));
+    return records;
   }
 
   recordAt(index: number, topic: string): SerializedRecord | undefined {
