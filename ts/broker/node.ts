@@ -28,6 +28,7 @@ import type { InitialUser } from '../model/security/users.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { disconnectClients } from '../native/process.js';
 import type { PeerListener } from '../rpc/peer/listener.js';
+import { developmentStartError } from '../security/initial-users.js';
 import { unavailable } from '../shard/repair.js';
 import { recordCleanStop } from './clean-stop.js';
 import { LogCleaner } from './cleaner/log-cleaner.js';
@@ -514,7 +515,9 @@ export class Node {
     this.#drives.start();
     void this.#history.start();
     this.#controlPlane.start();
-    this.#controlPlane.publishLastKnown();
+    // The last known users may be outdated, so a public password among them stops the node only once it is ready.
+    const mayLogIn = config.dev || (await developmentStartError(false, this.#controlPlane.image.security)) === undefined;
+    if (mayLogIn) this.#controlPlane.publishLastKnown();
     this.#verdict.start();
     if (peer !== undefined) {
       await releasePorts(claims.slice(-1));

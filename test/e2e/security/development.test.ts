@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { connect } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
 import { afterAll, expect, test } from 'vitest';
+import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
@@ -27,6 +28,18 @@ test('--dev requires logins on both ports and allows only local pages, and its d
   await node.kill('SIGTERM');
   await expect(startNode(data, secured)).rejects.toThrow('password is public');
   await (await startNode(data, ['--dev'])).kill('SIGKILL');
+});
+
+test('a node without a quorum does not serve its status to the user of --dev either', async () => {
+  const cluster = await ProcessCluster.plan(await newDirectory());
+  const nodes = await Promise.all(cluster.nodeIds.map((nodeId) => cluster.start(nodeId, { options: ['--dev'] })));
+  await adminClient(cluster.node(1).url, { auth }).createTopic('t');
+  await Promise.all(nodes.map((node) => node.kill('SIGKILL')));
+  cluster.start(1, { options: ['--security-enable', '--super-users', 'User:dev'] }).catch(() => undefined);
+  const headers = { authorization: `Basic ${btoa(`${auth.username}:${auth.password}`)}` };
+  const statusOf = async (path: string) => (await fetch(cluster.node(1).url + path, { headers })).status;
+  await expect.poll(() => statusOf('/healthz'), { timeout: 50_000 }).toBeTypeOf('number');
+  expect(await statusOf('/metrics')).toBeOneOf([401, 503]);
 });
 
 test('--dev does not add its user to a cluster that has others', async () => {
