@@ -327,6 +327,11 @@ test.each<[string, () => void]>([
   expect(nodes.node(2).shard.pending).toHaveLength(1);
 });
 
+async function post(): Promise<unknown> {
+  const request = { method: 'POST', headers: { 'content-type': 'application/octet-stream' }, body: 'a' };
+  return (await fetch(`${nodes.node(1).test.url}/api/v1/topics/t/records`, request)).json();
+}
+
 test.each([
   [3, { results: [{ offset: 0, leaderEpoch: 2 }] }],
   [noNode, { error: { name: 'leader-changed' } }],
@@ -335,18 +340,47 @@ test.each([
   async (next, body) => {
     await start([2]);
     nodes.node(2).test.isShardResponding = false;
-    const request = { method: 'POST', headers: { 'content-type': 'application/octet-stream' }, body: 'a' };
-    const posted = fetch(`${nodes.node(1).test.url}/api/v1/topics/t/records`, request);
+    const posted = post();
     await pendingOn(2).toEqual(['append']);
     nodes.elect(0, next, { behind: [2] });
     nodes.fence(2);
     await setImmediate();
-    if (next === noNode) advance(leaderWaitMs + 100);
-    expect(await (await posted).json()).toMatchObject(body);
+    if (next === noNode) advance(30_100);
+    expect(await posted).toMatchObject(body);
     const producer = { value: { producerId: 1n, producerEpoch: 0, baseSequence: 0 } };
     expect(nodes.logOf(0).map(({ bytes }) => BatchHeader.parse(bytes))).toMatchObject(next === noNode ? [] : [producer]);
   },
 );
+
+test('REST resends a write that may have been stored after a failover that outlasts the wait for a leader', async () => {
+  await start([2]);
+  nodes.node(2).test.isShardResponding = false;
+  const posted = post();
+  await pendingOn(2).toEqual(['append']);
+  nodes.elect(0, noNode, { behind: [2] });
+  nodes.fence(2);
+  await setImmediate();
+  advance(leaderWaitMs + 100);
+  nodes.elect(0, 3, { behind: [2] });
+  expect(await posted).toMatchObject({ results: [{ offset: 0 }] });
+});
+
+test.each([
+  [['leader-changed', 'not-enough-replicas'], { results: [{ offset: 0 }] }],
+  [['not-leader', 'not-enough-replicas-after-append', 'not-enough-replicas'], { results: [{ offset: 0 }] }],
+  [['leader-changed', 'disk-full'], { error: { name: 'leader-changed' } }],
+  [['not-enough-replicas'], { error: { name: 'not-enough-replicas' } }],
+] as const)('REST responds to a write whose attempts fail with %j with %j', async (errors, body) => {
+  await start([2]);
+  const append = vi.spyOn(nodes.node(2).shard, 'append');
+  for (const error of errors) {
+    append.mockImplementationOnce((_handle, _batch, done) => {
+      queueMicrotask(() => done({ ok: false, error: { error } }));
+      return 'accepted';
+    });
+  }
+  expect(await post()).toMatchObject(body);
+});
 
 test('only the disk of the leader can reject a write', async () => {
   const client = await start([2]);

@@ -26,6 +26,14 @@ export interface RestWrite {
 
 const timeoutMs = 30_000;
 
+/** Whether a failover has left it unknown if the batch is stored. */
+const isInDoubt = (result: ProduceResult) =>
+  !result.ok && (result.error.error === 'leader-changed' || result.error.error === 'not-enough-replicas-after-append');
+
+/** Makes `withLeader` retry these too. After a failover, the in-sync replicas are too few until a stalled follower has rejoined. */
+const asLeaderFailure = (result: ProduceResult): ProduceResult =>
+  isInDoubt(result) || (!result.ok && result.error.error === 'not-enough-replicas') ? failed({ error: 'not-leader' }) : result;
+
 /**
  * Does for REST clients what a producer library does: it sends a batch again when the leader changes. Batches for a
  * replicated topic are idempotent, so this is safe even if the first attempt was stored.
@@ -53,7 +61,7 @@ export class RestProducer {
       attributes: transaction === undefined ? 0 : attributeBits.transactional,
     };
     const entries = batches.map(({ partition, records }) => ({ topic, partition, batch: batchOf(records, options) }));
-    const retry = { write, isIdempotent: identity !== undefined, endMs: clock.monotonicMs() + leaderWaitMs };
+    const retry = { write, isIdempotent: identity !== undefined, startMs: clock.monotonicMs() };
     const first = await new Promise<readonly ProduceResult[]>((resolve) => this.#start(write, entries, resolve));
     const results = await Promise.all(first.map((result, index) => this.#settle(entries[index] as ProduceEntry, result, retry)));
     if (borrowed !== undefined) this.#ids.release(borrowed);
@@ -72,28 +80,28 @@ export class RestProducer {
     requests.run(() => runInSteps(this.#operations.produce.startStepwise({ ...request, transaction: context }, done)));
   }
 
-  /** Sends the batch again for as long as only a change of leader is in the way, but not after `endMs`. */
+  /**
+   * Sends the batch again while a failover is in the way. A batch that is not stored gets `leaderWaitMs`. One in doubt gets the
+   * whole timeout, because a retry by the client could store it twice.
+   */
   async #settle(
     entry: ProduceEntry,
     first: ProduceResult,
-    { write, isIdempotent, endMs }: { readonly write: RestWrite; readonly isIdempotent: boolean; readonly endMs: number },
+    { write, isIdempotent, startMs }: { readonly write: RestWrite; readonly isIdempotent: boolean; readonly startMs: number },
   ): Promise<ProduceResult> {
     const { leaders, clock } = this.#operations;
-    let uncertain: ProduceResult | undefined;
-    const asRetriable = (result: ProduceResult): ProduceResult => {
-      if (result.ok || result.error.error !== 'leader-changed' || !isIdempotent) return result;
-      uncertain = result;
-      return failed({ error: 'not-leader' });
-    };
-    if (!mustWait(asRetriable(first))) return first;
-    const last = await new Promise<ProduceResult>((resolve) =>
-      leaders.withLeader<StoredBatch | undefined>(
-        { topic: entry.topic, partition: entry.partition, waitMs: endMs - clock.monotonicMs() },
-        (_, done) => this.#start(write, [entry], ([result]) => done(asRetriable(result as ProduceResult))),
-        resolve,
-      ),
-    );
+    const resend = (limitMs: number, classify = (result: ProduceResult) => result) =>
+      new Promise<ProduceResult>((resolve) =>
+        leaders.withLeader<StoredBatch | undefined>(
+          { topic: entry.topic, partition: entry.partition, waitMs: startMs + limitMs - clock.monotonicMs() },
+          (_, done) => this.#start(write, [entry], ([result]) => done(classify(result as ProduceResult))),
+          resolve,
+        ),
+      );
+    const sent = mustWait(first) ? await resend(leaderWaitMs) : first;
+    if (!isIdempotent || !isInDoubt(sent)) return sent;
+    const last = await resend(timeoutMs, asLeaderFailure);
     // A later attempt that was not stored says nothing about an earlier one.
-    return last.ok ? last : (uncertain ?? last);
+    return last.ok ? last : sent;
   }
 }
