@@ -172,6 +172,8 @@ function fileStage(file: string): Stage {
   // A stalled disk holds up every `sync` on the machine.
   if (file.startsWith('test/fault/disk/')) return { ...unshared('mount', stageIn('disk-long')), lane: 'disks' };
   if (file.startsWith('test/fault/network/')) return unshared('net', stageIn('long'));
+  // With a fraction of a core for their 96 data threads, the nodes miss their own timeouts and cannot reach each other.
+  if (file.endsWith('/many-threads.long.test.ts')) return { ...stageIn('long'), runsAlone: true };
   if (isLong(file)) return stageIn('long');
   return stageIn(/^test\/\w+\/(browser|crash)\//.exec(file)?.[1] ?? 'e2e');
 }
