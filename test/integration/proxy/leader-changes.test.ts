@@ -369,7 +369,7 @@ test.each([
   [['leader-changed', 'not-enough-replicas'], { results: [{ offset: 0 }] }],
   [['not-leader', 'not-enough-replicas-after-append', 'not-enough-replicas'], { results: [{ offset: 0 }] }],
   [['leader-changed', 'disk-full'], { error: { name: 'leader-changed' } }],
-  [['not-enough-replicas'], { error: { name: 'not-enough-replicas' } }],
+  [['not-enough-replicas', 'not-enough-replicas'], { results: [{ offset: 0 }] }],
 ] as const)('REST responds to a write whose attempts fail with %j with %j', async (errors, body) => {
   await start([2]);
   const append = vi.spyOn(nodes.node(2).shard, 'append');
@@ -380,6 +380,18 @@ test.each([
     });
   }
   expect(await post()).toMatchObject(body);
+});
+
+test('REST reports too few in-sync replicas once the wait for a leader is over', async () => {
+  await start([2]);
+  const { shard, test: leader } = nodes.node(2);
+  shard.appendFailure = { error: 'not-enough-replicas' };
+  leader.isShardResponding = false;
+  const posted = post();
+  await pendingOn(2).toEqual(['append']);
+  advance(leaderWaitMs + 100);
+  leader.resumeShard();
+  expect(await posted).toMatchObject({ error: { name: 'not-enough-replicas' } });
 });
 
 test('only the disk of the leader can reject a write', async () => {

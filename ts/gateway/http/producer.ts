@@ -30,9 +30,8 @@ const timeoutMs = 30_000;
 const isInDoubt = (result: ProduceResult) =>
   !result.ok && (result.error.error === 'leader-changed' || result.error.error === 'not-enough-replicas-after-append');
 
-/** Makes `withLeader` retry these too. After a failover, the in-sync replicas are too few until a stalled follower has rejoined. */
-const asLeaderFailure = (result: ProduceResult): ProduceResult =>
-  isInDoubt(result) || (!result.ok && result.error.error === 'not-enough-replicas') ? failed({ error: 'not-leader' }) : result;
+/** Whether a failover may have kept the batch out. The in-sync replicas are then too few until a stalled follower has rejoined. */
+const isHeldUp = (result: ProduceResult) => mustWait(result) || (!result.ok && result.error.error === 'not-enough-replicas');
 
 /**
  * Does for REST clients what a producer library does: it sends a batch again when the leader changes. Batches for a
@@ -90,17 +89,24 @@ export class RestProducer {
     { write, isIdempotent, startMs }: { readonly write: RestWrite; readonly isIdempotent: boolean; readonly startMs: number },
   ): Promise<ProduceResult> {
     const { leaders, clock } = this.#operations;
-    const resend = (limitMs: number, classify = (result: ProduceResult) => result) =>
-      new Promise<ProduceResult>((resolve) =>
+    const resend = (limitMs: number, isRetriable: (result: ProduceResult) => boolean) =>
+      new Promise<ProduceResult>((resolve) => {
+        // `withLeader` repeats only after a leader failure, so one stands in for the latest result.
+        const retry: ProduceResult = failed({ error: 'not-leader' });
+        let latest = first;
         leaders.withLeader<StoredBatch | undefined>(
           { topic: entry.topic, partition: entry.partition, waitMs: startMs + limitMs - clock.monotonicMs() },
-          (_, done) => this.#start(write, [entry], ([result]) => done(classify(result as ProduceResult))),
-          resolve,
-        ),
-      );
-    const sent = mustWait(first) ? await resend(leaderWaitMs) : first;
+          (_, done) =>
+            this.#start(write, [entry], ([result]) => {
+              latest = result as ProduceResult;
+              done(isRetriable(latest) ? retry : latest);
+            }),
+          (result) => resolve(result === retry ? latest : result),
+        );
+      });
+    const sent = isHeldUp(first) ? await resend(leaderWaitMs, isHeldUp) : first;
     if (!isIdempotent || !isInDoubt(sent)) return sent;
-    const last = await resend(timeoutMs, asLeaderFailure);
+    const last = await resend(timeoutMs, (result) => isHeldUp(result) || isInDoubt(result));
     // A later attempt that was not stored says nothing about an earlier one.
     return last.ok ? last : sent;
   }
