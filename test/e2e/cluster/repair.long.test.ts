@@ -162,12 +162,17 @@ describe('anomaly 18: lost files and ends of files', { timeout }, () => {
   });
 
   test('a leader whose segment is deleted under load hands over and is copied again, and no request fails', async () => {
-    await startWith([]);
+    await startWith([], [...noScrub, '--checkpoint-interval-ms', '1000']);
     await cluster.createTopic('t', { 'segment.ms': '200' });
     const load = new SdkLoad(cluster.client, 't', 1);
     await expect.poll(() => cluster.filesOf(1, 't').length, patience).toBeGreaterThan(2);
+    // A checkpoint that has yet to sync the segment would create its file again, which is then repaired in place. The next one
+    // that is counted may have begun before the segment was sealed.
+    const checkpointsCount = () => cluster.metric(1, 'shard_checkpoints_total');
+    await expect.poll(checkpointsCount, patience).toBeGreaterThan((await checkpointsCount()) + 2);
     rmSync(cluster.firstSegmentOf(1, 't'));
-    expect((await cluster.command('scrub', '--start', '--wait')).status).toBe(0);
+    const { status, stdout } = await cluster.command('scrub', '--start', '--wait');
+    expect(status, stdout).toBe(0);
     expect(await cluster.metric(1, 'replaced_replicas_total')).toBe(1);
     await cluster.untilInSync('t');
     await load.progress();

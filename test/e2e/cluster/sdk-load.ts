@@ -24,7 +24,13 @@ export class SdkLoad {
         if (sent.length >= recordsMax) return;
         const value = String(sent.length);
         sent.push(value);
-        void this.#producer.write({ topic, partition, value });
+        try {
+          void this.#producer.write({ topic, partition, value });
+        } catch (error) {
+          // A failed test closes the client. An uncaught error every 5 ms would push that failure out of the stage's log.
+          this.#failures.push(error);
+          this.stop();
+        }
       }
     }, 5).unref();
   }
