@@ -176,7 +176,7 @@ test.each(['500', '15000'])(
     const { admin } = cluster.client;
     await admin.createTopic('t', { partitions: 16 });
     await cluster.fill();
-    // Each commit takes about 4 KiB, and the reserve holds 7 MiB.
+    // Each commit takes about 4 KiB, and the reserve holds 9 MiB.
     const group = 'g'.repeat(200);
     for (let offset = 0; offset < 3000; offset++) {
       const offsets = Array.from({ length: 16 }, (_, partition) => ({ topic: 't', partition, offset }));

@@ -8,6 +8,12 @@ import { killAll } from '../../support/node-process.mjs';
 
 export const patience = { timeout: 60_000, interval: 200 };
 
+/**
+ * A checkpoint that finds no space releases the store's reserve of 8 MiB. That must be less than the 5 % of free space at which a
+ * node accepts writes, or a filled disk may never be reported as full.
+ */
+const diskSizeMiB = 200;
+
 /** Three nodes, each on a small disk of its own, and a client. They end with the test. */
 export class SmallCluster {
   readonly processes: ProcessCluster;
@@ -22,7 +28,7 @@ export class SmallCluster {
 
   static async start(options: readonly string[] = []): Promise<SmallCluster> {
     const processes = await ProcessCluster.plan(await newDirectory(), { options: ['--journal', '8MiB', ...options] });
-    const disks = processes.nodeIds.map(() => new FaultyDisk(160));
+    const disks = processes.nodeIds.map(() => new FaultyDisk(diskSizeMiB));
     let client: Client | undefined;
     onTestFinished(async () => {
       await client?.destroy();
