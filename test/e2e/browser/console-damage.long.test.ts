@@ -26,6 +26,7 @@ test('the cluster view lists damaged replicas until they are repaired', async ()
 
   flip(cluster.firstSegmentOf(2, 'orders'), 8000);
   await expect.poll(() => health.textContent(), patience).toBe('Healthy');
-  expect(await damaged.count()).toBe(0);
+  // The page polls the list and the verdict separately.
+  await expect.poll(() => damaged.count(), patience).toBe(0);
   expect(problems).toEqual([]);
 }, 240_000);

@@ -158,8 +158,8 @@ test('a node without a quorum says so, and commands fail with a clear error unti
   await expect.poll(() => readiness(4), patience).toContain(waiting);
   expect(listTopics()).toMatchObject({ status: 1, stderr: expect.stringContaining(waiting) });
   expect(millrace(['cluster', 'status', '--bootstrap', gateway])).toMatchObject({
-    status: 0,
-    stdout: expect.stringMatching(/: 4 nodes\ncontroller: none[\s\S]*waiting for the cluster/),
+    status: 8,
+    stdout: expect.stringMatching(/^health: unknown\n[\s\S]*: 4 nodes\ncontroller: none[\s\S]*waiting for the cluster/),
   });
   expect(await (await fetch(`http://${gateway}/metrics`)).text()).toContain('millrace_controller_known 0');
   expect(await (await rejected).text()).toContain('the cluster has no controller');

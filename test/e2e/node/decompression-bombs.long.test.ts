@@ -3,6 +3,7 @@ import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { layout } from '@millrace/protocol/records/header';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { planMemory } from '../../../ts/broker/config/memory.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchAround, encodedRecord, headersBomb, sealed, zerosBomb } from '../../support/hostile-batches.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
@@ -15,20 +16,21 @@ removeDirectoriesAfterwards();
 afterAll(killAll);
 
 const MiB = 1 << 20;
+const [shards, memory] = [3, 256 * MiB];
 let node: RunningNode;
 let kafka: KafkaSocket;
 
-async function createTopic(name: string, configs = {}): Promise<void> {
+async function createTopic(name: string, configs = {}, partitions = 1): Promise<void> {
   const request = { method: 'POST', headers: { 'content-type': 'application/json' } };
   const response = await fetch(`${node.url}/api/v1/topics`, {
     ...request,
-    body: JSON.stringify({ name, partitions: 1, configs }),
+    body: JSON.stringify({ name, partitions, configs }),
   });
   expect(response.status).toBe(201);
 }
 
-async function send(name: string, records: Uint8Array, client = kafka) {
-  const topicData = [{ name, partitionData: [{ index: 0, records }] }];
+async function send(name: string, records: Uint8Array, client = kafka, index = 0) {
+  const topicData = [{ name, partitionData: [{ index, records }] }];
   const { responses } = await client.request(produce, 9, { acks: -1, timeoutMs: 30_000, topicData });
   return responses[0]?.partitionResponses[0];
 }
@@ -62,7 +64,7 @@ async function withinMemory<T>(growthMax: number, work: () => Promise<T>): Promi
 }
 
 beforeAll(async () => {
-  node = await startNode(await newDirectory(), ['--shards', '3', '--memory', '256MiB']);
+  node = await startNode(await newDirectory(), ['--shards', `${shards}`, '--memory', `${memory / MiB}MiB`]);
   kafka = await KafkaSocket.open(node.kafka);
   await createTopic('bystander');
 });
@@ -95,13 +97,28 @@ test('produce validation, the key check of a compacted topic and timestamp searc
   });
 });
 
+const filler = batchAround(encodedRecord({ valueSize: 500_000 }));
+const fillersPerRing = Math.ceil(planMemory(memory, shards, shards).batchRingCapacity / filler.length);
+const backlog = expect.objectContaining({ errorMessage: expect.stringContaining('send it again') });
+
 test('batches that pile up behind bombs get a retriable error instead of filling the ring', async () => {
   await createTopic('flooded');
-  const [bomb, filler] = [headersBomb(), batchAround(encodedRecord({ valueSize: 200_000 }))];
-  const batches = [...Array<Buffer>(20).fill(bomb), ...Array<Buffer>(15).fill(filler)];
+  const batches = [...Array<Buffer>(20).fill(headersBomb()), ...Array<Buffer>(fillersPerRing).fill(filler)];
   const responses = await Promise.all(batches.map((batch) => send('flooded', batch)));
-  expect(responses.map((response) => response?.errorMessage)).toContainEqual(expect.stringContaining('send it again'));
+  expect(responses.slice(20)).toContainEqual(backlog);
   expect(await send('flooded', filler)).toMatchObject({ errorCode: 0 });
+});
+
+test('waiting bombs are rejected when another partition needs their ring, and all batches of that partition are stored', async () => {
+  // The first and the last partition are on the same shard.
+  await createTopic('shared', {}, shards + 1);
+  const [bomb, bystander] = [headersBomb(), await KafkaSocket.open(node.kafka)];
+  const bombs = Array.from({ length: 60 }, () => send('shared', bomb));
+  await bombs[0];
+  const stored = await Promise.all(Array.from({ length: 2 * fillersPerRing }, () => send('shared', filler, bystander, shards)));
+  bystander.close();
+  expect(stored.filter((response) => response?.errorCode !== 0)).toEqual([]);
+  expect(await Promise.all(bombs)).toContainEqual(backlog);
 });
 
 test('a batch beyond 64 MiB is rejected on produce, and a read explains how to skip one that a trusted producer stored', async () => {

@@ -21,7 +21,7 @@ async function failureOf(start: Promise<unknown>): Promise<string> {
 
 test('fails to start with more data threads than --memory allows, and names the required size', async () => {
   const options = ['--shards', '16', '--memory', '64MiB'];
-  expect(await failureOf(startNode(await newDirectory(), options))).toContain('need at least --memory 3328MiB');
+  expect(await failureOf(startNode(await newDirectory(), options))).toContain('need at least --memory 512MiB');
 });
 
 test('above the disk usage limit, rejects produce requests, fails /readyz and still serves reads', async () => {
