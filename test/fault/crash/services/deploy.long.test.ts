@@ -1,4 +1,4 @@
-// Request servers and queue workers on a secured cluster, under steady load, with default settings and handlers of 1 ms to 40 s.
+// Request servers and queue workers on a secured cluster, under steady load, with default settings and handlers of 1 ms to 40 s or more.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -45,7 +45,7 @@ class Load {
     this.#kind = kind;
     this.#send = async (record, durationMs) => {
       if (kind === 'jobs') return producer.send(record);
-      const options = { valueDeserializer: text.deserialize, ...(durationMs > 20_000 && { timeoutMs: 120_000 }) };
+      const options = { valueDeserializer: text.deserialize, ...(durationMs > 20_000 && { timeoutMs: 300_000 }) };
       const { value } = await client.request(record, options);
       return value === record.value || this.failures.push(`${record.value} got ${value}`);
     };
@@ -79,7 +79,7 @@ class Load {
   async start(gateways: readonly string[]) {
     const program = fileURLToPath(new URL('service.mjs', import.meta.url));
     const child = spawn(process.execPath, [program, this.#kind, gateways.join(), password], {
-      stdio: ['ignore', 'pipe', 'inherit'],
+      stdio: ['pipe', 'pipe', 'inherit'],
     });
     const [{ pid }, ready] = [child, deferred<number>()];
     this.kills.push(() => child.kill('SIGKILL'));
@@ -135,6 +135,7 @@ test.concurrent.for(['requests', 'jobs'])(
     added.child.kill('SIGTERM');
     await untilMembers(3);
     expect(load.unfinished, 'no step has waited for the slowest handlers').toContain(slowestId);
+    for (const { child } of [...stopped, ...services, added]) child.stdin.destroy();
     await load.settle();
     for (const { exited } of [...stopped, added]) expect(await exited).toEqual([0, null]);
     expect([load.takeRepeated(), load.failures, load.reportedErrors]).toEqual([[], [], []]);

@@ -1,4 +1,6 @@
 // A request server or a queue worker with default settings. A value is "ID DURATION_MS". It prints what it starts and finishes.
+// A handler of 40 s also waits for the end of standard input, so that it outlasts the deploys on a machine of any speed.
+import { finished } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, text } from '@millrace/client';
 
@@ -12,6 +14,7 @@ async function handle({ value }, { signal }) {
   const [id, durationMs] = String(value).split(' ');
   console.log(`start ${id}`);
   await sleep(Number(durationMs), undefined, { signal });
+  if (Number(durationMs) >= 40_000) await finished(process.stdin.resume(), { signal, writable: false });
   console.log(`finish ${id}`);
   return value;
 }
