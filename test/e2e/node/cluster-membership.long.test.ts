@@ -157,9 +157,11 @@ test('a node without a quorum says so, and commands fail with a clear error unti
   const waiting = 'waiting for the cluster: a majority of the voters (nodes 1, 2, 3) must be running';
   await expect.poll(() => readiness(4), patience).toContain(waiting);
   expect(listTopics()).toMatchObject({ status: 1, stderr: expect.stringContaining(waiting) });
-  expect(millrace(['cluster', 'status', '--bootstrap', gateway])).toMatchObject({
-    status: 8,
-    stdout: expect.stringMatching(/^health: unknown\n[\s\S]*: 4 nodes\ncontroller: none[\s\S]*waiting for the cluster/),
+  // The health is unknown until the controller has been missing for long enough to count.
+  const clusterStatus = () => millrace(['cluster', 'status', '--bootstrap', gateway]);
+  await expect.poll(clusterStatus, patience).toMatchObject({
+    status: 9,
+    stdout: expect.stringMatching(/^health: unhealthy\n[\s\S]*: 4 nodes\ncontroller: none[\s\S]*waiting for the cluster/),
   });
   expect(await (await fetch(`http://${gateway}/metrics`)).text()).toContain('millrace_controller_known 0');
   expect(await (await rejected).text()).toContain('the cluster has no controller');
