@@ -180,6 +180,7 @@ export class Node {
     storage: NodeStorage,
     tls: NodeTls,
     workers: readonly Worker[],
+    startedMs: number,
     { clock, time, log, onRemoved, onFatal }: NodeEnvironment,
   ) {
     this.#log = log;
@@ -285,7 +286,7 @@ export class Node {
     });
     const options = controlPlaneOptions(config, storage, this.#drives.reports, peerTls);
     this.#controlPlane = new ControlPlane(
-      { ...options, log: consensus.value, clock, time: clusterTime, random: systemRandom },
+      { ...options, log: consensus.value, startedMs, clock, time: clusterTime, random: systemRandom },
       {
         onAssignment: (number, assignment) =>
           this.#hostOf(assignment.shard).send.assign(assignment, (results) => this.#assigned(number, assignment.shard, results)),
@@ -466,6 +467,7 @@ export class Node {
     const claimed = await claimPorts(listenAddresses(config));
     if (!claimed.ok) return failed(exitForPortError(config, claimed.error));
     const claims = claimed.value;
+    const startedMs = clock.monotonicMs();
     const opened = openStorage(config, workers.length, clock, log);
     if (!opened.ok) {
       await releasePorts(claims);
@@ -486,6 +488,7 @@ export class Node {
       storage,
       { clients: tls.value, peers: peerTls.value },
       workers.slice(0, shardsCount),
+      startedMs,
       environment,
     );
     const running = await node.#start(bound, claims, users.value, stopping);

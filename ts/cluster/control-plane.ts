@@ -64,6 +64,8 @@ export interface ControlPlaneOptions {
   readonly random: Random;
   readonly identity: Pick<RunIdentity, 'nodeId' | 'directoryId' | 'startCount' | 'metadataVersions'>;
   readonly description: NodeDescription;
+  /** The monotonic time since which this run has held the node's ports. */
+  readonly startedMs?: number;
   readonly recovered?: PublisherOptions['recovered'];
   readonly settings: ControllerSettings;
   /** Absent on a node without a peer address, which is a cluster of one and needs no ticks. */
@@ -324,7 +326,7 @@ export class ControlPlane {
       publisher,
       publications,
     });
-    this.#linkMonitor = new LinkMonitor({ replica, links, controller, onRecovered: () => balancing.restoreLeaders() });
+    this.#linkMonitor = new LinkMonitor({ replica, links, controller, onRecovered: () => balancing.onLinkRecovered() });
     const witness: Witness = new Witness(replica, links, clock);
     this.#witness = witness;
     this.#campaigner = new Campaigner(raft, clock, timeouts);
@@ -524,9 +526,13 @@ export class ControlPlane {
       this.#replica.raft.tick();
       this.#campaigner.tick();
       this.#witness.tick();
-      const { log, description } = this.#options;
-      if (this.#phase === 'joining')
-        this.#witness.ask(description.hasStoppedCleanly === true, (member) => log.addWitness(member));
+      if (this.#phase === 'joining') {
+        const { log, description, clock, startedMs = clock.monotonicMs() } = this.#options;
+        const ageMs = Math.floor(clock.monotonicMs() - startedMs);
+        this.#witness.ask({ hasStoppedCleanly: description.hasStoppedCleanly === true, ageMs }, (member) =>
+          log.addWitness(member),
+        );
+      }
     }
     this.#bootstrap.tick(this.#phase === 'ready');
     this.#recovery.tick();

@@ -90,3 +90,22 @@ test.for([
     });
   },
 );
+
+test('a preferred leader that is out of sync when its link recovers does not wait for the periodic check', async () => {
+  await withCluster(5, { ...fourNodes, balance: { ...manualBalancing, leaderCheckMs: 300_000 } }, async (cluster) => {
+    await cluster.heal();
+    const controller = cluster.controller as NodeRun;
+    const [preferred = 0, other = 0] = cluster.nodes.filter((nodeId) => nodeId !== controller.nodeId);
+    const topic = { name: 't', configs: {}, assignments: [[preferred, other, controller.nodeId]] };
+    cluster.command(controller, 'create t', (commands) => commands.createTopic(topic, false));
+    await cluster.heal();
+    cluster.network.cut(preferred, other);
+    cluster.advanceUntil(() => partitionsOf(cluster)[0]?.leader === controller.nodeId);
+    cluster.crash(preferred, 'kill');
+    cluster.network.unblockAll();
+    cluster.advanceUntil(() => [...imageOf(cluster).nodes.values()].every(({ failingLinks }) => !failingLinks?.length));
+    await cluster.heal();
+    await cluster.advance(2000);
+    expect(partitionsOf(cluster)[0]?.leader).toBe(preferred);
+  });
+});

@@ -195,3 +195,27 @@ test.each([
     expect([...outcomes]).toEqual(['current']);
   });
 });
+
+// A node answers no handshake while it recovers its logs. Before its start, the same silence could hide a whole run.
+test.for([
+  { silent: 'after', waits: false },
+  { silent: 'before', waits: true },
+])('a crashed voter that is silent $silent its start waits for an absent one: $waits', async ({ silent, waits }) => {
+  await withCluster(1, threeVoters, async (cluster) => {
+    await cluster.heal();
+    const witness = controllerOf(cluster);
+    const [absent = 0, crashed = 0] = cluster.nodes.filter((nodeId) => nodeId !== witness.nodeId);
+    cluster.crash(absent, 'power cut');
+    await cluster.advance(8000);
+    cluster.crash(crashed, 'kill');
+    await cluster.advance(8000);
+    cluster.network.cut(witness.nodeId, crashed);
+    if (silent === 'after') cluster.start(crashed);
+    await cluster.advance(6000);
+    cluster.start(crashed);
+    cluster.network.unblockAll();
+    cluster.advanceUntil(() => cluster.runs.every(({ isReady }) => isReady));
+    // A voter that has waited in vain skips 100 epochs.
+    expect(witness.log.state().quorumEpoch > 100).toBe(waits);
+  });
+});

@@ -104,6 +104,7 @@ export class NodeRun {
         log: this.log,
         ...(world.timeouts && { timeouts: world.timeouts }),
         clock: this.process,
+        startedMs: this.process.monotonicMs(),
         random,
         identity: { nodeId, directoryId: disk.directoryId, startCount: this.#directory.report.incarnation, metadataVersions },
         description: { shardsCount, rack: undefined, version: '0', topicDefaults: {}, ...addresses },

@@ -14,12 +14,16 @@ export interface BalancerPorts extends Omit<RebalancerPorts, 'onMovesCompleted' 
   isController(): boolean;
 }
 
+/** After a link has recovered, a preferred leader may be out of sync for a moment, so its election is retried. */
+const leaderRetries = { count: 60, intervalMs: 1000 };
+
 /** Decides when the controller balances: it runs the rebalance that the metadata asks for, and the periodic checks. */
 export class Balancer {
   readonly #ports: BalancerPorts;
   #rebalancer: Rebalancer | undefined;
   /** Ticks since this node became the controller. */
   #ticks = 0;
+  #leaderRetriesLeft = 0;
   #isElecting = false;
   #isChecking = false;
   #electedLeaders = 0;
@@ -59,11 +63,15 @@ export class Balancer {
   }
 
   tick(): void {
-    const { isController, settings } = this.#ports;
+    const { isController, settings, image } = this.#ports;
     this.#ticks = isController() ? this.#ticks + 1 : 0;
     const isDue = (intervalMs: number | undefined) =>
       intervalMs !== undefined && this.#ticks > 0 && this.#ticks % Math.ceil(intervalMs / tickMs) === 0;
-    if (isDue(settings.leaderCheckMs)) this.restoreLeaders();
+    if (isDue(settings.leaderCheckMs)) this.#restoreLeaders();
+    if (this.#leaderRetriesLeft > 0 && isDue(leaderRetries.intervalMs)) {
+      this.#leaderRetriesLeft = hasPreferredLeaders(image()) ? 0 : this.#leaderRetriesLeft - 1;
+      this.#restoreLeaders();
+    }
     if (isDue(settings.replicaCheckMs) && !this.#isChecking) this.#checkReplicas();
   }
 
@@ -72,8 +80,13 @@ export class Balancer {
     this.#rebalancer = undefined;
   }
 
+  onLinkRecovered(): void {
+    this.#leaderRetriesLeft = leaderRetries.count;
+    this.#restoreLeaders();
+  }
+
   /** Gives partitions back to their preferred leaders, unless the settings leave that to the operator. */
-  restoreLeaders(): void {
+  #restoreLeaders(): void {
     if (this.#isElecting || this.#ports.settings.leaderCheckMs === undefined) return;
     this.#isElecting = true;
     this.#ports.controller.submit(restoreLeaders, ({ result }) => {
@@ -81,7 +94,7 @@ export class Balancer {
       this.#isElecting = false;
       this.#electedLeaders += count;
       if (count > 0) this.#ports.onLog({ level: 'info', fields: { count }, text: 'preferred leaders elected automatically' });
-      if (count === restoredLeadersMax) this.restoreLeaders();
+      if (count === restoredLeadersMax) this.#restoreLeaders();
     });
   }
 
@@ -98,6 +111,10 @@ export class Balancer {
       );
     });
   }
+}
+
+function hasPreferredLeaders({ topics }: Image): boolean {
+  return [...topics.values()].every(({ partitions }) => partitions.every(({ leader, replicas }) => leader === replicas[0]));
 }
 
 /** A rebalance starts by itself only while nothing else is going on, such as a rolling restart or an operator's reassignment. */

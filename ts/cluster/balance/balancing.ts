@@ -57,8 +57,8 @@ export class Balancing {
     this.#balancer.review();
   }
 
-  restoreLeaders(): void {
-    this.#balancer.restoreLeaders();
+  onLinkRecovered(): void {
+    this.#balancer.onLinkRecovered();
   }
 
   tick(): void {

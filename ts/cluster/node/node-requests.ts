@@ -170,7 +170,7 @@ export function serveRequest(
     serves(logEndsCall, ports.logEnds) ||
     serves(diskCall, (_, done) => done({ isSlow: ports.isDiskSlow?.() === true })) ||
     serves(linksCall, (_, done) => done(ports.links.report)) ||
-    serves(witnessCall, ({ hasStoppedCleanly }, done) => done(ports.witness.vouchesFor(link.peer, hasStoppedCleanly))) ||
+    serves(witnessCall, (request, done) => done(ports.witness.vouchesFor(link.peer, request))) ||
     serves(settingsCall, (_, done) => done(ports.localSettings?.())) ||
     serves(healthCall, (_, done) => done(ports.checkHealth?.())) ||
     serves(usageCall, ({ detail }, done) => balancing.usage.report(detail, done)) ||

@@ -2,14 +2,20 @@
 // A voter that kept running can often rule that out, and so end the wait (decision 0177).
 
 import type { Clock } from '@millrace/common/clock';
-import { boolean, object } from '../../rpc/schema.js';
+import { boolean, count, object, optional, type TypeOf } from '../../rpc/schema.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import type { ControlLink } from './link.js';
 import type { ControlLinks } from './links.js';
 import { nodeOf } from './members.js';
 import type { RunIdentity } from './run-identity.js';
 
-export const witnessCall = { name: 'witness', request: object({ hasStoppedCleanly: boolean }), response: boolean };
+const witnessRequest = object({
+  hasStoppedCleanly: boolean,
+  /** How long the new run has held the node's ports. It answers no handshake during recovery, but no other run fits into that time. */
+  ageMs: optional(count),
+});
+type WitnessRequest = TypeOf<typeof witnessRequest>;
+export const witnessCall = { name: 'witness', request: witnessRequest, response: boolean };
 
 /** In a longer time that this node did not observe, another could have started, committed entries and crashed. */
 const pauseMsMax = 1000;
@@ -24,6 +30,8 @@ interface SeenRun {
   readonly wasFenced: boolean;
   /** Ticks in which the run was neither heard nor known to be dead. */
   unobservedTicks: number;
+  /** The time of the last tick without a link at which those were within their limit. */
+  observedUntilMs: number;
 }
 
 export class Witness {
@@ -54,21 +62,23 @@ export class Witness {
   }
 
   /** Whether this node has every committed entry that the disk of the new run may have lost. */
-  vouchesFor({ memberId, runId, startCount }: RunIdentity, hasStoppedCleanly: boolean): boolean {
+  vouchesFor({ memberId, runId, startCount }: RunIdentity, { hasStoppedCleanly, ageMs = 0 }: WitnessRequest): boolean {
     const previous = this.#runs.get(memberId)?.find(({ run }) => run.runId !== runId);
     if (previous?.run.startCount !== startCount - 1 || this.#wasPaused) return false;
     // A run that never registered may have stopped cleanly after a crash of the one before it.
     if (this.#replica.image.nodes.get(nodeOf(memberId))?.runId !== previous.run.runId) return false;
-    return hasStoppedCleanly || (previous.hasItsEntries && previous.unobservedTicks <= unobservedTicksMax);
+    const startedMs = this.#clock.monotonicMs() - ageMs;
+    const wasObserved = previous.unobservedTicks <= unobservedTicksMax || previous.observedUntilMs >= startedMs;
+    return hasStoppedCleanly || (previous.hasItsEntries && wasObserved);
   }
 
   /** Asks the voters that have not been asked yet whether they vouch for this run. */
-  ask(hasStoppedCleanly: boolean, onVouched: (member: number) => void): void {
+  ask(request: WitnessRequest, onVouched: (member: number) => void): void {
     for (const { member, isVoter } of this.#replica.raft.members) {
       const link = this.#links.toMember(member);
       if (!isVoter || link === undefined || this.#asked.has(link)) continue;
       this.#asked.add(link);
-      link.request(witnessCall, { hasStoppedCleanly }, (vouches) => vouches && onVouched(member));
+      link.request(witnessCall, request, (vouches) => vouches && onVouched(member));
     }
   }
 
@@ -86,12 +96,15 @@ export class Witness {
         run: link.peer,
         wasFenced: node?.state === 'fenced',
         hasItsEntries: hasLeader && isNeededForCommits,
-        unobservedTicks: link.silentTicks,
+        // One of the two links may be idle while the other carries heartbeats.
+        unobservedTicks: this.#links.silentTicksOf(nodeOf(member)) ?? link.silentTicks,
+        observedUntilMs: Number.NEGATIVE_INFINITY,
       };
       this.#runs.set(member, [now, ...runs.filter(({ run }) => run.runId !== link.peer.runId).slice(0, 1)]);
     } else if (seen !== undefined) {
       if (node?.runId !== seen.run.runId || !this.#links.isProcessDead(node)) seen.unobservedTicks += 1;
       else seen.hasItsEntries ||= hasLeader && node.state === 'fenced' && !seen.wasFenced;
+      if (seen.unobservedTicks <= unobservedTicksMax) seen.observedUntilMs = this.#tickedMs;
     }
   }
 }
