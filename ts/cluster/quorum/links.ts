@@ -107,6 +107,11 @@ export class ControlLinks {
     return all.length === 0 ? undefined : Math.min(...all);
   }
 
+  /** Ticks since the last frame on any link of one run. A later run's frames say nothing about it. */
+  silentTicksOfRun({ nodeId, runId }: RunIdentity): number {
+    return Math.min(...this.#linksTo(nodeId).flatMap((link) => (link.peer.runId === runId ? link.silentTicks : [])));
+  }
+
   get ticks(): number {
     return this.#ticks;
   }

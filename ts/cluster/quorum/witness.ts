@@ -97,7 +97,7 @@ export class Witness {
         wasFenced: node?.state === 'fenced',
         hasItsEntries: hasLeader && isNeededForCommits,
         // One of the two links may be idle while the other carries heartbeats.
-        unobservedTicks: this.#links.silentTicksOf(nodeOf(member)) ?? link.silentTicks,
+        unobservedTicks: this.#links.silentTicksOfRun(link.peer),
         observedUntilMs: Number.NEGATIVE_INFINITY,
       };
       this.#runs.set(member, [now, ...runs.filter(({ run }) => run.runId !== link.peer.runId).slice(0, 1)]);
