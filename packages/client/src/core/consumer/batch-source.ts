@@ -10,7 +10,6 @@ import type { PartitionReader } from './partition-reader.js';
 import { type DecodedBatch, PushReader } from './push-reader.js';
 import { TopicReader } from './topic-reader.js';
 
-export const defaultMaxBufferedBytes = 4 * 1024 * 1024;
 const windowMin = 64 * 1024;
 
 interface Hooks {

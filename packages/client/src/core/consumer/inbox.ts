@@ -4,6 +4,8 @@ import type { ConsumerEvent } from './events.js';
 import type { PartitionReader } from './partition-reader.js';
 import type { Sampler } from './sampler.js';
 
+export const defaultMaxBufferedBytes = 4 * 1024 * 1024;
+
 /** The reader that queued an item. It is notified when pushed bytes have been consumed. */
 export interface ItemOwner {
   consumed(push: Push, sentMs: number): void;

@@ -16,9 +16,9 @@ import {
 } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
 import { type Deserializer, deserializersOf } from '../serde.js';
-import { defaultMaxBufferedBytes } from './batch-source.js';
 import type { ConsumerEvent, Skip } from './events.js';
 import { type EncodedFilter, encodeFilter, latestValuesEvery, type RecordFilter } from './filter.js';
+import { defaultMaxBufferedBytes } from './inbox.js';
 import { type IsolationOption, isolationShape } from './isolation.js';
 import { decodeToken, type Position, type StartPosition, startAt } from './positions.js';
 import { Sampler } from './sampler.js';

@@ -1,8 +1,8 @@
 import { aFunction, checkArgument, checkOptions, checkTopicName, oneOf } from '../arguments.js';
 import { invokeCallback, throwUncaught, warn } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
-import { defaultMaxBufferedBytes } from '../consumer/batch-source.js';
 import { type EncodedFilter, type KeyFilter, latestValuesEvery } from '../consumer/filter.js';
+import { defaultMaxBufferedBytes } from '../consumer/inbox.js';
 import { closedError, invalidArgument, RecordError } from '../errors.js';
 import { type Deserializer, deserializePart, type RecordPart, text } from '../serde.js';
 import { changesBetween, type Entries, supersedes, type TableChange, type TableEntry, UnconfirmedRows } from './entries.js';
