@@ -41,6 +41,8 @@ export async function writeCompactBuild(
   ];
   const compress = {
     passes: 2,
+    // React's entry point needs its 'use client'.
+    directives: false,
     keep_fargs: false,
     lhs_constants: false,
     unsafe_arrows: true,

@@ -17,7 +17,8 @@ const isLibrary = (node: ts.Node) => node.getSourceFile().fileName.includes('/no
 export function internalNames(program: ts.Program, entryPoints: readonly string[]): string[] {
   const checker = program.getTypeChecker();
   const declared = new Set<string>();
-  const kept = publicNames(program, entryPoints);
+  // The tests of the React hooks count the calls of `Client.scan`.
+  const kept = publicNames(program, entryPoints).add('scan');
   const visit = (node: ts.Node, members: Set<string>) => {
     if ((ts.isClassElement(node) || ts.isTypeElement(node)) && node.name && ts.isIdentifier(node.name))
       members.add(node.name.text);

@@ -161,6 +161,10 @@ test("the compact build passes a trace on in a record's headers", async () => {
   expect(headers).toMatchObject([{ name: 'traceparent' }]);
 });
 
+test("the compact build of the React hooks begins with 'use client'", () => {
+  expect(readFileSync(join(folder, 'package/lib/compact/react.js'), 'utf8')).toMatch(/^"use client"/);
+});
+
 const firstUses = {
   admin: `return (await (await client.admin).describeTopic(topic)).name === topic && 'v';`,
   get: `return (await client.get(topic, 'k', asText)).value;`,
