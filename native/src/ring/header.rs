@@ -59,9 +59,13 @@ struct LeaseWord {
     position: AtomicU64,
 }
 
-#[repr(C, align(4096))]
+/// loom builds the header on a small stack, and its models have one reader.
+const LEASES_MAX: usize = if cfg!(feature = "loom") { 1 } else { THREADS_MAX };
+
+#[repr(C)]
+#[cfg_attr(not(feature = "loom"), repr(align(4096)))]
 struct LeaseWords {
-    words: [LeaseWord; THREADS_MAX],
+    words: [LeaseWord; LEASES_MAX],
 }
 
 #[repr(C)]
