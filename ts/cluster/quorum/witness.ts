@@ -30,7 +30,7 @@ interface SeenRun {
   readonly wasFenced: boolean;
   /** Ticks in which the run was neither heard nor known to be dead. */
   unobservedTicks: number;
-  /** The time of the last tick without a link at which those were within their limit. */
+  /** The last time after the link closed at which `unobservedTicks` was at most `unobservedTicksMax`. */
   observedUntilMs: number;
 }
 

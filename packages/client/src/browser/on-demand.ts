@@ -57,7 +57,7 @@ const loadAll = loaderOf(() => import('./complete.js'));
 const loadConsumer = loaderOf(() => import('./plain-consumer.js'));
 const messages = schemaCodec(basicTable);
 
-/** Each of these calls its namesake once loading has replaced it. */
+/** Stand-ins for the extras. Loading overwrites them with the real functions, which pending calls then use. */
 const extras: Extras = {
   admin(...args) {
     const pending = new Pending('the client', () => extras.admin(...args));
