@@ -1,12 +1,14 @@
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, cpSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { root } from '#paths';
 import { resultsFolderOf } from './stages/results.js';
 import { runSelected } from './stages/select.js';
 import { spawnStage } from './stages/spawn-stage.js';
 import type { Stage } from './stages/stage.js';
-import { byExitCode, byVitest, type ResultParser } from './stages/tally.js';
+import { sanitizerStages } from './stages/table.js';
+import { add, byExitCode, emptyTally, oneFailed, onePassed, type ResultParser } from './stages/tally.js';
+import { listFiles } from './tidy/tree.js';
 
 // `npm run sanitize -- [--only STAGE]` builds the addon with AddressSanitizer and runs the usual tests, including their
 // worker threads, and the leak checker. RUSTC_BOOTSTRAP enables the sanitizer without a nightly toolchain. An addon does not
@@ -30,80 +32,69 @@ async function buildAddon(): Promise<string> {
   return join(target, triple, 'release', 'libmillrace_native.so');
 }
 
-/** Some tests read documents and examples or build the client package, so those files are copied too. */
-const documents = ['docs', 'examples', 'hardware-profiles', 'packaging', 'proto', 'README.md', 'LICENSE'];
-const copied = ['dist', 'test', 'ts', 'tools', 'config', 'package.json', 'tsconfig.json', 'vitest.config.ts', ...documents];
-
-/** These tests run shell scripts whose programs (curl) hang with the sanitizer runtime preloaded. */
-const shellTests = ['test/e2e/examples', 'test/e2e/cli/readme.test.ts'];
+/** This test runs curl, which hangs with the sanitizer runtime preloaded. */
+const shellTest = 'test/e2e/cli/readme.test.ts';
+/** Links in node_modules point to the original packages, so the tree shares those. */
+const linked = ['node_modules', 'packages'];
 
 function createTestTree(addon: string): void {
   rmSync(tree, { recursive: true, force: true });
-  mkdirSync(join(tree, 'native', 'target'), { recursive: true });
-  for (const name of copied) cpSync(join(root, name), join(tree, name), { recursive: true });
-  for (const name of shellTests) rmSync(join(tree, name), { recursive: true });
-  for (const name of ['node_modules', 'packages', 'bench']) symlinkSync(join(root, name), join(tree, name));
+  const sources = listFiles(root).filter((path) => path !== shellTest && !linked.some((name) => path.startsWith(`${name}/`)));
+  for (const path of ['dist', ...sources]) cpSync(join(root, path), join(tree, path), { recursive: true });
+  for (const name of linked) symlinkSync(join(root, name), join(tree, name));
   copyFileSync(addon, join(tree, 'dist', 'millrace.node'));
 }
 
-function runtime(): string {
-  return execFileSync('cc', ['-print-file-name=libasan.so'], { encoding: 'utf8' }).trim();
-}
+const runtime = execFileSync('cc', ['-print-file-name=libasan.so'], { encoding: 'utf8' }).trim();
 
 /** The quarantine delays the reuse of freed memory, but is small enough for the tests that measure memory use. */
 const options = `exitcode=${exitCodeOfFindings}:quarantine_size_mb=16:use_sigaltstack=0`;
 
-function environment(withLeaks: boolean) {
-  return {
-    LD_PRELOAD: runtime(),
-    ASAN_OPTIONS: `${options}:detect_leaks=${withLeaks ? 1 : 0}`,
+/**
+ * Runs a stage in the test tree. The sanitizer writes its reports to files, and any report fails the stage: a test that kills
+ * nodes may not notice one that ends by itself.
+ */
+function sanitized(stage: Stage, { findsLeaks = false, expectedReport = '' } = {}): Stage {
+  const folder = join(tree, 'reports', stage.name);
+  mkdirSync(folder, { recursive: true });
+  const count: ResultParser = (...args) => {
+    const reports = readdirSync(folder)
+      .filter((name) => name.startsWith('report.'))
+      .map((name) => readFileSync(join(folder, name), 'utf8'))
+      .filter((text) => text.includes('ERROR'));
+    if (expectedReport !== '') return reports.some((text) => text.includes(expectedReport)) ? onePassed : oneFailed;
+    for (const report of reports) console.error(report);
+    return add(stage.count(...args), { ...emptyTally, failed: reports.length });
+  };
+  const env = {
+    ...stage.env,
+    LD_PRELOAD: runtime,
+    ASAN_OPTIONS: `${options}:detect_leaks=${findsLeaks ? 1 : 0}:log_path=${join(folder, 'report')}`,
     LSAN_OPTIONS: `suppressions=${join(root, 'test', 'fault', 'sanitize', 'leaks-of-others.txt')}:print_suppressions=0`,
   };
+  return { ...stage, command: ['env', `--chdir=${tree}`, ...stage.command], count, env, secondsMax: 3600 };
 }
 
-/** Returns the command that runs a test script in its own process, with an empty directory. */
-function script(path: string, ...args: readonly string[]): Stage['command'] {
-  const empty = join(tree, 'native', 'target', basename(path));
+/** Runs a test script in its own process, with an empty directory. */
+function scriptStage(name: string, path: string, ...args: readonly string[]): Stage {
+  const empty = join(tree, 'native', 'target', name);
   mkdirSync(empty, { recursive: true });
-  return [process.execPath, '--expose-gc', join(tree, 'test', path), empty, ...args];
+  return { name, command: [process.execPath, '--expose-gc', path, empty, ...args], count: byExitCode, inputs: [path] };
 }
-
-const byReport: ResultParser = ({ exitCode, output }) => {
-  const isFound = exitCode === exitCodeOfFindings && output.includes('heap-use-after-free');
-  return byExitCode({ exitCode: isFound ? 0 : 1, output });
-};
-
-const projects = ['unit', 'integration', 'e2e', 'crash'].map((name) => `--project=${name}`);
 
 /** The first stage is a positive control, which proves that the sanitizer detects errors. */
 function stages(): readonly Stage[] {
-  const errors = environment(false);
-  const leaks = environment(true);
+  const control = scriptStage('control', 'test/fault/sanitize/workers/use-after-free.mjs');
+  const leaks = [
+    scriptStage('leaks-workers', 'test/integration/storage/workers/closing.mjs', '2'),
+    scriptStage('leaks-reopening', 'test/integration/storage/workers/repeating.mjs', '2', '20'),
+  ];
   return [
-    { name: 'control', command: script('fault/sanitize/workers/use-after-free.mjs'), count: byReport, env: errors },
-    { name: 'leaks-workers', command: script('integration/storage/workers/closing.mjs', '2'), count: byExitCode, env: leaks },
-    {
-      name: 'leaks-reopening',
-      command: script('integration/storage/workers/repeating.mjs', '2', '20'),
-      count: byExitCode,
-      env: leaks,
-    },
-    {
-      name: 'tests',
-      command: ['node_modules/.bin/vitest', 'run', '--root', tree, ...projects, 'test/', 'ts/cli/'],
-      count: byVitest,
-      env: errors,
-      secondsMax: 3600,
-    },
-    {
-      name: 'long-tests',
-      command: ['node_modules/.bin/vitest', 'run', '--root', tree, '--project=long', 'test/'],
-      count: byVitest,
-      env: errors,
-      secondsMax: 4 * 3600,
-    },
+    sanitized(control, { expectedReport: 'heap-use-after-free' }),
+    ...leaks.map((stage) => sanitized(stage, { findsLeaks: true })),
+    ...sanitizerStages.map((stage) => sanitized(stage)),
   ];
 }
 
 createTestTree(await buildAddon());
-process.exitCode = await runSelected(resultsFolderOf('sanitize'), stages, ['--jobs=1', ...process.argv.slice(2)]);
+process.exitCode = await runSelected(resultsFolderOf('sanitize'), stages, process.argv.slice(2));

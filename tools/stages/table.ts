@@ -427,6 +427,20 @@ export const allStages: readonly Stage[] = [...everyStage].map(
   withEnv({ RANDOM_TEST_SCALE: process.env['RANDOM_TEST_SCALE'] ?? '4' }),
 );
 
+/** Further long tests in which native code shares memory with JavaScript, the kernel or another thread. */
+const longFilesOfNativeMemory = [
+  ...filesIn('integration', 'storage/closing.long websocket/server.long security/fuzz.long'),
+  ...filesIn('e2e/node', 'compaction.long key-index.long shutdown.long table.long tls.long'),
+  ...filesIn('e2e/node', 'zero-copy-fetch.long zero-copy-pushes.long'),
+  ...filesIn('e2e/cluster', 'follower-reads.long proxy.long shard-moves.long without-replicas.long'),
+  ...filesIn('e2e/security', 'visitor-records.long web-fuzz.long'),
+];
+
+/** The tests of `npm run sanitize`. Other programs, such as curl and Chromium, do not run with the sanitizer's runtime preloaded. */
+export const sanitizerStages: readonly Stage[] = [...extendedStages, ...longFilesOfNativeMemory.map(fileStage)].filter(
+  ({ name, needs = [] }) => /^(integration|e2e|fault\/crash)/.test(name) && needs.length === 0,
+);
+
 /** The stages of `npm run seeds`: those whose inputs come from a seed, which is 1 in the other scripts. */
 export function randomizedStages(seed: string): readonly Stage[] {
   const isRandomized =
