@@ -465,3 +465,21 @@ test('a subscription to a remote partition ends when the topic is deleted', asyn
   await client.until(() => client.events().length > 0);
   expect(client.events()).toEqual(['deleted']);
 });
+
+test('a node tells its clients to move while they need a leader behind a link that drops large packets', async () => {
+  const client = await start([2]);
+  const { cluster } = nodes.node(1);
+  const dropLargePackets = (to: number) => {
+    const failingLinks = [{ to, dropsLargePackets: true }];
+    cluster.nodes = cluster.nodes.map((node) => (node.nodeId === 1 ? { ...node, failingLinks } : node));
+    cluster.notifyOfNodes();
+  };
+  const ping = () => client.request({ ping: {} });
+  await write(client, 'small');
+  dropLargePackets(3);
+  expect(await ping()).toMatchObject({ pong: { hasUnreachableLeader: false } });
+  dropLargePackets(2);
+  expect(await ping()).toMatchObject({ pong: { hasUnreachableLeader: true } });
+  nodes.elect(0, 3);
+  expect(await ping()).toMatchObject({ pong: { hasUnreachableLeader: false } });
+});

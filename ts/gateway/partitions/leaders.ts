@@ -18,7 +18,7 @@ export const remoteShard = -1;
 export interface RemoteRouting {
   /** Fails with `leader-not-available` until there is a connection to the leader, and starts to make one. */
   find(topic: TopicRoute, route: PartitionRoute): Result<RoutedPartition, Failure>;
-  /** Whether requests keep finding no connection to a node that the controller has not fenced. */
+  /** Whether requests keep finding no working connection to a node that the controller has not fenced. */
   readonly hasUnreachableLeader: boolean;
 }
 

@@ -50,7 +50,12 @@ export class ProxyClient implements RemoteRouting {
   }
 
   get hasUnreachableLeader(): boolean {
-    for (const connection of this.#connections.values()) if (connection.isUnreachable) return true;
+    const failingLinks = this.#runningNode(this.#ports.cluster.view.nodeId)?.failingLinks;
+    for (const { isUnreachable, node, port } of this.#connections.values()) {
+      // Such a link opens every new connection and then stalls it, so the connection itself never counts as unreachable.
+      const dropsLargePackets = failingLinks?.some((link) => link.to === node.nodeId && link.dropsLargePackets);
+      if (isUnreachable || (dropsLargePackets && port.hasTargets)) return true;
+    }
     return false;
   }
 

@@ -106,6 +106,10 @@ export class RemoteShard implements RemoteShardPort {
     return this.#pending.count > 0 || this.#watchesById.size > 0 || this.#waiting.length > 0;
   }
 
+  get hasTargets(): boolean {
+    return this.#targets.size > 0;
+  }
+
   addTarget(handle: number, target: Target): void {
     this.#targets.set(handle, target);
   }
