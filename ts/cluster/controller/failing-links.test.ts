@@ -6,6 +6,7 @@ import { emptyImage } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
 import { LinkHistory } from './link-history.js';
+import { betterController } from './link-monitor.js';
 
 const linksTo = (...others: number[]) => others.map((to) => ({ to, dropsLargePackets: false }));
 const cut = (cluster: TestCluster, from: number, ...others: number[]) =>
@@ -62,4 +63,37 @@ test('a short outage or a dead node is no failing link, a flapping link stays fa
   expect(verdicts('xxxxxx', false)).not.toContain('x');
   expect(verdicts('xx..'.repeat(20))).toMatch(/^\.{1,8}x+$/);
   expect(verdicts(`xxx${'.'.repeat(30)}`.repeat(2))).toMatch(/^\.\.x{10}\.+x{20}\.+$/);
+});
+
+/** Where the controller's role moves among three voters. A dial such as `12` is the one from node 1 to node 2. */
+function nextController(controller: number, failingDials: readonly number[]): number | undefined {
+  const [cluster, voters] = [new TestCluster(3), [1, 2, 3]];
+  const works = (from: number, to: number) => !failingDials.includes(10 * from + to);
+  const failingOf = (from: number) => linksTo(...voters.filter((to) => !works(from, to)));
+  const reportOf = (from: number) => ({
+    reached: voters.filter((to) => to !== from && works(from, to)),
+    failing: failingOf(from),
+  });
+  const responding = voters.filter((nodeId) => works(controller, nodeId) || works(nodeId, controller));
+  cluster.commit(setFailingLinks(cluster.image, new Map(responding.map((nodeId) => [nodeId, failingOf(nodeId)]))));
+  return betterController(
+    controller,
+    responding,
+    cluster.image.nodes,
+    new Map(responding.map((nodeId) => [nodeId, reportOf(nodeId)])),
+  );
+}
+
+test('a controller that has lost a node yields to a voter that reaches it, even if that voter cannot dial the controller', () => {
+  expect(nextController(1, [13, 31])).toBe(2);
+  expect(nextController(1, [13, 31, 21])).toBe(2);
+});
+
+test('whichever dials fail among three voters, the role of controller settles', () => {
+  const dials = [12, 13, 21, 23, 31, 32];
+  for (let bits = 0; bits < 2 ** dials.length; bits++) {
+    const failing = dials.filter((_, index) => bits & (1 << index));
+    const move = (controller: number) => nextController(controller, failing) ?? controller;
+    expect(nextController(move(move(1)), failing), `${failing}`).toBeUndefined();
+  }
 });

@@ -2,6 +2,7 @@ import type { FailingLink } from '../../model/cluster.js';
 import { hasFeature } from '../../model/metadata-features.js';
 import { array, boolean, count, object, typed } from '../../rpc/schema.js';
 import { setFailingLinks } from '../commands/node-state.js';
+import type { Image } from '../metadata/image.js';
 import type { ControlLinks, LinkReport } from '../quorum/links.js';
 import { nodeOf } from '../quorum/members.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
@@ -73,20 +74,38 @@ export class LinkMonitor {
     );
   }
 
-  /** The controller fences the nodes that it cannot reach, so the voter that reaches the most should have that role. */
   #yieldToBetterVoter(round: ReadonlyMap<number, LinkReport>): void {
     const { raft, image } = this.#ports.replica;
-    const linksOf = (member: number) => {
-      const { state, failingLinks = [] } = image.nodes.get(nodeOf(member)) ?? {};
-      const reachedCount = round.get(nodeOf(member))?.reached.length ?? 0;
-      return { member, isActive: state === 'active', failingCount: failingLinks.length, reachedCount };
-    };
-    const own = linksOf(raft.state.member);
-    const [best] = raft
+    const voters = raft
       .progress()
-      .flatMap(({ member, isVoter, logEnd }) => (isVoter && logEnd >= raft.state.commitIndex ? linksOf(member) : []))
-      .filter((other) => other.isActive && other.failingCount < own.failingCount && other.reachedCount > own.reachedCount)
-      .sort((a, b) => b.reachedCount - a.reachedCount);
-    if (best !== undefined) raft.transferLeadership(best.member);
+      .flatMap(({ member, isVoter, logEnd }) => (isVoter && logEnd >= raft.state.commitIndex ? member : []));
+    const better = betterController(raft.state.member, voters, image.nodes, round);
+    if (better !== undefined) raft.transferLeadership(better);
   }
+}
+
+/**
+ * The controller fences the nodes that it has no link to, whichever end dialled. The voter that is linked to the most nodes should
+ * therefore have that role, and among those, the one whose own connections work best.
+ */
+export function betterController(
+  controller: number,
+  voters: readonly number[],
+  nodes: Image['nodes'],
+  round: ReadonlyMap<number, LinkReport>,
+): number | undefined {
+  const linksOf = (member: number) => {
+    const nodeId = nodeOf(member);
+    const { state, failingLinks: failing = [] } = nodes.get(nodeId) ?? {};
+    const reached = round.get(nodeId)?.reached ?? [];
+    const reachedBy = [...round].flatMap(([from, report]) => (report.reached.includes(nodeId) ? from : []));
+    return { member, isActive: state === 'active', failing, reached, linked: new Set([...reached, ...reachedBy]) };
+  };
+  const own = linksOf(controller);
+  // Only a recorded failure moves the role. The counts of one round also differ while a node starts or stops.
+  const isBetter = ({ failing, reached, linked }: typeof own) =>
+    (linked.size > own.linked.size && own.failing.some(({ to }) => linked.has(to) && !own.linked.has(to))) ||
+    (linked.size >= own.linked.size && failing.length < own.failing.length && reached.length > own.reached.length);
+  const better = voters.map(linksOf).filter((other) => other.isActive && isBetter(other));
+  return better.sort((a, b) => b.linked.size - a.linked.size || b.reached.length - a.reached.length)[0]?.member;
 }
