@@ -39,7 +39,7 @@ export async function checkCore(linkFaults: readonly Fault[], briefFaults: reado
   const healthy = core.filter((node) => possibleLeaders.every(({ host }) => network.isIntact(node.host, host)));
   const obstacles = await Promise.all(
     clients.progressChecks(healthy).map(async ({ ownSeconds, findWaiting }) => {
-      if (!isTimed) return scene.waitFor(findWaiting, 'unavailable');
+      if (!isTimed) return scene.waitFor(() => (needsOutsideLeader(outside, scene) ? undefined : findWaiting()), 'unavailable');
       const obstacle = await until(failoverSeconds + ownSeconds - settleSeconds, findWaiting);
       return obstacle && `${failoverSeconds + ownSeconds} s after the last fault, ${obstacle}`;
     }),
@@ -48,6 +48,19 @@ export async function checkCore(linkFaults: readonly Fault[], briefFaults: reado
   report.note('CHECK', 'the core serves all clients');
   for (const heal of heals) await heal();
   network.core.clear();
+}
+
+/**
+ * Whether a leader outside the core reaches no follower, and the other candidates have crashed and not caught up since. Only that
+ * leader is then known to have every committed record, so the partition rightly waits for its links.
+ */
+function needsOutsideLeader(outside: readonly SimulatedNode[], { nodes, report }: Scene): boolean {
+  const partitions = [...report.controlPlane.latestImage.topics.values()].flatMap((topic) => topic.partitions);
+  return partitions.some(({ leader, replicas, isr, elr, lastKnownElr }) => {
+    const node = outside.find(({ id }) => id === leader);
+    if (node === undefined || isr.length + elr.length > 1 || lastKnownElr.length === 0) return false;
+    return !nodes.some(({ id, host }) => id !== leader && replicas.includes(id) && network.isIntact(host, node.host));
+  });
 }
 
 /** Returns `first` and some more nodes. Together they have a minority of the voters, and at most one replica of each partition. */
