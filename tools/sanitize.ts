@@ -32,9 +32,9 @@ async function buildAddon(): Promise<string> {
   return join(target, triple, 'release', 'libmillrace_native.so');
 }
 
-/** This test runs curl, which hangs with the sanitizer runtime preloaded. */
+/** This test is left out, because it runs curl, which hangs when AddressSanitizer is in LD_PRELOAD. */
 const shellTest = 'test/e2e/cli/readme.test.ts';
-/** Links in node_modules point to the original packages, so the tree shares those. */
+/** These folders are symlinked, not copied. npm's workspace links point to the original packages/, so a copy would load twice. */
 const linked = ['node_modules', 'packages'];
 
 function createTestTree(addon: string): void {

@@ -427,7 +427,7 @@ export const allStages: readonly Stage[] = [...everyStage].map(
   withEnv({ RANDOM_TEST_SCALE: process.env['RANDOM_TEST_SCALE'] ?? '4' }),
 );
 
-/** Further long tests in which native code shares memory with JavaScript, the kernel or another thread. */
+/** Long tests that the sanitizer runs in addition to CI's, because they exercise buffers that Rust shares with other code. */
 const longFilesOfNativeMemory = [
   ...filesIn('integration', 'storage/closing.long websocket/server.long security/fuzz.long'),
   ...filesIn('e2e/node', 'compaction.long key-index.long shutdown.long table.long tls.long'),

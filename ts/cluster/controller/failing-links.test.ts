@@ -65,7 +65,7 @@ test('a short outage or a dead node is no failing link, a flapping link stays fa
   expect(verdicts(`xxx${'.'.repeat(30)}`.repeat(2))).toMatch(/^\.\.x{10}\.+x{20}\.+$/);
 });
 
-/** Where the controller's role moves among three voters. A dial such as `12` is the one from node 1 to node 2. */
+/** Returns the voter that should take over as controller, if any. In `failingDials`, 12 means node 1 cannot connect to node 2. */
 function nextController(controller: number, failingDials: readonly number[]): number | undefined {
   const [cluster, voters] = [new TestCluster(3), [1, 2, 3]];
   const works = (from: number, to: number) => !failingDials.includes(10 * from + to);

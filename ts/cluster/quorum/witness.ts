@@ -30,7 +30,7 @@ interface SeenRun {
   readonly wasFenced: boolean;
   /** Ticks in which the run was neither heard nor known to be dead. */
   unobservedTicks: number;
-  /** The last time after the link closed at which `unobservedTicks` was at most `unobservedTicksMax`. */
+  /** After the link closes: the time up to which this node is sure that the voter did not restart unnoticed. */
   observedUntilMs: number;
 }
 

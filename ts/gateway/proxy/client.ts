@@ -52,7 +52,7 @@ export class ProxyClient implements RemoteRouting {
   get hasUnreachableLeader(): boolean {
     const failingLinks = this.#runningNode(this.#ports.cluster.view.nodeId)?.failingLinks;
     for (const { isUnreachable, node, port } of this.#connections.values()) {
-      // Such a link opens every new connection and then stalls it, so the connection itself never counts as unreachable.
+      // With a wrong MTU, handshakes succeed and only records stall, so `isUnreachable` stays false.
       const dropsLargePackets = failingLinks?.some((link) => link.to === node.nodeId && link.dropsLargePackets);
       if (isUnreachable || (dropsLargePackets && port.hasTargets)) return true;
     }

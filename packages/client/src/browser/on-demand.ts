@@ -57,7 +57,7 @@ const loadAll = loaderOf(() => import('./complete.js'));
 const loadConsumer = loaderOf(() => import('./plain-consumer.js'));
 const messages = schemaCodec(basicTable);
 
-/** Stand-ins for the extras. Loading overwrites them with the real functions, which pending calls then use. */
+/** Placeholders for the functions that load on demand. Loading replaces them, and waiting calls then run the real ones. */
 const extras: Extras = {
   admin(...args) {
     const pending = new Pending('the client', () => extras.admin(...args));
