@@ -41,6 +41,8 @@ impl SharedMatcher {
         Self(Mutex::new(Matcher {
             hub: Arc::clone(hub),
             progress: Progress { next, ends, leader_epoch, compacted_below: Offset(0), lag: None, is_broken: false },
+            feed_epoch: leader_epoch,
+            batch_epoch: -1,
             index,
             audiences: Audiences::default(),
             recent: Weak::new(),
@@ -100,6 +102,8 @@ pub struct Progress {
     pub next: Offset,
     /// The partition's offsets, as the driver knows them.
     pub ends: Ends,
+    /// That of the last batch read, or the partition's current one if the batches before `next` were skipped. A crash can erase
+    /// an epoch that has no batches, and a client that had received records with that epoch would then be told of a truncation.
     pub leader_epoch: i32,
     /// Below this offset, latest values may come from a log that was already compacted when it was read.
     pub compacted_below: Offset,
@@ -236,6 +240,10 @@ pub struct Recent {
 pub struct Matcher {
     hub: Arc<Hub>,
     progress: Progress,
+    /// The partition's current leader epoch.
+    feed_epoch: i32,
+    /// The leader epoch of the newest batch that was read.
+    batch_epoch: i32,
     index: Arc<RwLock<FilterIndex>>,
     audiences: Audiences,
     recent: Weak<Mutex<Recent>>,
@@ -350,7 +358,7 @@ impl Matcher {
     }
 
     pub fn raise_epoch(&mut self, leader_epoch: i32) {
-        self.progress.leader_epoch = self.progress.leader_epoch.max(leader_epoch);
+        self.feed_epoch = self.feed_epoch.max(leader_epoch);
     }
 
     pub fn note_compacted(&mut self, until: Offset) {
@@ -360,7 +368,10 @@ impl Matcher {
     /// Starts a walk of batches that were read at or below `next`, and end at `until`.
     pub fn start_walk(&mut self, until: Offset, leader_epoch: i32, has_gaps: bool) -> Walk {
         let next = self.progress.next;
-        self.raise_epoch(leader_epoch);
+        if until > next {
+            self.batch_epoch = self.batch_epoch.max(leader_epoch);
+            self.progress.leader_epoch = self.batch_epoch;
+        }
         if has_gaps {
             self.note_compacted(until);
         }
@@ -399,6 +410,7 @@ impl Matcher {
             audience.is_collecting = false;
             stopped.push(Arc::clone(&audience.selection));
         }
+        self.progress.leader_epoch = self.feed_epoch.max(self.batch_epoch);
         self.advance_to(end);
     }
 

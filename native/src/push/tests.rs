@@ -122,6 +122,7 @@ impl Thread {
         for event in self.cursors.take_events() {
             match event {
                 Event::Push { cursor, head, batches } => {
+                    assert_eq!(head.leader_epoch, 1, "every batch of the log has epoch 1");
                     self.subscribers[cursor.0 as usize].receive(log, &batches, Offset(head.next), head.freshness.is_behind);
                 }
                 Event::FeedRead { .. } => self.scans.push_back((Reader::Feed, self.cursors.scan_for_feed(self.feed), Vec::new())),
@@ -261,6 +262,16 @@ fn a_cursor_becomes_live_although_the_matcher_advances_after_each_of_its_reads()
         node.threads.iter_mut().for_each(|thread| assert!(!thread.run(&mut node.log, 0)));
         assert_eq!((node.threads[1].scans.len(), node.threads[1].subscribers[0].next), (0, Offset(6)));
     }
+}
+
+#[test]
+fn a_record_that_a_later_leader_commits_is_pushed_with_the_epoch_of_its_batch() {
+    let mut node = Node::new(1, SETTINGS);
+    node.threads[0].subscribe(&node.log, Some(1), None, 1 << 20);
+    node.settle(0);
+    node.threads[0].cursors.raise_epoch(FeedId(0), 2);
+    node.write([1; 3]);
+    node.assert_complete();
 }
 
 #[test]
