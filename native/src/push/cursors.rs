@@ -253,7 +253,8 @@ impl Cursors {
         let credit = &mut self.subscriptions.get_mut(&subscription).expect("the subscription is open").credit;
         credit.end_read(id);
         credit.spend(sent_size);
-        self.pass_turn(subscription);
+        // The cursors that have waited for this read go before any that was started during it.
+        credit.take_next().into_iter().flatten().rev().for_each(|turn| self.tasks.push_front(Task::Step(turn.cursor)));
     }
 
     /// Sends a live cursor's pending matches and offset without waiting for their timers.

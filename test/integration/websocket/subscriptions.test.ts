@@ -450,6 +450,26 @@ test('concurrent catch-up reads exceed the budget by one batch in total, not by 
   await check(harness);
 });
 
+test.each(['socket', 'quota'])('partitions catch up in turn when each push fills the %s', async (limit) => {
+  const harness = new Harness({ partitions: 3, budget: 1e6, round: 4000 });
+  for (let batch = 0; batch < 30; batch++) harness.store(batch, 1, 300);
+  const client = harness.client();
+  let isThrottled = false;
+  const chargeSent = () => {
+    isThrottled = true;
+  };
+  if (limit === 'quota') client.flow.quota = { pushSizeMax: frameSizeMax, mayPush: () => !isThrottled, chargeSent };
+  client.subscribe({ at: 'beginning' }, 1e6, [0, 1, 2]);
+  for (let push = 0; push < 9; push++) {
+    client.stall(limit === 'socket');
+    await harness.settle();
+    isThrottled = false;
+    if (limit === 'quota') client.onWritable();
+    else client.stall(false);
+  }
+  expect([...client.expected.values()]).toEqual([3, 3, 3]);
+});
+
 test('accepts a start offset that the client learned before the gateway did', () => {
   const harness = new Harness({ partitions: 1, budget: 1e6, round: 4000 });
   harness.client().subscribe({ at: 'end' }, 1000, [0]);

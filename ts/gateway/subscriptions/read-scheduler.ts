@@ -25,6 +25,11 @@ export class ReadScheduler {
   request(flow: Flow, reader: CatchUpReader): void {
     flow.waitingReaders ??= [];
     flow.waitingReaders.push(reader);
+    this.resume(flow);
+  }
+
+  /** Called when the connection's socket and quota may allow pushes again. */
+  resume(flow: Flow): void {
     this.#enqueue(flow);
     this.#run();
   }
@@ -33,8 +38,7 @@ export class ReadScheduler {
   readEnded(flow: Flow): void {
     this.#reads -= 1;
     flow.isReading = false;
-    this.#enqueue(flow);
-    this.#run();
+    this.resume(flow);
   }
 
   #enqueue(flow: Flow): void {
@@ -73,9 +77,11 @@ export class ReadScheduler {
       });
       return false;
     }
-    shift(flow);
     this.#head += 1;
     flow.isQueued = false;
+    // The readers keep their places until `resume`. If they queued anew, the same one would always come first on a slow link.
+    if (size === 0 && (flow.isBlocked || flow.quota?.mayPush() === false)) return true;
+    shift(flow);
     if (size > 0) {
       this.#reads += 1;
       flow.isReading = true;

@@ -313,6 +313,8 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   onWritable(): void {
     this.#outlet?.resume();
     for (const subscription of this.#subscriptions) subscription.advance();
+    // This comes last, because a read can complete at once and block the connection again.
+    this.#all.readScheduler.resume(this.flow);
   }
 
   close(): void {
