@@ -62,8 +62,10 @@ struct LeaseWord {
 /// loom builds the header on a small stack, and its models have one reader.
 const LEASES_MAX: usize = if cfg!(feature = "loom") { 1 } else { THREADS_MAX };
 
+/// Starts on the header's second page. The alignment is lower than that, because Rust 1.95 can omit the prologue of a function
+/// that has a page-aligned value on its stack.
 #[repr(C)]
-#[cfg_attr(not(feature = "loom"), repr(align(4096)))]
+#[cfg_attr(not(feature = "loom"), repr(align(2048)))]
 struct LeaseWords {
     words: [LeaseWord; LEASES_MAX],
 }
@@ -84,6 +86,7 @@ pub struct Header {
 #[cfg(not(feature = "loom"))]
 const _: () = {
     assert!(std::mem::size_of::<Header>() == super::layout::HEADER_SIZE);
+    assert!(std::mem::offset_of!(Header, leases) == 4096);
     assert!(std::mem::size_of::<LeaseWord>() == super::layout::LEASE_STRIDE);
 };
 
