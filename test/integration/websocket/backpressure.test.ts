@@ -246,6 +246,27 @@ test('schedules reads round-robin across connections and across the readers of o
   ]);
 });
 
+test('the readers of a blocked connection keep their order, and one that asks twice gets one turn', () => {
+  const { sendBudget, pipe } = harness();
+  const [slow, scheduler, turns] = [pipe(), new ReadScheduler(sendBudget, 4), [] as string[]];
+  const readerOf = (name: string) => ({
+    needsRead: () => true,
+    sizeMin: 0,
+    sizeWanted: () => 100,
+    read(granted: number) {
+      turns.push(`${name} ${granted}`);
+      scheduler.readEnded(slow.flow);
+    },
+  });
+  slow.isStalled = true;
+  sendBudget.send(slow.flow, frameOf(new Uint8Array(700)));
+  const [first, second] = [readerOf('first'), readerOf('second')];
+  for (const reader of [first, second, first]) scheduler.request(slow.flow, reader);
+  slow.drain(0);
+  scheduler.resume(slow.flow);
+  expect(turns).toEqual(['first 100', 'second 100']);
+});
+
 test('before the budget is full, closes the visitor that holds the most, and no user', () => {
   const { clock, sendBudget, pipe } = harness(2_000_000);
   const held = [

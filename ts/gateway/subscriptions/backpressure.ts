@@ -75,7 +75,7 @@ export interface FlowOwner {
 export class Flow {
   readonly socket: SocketWriter;
   /** This connection's readers that are waiting for a catch-up read, in FIFO order. */
-  waitingReaders: CatchUpReader[] | undefined;
+  waitingReaders: Set<CatchUpReader> | undefined;
   readonly owner: FlowOwner;
   /** `undefined` while the cluster has no quotas. */
   quota: PushQuota | undefined;

@@ -22,9 +22,10 @@ export class ReadScheduler {
     return this.#reads;
   }
 
+  /** A reader that has restarted while it was queued keeps its one place. */
   request(flow: Flow, reader: CatchUpReader): void {
-    flow.waitingReaders ??= [];
-    flow.waitingReaders.push(reader);
+    flow.waitingReaders ??= new Set();
+    flow.waitingReaders.add(reader);
     this.resume(flow);
   }
 
@@ -61,9 +62,9 @@ export class ReadScheduler {
 
   /** Returns false if the send budget is exhausted. The connection then waits at the head of the queue. */
   #startRead(flow: Flow): boolean {
-    const reader = flow.waitingReaders?.[0];
+    const [reader] = flow.waitingReaders ?? [];
     if (reader === undefined || flow.isClosed || !reader.needsRead()) {
-      shift(flow);
+      dequeue(flow, reader);
       this.#skip(flow);
       return true;
     }
@@ -81,7 +82,7 @@ export class ReadScheduler {
     flow.isQueued = false;
     // The readers keep their places until `resume`. If they queued anew, the same one would always come first on a slow link.
     if (size === 0 && (flow.isBlocked || flow.quota?.mayPush() === false)) return true;
-    shift(flow);
+    dequeue(flow, reader);
     if (size > 0) {
       this.#reads += 1;
       flow.isReading = true;
@@ -100,7 +101,7 @@ export class ReadScheduler {
   }
 }
 
-function shift(flow: Flow): void {
-  flow.waitingReaders?.shift();
-  if (flow.waitingReaders?.length === 0) flow.waitingReaders = undefined;
+function dequeue(flow: Flow, reader: CatchUpReader | undefined): void {
+  if (reader !== undefined) flow.waitingReaders?.delete(reader);
+  if (flow.waitingReaders?.size === 0) flow.waitingReaders = undefined;
 }
