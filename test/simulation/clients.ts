@@ -251,9 +251,11 @@ export class Clients {
   startNewGroup(): () => string | undefined {
     const group = `drain-${Math.floor(performance.now())}`;
     let obstacle: string | undefined = `the new group ${group} has not read and committed`;
+    // If DeleteRecords has emptied the usual topic, the group reads one whose records are never deleted.
+    const hasRecords = [...this.history.ends()].some(([name, end]) => name.startsWith('plain-') && end > this.deletedBelow(name));
     const drain = async () => {
       const client = await this.connect();
-      const member = client.consumer({ group, topics: ['plain'], from: 'beginning', autoCommit: false });
+      const member = client.consumer({ group, topics: [hasRecords ? 'plain' : 'keyed'], from: 'beginning', autoCommit: false });
       try {
         for await (const { topic, partition, offset } of member) {
           await member.commit([{ topic, partition, offset: offset + 1 }]);
