@@ -102,7 +102,7 @@ pub struct Progress {
     pub next: Offset,
     /// The partition's offsets, as the driver knows them.
     pub ends: Ends,
-    /// That of the last batch read, or the partition's current one if the batches before `next` were skipped. A crash can erase
+    /// The epoch of the last batch read, or the current epoch if the batches before `next` were skipped. A crash can erase
     /// an epoch that has no batches, and a client that had received records with that epoch would then be told of a truncation.
     pub leader_epoch: i32,
     /// Below this offset, latest values may come from a log that was already compacted when it was read.

@@ -22,14 +22,14 @@ export class ReadScheduler {
     return this.#reads;
   }
 
-  /** A reader that has restarted while it was queued keeps its one place. */
+  /** Queues a read. A reader that is already in the queue keeps its position and is not added again. */
   request(flow: Flow, reader: CatchUpReader): void {
     flow.waitingReaders ??= new Set();
     flow.waitingReaders.add(reader);
     this.resume(flow);
   }
 
-  /** Called when the connection's socket and quota may allow pushes again. */
+  /** Continues a connection's queued reads. Call it when its socket has drained or its throttling has ended. */
   resume(flow: Flow): void {
     this.#enqueue(flow);
     this.#run();
