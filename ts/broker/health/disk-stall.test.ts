@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { SteppedClock } from '../repair/repair.fixture.js';
 import { DiskStall } from './disk-stall.js';
 
 /** Something that responds at once, unless it is hung. */
@@ -9,36 +10,36 @@ class Device {
   readonly run = () => new Promise<void>((resolve) => this.waiting.push(resolve));
 }
 
-function createFixture() {
-  const [disk, thread] = [new Device(), new Device()];
+function createFixture(disconnectMs = 0) {
+  const [disk, thread, otherThread] = [new Device(), new Device(), new Device()];
   const cluster = { haveWorkingDisks: true, hasNewLeaders: true };
   const events: string[] = [];
-  let next: () => void = () => undefined;
-  const after = (_: number, callback: () => void) => {
-    next = callback;
-    return () => undefined;
-  };
+  const clock = new SteppedClock();
+  let busyMs = 0;
   new DiskStall(5000, {
-    clock: { after },
+    clock: { after: (delayMs, callback) => clock.after(delayMs, callback), monotonicMs: () => clock.monotonicMs() + busyMs },
     probe: disk.run,
     hasStalledShard: () => false,
-    threadPings: [thread.run],
+    threadPings: [thread.run, otherThread.run],
     pollVoters: () => cluster.haveWorkingDisks,
     resign: () => cluster.hasNewLeaders,
-    disconnectClients: (includesAccepted) => events.push(includesAccepted ? 'close all' : 'close waiting'),
+    disconnectClients: (includesAccepted) => {
+      events.push(includesAccepted ? 'close all' : 'close waiting');
+      busyMs += disconnectMs;
+    },
     onChange: (state) => events.push(state),
   }).start();
   /** Returns what happens in this time. */
   const run = async (durationMs: number, isDiskHung: boolean) => {
     disk.isHung = isDiskHung;
-    for (let ms = 0; ms < durationMs; ms += 500) {
-      for (const { isHung, waiting } of [disk, thread]) if (!isHung) for (const resolve of waiting.splice(0)) resolve();
-      await new Promise(setImmediate);
-      next();
+    for (let ms = 0; ms < durationMs; ms += 100) {
+      for (const { isHung, waiting } of [disk, thread, otherThread])
+        if (!isHung) for (const resolve of waiting.splice(0)) resolve();
+      await clock.advance(100);
     }
     return events.splice(0);
   };
-  return { run, thread, cluster };
+  return { run, thread, otherThread, cluster };
 }
 
 test('stalls that are shorter than the timeout change nothing, while the disk works a third of the time', async () => {
@@ -88,3 +89,19 @@ test('a thread that blocks later loses its connections, and those that the kerne
   thread.isHung = true;
   expect(await run(2000, true)).toEqual(['close waiting', 'close all', 'close waiting', 'close waiting']);
 });
+
+test.each([
+  { disconnectMs: 0, count: 100 },
+  { disconnectMs: 100, count: 4 },
+])(
+  'while all threads are blocked, waiting connections are closed as often as the cost allows: $disconnectMs ms each time',
+  async ({ disconnectMs, count }) => {
+    const { run, thread, otherThread } = createFixture(disconnectMs);
+    thread.isHung = otherThread.isHung = true;
+    await run(10_000, true);
+    expect(await run(2000, true)).toEqual(Array(count).fill('close waiting'));
+    thread.isHung = otherThread.isHung = false;
+    await run(1000, true);
+    expect(await run(2000, true)).toEqual([]);
+  },
+);

@@ -18,7 +18,7 @@ import type { Clock } from '@millrace/common/clock';
 export type DiskState = 'working' | 'stalled' | 'hung' | 'failed-over' | 'recovering';
 
 export interface DiskStallPorts {
-  readonly clock: Pick<Clock, 'after'>;
+  readonly clock: Pick<Clock, 'after' | 'monotonicMs'>;
   /** Resolves once the disk has finished or failed one synced write. */
   probe(): Promise<void>;
   /** Whether a thread or a journal has stalled, which the probe does not show. */
@@ -48,6 +48,8 @@ const quorumPollsMin = 2;
 /** A disk that works for a moment between two stalls must not get its replicas back in sync, where they would delay producers. */
 const recoveredProbes = 6;
 const blockedPolls = 2;
+/** Shorter than the 50 ms for which a Kafka client waits before it reconnects. */
+const disconnectIntervalMs = 20;
 
 /** Counts the polls for which an operation has been running, and starts it again once it has ended. */
 class RepeatedOperation {
@@ -82,6 +84,7 @@ export class DiskStall {
   #goodProbes = 0;
   #hasDisconnected = false;
   #cancel: (() => void) | undefined;
+  #cancelDisconnect: (() => void) | undefined;
 
   constructor(timeoutMs: number, ports: DiskStallPorts) {
     this.#ports = ports;
@@ -104,6 +107,7 @@ export class DiskStall {
   }
 
   start(): void {
+    this.#cancelDisconnect?.();
     this.#probe.poll();
     // A stall that reaches the timeout clears the history, so that the disk is not still reported as stalled after it has ended.
     const { waitedPolls } = this.#probe;
@@ -123,6 +127,7 @@ export class DiskStall {
 
   stop(): void {
     this.#cancel?.();
+    this.#cancelDisconnect?.();
   }
 
   #nextState(): DiskState {
@@ -144,7 +149,21 @@ export class DiskStall {
     if (!this.#ports.resign()) return;
     const closesAll = !this.#hasDisconnected || this.#threads.some(({ waitedPolls }) => waitedPolls === blockedPolls);
     this.#hasDisconnected = true;
-    if (closesAll || this.#threads.some(({ waitedPolls }) => waitedPolls > 0)) this.#ports.disconnectClients(closesAll);
+    if (closesAll || this.#threads.some(({ waitedPolls }) => waitedPolls > 0)) this.#disconnect(closesAll);
+  }
+
+  /**
+   * Repeats until the next poll if every thread is blocked. Kafka's Java consumer asks no other node for metadata while it is
+   * connecting to one, so it would not find the new leader if each attempt here lasted until a poll.
+   */
+  #disconnect(includesAccepted: boolean): void {
+    const { clock } = this.#ports;
+    const startMs = clock.monotonicMs();
+    this.#ports.disconnectClients(includesAccepted);
+    if (this.#threads.some(({ waitedPolls }) => waitedPolls === 0)) return;
+    // The cost grows with the number of open files, so the repeats are limited to a tenth of this thread's time.
+    const delayMs = Math.max(disconnectIntervalMs, 10 * (clock.monotonicMs() - startMs));
+    this.#cancelDisconnect = clock.after(delayMs, () => this.#disconnect(false));
   }
 }
 
