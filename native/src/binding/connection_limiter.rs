@@ -8,7 +8,7 @@ use napi_derive::napi;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, LazyLock};
 
-static LIMITERS: LazyLock<Registry<ConnectionLimiter>> = LazyLock::new(Registry::default);
+pub(super) static LIMITERS: LazyLock<Registry<ConnectionLimiter>> = LazyLock::new(Registry::default);
 
 #[napi]
 pub struct BindingConnectionLimiter {

@@ -1,5 +1,6 @@
 //! Process-level functions: exit, supervisor notification, allocator settings, CPU affinity and descriptors.
 
+use super::connection_limiter::LIMITERS;
 use super::guarded;
 use crate::io::{exit_immediately, notify_supervisor, pin_thread_to_core};
 use napi_derive::napi;
@@ -37,5 +38,10 @@ pub fn duplicate_descriptor(descriptor: i32) -> Option<i32> {
 /// Closes the connections that wait to be accepted on these ports and, with `includes_accepted`, shuts down all others.
 #[napi]
 pub fn disconnect_clients(ports: Vec<u16>, includes_accepted: bool) {
-    guarded(|| crate::io::socket::disconnect_clients(&ports, includes_accepted));
+    guarded(|| {
+        for limiter in LIMITERS.all() {
+            limiter.close_passed_connections(&ports);
+        }
+        crate::io::socket::disconnect_clients(&ports, includes_accepted);
+    });
 }

@@ -35,6 +35,10 @@ impl<T> Registry<T> {
         self.lock().by_number.get(&number).and_then(Weak::upgrade)
     }
 
+    pub fn all(&self) -> Vec<Arc<T>> {
+        self.lock().by_number.values().filter_map(Weak::upgrade).collect()
+    }
+
     fn lock(&self) -> MutexGuard<'_, Numbered<T>> {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -16,7 +16,7 @@
 use super::connections::COUNT_MAX;
 use super::event::RejectReason;
 use super::frame::Framing;
-use super::shared_port::ListeningThreads;
+use super::shared_port::{close_passed, ListeningThreads};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -207,6 +207,13 @@ impl ConnectionLimiter {
 
     pub(super) fn threads_on(&self, address: SocketAddr) -> ListeningThreads {
         Arc::clone(self.lock().per_port.entry(address).or_default())
+    }
+
+    /// Closes the connections on these ports that one thread has passed to another, and that still wait for it.
+    pub fn close_passed_connections(&self, ports: &[u16]) {
+        for (_, threads) in self.lock().per_port.iter().filter(|(address, _)| ports.contains(&address.port())) {
+            close_passed(threads);
+        }
     }
 
     /// Acquires all or none.

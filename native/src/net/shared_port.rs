@@ -18,12 +18,32 @@ pub(super) struct ListeningThread {
     /// Closed connections count too. HTTP leaves the native server, so a count of open ones would send all of it to one thread.
     served_count: usize,
     passed: VecDeque<(OwnedFd, SocketAddr)>,
+    /// Its passed connections were closed before it took them. It gets no more until it accepts again.
+    is_stalled: bool,
     /// Makes the thread's listener readable. It is edge-triggered, and never read.
     event: EventFd,
 }
 
+impl ListeningThread {
+    fn is_responsive(&self) -> bool {
+        !self.is_stalled && self.passed.len() < PASSED_MAX
+    }
+
+    fn take_passed(&mut self) -> Option<(OwnedFd, SocketAddr)> {
+        self.is_stalled = false;
+        self.passed.pop_front()
+    }
+}
+
 /// A thread that has stopped listening leaves `None`.
 pub(super) type ListeningThreads = Arc<Mutex<Vec<Option<ListeningThread>>>>;
+
+pub(super) fn close_passed(threads: &ListeningThreads) {
+    for thread in threads.lock().unwrap_or_else(PoisonError::into_inner).iter_mut().flatten() {
+        thread.is_stalled |= !thread.passed.is_empty();
+        thread.passed.clear();
+    }
+}
 
 /// One thread's part in a port.
 pub(super) struct SharedPort {
@@ -36,21 +56,20 @@ impl SharedPort {
         let event = EventFd::new()?;
         sockets.watch(SocketId(event.as_raw_fd()), listener)?;
         let mut all = threads.lock().unwrap_or_else(PoisonError::into_inner);
-        all.push(Some(ListeningThread { served_count: 0, passed: VecDeque::new(), event }));
+        all.push(Some(ListeningThread { served_count: 0, passed: VecDeque::new(), is_stalled: false, event }));
         Ok(Self { own: all.len() - 1, threads: Arc::clone(&threads) })
     }
 
     /// Like `Sockets::accept`, but `None` if the connection went to another thread.
     pub fn accept(&self, sockets: &mut impl Sockets, listener: SocketId) -> IoResult<Option<(SocketId, SocketAddr)>> {
-        if let Some((descriptor, peer)) = self.change_own(|own| own.passed.pop_front()) {
+        if let Some((descriptor, peer)) = self.change_own(ListeningThread::take_passed) {
             // This fails if the peer has already reset the connection.
             return Ok(sockets.adopt(descriptor).ok().map(|socket| (socket, peer)));
         }
         let (socket, peer) = sockets.accept(listener)?;
         let mut threads = self.lock();
         let (before, from_own) = threads.split_at_mut(self.own);
-        let responsive =
-            from_own.iter_mut().chain(before).flatten().enumerate().filter(|(_, each)| each.passed.len() < PASSED_MAX);
+        let responsive = from_own.iter_mut().chain(before).flatten().enumerate().filter(|(_, each)| each.is_responsive());
         let Some((1.., other)) = responsive.min_by_key(|(_, each)| each.served_count + each.passed.len()) else {
             return Ok(Some((socket, peer)));
         };

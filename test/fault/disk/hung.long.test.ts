@@ -3,6 +3,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
+import { createConnection } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { connect } from '@millrace/client';
@@ -42,6 +43,14 @@ function blockDataThreads(pid: number, count: number): () => void {
 async function producerProgress(client: Driver): Promise<void> {
   const before = await client.call<number>('acked');
   await expect.poll(() => client.call<number>('acked'), patience).toBeGreaterThan(before + 200);
+}
+
+/** Opens connections and ends them. The node must close each one, whichever thread it was meant for. */
+async function expectNoHeldConnection(address: string): Promise<void> {
+  const [host, port] = address.split(':');
+  const sockets = Array.from({ length: 20 }, () => createConnection(Number(port), host).on('error', () => undefined));
+  for (const socket of sockets) socket.resume().end();
+  await expect.poll(() => sockets.filter(({ closed }) => !closed).length, patience).toBe(0);
 }
 
 async function timed(work: Promise<unknown>): Promise<string> {
@@ -89,6 +98,7 @@ test.for([
     `Java and librdkafka produced after ${waits.slice(0, 2).join(' and ')}, and committed after ${waits.slice(2).join(' and ')}`,
   );
   await Promise.all(clients.map(producerProgress));
+  await Promise.all([hung.kafka, hung.gateway].map(expectNoHeldConnection));
   if (variant.blockedCount !== 2) {
     // By now the filesystem's own journal waits for the device, so a data thread that wrote to a file would block.
     await sleep(8000);

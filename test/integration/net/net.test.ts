@@ -3,6 +3,7 @@ import { createConnectionLimiter } from '../../../ts/native/connection-limiter.j
 import { loadAddon } from '../../../ts/native/load.js';
 import { Net } from '../../../ts/native/net.js';
 import { closeCodes, rejectCodes } from '../../../ts/native/net-abi.js';
+import { disconnectClients } from '../../../ts/native/process.js';
 import { Client, framed, pattern, TestServer, until } from './server.js';
 
 it('has the same close and rejection codes as the native side', () => {
@@ -30,6 +31,36 @@ describe.each(['epoll', 'uring'] as const)('Kafka listener sockets with %s', (so
     expect([...server.closed.values()]).toEqual([{ code: 'peer-closed', first: undefined }]);
     expect(server.net.counters().poolUsed).toBe(0);
     await until(() => client.hasEnded);
+  });
+
+  it('closes the connections that were passed to a blocked thread, and passes it no more until it runs', async () => {
+    const limiter = createConnectionLimiter(1000);
+    const [working, blocked] = [new TestServer({ sockets, limiter }), new TestServer({ sockets, limiter })];
+    const listener = working.net.listen('127.0.0.1', 0, { sharesPort: true });
+    const port = listener.ok ? listener.value.port : 0;
+    expect(blocked.net.listen('127.0.0.1', port, { sharesPort: true }).ok).toBe(true);
+
+    blocked.isBlocked = true;
+    const clients = await Promise.all(Array.from({ length: 150 }, () => Client.connect(port)));
+    await until(() => working.accepted.length >= 20);
+    disconnectClients([port], false);
+    await until(() => clients.filter(({ hasEnded }) => hasEnded).length + working.accepted.length === clients.length);
+
+    // The kernel gives about every second connection to the working thread, which must now keep it.
+    const servedCount = working.accepted.length;
+    for (let attempt = 0; attempt < 50; attempt++) {
+      await Client.connect(port);
+      working.tick();
+      disconnectClients([port], false);
+    }
+    expect(working.accepted.length).toBeGreaterThan(servedCount);
+
+    blocked.isBlocked = false;
+    blocked.tick();
+    for (let count = 1; count <= 20; count++) {
+      await Client.connect(port);
+      await until(() => blocked.accepted.length === count);
+    }
   });
 
   it('receives a frame larger than the pool into an oversize buffer', async () => {

@@ -30,6 +30,8 @@ export class TestServer {
   onOversizeBufferNeeded: (size: number) => Uint8Array | undefined = (size) => new Uint8Array(size);
   /** Offset added to the clock. */
   clockOffsetMs = 0;
+  /** While set, the server does nothing, like a blocked thread. */
+  isBlocked = false;
   readonly #stopWatching: () => void;
   #timer: NodeJS.Timeout | undefined;
   #isShut = false;
@@ -51,7 +53,7 @@ export class TestServer {
   }
 
   tick(): void {
-    if (this.#isShut) return;
+    if (this.#isShut || this.isBlocked) return;
     let hasMore = this.net.tick(performance.now() + this.clockOffsetMs, this.#events);
     hasMore = this.flush() || hasMore;
     if (hasMore) setImmediate(() => this.tick());
