@@ -71,15 +71,17 @@ async function next(driver: Driver): Promise<readonly string[]> {
 test('a consumer accepts, releases, rejects and renews, and loses an expired lock', async () => {
   await newQueue('outcomes', 1, { 'share.record.lock.duration.ms': '4000', 'share.delivery.count.limit': '3' });
   await send('outcomes', ['a', 'b', 'c'], '-z', 'zstd');
-  const consumer = await openConsumer('outcomes', explicit);
+  const [consumer, second] = await Promise.all([openConsumer('outcomes', explicit), openConsumer('outcomes', explicit)]);
   expect(await next(consumer)).toEqual(['a/1', 'b/1', 'c/1']);
   expect(await consumer.call('acknowledge', { a: 'ACCEPT', b: 'RELEASE', c: 'REJECT' })).toEqual({ 0: 'ok' });
   expect(await next(consumer)).toEqual(['b/2']);
   expect(await consumer.call('acknowledge', { b: 'RENEW' })).toEqual({ 0: 'ok' });
   expect(await next(consumer)).toEqual(['b/2']);
 
-  const second = await openConsumer('outcomes', explicit);
+  // After a poll has timed out, the client may go on fetching in the background, and would then take the record again itself.
+  const resume = consumer.pause();
   expect(await next(second)).toEqual(['b/3']);
+  resume();
   expect(await consumer.call('acknowledge', { b: 'ACCEPT' })).toEqual({ 0: 'InvalidRecordStateException' });
   await consumer.call('close');
   expect(await second.call('acknowledge', { b: 'RELEASE' })).toEqual({ 0: 'ok' });

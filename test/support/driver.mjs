@@ -72,6 +72,12 @@ export class Driver {
     return response.result;
   }
 
+  /** Stops the process. Returns a function that resumes it. */
+  pause() {
+    this.#child.kill('SIGSTOP');
+    return () => void this.#child.kill('SIGCONT');
+  }
+
   async kill() {
     this.#child.kill('SIGKILL');
     await this.#closed;
