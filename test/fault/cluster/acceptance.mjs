@@ -175,8 +175,20 @@ class Operator {
       nodes.start(nodeId);
     }
     await this.#run('cluster status --wait');
-    await this.#run('cluster elect-leaders');
+    await this.#scene.waitFor(() => this.#electLeaders());
     await this.#awaitAlerts();
+  }
+
+  /** Returns the command's output if a preferred leader is not in sync. Under load, a follower that stalls leaves the ISR at any time. */
+  async #electLeaders() {
+    try {
+      await this.#run('cluster elect-leaders --json');
+      return undefined;
+    } catch (error) {
+      const { stdout = '' } = /** @type {{ stdout?: string }} */ (error);
+      if (stdout.includes('preferred-leader-not-available')) return stdout;
+      throw error;
+    }
   }
 
   /** Follows docs/operating/backup.md. The other cluster is one secured node with two drives. @param {import('./history.mjs').History} history */
