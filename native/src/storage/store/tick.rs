@@ -428,7 +428,8 @@ impl Store {
             self.flush_all();
             let has_more = self.tick(now());
             self.check_closing()?;
-            if self.journal.is_idle() && self.writeback.is_idle() && self.ops.is_idle() && !has_more {
+            // This includes appends that wait for space or validation. The checkpoint must cover them too.
+            if self.is_idle() && !has_more {
                 break;
             }
             self.wait(now());

@@ -242,3 +242,16 @@ fn blocked_claim_gets_space_when_the_store_goes_to_sleep() {
     }
     assert!(rejected > 0);
 }
+
+#[test]
+fn close_writes_an_append_that_waits_for_a_new_segment_without_waiting_for_a_timer() {
+    let mut fixture = Fixture::with_partition(1, small_log());
+    fixture.append(id(1), &batch_of(0, 24 << 10));
+    fixture.checkpoint();
+    fixture.run_until_idle();
+    fixture.submit(id(1), &batch_of(1, 100));
+    let mut stopped_clock = std::iter::repeat_n(fixture.harness.now(), 10_000);
+    fixture.store().close(|| stopped_clock.next().expect("close does not spin")).expect("closes");
+    fixture.reopen_after_power_loss(1);
+    assert_eq!(fixture.contents(id(1)), vec![0, 1]);
+}
