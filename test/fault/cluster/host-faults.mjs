@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { flipBit, journalWrites, metadataFrames, segmentBatches, segmentFiles } from '../../support/bit-rot.mjs';
 import { Random } from '../crash/kill/random.mjs';
-import { admin } from './built.mjs';
+import { admin, adminAt, until } from './built.mjs';
 import { driveOf, hasRefusedDrive, watchOtherDrives } from './drives.mjs';
 import { addressOf, between, clientHost } from './network.mjs';
 
@@ -26,6 +26,8 @@ import { addressOf, between, clientHost } from './network.mjs';
  */
 
 const dayMs = 86_400_000;
+/** Covers the short waits of the voters and of the controller for an absent node. */
+const electionSecondsMax = 30;
 const run = promisify(execFile);
 
 /** @satisfies {Record<string, Damage>} */
@@ -173,7 +175,7 @@ async function cutPowerAfterWriteBack({ bufferedTopicId }, { disk, data }) {
  * @param {Target} target @param {Damage} damage
  */
 async function restart(target, damage) {
-  const { nodes, victim, others, print, waitFor, scrub } = target;
+  const { nodes, victim, print, waitFor, scrub } = target;
   const startsWith = async (/** @type {readonly string[]} */ ...options) => {
     let isRefused = false;
     nodes.start(victim, { options, onDamage: () => (isRefused = true) });
@@ -187,17 +189,37 @@ async function restart(target, damage) {
   if (!(await startsWith())) {
     print(`  node ${victim} refuses its data, and is given --quarantine-corrupt`);
     if (!(await startsWith('--quarantine-corrupt'))) {
-      const isOnline = await waitFor(async () => {
-        const offline = (await admin.partitionStatesAt(addressOf(others[0] ?? 0, 'kafka'))).find(({ leader }) => leader < 0);
-        return offline && `node ${victim} cannot be emptied while ${offline.name} is offline`;
-      });
-      if (!isOnline) return;
+      if (!(await awaitLeadersWithoutVictim(target))) return;
       print(`  node ${victim} still refuses, and is given an empty directory`);
       rmSync(driveOf(target).data, { recursive: true });
       nodes.start(victim);
     }
   }
   if (damage.needsScrub) await scrub();
+}
+
+/**
+ * A partition waits five minutes for the victim if only one other replica was in sync at the power cut. This ends that wait as
+ * an operator would, which must lose nothing. It never forces a partition whose running replicas lack records.
+ * @param {Target} target
+ */
+async function awaitLeadersWithoutVictim({ nodes, victim, others: [askedId = 0], print, waitFor }) {
+  const findOffline = async () => {
+    const offline = (await admin.partitionStatesAt(addressOf(askedId, 'kafka'))).find(({ leader }) => leader < 0);
+    return offline && `node ${victim} cannot be emptied while ${offline.name} is offline`;
+  };
+  if ((await until(electionSecondsMax, findOffline)) === undefined) return true;
+  const operator = adminAt(nodes.access.gatewayOf(askedId));
+  return waitFor(async () => {
+    const partitions = (await operator.describeCluster()).unhealthy
+      .filter(({ reason }) => reason?.endsWith(`more for node ${victim}`))
+      .map(({ topic, partition }) => ({ topic, partition }));
+    if (partitions.length > 0) {
+      await operator.electLeaders({ type: 'unclean', partitions });
+      print(`  ${partitions.length} partitions are told not to wait for node ${victim}`);
+    }
+    return findOffline();
+  });
 }
 
 /** Leaves either nothing, or enough for the node to notice before a write fails. @param {Target} target @param {readonly Disk[]} disks */
