@@ -371,7 +371,7 @@ impl Consensus {
     /// The message was not applied, or an earlier journal operation failed.
     pub fn step(&mut self, from: u64, message: &[u8]) -> Result<(), ConsensusError> {
         self.ensure_not_failed()?;
-        let message = Message::parse_from_bytes(message).map_err(|_| ConsensusError::Malformed)?;
+        let mut message = Message::parse_from_bytes(message).map_err(|_| ConsensusError::Malformed)?;
         let raft = &mut self.node.raft;
         if (message.from, message.to) != (from, raft.id) || !message_check::is_valid(&message) {
             return Err(ConsensusError::Malformed);
@@ -397,6 +397,7 @@ impl Consensus {
         if message.get_msg_type() == MessageType::MsgAppend && self.persistence.is_full() {
             return Ok(());
         }
+        skip_committed_entries(&mut message, log.committed);
         election::yield_to_better_candidate(raft, &message);
         // Raft rejects responses from former members. Ignore them.
         let _ = self.node.step(message);
@@ -596,6 +597,15 @@ impl Consensus {
     fn ensure_not_failed(&self) -> Result<(), ConsensusError> {
         self.failed.map_or(Ok(()), |error| Err(ConsensusError::Io(error)))
     }
+}
+
+/// Raft ignores an append that starts below the commit index. A new leader starts every append at the same index until one is
+/// acknowledged, so a node with a hung disk would learn nothing more, not even which partitions it must hand over.
+fn skip_committed_entries(message: &mut Message, committed: u64) {
+    let Some(position) = message.get_entries().iter().position(|entry| entry.index == committed) else { return };
+    (message.index, message.log_term) = (committed, message.entries[position].term);
+    let later = message.take_entries().into_iter().skip(position + 1).collect();
+    message.set_entries(later);
 }
 
 /// Starts Raft on a stored log whose entries up to `applied` have already been delivered.

@@ -25,6 +25,23 @@ fn a_leader_or_follower_with_a_hung_disk_delivers_what_the_others_commit() {
 }
 
 #[test]
+fn a_node_with_a_hung_disk_keeps_delivering_under_a_new_leader() {
+    for hung in [0, 2] {
+        let mut quorum = Quorum::of(3);
+        quorum.0[hung].is_hung = true;
+        quorum.0[0].consensus.transfer_leadership(member_id(2, 1));
+        quorum.settle();
+        for number in 2..5 {
+            quorum.commit(1, number);
+            quorum.tick(2 * HEARTBEAT_TICKS);
+        }
+        assert_eq!(quorum.0[hung].delivered, contents(&[1, 2, 3, 4]));
+        let member = quorum.0[hung].consensus.state().member;
+        assert_eq!(quorum.0[1].consensus.log_end_of(member), 0, "it has acknowledged nothing");
+    }
+}
+
+#[test]
 fn nothing_commits_while_a_majority_of_the_disks_hang_and_the_leader_stays() {
     for hung in [[0, 1], [1, 2]] {
         let mut quorum = Quorum::of(3);
