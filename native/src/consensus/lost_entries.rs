@@ -28,13 +28,16 @@ pub struct VoteGuard {
     announced: BTreeMap<u64, LogEnd>,
     silent_ticks: u32,
     ticks_left: u32,
+    /// The ticks that `extend_wait` may still add.
+    extra_ticks: u32,
     /// A voter that has every committed entry which this one may have lost, and the ticks for which it has been without a leader.
     witness: Option<(u64, u32)>,
 }
 
 impl VoteGuard {
     pub fn new(wait_ticks: u32) -> Self {
-        Self { announced: BTreeMap::new(), silent_ticks: 0, ticks_left: wait_ticks.max(1), witness: None }
+        let (ticks_left, extra_ticks) = (wait_ticks.max(1), wait_ticks.saturating_mul(2));
+        Self { announced: BTreeMap::new(), silent_ticks: 0, ticks_left, extra_ticks, witness: None }
     }
 
     pub fn add_witness(&mut self, member: u64) {
@@ -53,11 +56,31 @@ impl VoteGuard {
                 self.silent_ticks = 0;
                 (message.log_term, message.index)
             }
-            MessageType::MsgRequestPreVoteResponse if !message.reject => own,
+            MessageType::MsgRequestPreVoteResponse if !message.reject => {
+                // A voter that has missed its own promotion announces nothing. Its pre-vote shows that its log is not longer.
+                if voters.contains(&message.from) {
+                    self.announced.entry(message.from).or_default();
+                    self.silent_ticks = 0;
+                }
+                own
+            }
             _ => return true,
         };
         let has_witness = self.witness.is_some_and(|(_, ticks)| ticks >= WITNESS_TICKS);
-        (has_witness || self.has_heard_enough(voters)) && self.announced.values().all(|other| candidate >= *other)
+        let is_admitted =
+            (has_witness || self.has_heard_enough(voters)) && self.announced.values().all(|other| candidate >= *other);
+        if is_admitted && candidate > own {
+            self.extend_wait();
+        }
+        is_admitted
+    }
+
+    /// A candidate that cannot hear every voter wins only after its own wait, which may have begun much later than this one.
+    /// The extension is limited, because the candidate may never reach a majority.
+    fn extend_wait(&mut self) {
+        let added = SILENT_TICKS_MAX.saturating_sub(self.ticks_left).min(self.extra_ticks);
+        self.extra_ticks -= added;
+        self.ticks_left += added;
     }
 
     /// That many other voters include one of every majority that this node was ever part of.

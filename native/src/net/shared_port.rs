@@ -18,7 +18,7 @@ pub(super) struct ListeningThread {
     /// Closed connections count too. HTTP leaves the native server, so a count of open ones would send all of it to one thread.
     served_count: usize,
     passed: VecDeque<(OwnedFd, SocketAddr)>,
-    /// Set when connections were closed while they waited for this thread. It gets no more until it accepts again.
+    /// Set when connections were closed while they waited for this thread. The thread gets no new ones until it accepts again.
     is_stalled: bool,
     /// Makes the thread's listener readable. It is edge-triggered, and never read.
     event: EventFd,

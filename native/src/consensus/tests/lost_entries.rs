@@ -1,13 +1,16 @@
 //! A voter's disk loses an entry that only it and one other voter had.
 
-use super::membership::Quorum;
+use super::membership::{member_id, Quorum};
 use super::*;
 
 const WAIT_TICKS: usize = 100;
 
 /// Entry 2 is committed on nodes 1 and 2. All nodes crash, and node 2 forgets it. Node 1 is not back yet.
 fn after_power_cut() -> Quorum {
-    let mut quorum = Quorum::of(3);
+    cut_power(Quorum::of(3))
+}
+
+fn cut_power(mut quorum: Quorum) -> Quorum {
     let journal = metadata::journal_path(directory());
     let earlier = quorum.0[1].disk.file(&journal).expect("the journal exists");
     quorum.0[2].is_reachable = false;
@@ -40,6 +43,41 @@ fn a_majority_that_has_crashed_waits_for_the_third_voter_and_elects_the_longest_
     run(&mut quorum, 5);
     assert_eq!(quorum.leaders(), [0]);
     quorum.0.iter().for_each(|node| assert_eq!(node.delivered, [content(1), content(2), content(3)].concat()));
+}
+
+#[test]
+fn the_longest_log_is_elected_although_a_voter_has_missed_its_own_promotion() {
+    let mut quorum = Quorum::of(3);
+    quorum.change(MemberChangeKind::Demote, member_id(3, 1));
+    quorum.0[2].is_reachable = false;
+    quorum.change(MemberChangeKind::Promote, member_id(3, 1));
+    quorum.commit(0, 4);
+    let mut quorum = cut_power(quorum);
+    run(&mut quorum, WAIT_TICKS / 2);
+    assert!(quorum.leaders().is_empty());
+    quorum.0[0].is_reachable = true;
+    run(&mut quorum, 5);
+    assert_eq!(quorum.leaders(), [0]);
+}
+
+#[test]
+fn the_longest_log_is_elected_although_it_returns_late_and_reaches_only_one_voter() {
+    for cut_off in [1, 2] {
+        let mut quorum = after_power_cut();
+        run(&mut quorum, WAIT_TICKS - 10);
+        quorum.0[0].is_reachable = true;
+        (quorum.0[0].cut_off_from, quorum.0[cut_off].cut_off_from) = (vec![cut_off as u64 + 1], vec![1]);
+        run(&mut quorum, WAIT_TICKS + 10);
+        assert_eq!(quorum.leaders(), [0]);
+    }
+}
+
+#[test]
+fn a_longer_log_that_cannot_win_delays_the_election_only_for_a_time() {
+    let mut quorum = after_power_cut();
+    (quorum.0[0].is_reachable, quorum.0[0].cut_off_from) = (true, vec![2, 3]);
+    run(&mut quorum, 3 * WAIT_TICKS + 10);
+    assert_eq!(quorum.leaders().len(), 1);
 }
 
 #[test]

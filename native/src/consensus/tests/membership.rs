@@ -10,6 +10,8 @@ pub struct Node {
     pub delivered: Vec<u8>,
     applied: u64,
     pub is_reachable: bool,
+    /// The nodes whose messages do not arrive here.
+    pub cut_off_from: Vec<u64>,
     /// The write that a hung disk has not finished.
     hung_write: Option<JournalWrite>,
     pub is_hung: bool,
@@ -20,7 +22,17 @@ impl Node {
         let mut io = SimIo::new(&disk);
         let consensus = Consensus::open(&mut io, directory(), is_fresh, Some(node)).expect("the log opens");
         let Snapshot { index, content, .. } = consensus.stored().snapshot.clone();
-        Self { disk, io, consensus, delivered: content, applied: index, is_reachable: true, hung_write: None, is_hung: false }
+        Self {
+            disk,
+            io,
+            consensus,
+            delivered: content,
+            applied: index,
+            is_reachable: true,
+            cut_off_from: Vec::new(),
+            hung_write: None,
+            is_hung: false,
+        }
     }
 
     /// Does what the control plane does after every step, and returns the messages to send.
@@ -101,6 +113,7 @@ impl Quorum {
             for (from, messages) in sent {
                 for Outgoing { to, message } in messages {
                     let target = self.0.iter_mut().find(|node| node.is_reachable && node.consensus.state().member == to);
+                    let target = target.filter(|node| !node.cut_off_from.contains(&node_of(from)));
                     target.into_iter().for_each(|node| node.consensus.step(from, &message).expect("a valid message"));
                 }
             }
