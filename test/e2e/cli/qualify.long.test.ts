@@ -49,8 +49,10 @@ async function startQualify() {
 
 test('qualify writes a page and a valid profile that do not identify the host, and leaves the drives unchanged', async () => {
   const { result, drives, output, expectUnchanged } = await startQualify();
-  expect(await result).toMatchObject({ status: 0, stderr: expect.stringContaining('step 3 of 3') });
-  expect((await result).stdout).toMatch(/record check.*catch-up +records\/s/s);
+  const { status, stdout, stderr } = await result;
+  expect(status, stderr).toBe(0);
+  expect(stderr).toContain('step 3 of 3');
+  expect(stdout).toMatch(/record check.*catch-up +records\/s/s);
   expectUnchanged();
   expect(readdirSync(output)).toEqual(['box.html', 'box.json']);
   const loads = ['steady', 'ingest', 'throughput', 'services', 'dashboard'].map((label) => ({
