@@ -174,8 +174,6 @@ function fileStage(file: string): Stage {
   if (file.startsWith('test/fault/network/')) return unshared('net', stageIn('long'));
   // With a fraction of a core for their 96 data threads, the nodes miss their own timeouts and cannot reach each other.
   if (file.endsWith('/many-threads.long.test.ts')) return { ...stageIn('long'), runsAlone: true };
-  // A quick load lasts 2 s, and measures nothing if other stages stall the disk for that long.
-  if (file.endsWith('/qualify.long.test.ts')) return { ...stageIn('long'), runsAlone: true };
   if (isLong(file)) return stageIn('long');
   return stageIn(/^test\/\w+\/(browser|crash)\//.exec(file)?.[1] ?? 'e2e');
 }

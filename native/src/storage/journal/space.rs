@@ -59,8 +59,7 @@ impl JournalSpace {
     #[must_use]
     pub fn position_for(&self, size: u64) -> Option<u64> {
         let tail = self.live.front().map_or(self.head, |extent| extent.position);
-        let has_wrapped = self.live.front().is_some_and(|extent| self.head <= extent.position);
-        if has_wrapped {
+        if self.has_wrapped() {
             // Strictly below, because a head equal to the tail would look like an empty journal.
             return (self.head + size < tail).then_some(self.head);
         }
@@ -70,6 +69,12 @@ impl JournalSpace {
         // Recovery can follow the wrap only if the writes it needs are intact, so a wrapped write must not reach the tail.
         (JOURNAL_START + size < tail || (self.live.is_empty() && JOURNAL_START + size <= self.written_end))
             .then_some(JOURNAL_START)
+    }
+
+    /// Whether the head is before the tail. A longer file then gives the next write no more room.
+    #[must_use]
+    pub fn has_wrapped(&self) -> bool {
+        self.live.front().is_some_and(|extent| self.head <= extent.position)
     }
 
     /// Allocates the space at the position that `position_for` returns.

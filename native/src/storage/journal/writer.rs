@@ -525,8 +525,9 @@ impl<T> Journal<T> {
     /// Whether more than half of the capacity is in use, replay would exceed its size limit, or a write is blocked on space.
     #[must_use]
     pub fn wants_checkpoint(&self, replay_size_max: u64) -> bool {
+        let is_extending = matches!(self.extension, Extension::Allocating | Extension::Writing(_));
         self.space.live_size() > self.config.replay_size_max.min(replay_size_max).min(self.capacity() / 2)
-            || (self.is_starved() && !matches!(self.extension, Extension::Allocating | Extension::Writing(_)))
+            || (self.is_starved() && (!is_extending || self.space.has_wrapped()))
     }
 
     #[must_use]
@@ -557,4 +558,33 @@ fn recycle<T>(mut used: Vec<T>, spare: &mut Vec<T>) {
 /// Size of the next zero-filling write, when `done` bytes of an extension of `size` bytes are written.
 fn zeros_size(done: u64, size: u64) -> u64 {
     ZEROS_SIZE.min(size - done)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_blocked_write_waits_for_an_extension_only_if_the_journal_has_not_wrapped() {
+        let block = BLOCK_SIZE as u64;
+        let start = JournalStart {
+            file: FileId(0),
+            incarnation: Incarnation::default(),
+            position: JOURNAL_START,
+            number: 1,
+            sequence_next: Sequence(1),
+            written_end: JOURNAL_START + 8 * block,
+        };
+        let mut journal = Journal::<()>::new(JournalConfig::default(), &start, 0);
+        journal.groups.push_back(Group::default());
+        journal.extension = Extension::Allocating;
+        while journal.space.allocate(block).is_some() {}
+        assert!(journal.is_starved() && !journal.wants_checkpoint(u64::MAX));
+
+        journal.space.free_through(4);
+        while journal.space.allocate(block).is_some() {}
+        journal.space.written_end += 8 * block;
+        assert!(journal.is_starved(), "the longer file does not help");
+        assert!(journal.wants_checkpoint(u64::MAX));
+    }
 }
