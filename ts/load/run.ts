@@ -82,7 +82,8 @@ const readBackPollMs = 100;
 /** How often the log start offsets are checked within `retention.ms`. With `retention.bytes`, it is at least every `sizeMs`. */
 const retentionChecks = { count: 20, sizeMs: 2_000 };
 const notesMax = 10;
-const nothingMeasured = 'no record was due after the warm-up; raise --rate, --duration or --max-bytes';
+const nothingMeasured =
+  'no record was due after the warm-up; check whether the cluster stalled, or raise --rate, --duration or --max-bytes';
 
 type Sample = ReturnType<Generator['sample']>;
 type Checked = Pick<MachineResult, 'findings' | 'examples' | 'readBack'> & {
