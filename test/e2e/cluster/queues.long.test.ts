@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { type Client, connect, text } from '@millrace/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -106,6 +108,34 @@ test('a member keeps its record when its node shuts down, and acknowledges it th
   await queue.close();
   await cluster.start(nodeId);
   await untilInSync('kept');
+}, 90_000);
+
+test('a member keeps its record when it moves away from a node that is still running', async ({ onTestFinished }) => {
+  await client.admin.createTopic('moved', { partitions: 1 });
+  await client.admin.alterGroupConfigs('moved', { 'share.record.lock.duration.ms': '60000' });
+  await client.producer().send({ topic: 'moved', value: 'job' });
+  const [nodeId = 0, otherId = 0] = cluster.nodeIds;
+  const { hostname, port } = new URL(cluster.node(nodeId).url);
+  let dropsResponses = false;
+  const closes: Promise<unknown>[] = [];
+  const relay = createServer((socket) => {
+    const upstream = createConnection(Number(port), hostname);
+    for (const each of [socket, upstream]) each.on('error', () => undefined);
+    socket.pipe(upstream).on('data', (bytes) => dropsResponses || socket.write(bytes));
+    closes.push(new Promise((resolve) => upstream.on('close', resolve)));
+  });
+  onTestFinished(() => void relay.close());
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  const member = await connectTo([`127.0.0.1:${(relay.address() as AddressInfo).port}`, cluster.addressesOf(otherId).gateway]);
+  const queue = member.queue({ group: 'moved', topics: ['moved'], from: 'beginning', sessionTimeoutMs: 60_000 });
+  const job = (await queue[Symbol.asyncIterator]().next()).value;
+  expect(member.nodeId).toBe(nodeId);
+  dropsResponses = true;
+  await expect.poll(() => member.nodeId, patience).toBe(otherId);
+  await closes[0];
+  await expect.poll(async () => (await client.admin.describeGroup('moved')).members, patience).toEqual([]);
+  await job.acknowledge();
+  await queue.close();
 }, 90_000);
 
 test.for(['SIGTERM', 'SIGKILL'] as const)(

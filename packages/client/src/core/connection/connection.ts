@@ -68,6 +68,8 @@ export interface KnownCluster {
 /** Receives connection state changes and server-initiated messages. */
 export interface Listener {
   onOpen?(welcome: Welcome): void;
+  /** The client is about to drop the connection and reconnect. Requests are still sent, but get no response. */
+  onReset?(): void;
   onLost?(): void;
   /** The connection is still open, but a ping has gone unanswered or the node is isolated. Pushes may be missing since this monotonic time. */
   onStall?(sinceMs: number): void;
@@ -307,6 +309,7 @@ export class Connection {
   reset(cause: string): void {
     const transport = this.#transport;
     if (transport === undefined) return;
+    for (const listener of [...this.#listeners]) listener.onReset?.();
     // A WebSocket close reason may have at most 123 bytes.
     this.#drop('reset by the client');
     this.#handleTransportClosed({ code: closedNormally, reason: cause });

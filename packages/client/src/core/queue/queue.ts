@@ -105,7 +105,9 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#stuckHandlers = this.#watchForStuckHandlers();
     this.#onClosed = onClosed;
     const close = () => void this.close();
-    const stopListening = context.connection.listen({ onLost });
+    // The node would take the closed connection for a crash, and give the running jobs to other members.
+    const onReset = () => void this.#membership.suspend(true);
+    const stopListening = context.connection.listen({ onReset, onLost });
     this.#topicCheck = expectTopics(context, topics, (error) => {
       this.#failure = error;
       close();
