@@ -40,7 +40,7 @@ async function run(
 }
 
 test('prints the total last, shows the output of a failure and exits non-zero', async () => {
-  const { lines, code } = await run([passing, failing, passing]);
+  const { lines, code } = await run([passing, failing, { ...passing, name: 'later' }]);
   expect(lines.at(-1)).toBe('2 passed, 1 failed');
   expect(lines).toContain('the reason');
   expect(code).toBe(1);
