@@ -59,8 +59,9 @@ export class MixedLoad {
       .consumer({ ...reading, topics: ['transactional'], group: 'readers', onError, isolation: 'read_committed' })
       .run({ eachMessage: ({ partition, value }) => onRead(partition, value) })
       .catch(onError);
+    // With one job per round trip, a worker on a busy machine would fall ever further behind the producers.
     client
-      .queue({ ...reading, topics: ['plain'], group: 'workers', onError })
+      .queue({ ...reading, topics: ['plain'], group: 'workers', prefetch: 20, onError })
       .run({ eachMessage: ({ partition, value }) => onJob(partition, value) })
       .catch(onError);
   }
