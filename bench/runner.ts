@@ -21,14 +21,10 @@ import { scenarios } from './scenarios/table.js';
 // The compiled file is two directories below the repository root.
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const manifest = join(root, 'bench/native/Cargo.toml');
-// Always use a separate target directory: the core library has the same file name when built for the load generator and as the
-// addon.
-const shared = process.env['CARGO_TARGET_DIR'];
-const target = shared === undefined ? join(root, 'bench/native/target') : join(shared, 'bench');
+const target = resolve(process.env['CARGO_TARGET_DIR'] ?? join(root, 'target'));
 const paths: BenchPaths = {
   nativeProgram: join(target, 'release/millrace-bench'),
-  // Directories named "target" are ignored by git.
-  cache: join(root, 'bench/native/target/peers'),
+  cache: join(root, 'target/peers'),
   durations: join(root, 'bench/results/durations.json'),
   programOf: (name) => fileURLToPath(new URL(name, import.meta.url)),
 };
@@ -50,7 +46,7 @@ async function main(args: readonly string[]): Promise<number> {
     return 0;
   }
   if (subcommand !== undefined) return usageError(`${first} takes file arguments and does not accept these options`);
-  const directory = openScratch(resolve(options.directory ?? join(root, 'bench/native/target/scratch')));
+  const directory = openScratch(resolve(options.directory ?? join(root, 'target/scratch')));
   cleanUpOnSignal(directory);
   try {
     return await work(options, directory);

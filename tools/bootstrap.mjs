@@ -4,6 +4,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { chooseBuildKind, chosenBuildKind } from './bootstrap/addon.mjs';
 import { currentAddonTypes } from './bootstrap/addon-types.mjs';
 import { build, isBuilt } from './bootstrap/build.mjs';
 import { takeLock } from './bootstrap/lock.mjs';
@@ -38,8 +39,20 @@ const scripts = {
   generate: ['tools/generate.js'],
 };
 
-/** @param {boolean} regeneratesAddonTypes */
-async function prepare(regeneratesAddonTypes) {
+/** These scripts measure or ship the addon, so they use the optimized build whichever kind the clone has chosen. */
+const optimizedScripts = ['bench', 'soak', 'package'];
+
+/** Applies the options of `npm run build`. @param {readonly string[]} args */
+function applyBuildOptions(args) {
+  for (const option of args) {
+    if (option === '--incremental') chooseBuildKind('incremental');
+    else if (option === '--optimized') chooseBuildKind('optimized');
+    else throw new UserError(`unknown option "${option}"; expected --incremental or --optimized`);
+  }
+}
+
+/** @param {import('./bootstrap/addon.mjs').BuildKind} kind @param {boolean} regeneratesAddonTypes */
+async function prepare(kind, regeneratesAddonTypes) {
   await requireTools();
   // The lock is next to node_modules and not inside it, because npm ci deletes that folder.
   const lock = await takeLock(join(nodeModules, '..', '.bootstrap-lock'), () => {
@@ -47,7 +60,7 @@ async function prepare(regeneratesAddonTypes) {
   });
   try {
     if (regeneratesAddonTypes) writeFileSync(addonTypes, await currentAddonTypes(lock));
-    await build(lock);
+    await build(kind, lock);
   } finally {
     lock.release();
   }
@@ -63,8 +76,10 @@ async function main([script = '', ...args]) {
     return;
   }
   requireHost({ platform: process.platform, nodeVersion: process.versions.node });
+  if (script === 'build') applyBuildOptions(args);
+  const kind = optimizedScripts.includes(script) ? 'optimized' : chosenBuildKind();
   const isGenerating = script === 'generate';
-  if (isGenerating || !isBuilt()) await prepare(isGenerating);
+  if (isGenerating || !isBuilt(kind)) await prepare(kind, isGenerating);
   const [module, ...first] = target;
   if (module === undefined) return;
   const path = join(dist, module);

@@ -14,7 +14,7 @@ import { listFiles } from './tidy/tree.js';
 // worker threads, and the leak checker. RUSTC_BOOTSTRAP enables the sanitizer without a nightly toolchain. An addon does not
 // include the sanitizer runtime, so the C compiler's runtime is preloaded, which also covers memory that Node allocates.
 
-const target = join(root, 'native', 'target', 'sanitize');
+const target = join(root, 'target', 'sanitize');
 /** A copy of the repository for the tests, containing the sanitized addon. */
 const tree = join(target, 'tree');
 const exitCodeOfFindings = 99;
@@ -25,7 +25,7 @@ const sanitizerEnv = { RUSTC_BOOTSTRAP: '1', RUSTFLAGS: '-Zsanitizer=address -Cf
 async function buildAddon(): Promise<string> {
   const version = execFileSync('rustc', ['-vV'], { encoding: 'utf8' });
   const triple = /^host: (.*)$/m.exec(version)?.[1] ?? '';
-  const pathOptions = ['--manifest-path', 'native/Cargo.toml', '--target', triple, '--target-dir', target];
+  const pathOptions = ['--target', triple, '--target-dir', target];
   const command = ['cargo', 'rustc', '--release', '--locked', '--lib', '--crate-type', 'cdylib', ...pathOptions] as const;
   const built = await spawnStage(command, { name: 'compiling', secondsMax: 1_800, env: sanitizerEnv, shows: 'progress' });
   if (built.exitCode !== 0) throw new Error(built.output);
@@ -77,7 +77,7 @@ function sanitized(stage: Stage, { findsLeaks = false, expectedReport = '' } = {
 
 /** Runs a test script in its own process, with an empty directory. */
 function scriptStage(name: string, path: string, ...args: readonly string[]): Stage {
-  const empty = join(tree, 'native', 'target', name);
+  const empty = join(tree, 'target', name);
   mkdirSync(empty, { recursive: true });
   return { name, command: [process.execPath, '--expose-gc', path, empty, ...args], count: byExitCode, inputs: [path] };
 }

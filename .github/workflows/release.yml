@@ -69,7 +69,7 @@ jobs:
       - run: npm audit --package-lock-only
       - run: cargo install --locked cargo-audit
       # Decision 0169 shows that this advisory does not apply to protobuf 2.28.
-      - run: cargo audit --file native/Cargo.lock --ignore RUSTSEC-2024-0437
+      - run: cargo audit --ignore RUSTSEC-2024-0437
 
   # The only job that may sign or write. It runs no code from the repository or its dependencies.
   publish:

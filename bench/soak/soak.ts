@@ -1,6 +1,7 @@
 // Entry point of `npm run soak`: mixed load on three secured nodes. bench/README.md describes the load and the checks.
 import { mkdirSync, mkdtempSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { root } from '#paths';
 import { benchFolder } from '../harness/bench-folder.js';
 import { sleep } from '../harness/scenario.js';
 import { removeScratch } from '../harness/scratch.js';
@@ -116,7 +117,7 @@ async function main(options: Options | string): Promise<number> {
     console.error(`${options}; see npm run soak -- --help`);
     return 2;
   }
-  const parent = resolve(options.directory ?? join(benchFolder, 'native/target/scratch'));
+  const parent = resolve(options.directory ?? join(root, 'target/scratch'));
   mkdirSync(parent, { recursive: true });
   const directory = mkdtempSync(join(parent, 'millrace-soak-'));
   await soak(options, directory).catch(onFailure);

@@ -27,8 +27,8 @@ export RUSTC_BOOTSTRAP=1
 export RUSTFLAGS="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
 -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=1 -Zsanitizer=address --cfg fuzzing"
-cargo build --release --locked --target "$triple" --bin "$target"
+cargo build --profile fuzz --locked --target "$triple" --bin "$target"
 
 mkdir -p "found/$target" "artifacts/$target"
-exec "target/$triple/release/$target" -max_total_time="$seconds" -max_len=65536 -artifact_prefix="artifacts/$target/" "$@" \
+exec "../../target/$triple/fuzz/$target" -max_total_time="$seconds" -max_len=65536 -artifact_prefix="artifacts/$target/" "$@" \
     "found/$target" "corpus/$target"

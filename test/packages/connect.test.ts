@@ -40,7 +40,7 @@ test("the guide's connectors type-check and pass their tests", () => {
     '--typeRoots',
     join(root, 'node_modules/@types'),
   ];
-  expect(runNode(join(root, 'node_modules/typescript/bin/tsc'), ...options, 'guide.ts')).toMatchObject({ stdout: '', status: 0 });
+  expect(runNode(join(root, 'node_modules/.bin/tsc'), ...options, 'guide.ts')).toMatchObject({ stdout: '', status: 0 });
   expect(runNode('guide.js')).toMatchObject({ stderr: '', status: 0 });
 });
 

@@ -71,7 +71,7 @@ export class DebianHost {
 /** Installs this machine's Debian release on first use. It is kept beside the Rust build, which no other tool walks through. */
 async function baseSystem(): Promise<string> {
   const [, release = ''] = /^VERSION_CODENAME=(\w+)/m.exec(readFileSync('/etc/os-release', 'utf8')) ?? [];
-  const path = join(root, 'native/target', `debian-${release}`);
+  const path = join(root, 'target', `debian-${release}`);
   if (existsSync(path)) return path;
   const partial = `${path}.partial`;
   rmSync(partial, { recursive: true, force: true });

@@ -86,7 +86,7 @@ test("the word count type-checks, and so do the libraries' declarations", () => 
   writeFileSync(join(project, 'program.ts'), program);
   const options = ['--noEmit', '--strict', '--target', 'es2023', '--module', 'nodenext', '--types', 'node'];
   const args = [
-    join(root, 'node_modules/typescript/bin/tsc'),
+    join(root, 'node_modules/.bin/tsc'),
     ...options,
     '--typeRoots',
     join(root, 'node_modules/@types'),

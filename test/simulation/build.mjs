@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { dist, nativeManifest, root, sourceCondition } from '#paths';
-import { nativeFingerprint } from '../../tools/bootstrap/addon.mjs';
+import { dist, root, sourceCondition } from '#paths';
+import { cargoOptionsOf, chosenBuildKind, nativeFingerprint } from '../../tools/bootstrap/addon.mjs';
 import { readStamp, writeStamp } from '../../tools/bootstrap/fingerprint.mjs';
 
 /** A text that occurs once in a source file, and its replacement. @typedef {{ file: string, find: string, replace: string }} Edit */
@@ -24,18 +24,14 @@ const simulatedModules =
  * cdylib of a crate the same file name, and this one would replace the shipped one.
  */
 export async function buildAddon() {
-  const [addon, stampFile, stamp] = [join(output, 'millrace.node'), join(output, '.native-stamp'), nativeFingerprint()];
+  const kind = chosenBuildKind();
+  const addon = join(output, 'millrace.node');
+  const stampFile = join(output, '.native-stamp');
+  const stamp = nativeFingerprint(kind);
   if (readStamp(stampFile) === stamp && existsSync(addon)) return;
-  const cargo = ['rustc', '--release', '--locked', '--lib', '--features', 'simulation', '--manifest-path', nativeManifest];
-  const rustc = [
-    '--crate-type',
-    'cdylib',
-    '-Copt-level=1',
-    '-Clto=off',
-    '-Cdebug-assertions',
-    '-Ccodegen-units=16',
-    '-Cdebuginfo=0',
-  ];
+  const cargo = ['rustc', ...cargoOptionsOf(kind), '--lib', '--features', 'simulation'];
+  const units = kind === 'optimized' ? ['-Ccodegen-units=16'] : [];
+  const rustc = ['--crate-type', 'cdylib', '-Copt-level=1', '-Clto=off', '-Cdebug-assertions', '-Cdebuginfo=0', ...units];
   const args = [...cargo, '--crate-type=staticlib', '--message-format=json-render-diagnostics', '--', ...rustc];
   const { stdout } = await promisify(execFile)('cargo', args, { maxBuffer: 2 ** 26 });
   const [, release] = /"([^"]*)\/libmillrace_native\.a"/.exec(stdout) ?? [];

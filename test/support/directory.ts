@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll } from 'vitest';
 
-const root = fileURLToPath(new URL('../../native/target/log-tests', import.meta.url));
+const root = fileURLToPath(new URL('../../target/log-tests', import.meta.url));
 const created: string[] = [];
 
 /**

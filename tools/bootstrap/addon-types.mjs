@@ -3,7 +3,7 @@
 // the bootstrap because the TypeScript sources may not compile until the declarations are up to date.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { compileAddon } from './addon.mjs';
+import { chosenBuildKind, compileAddon } from './addon.mjs';
 
 /**
  * @typedef {object} Definition
@@ -22,7 +22,7 @@ type BorrowedArray = Float64Array;
 
 /** Returns the declarations for the current Rust sources. @param {import('./lock.mjs').Lock} [lock] */
 export async function currentAddonTypes(lock) {
-  const { outDir } = await compileAddon(lock);
+  const { outDir } = await compileAddon(chosenBuildKind(), lock);
   return renderAddonTypes(readFileSync(join(outDir, 'millrace-native'), 'utf8'));
 }
 

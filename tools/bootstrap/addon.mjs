@@ -1,26 +1,55 @@
-import { copyFileSync, existsSync, mkdirSync, renameSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { addon, dist, nativeManifest, root } from './paths.mjs';
 import { UserError } from './problem.mjs';
 import { step } from './step.mjs';
 
+/**
+ * How the native crate is compiled. Both kinds use the release profile and share its dependencies. An incremental build
+ * recompiles only what an edit changed, but it inlines less, so it is never measured or shipped.
+ * @typedef {'optimized' | 'incremental'} BuildKind
+ */
+
 const stampFile = join(dist, '.native-stamp');
+/** Exists while this clone has chosen incremental builds. */
+const choiceFile = join(dist, '.incremental');
 
-export function nativeFingerprint() {
+/** @returns {BuildKind} */
+export function chosenBuildKind() {
+  return existsSync(choiceFile) ? 'incremental' : 'optimized';
+}
+
+/** @param {BuildKind} kind */
+export function chooseBuildKind(kind) {
+  mkdirSync(dist, { recursive: true });
+  if (kind === 'incremental') writeFileSync(choiceFile, '');
+  else rmSync(choiceFile, { force: true });
+}
+
+/** @param {BuildKind} kind */
+export function cargoOptionsOf(kind) {
+  const settings = kind === 'incremental' ? ['incremental=true', 'codegen-units=256'] : [];
+  const overrides = settings.flatMap((setting) => ['--config', `profile.release.package.millrace-native.${setting}`]);
+  return ['--release', '--locked', '--manifest-path', nativeManifest, ...overrides];
+}
+
+/** @param {BuildKind} kind */
+export function nativeFingerprint(kind) {
   const sources = filesUnder(join(root, 'native', 'src'));
-  const manifests = ['Cargo.toml', 'Cargo.lock', 'build.rs', '../.cargo/config.toml'].map((name) => join(root, 'native', name));
-  return fingerprint(root, [...sources, ...manifests]);
+  const manifests = ['Cargo.toml', 'Cargo.lock', '.cargo/config.toml', 'native/Cargo.toml', 'native/build.rs'];
+  return `${kind} ${fingerprint(root, [...sources, ...manifests.map((name) => join(root, name))])}`;
 }
 
-export function isAddonFresh() {
-  return readStamp(stampFile) === nativeFingerprint() && existsSync(addon);
+/** @param {BuildKind} kind */
+export function isAddonFresh(kind) {
+  return readStamp(stampFile) === nativeFingerprint(kind) && existsSync(addon);
 }
 
-/** @param {import('./lock.mjs').Lock} lock */
-export async function buildAddon(lock) {
-  const stamp = nativeFingerprint();
-  const { library } = await compileAddon(lock);
+/** @param {BuildKind} kind @param {import('./lock.mjs').Lock} lock */
+export async function buildAddon(kind, lock) {
+  const stamp = nativeFingerprint(kind);
+  const { library } = await compileAddon(kind, lock);
   mkdirSync(dist, { recursive: true });
   // Replace the addon by renaming, so that a process that has the old one mapped is unaffected.
   copyFileSync(library, `${addon}.draft`);
@@ -31,11 +60,13 @@ export async function buildAddon(lock) {
 /**
  * Compiles the addon, unless cargo finds it up to date. Returns the shared library and the build script's OUT_DIR. Both paths
  * come from cargo, because CARGO_TARGET_DIR or a configured target can change them.
+ * @param {BuildKind} kind
  * @param {import('./lock.mjs').Lock} [lock]
  */
-export async function compileAddon(lock) {
-  const args = ['rustc', '--release', '--locked', '--lib', '--crate-type', 'cdylib', '--manifest-path', nativeManifest];
-  const output = await step('compiling the native addon', 'cargo', [...args, '--message-format=json-render-diagnostics'], {
+export async function compileAddon(kind, lock) {
+  const args = ['rustc', ...cargoOptionsOf(kind), '--lib', '--crate-type', 'cdylib'];
+  const title = kind === 'incremental' ? 'compiling the native addon incrementally' : 'compiling the native addon';
+  const output = await step(title, 'cargo', [...args, '--message-format=json-render-diagnostics'], {
     lock,
     env: { CARGO_TERM_PROGRESS_WHEN: 'always', CARGO_TERM_PROGRESS_WIDTH: '200', CARGO_TERM_COLOR: 'never' },
     progressIn: cargoProgress,

@@ -14,15 +14,18 @@ import { buildProtocol, isProtocolFresh } from './protocol.mjs';
  * @property {(lock: import('./lock.mjs').Lock) => Promise<void>} make
  */
 
+/** @typedef {import('./addon.mjs').BuildKind} BuildKind */
+
 const commandLink = join(nodeModules, '.bin', 'millrace');
 
 /**
  * The chains are built in parallel, and the products of one chain in order. npm and cargo both begin by
  * downloading, and cargo ends with one large crate that cannot keep every core busy.
- * @type {readonly (readonly Product[])[]}
+ * @param {BuildKind} kind
+ * @returns {readonly (readonly Product[])[]}
  */
-const chains = [
-  [{ isFresh: isAddonFresh, make: buildAddon }],
+const chainsOf = (kind) => [
+  [{ isFresh: () => isAddonFresh(kind), make: (lock) => buildAddon(kind, lock) }],
   [
     { isFresh: isInstalled, make: install },
     { isFresh: isProtocolFresh, make: buildProtocol },
@@ -33,14 +36,15 @@ const chains = [
   ],
 ];
 
-export function isBuilt() {
-  return chains.flat().every((product) => product.isFresh());
+/** @param {BuildKind} kind */
+export function isBuilt(kind) {
+  return chainsOf(kind).flat().every((product) => product.isFresh());
 }
 
-/** Installs and builds whatever is out of date. @param {import('./lock.mjs').Lock} lock */
-export async function build(lock) {
+/** Installs and builds whatever is out of date. @param {BuildKind} kind @param {import('./lock.mjs').Lock} lock */
+export async function build(kind, lock) {
   const results = await Promise.allSettled(
-    chains.map(async (chain) => {
+    chainsOf(kind).map(async (chain) => {
       for (const product of chain) if (!product.isFresh()) await product.make(lock);
     }),
   );

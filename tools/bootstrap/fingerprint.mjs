@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 
 /**
- * Returns all files under a folder, sorted. Cargo's large `target` folders are skipped, because they are not sources.
+ * Returns all files under a folder, sorted.
  * Freshness is decided by content and not by modification time, which a checkout or copy changes.
  * @param {string} folder
  * @param {(path: string) => boolean} [isWanted]
@@ -13,7 +13,7 @@ export function filesUnder(folder, isWanted = () => true) {
   return readdirSync(folder, { withFileTypes: true })
     .flatMap((entry) => {
       const path = join(folder, entry.name);
-      if (entry.isDirectory()) return entry.name === 'target' ? [] : filesUnder(path, isWanted);
+      if (entry.isDirectory()) return filesUnder(path, isWanted);
       return entry.isFile() && isWanted(path) ? [path] : [];
     })
     .sort();

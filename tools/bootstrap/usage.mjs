@@ -31,7 +31,12 @@ Other options go to millrace start. Each node has one shard unless --shards is g
   --list  lists the examples`,
     example: 'npm run example -- clickstream',
   },
-  build: { text: 'Installs dependencies and builds whatever is out of date.', example: 'npm run build' },
+  build: {
+    text: `Installs dependencies and builds whatever is out of date.\n
+  --incremental  from now on, recompile only what a Rust edit changed; bench, soak and package still use the optimized addon
+  --optimized    from now on, compile the addon as it is shipped (the default)`,
+    example: 'npm run build -- --incremental',
+  },
   check: {
     text: `Runs the static checks: formatting, types, import rules, unused exports, repository rules, licenses and clippy.\n\n${stages}`,
     example: 'npm run check -- --only types --only tidy',
@@ -90,7 +95,7 @@ The broker's packages include conda-forge's Node.js, which is pinned by hash in 
 Needs Java, Maven, kcat and Chromium.\n
   --seconds N      how long to run (default: 600; at least 300)
   --rate N         records written per second (default: 500)
-  --directory DIR  where data and logs go; they are kept after a failure (default: bench/native/target/scratch)`,
+  --directory DIR  where data and logs go; they are kept after a failure (default: target/scratch)`,
     example: 'npm run soak -- --seconds 3600',
   },
   generate: {

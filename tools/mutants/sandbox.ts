@@ -4,7 +4,6 @@ import {
   cpSync,
   mkdirSync,
   openSync,
-  readdirSync,
   readFileSync,
   rmSync,
   writeFileSync,
@@ -28,7 +27,7 @@ const runSecondsMax = 240;
 /** How long the simulator may search for a seed that a mutant fails. */
 const searchSecondsMax = 1800;
 
-const targetFolder = join(root, 'native', 'target');
+const targetFolder = join(root, 'target');
 // A fixed location lets the compiler build incrementally across runs. The compiled dependencies are shared with the normal
 // tests.
 const folder = join(targetFolder, 'mutants');
@@ -51,8 +50,7 @@ export class MutantSandbox {
     mkdirSync(folder, { recursive: true });
     const lock = join(folder, 'lock');
     takeLock(lock);
-    copy('native');
-    copy('test/fixtures');
+    for (const path of ['Cargo.toml', 'Cargo.lock', 'native', 'bench/native', 'test/fixtures']) copy(path);
     const inRust = mutants.filter((mutant) => !isTypeScript(mutant));
     for (const file of new Set(inRust.map(({ file }) => file))) {
       const path = join(crate, 'src', file);
@@ -124,15 +122,9 @@ function isAlive(pid: number): boolean {
 }
 
 // Copy every file afresh, because cargo goes by modification times and its last build may have had other mutants.
-function copy(name: string): void {
-  const from = join(root, name);
-  const to = join(folder, name);
-  rmSync(to, { recursive: true, force: true });
-  mkdirSync(to, { recursive: true });
-  // Copy entry by entry, because the destination is inside one of them (`target`).
-  for (const entry of readdirSync(from).filter((entry) => entry !== 'target')) {
-    cpSync(join(from, entry), join(to, entry), { recursive: true });
-  }
+function copy(path: string): void {
+  rmSync(join(folder, path), { recursive: true, force: true });
+  cpSync(join(root, path), join(folder, path), { recursive: true });
 }
 
 function cargo(...args: readonly string[]): readonly [string, ...string[]] {

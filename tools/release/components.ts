@@ -141,13 +141,12 @@ interface Crate {
 
 /** The crates that are linked into the addon on this platform, and Rust's standard library. */
 function crates(): readonly Component[] {
-  const manifest = ['--locked', '--manifest-path', 'native/Cargo.toml'];
-  const [, ...lines] = run('cargo', ['tree', ...manifest, '--edges', 'normal,no-proc-macro', '--prefix', 'none']).split('\n');
+  const [, ...lines] = run('cargo', ['tree', '--locked', '--edges', 'normal,no-proc-macro', '--prefix', 'none']).split('\n');
   const linked = new Set(lines.map((line) => line.split(' ', 2).join(' ')));
   const compiler = run('rustc', ['-vV']);
   const [host, release = ''] = [/^host: (.*)$/m.exec(compiler)?.[1], /^release: (.*)$/m.exec(compiler)?.[1]];
-  const metadata = run('cargo', ['metadata', ...manifest, '--format-version=1', `--filter-platform=${host}`]);
-  const lockEntries = readFileSync(join(root, 'native/Cargo.lock'), 'utf8').split('[[package]]');
+  const metadata = run('cargo', ['metadata', '--locked', '--format-version=1', `--filter-platform=${host}`]);
+  const lockEntries = readFileSync(join(root, 'Cargo.lock'), 'utf8').split('[[package]]');
   const components = (JSON.parse(metadata).packages as readonly Crate[])
     .filter(({ name, version }) => linked.has(`${name} v${version}`))
     .map(({ name, version, license, authors, manifest_path }): Component => {

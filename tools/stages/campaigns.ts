@@ -41,17 +41,7 @@ function fuzzTarget(name: string): Target {
 
 /** A target that runs a Cargo example of the native crate with the given arguments. */
 function example(name: string, program: string, ...args: readonly string[]): Target {
-  const options = [
-    '--quiet',
-    '--locked',
-    '--no-default-features',
-    '--features',
-    'testing',
-    '--manifest-path',
-    'native/Cargo.toml',
-    '--example',
-    program,
-  ];
+  const options = ['--quiet', '--locked', '--no-default-features', '--features', 'testing', '--example', program];
   const release = (usesTestBuild: boolean) => (usesTestBuild ? [] : ['--release']);
   return { name, command: (usesTestBuild) => ['cargo', 'run', ...release(usesTestBuild), ...options, '--', ...args] };
 }

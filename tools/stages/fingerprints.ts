@@ -13,7 +13,7 @@ import type { Stage } from './stage.js';
 const testFile = /\.test\.(ts|mjs)$/;
 const module = /\.(tsx?|m?js)$/;
 const productPath =
-  /^(ts|packages|native|proto|hardware-profiles|packaging|examples|test\/fixtures|tools\/(bootstrap|release|local-cluster|examples))\/|^package(-lock)?\.json$|^tools\/(cluster|example|package|temporary-postgres)\.ts$|^config\/tsconfig/;
+  /^(ts|packages|native|proto|hardware-profiles|packaging|examples|test\/fixtures|tools\/(bootstrap|release|local-cluster|examples))\/|^package(-lock)?\.json$|^Cargo\.(toml|lock)$|^tools\/(cluster|example|package|temporary-postgres)\.ts$|^config\/tsconfig/;
 /** Matches a string that may be a path. Of a template, it matches the folder before the first placeholder. */
 const pathLiteral = /['"`]([\w./-]+)(?:(?=['"`])|\/[\w.-]*\$\{)/g;
 /** Strings that are much more often the name of a topic or a command than that of a folder. */

@@ -13,13 +13,6 @@ import { byCargo, byExitCode, byRuns, byVitest } from './tally.js';
 const sourceFolders = ['ts', 'packages', 'tools', 'test', 'bench'];
 
 const bin = (name: string) => `node_modules/.bin/${name}`;
-const cargo = (subcommand: string, ...args: string[]): Stage['command'] => [
-  'cargo',
-  subcommand,
-  '--manifest-path',
-  'native/Cargo.toml',
-  ...args,
-];
 const withEnv =
   (env: Readonly<Record<string, string>>) =>
   (stage: Stage): Stage => ({ ...stage, env: { ...stage.env, ...env } });
@@ -29,7 +22,7 @@ const quickChecks: readonly Stage[] = [
   { name: 'format', command: [bin('biome'), 'ci', '--error-on-warnings', '.'], count: byExitCode },
   { name: 'types', command: [bin('tsc'), '-p', 'tsconfig.json'], count: byExitCode },
   // The console is checked separately, because a browser has different globals from Node.
-  { name: 'types-console', command: [bin('tsc'), '-p', 'config/tsconfig.console.json'], count: byExitCode },
+  { name: 'types-console', command: [bin('tsc'), '-p', 'packages/console/tsconfig.json'], count: byExitCode },
   {
     name: 'imports',
     command: [bin('depcruise'), '--config', 'config/dependency-cruiser.mjs', ...sourceFolders],
@@ -44,18 +37,7 @@ const quickChecks: readonly Stage[] = [
   { name: 'licenses', command: [process.execPath, 'dist/tools/licenses.js'], count: byExitCode },
   { name: 'addon-types', command: [process.execPath, 'tools/check-addon-types.mjs'], count: byExitCode, lane: 'cargo' },
   { name: 'mutant-table', command: [process.execPath, 'dist/tools/mutants.js', '--check'], count: byExitCode },
-  // The benchmark is a separate crate that no other stage builds. Its lock file must keep up with the core's dependencies.
-  {
-    name: 'bench-lock',
-    command: ['cargo', 'tree', '--locked', '--quiet', '--manifest-path', 'bench/native/Cargo.toml'],
-    count: byExitCode,
-  },
-  {
-    name: 'fuzz-lock',
-    command: ['cargo', 'tree', '--locked', '--quiet', '--manifest-path', 'native/fuzz/Cargo.toml'],
-    count: byExitCode,
-  },
-  { name: 'rustfmt', command: cargo('fmt', '--check'), count: byExitCode, needs: ['rustfmt'] },
+  { name: 'rustfmt', command: ['cargo', 'fmt', '--all', '--check'], count: byExitCode, needs: ['rustfmt'] },
 ];
 
 // Rust
@@ -67,7 +49,7 @@ const longRustTests = '::long::';
 function clippyStage(name: string, ...args: string[]): Stage {
   return {
     name,
-    command: cargo('clippy', '--locked', ...args, '--', '-D', 'warnings'),
+    command: ['cargo', 'clippy', '--locked', ...args, '--', '-D', 'warnings'],
     count: byExitCode,
     needs: ['clippy'],
     inputs: [],
@@ -77,7 +59,8 @@ function clippyStage(name: string, ...args: string[]): Stage {
 
 function rustStage(name: string, ...args: string[]): Stage {
   const env = { PROPTEST_RNG_SEED: '1' };
-  return { name, command: cargo('test', '--locked', ...args), count: byCargo, env, inputs: [], lane: 'cargo', secondsMax: 3600 };
+  const command = ['cargo', 'test', '--locked', ...args] as const;
+  return { name, command, count: byCargo, env, inputs: [], lane: 'cargo', secondsMax: 3600 };
 }
 
 const clippy = clippyStage('clippy', '--all-targets');
@@ -92,8 +75,7 @@ const otherRustStages: readonly Stage[] = [
   rustStage('rust-docs', '--no-default-features', '--doc', '--config', 'profile.dev.package.millrace-native.opt-level=0'),
   rustStage('loom', '--no-default-features', '--features', 'loom', '--lib', 'loom'),
   {
-    ...rustStage('rust-bench'),
-    command: ['cargo', 'test', '--locked', '--manifest-path', 'bench/native/Cargo.toml', '--config', 'profile.dev.debug=false'],
+    ...rustStage('rust-bench', '--package', 'millrace-bench'),
     inputs: listFiles(root).filter((path) => path.startsWith('bench/native/')),
   },
   // The core without the Node binding, and the campaigns' programs.

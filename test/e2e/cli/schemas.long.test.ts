@@ -142,7 +142,7 @@ test('the compiler accepts deserialized values as the generated types, and rejec
     lib: ['es2022'],
     types: [],
   };
-  const compiler = [join(root, 'node_modules/typescript/bin/tsc'), '-p', fileWith('tsconfig.json', { compilerOptions, files })];
+  const compiler = [join(root, 'node_modules/.bin/tsc'), '-p', fileWith('tsconfig.json', { compilerOptions, files })];
   expect(spawnSync(process.execPath, compiler, { encoding: 'utf8' })).toMatchObject({ status: 0, stdout: '' });
 });
 

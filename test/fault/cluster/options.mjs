@@ -34,7 +34,7 @@ ${Object.entries(faultGroups)
   --plant           make the transactional clients misbehave, which must fail
   --rate N          records per second of each producer (default: 200, or 1000 without faults)
   --log-level LEVEL of the nodes (default: info)
-  --directory DIR   where the data and the logs go (default: native/target/cluster-faults)
+  --directory DIR   where the data and the logs go (default: target/cluster-faults)
   --keep            keep them even if the run passes`;
 
 /**
@@ -68,7 +68,7 @@ function parseOrThrow(args) {
       plant: { type: 'boolean', default: false },
       rate: { type: 'string' },
       'log-level': { type: 'string', default: 'info' },
-      directory: { type: 'string', default: fileURLToPath(new URL('../../../native/target/cluster-faults', import.meta.url)) },
+      directory: { type: 'string', default: fileURLToPath(new URL('../../../target/cluster-faults', import.meta.url)) },
       keep: { type: 'boolean', default: false },
     },
   });

@@ -148,7 +148,7 @@ test('the packed SDK is small, contains only JavaScript and types, and imports a
     join(project, 'tsconfig.json'),
     JSON.stringify({ compilerOptions, files: ['program.ts', 'readme.ts', 'names.d.ts'] }),
   );
-  const compiled = spawnSync(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', project], {
+  const compiled = spawnSync(process.execPath, [join(root, 'node_modules/.bin/tsc'), '-p', project], {
     encoding: 'utf8',
   });
   expect(compiled.stdout + compiled.stderr).toBe('');

@@ -23,7 +23,7 @@ const { values } = parseArgs({
     seconds: { type: 'string', default: '60' },
     rounds: { type: 'string', default: '1000000' },
     // Use the build folder, because the temporary directory may be on a filesystem without O_DIRECT support.
-    directory: { type: 'string', default: fileURLToPath(new URL('../../../../native/target/kill', import.meta.url)) },
+    directory: { type: 'string', default: fileURLToPath(new URL('../../../../target/kill', import.meta.url)) },
     verbose: { type: 'boolean', default: false },
   },
 });

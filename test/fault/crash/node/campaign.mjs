@@ -16,7 +16,7 @@ const { values } = parseArgs({
   options: {
     seed: { type: 'string', default: '1' },
     seconds: { type: 'string', default: '60' },
-    directory: { type: 'string', default: fileURLToPath(new URL('../../../../native/target/node-kill', import.meta.url)) },
+    directory: { type: 'string', default: fileURLToPath(new URL('../../../../target/node-kill', import.meta.url)) },
   },
 });
 

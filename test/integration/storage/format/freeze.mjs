@@ -83,8 +83,8 @@ const packed = path(`../../../fixtures/data-directory/${number}`);
 if (!/^[1-9]\d*$/.test(number))
   throw new Error('usage: node test/integration/storage/format/freeze.mjs NUMBER, where NUMBER is the new format number');
 if (existsSync(packed)) throw new Error(`${packed} already exists and must not be regenerated; use the next number`);
-mkdirSync(path('../../../../native/target'), { recursive: true });
-const scratch = mkdtempSync(path('../../../../native/target/freeze-'));
+mkdirSync(path('../../../../target'), { recursive: true });
+const scratch = mkdtempSync(path('../../../../target/freeze-'));
 try {
   await freeze(scratch, packed);
 } finally {
