@@ -1,4 +1,5 @@
-// The Grafana dashboard in examples/grafana-dashboard.json. test/conformance/prometheus.test.ts runs every query against a cluster.
+// The Grafana dashboard in examples/grafana-dashboard.json. test/conformance/prometheus.test.ts runs every query against a
+// cluster.
 
 /** A query, and the legend of its series. Every `millrace_` metric in it is restricted to the selected cluster. */
 type Query = readonly [expression: string, legend: string];

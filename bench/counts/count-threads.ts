@@ -1,5 +1,6 @@
-// Counts what could keep a node from using many cores, with 2 to 32 data threads and 128 MiB for each. Exits with 1 if a count has
-// grown. Every thread has four partitions, and each partition has a Kafka producer and a waiting consumer on their own connections.
+// Counts what could keep a node from using many cores, with 2 to 32 data threads and 128 MiB for each. Exits with 1 if a count
+// has grown. Every thread has four partitions, and each partition has a Kafka producer and a waiting consumer on their own
+// connections.
 // ```
 // node dist/bench/counts/count-threads.js [THREADS…]
 // ```

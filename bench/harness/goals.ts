@@ -7,7 +7,8 @@ import { formatSpread, spreadOf } from './statistics.js';
 
 /**
  * `not shown`: the median is closer to the goal than the spread of the runs. `nearly met`: a goal was missed within its
- * tolerance. `failed`: an expected measurement is missing. `no peer`: the system to compare with is not available on this machine.
+ * tolerance. `failed`: an expected measurement is missing. `no peer`: the system to compare with is not available on this
+ * machine.
  */
 export type Verdict = 'met' | 'not shown' | 'nearly met' | 'missed' | 'failed' | 'no peer' | 'no goal';
 

@@ -57,8 +57,8 @@ function secure(directory: string) {
 }
 
 /**
- * Starts three servers that are named by their node IDs. They accept WebSockets on their gateway ports, and the NATS protocol on their
- * Kafka ports. With `isSecured`, WebSockets and the routes between the servers use TLS, and clients need a password.
+ * Starts three servers that are named by their node IDs. They accept WebSockets on their gateway ports, and the NATS protocol on
+ * their Kafka ports. With `isSecured`, WebSockets and the routes between the servers use TLS, and clients need a password.
  */
 export async function startNatsCluster(
   cache: string,

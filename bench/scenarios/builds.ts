@@ -1,5 +1,5 @@
-// Compares two builds, or two topic configs. `millrace load` writes to 8 partitions over the Kafka protocol, and reads the records
-// back. The server's CPU time covers both.
+// Compares two builds, or two topic configs. `millrace load` writes to 8 partitions over the Kafka protocol, and reads the
+// records back. The server's CPU time covers both.
 // ```
 // node dist/bench/scenarios/builds.js --directory DIR --case "1 KiB" [--against CHECKOUT] [--topic-config KEY=VALUE] [--quick]
 // ```

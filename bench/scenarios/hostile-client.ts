@@ -1,8 +1,8 @@
 // What a hostile client costs an honest producer, on a node made by `millrace init --secure` with one data thread.
 //
-// A first node without quotas gets each inflated request once, to find those that delay the most records. A second node with default
-// settings gets the worst of each protocol in a loop. Runs with and without them alternate. That node rejects the worst Kafka and
-// WebSocket requests, so they are also sent at the largest size that it accepts. The inflated HTTP bodies have fewer
+// A first node without quotas gets each inflated request once, to find those that delay the most records. A second node with
+// default settings gets the worst of each protocol in a loop. Runs with and without them alternate. That node rejects the worst
+// Kafka and WebSocket requests, so they are also sent at the largest size that it accepts. The inflated HTTP bodies have fewer
 // elements. A last loop uses the largest size that is never throttled.
 // ```
 // node dist/bench/scenarios/hostile-client.js --directory DIR --case user --native PROGRAM [--quick]

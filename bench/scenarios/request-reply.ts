@@ -1,7 +1,7 @@
 // The round trip of a request and its reply, against NATS core. Cases with the same number of nodes share them.
 //
-// On three nodes, the caller connects to the first and the server to the second. NATS routes each message between the two. The SDK
-// also connects to the leaders of the request and reply topics, as it does by default, and each topic has three replicas.
+// On three nodes, the caller connects to the first and the server to the second. NATS routes each message between the two. The
+// SDK also connects to the leaders of the request and reply topics, as it does by default, and each topic has three replicas.
 // ```
 // node dist/bench/scenarios/request-reply.js --directory DIR --case "1 in flight,1 in flight on 3 nodes" --cache DIR [--quick]
 // ```

@@ -5,7 +5,8 @@
 // behind a load balancer would. Cases with the same durability and security share their clusters, and each has its own topic.
 // In each run of a `paused` case, a follower that is not the controller is stopped for 1 s.
 // ```
-// node dist/bench/scenarios/send-to-arrival.js --directory DIR --case "1000 fsync follower,200 fsync leader" --cache DIR [--quick]
+// node dist/bench/scenarios/send-to-arrival.js --directory DIR --case "1000 fsync follower,200 fsync leader" --cache DIR
+// [--quick]
 // ```
 import { join } from 'node:path';
 import * as sdk from '@millrace/client';

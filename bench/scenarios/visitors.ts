@@ -1,5 +1,5 @@
-// A public gateway: three nodes from `millrace init --secure` with default settings, and visitors with a token and two tables each.
-// The case names the number of visitors, and the partitions of each table.
+// A public gateway: three nodes from `millrace init --secure` with default settings, and visitors with a token and two tables
+// each. The case names the number of visitors, and the partitions of each table.
 //
 // 1. The visitors arrive, and receive ten changes of each table. Three unconnected Centrifugo servers with TLS then do the same.
 // 2. Another visitor's latency is measured without and with 100 hostile tokens and 300 anonymous addresses.

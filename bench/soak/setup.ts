@@ -59,7 +59,8 @@ export async function startRetention({ admin }: Client, seconds: number): Promis
  * would take most of an hour to make resident, and that would look like a leak.
  */
 async function fillRings(cluster: SecuredCluster): Promise<void> {
-  // There is one partition for each shard. The kernel picks the gateway thread of each connection, so it takes several to reach both.
+  // There is one partition for each shard. The kernel picks the gateway thread of each connection, so it takes several to reach
+  // both.
   const shape = { partitions: 6, replicationFactor: 1, producers: 8, subscriptions: 4, recordSize: 32 << 10, sizeMax: 192 << 20 };
   const workload = { ...defaultWorkload, ...shape, rate: 0, warmupSeconds: 0, durationSeconds: patienceMs / 1000 };
   const threads = new Threads(1);

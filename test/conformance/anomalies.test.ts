@@ -37,7 +37,8 @@ const batches = 60;
 
 test('anomaly 27: a timestamp lookup during DeleteRecords returns the first remaining record, never no result', async () => {
   const node = await newNode();
-  // Roll a segment every few batches. The timestamps are from 1970, so retention would delete the segments at the next checkpoint.
+  // Roll a segment every few batches. The timestamps are from 1970, so retention would delete the segments at the next
+  // checkpoint.
   await createTopic(node.gateway, 'raced', { 'segment.bytes': '4000', 'retention.ms': '-1' });
   const socket = await KafkaSocket.open(node.kafka);
   for (let batch = 0; batch < batches; batch++) await append(socket, 'raced', batch * perBatch, perBatch);

@@ -72,8 +72,8 @@ export async function spawnKafkaTool(
 }
 
 /**
- * Returns an archive of the classes that Kafka's admin client loads, which saves each call about a fifth of its CPU. It comes from a call
- * that finds no broker. A JVM ignores the archive of another version.
+ * Returns an archive of the classes that Kafka's admin client loads, which saves each call about a fifth of its CPU. It comes
+ * from a call that finds no broker. A JVM ignores the archive of another version.
  */
 async function classArchiveOf(jars: string): Promise<string> {
   const pin = fileURLToPath(new URL('kafka-tools/checksums.txt', import.meta.url));

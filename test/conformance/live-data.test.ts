@@ -11,10 +11,10 @@ import { type StaticAuth, userAuth } from '../support/security/web-clients.js';
 import { smallInternalTopics } from '../support/transactions.js';
 import { type KcatRecord, kcatRead } from './kafka-clients.js';
 
-// Filtered consumers, tables and lookups on four nodes with two shards each, compared with what librdkafka reads without a filter.
-// Each partition has three replicas, so the clients read from leaders, from followers and through other nodes. Node 4 has room for
-// only a few of the keys. Security is on, and each node also has a visitor whose token is limited to keys. After each restart, one
-// stored batch of each of the node's replicas is damaged.
+// Filtered consumers, tables and lookups on four nodes with two shards each, compared with what librdkafka reads without a
+// filter. Each partition has three replicas, so the clients read from leaders, from followers and through other nodes. Node 4 has
+// room for only a few of the keys. Security is on, and each node also has a visitor whose token is limited to keys. After each
+// restart, one stored batch of each of the node's replicas is damaged.
 
 removeDirectoriesAfterwards();
 afterEach(killAll);

@@ -1,4 +1,5 @@
-// The recipe of docs/connect/s3.md, from PostgreSQL through a real worker to Parquet. The settings and the query are read from that page.
+// The recipe of docs/connect/s3.md, from PostgreSQL through a real worker to Parquet. The settings and the query are read from
+// that page.
 
 import { readFileSync } from 'node:fs';
 import { type Client, connect } from '@millrace/client';

@@ -19,8 +19,8 @@ export const previousRelease: { readonly commit: string; readonly metadataVersio
 );
 
 /**
- * Returns the previous release's `millrace` script and its SDK. The first call builds it from the repository's history, which takes minutes,
- * unless PREVIOUS_RELEASE_DIR names a directory that has it built.
+ * Returns the previous release's `millrace` script and its SDK. The first call builds it from the repository's history, which
+ * takes minutes, unless PREVIOUS_RELEASE_DIR names a directory that has it built.
  */
 export async function previousBuild(): Promise<{ readonly main: string; readonly connect: typeof connect }> {
   const home = process.env['PREVIOUS_RELEASE_DIR'] ?? (await installed('previous-release', [pin], build));

@@ -6,8 +6,8 @@ import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.
 import { killAll, startNode } from '../support/node-process.mjs';
 import { type Python, preparePython } from './python-environment.js';
 
-// A Python client, written only from docs/reference/websocket-protocol.md and proto/millrace/v1, runs scenarios against a real node. This file
-// holds the expected results.
+// A Python client, written only from docs/reference/websocket-protocol.md and proto/millrace/v1, runs scenarios against a real
+// node. This file holds the expected results.
 
 removeDirectoriesAfterwards();
 

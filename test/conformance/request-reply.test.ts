@@ -4,7 +4,8 @@ import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.
 import { killAll, startNode } from '../support/node-process.mjs';
 import { Framework, killFrameworks } from './kafka-frameworks.js';
 
-// The SDK's request and reply against Spring for Apache Kafka, in both directions. spring/RequestReply.java describes the other side.
+// The SDK's request and reply against Spring for Apache Kafka, in both directions. spring/RequestReply.java describes the other
+// side.
 
 let client: Client;
 

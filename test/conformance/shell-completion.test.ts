@@ -29,7 +29,9 @@ beforeAll(async () => {
   await run('millrace', 'profile', 'set', 'staging', '--bootstrap', 'staging:9080');
 });
 
-/** zsh completes only in its line editor, so this types the line, a tab and Ctrl-X on a pseudo-terminal. Ctrl-X saves the line. */
+/**
+ * zsh completes only in its line editor, so this types the line, a tab and Ctrl-X on a pseudo-terminal. Ctrl-X saves the line.
+ */
 async function completeInZsh(setup: string, line: string): Promise<string> {
   writeFileSync(
     join(home, '.zshrc'),

@@ -41,8 +41,8 @@ export function testStaticMembers(open: (kafka: string) => Promise<Driver> | Dri
   });
 
   /**
-   * Starts a new process each time, so that only the instance id carries over. The predecessor is killed only once the new process
-   * has loaded its client, which on a busy machine can take longer than a session.
+   * Starts a new process each time, so that only the instance id carries over. The predecessor is killed only once the new
+   * process has loaded its client, which on a busy machine can take longer than a session.
    */
   async function join(instance: string, predecessor?: Driver): Promise<Driver> {
     const driver = await open(tap.address);

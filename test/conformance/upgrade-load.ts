@@ -21,8 +21,8 @@ export type SecureCluster = Awaited<ReturnType<typeof initSecureCluster>>;
 
 /**
  * Continuous load on a secured cluster, from a user who has only the ACLs that it needs: SDK producers and subscribers (a pair
- * that connects to leaders, one that does not, and one of the previous release's SDK, which also runs transactions), and a Java producer with a Java
- * group member that has a `client.rack`. One further transaction stays open throughout.
+ * that connects to leaders, one that does not, and one of the previous release's SDK, which also runs transactions), and a Java
+ * producer with a Java group member that has a `client.rack`. One further transaction stays open throughout.
  */
 export class UpgradeLoad {
   /** The node in the Java consumer's rack. It is not the preferred leader of that consumer's partition. */

@@ -17,8 +17,8 @@ import { previousBuild, previousRelease } from './previous-release.js';
 import { patience, type SecureCluster, transactionTimeoutMs, UpgradeLoad } from './upgrade-load.js';
 
 // Upgrades three nodes from the previous release to this one, as docs/operating/upgrading.md describes. The previous release's
-// `millrace init --secure` has written their certificates and config files, so they use mutual TLS, logins and ACLs. The load never
-// pauses, and none of its requests may fail. The tests are the steps, and run in order.
+// `millrace init --secure` has written their certificates and config files, so they use mutual TLS, logins and ACLs. The load
+// never pauses, and none of its requests may fail. The tests are the steps, and run in order.
 
 type Release = 'previous' | 'current' | 'held';
 

@@ -85,12 +85,6 @@ test('startBroker runs the millrace command of the released tarball, from the PA
 test("the word count type-checks, and so do the libraries' declarations", () => {
   writeFileSync(join(project, 'program.ts'), program);
   const options = ['--noEmit', '--strict', '--target', 'es2023', '--module', 'nodenext', '--types', 'node'];
-  const args = [
-    join(root, 'node_modules/.bin/tsc'),
-    ...options,
-    '--typeRoots',
-    join(root, 'node_modules/@types'),
-    'program.ts',
-  ];
+  const args = [join(root, 'node_modules/.bin/tsc'), ...options, '--typeRoots', join(root, 'node_modules/@types'), 'program.ts'];
   expect(spawnSync(process.execPath, args, { cwd: project, encoding: 'utf8' })).toMatchObject({ stdout: '', status: 0 });
 });

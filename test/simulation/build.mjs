@@ -10,7 +10,10 @@ import { dist, root, sourceCondition } from '#paths';
 import { cargoOptionsOf, chosenBuildKind, nativeFingerprint } from '../../tools/bootstrap/addon.mjs';
 import { readStamp, writeStamp } from '../../tools/bootstrap/fingerprint.mjs';
 
-/** A text that occurs once in a source file, and its replacement. @typedef {{ file: string, find: string, replace: string }} Edit */
+/**
+ * A text that occurs once in a source file, and its replacement.
+ * @typedef {{ file: string, find: string, replace: string }} Edit
+ */
 
 const output = join(dist, 'simulation');
 const runtime = fileURLToPath(new URL('runtime/', import.meta.url));
@@ -20,8 +23,8 @@ const simulatedModules =
 
 /**
  * Compiles the addon with the release profile, so that it shares the release build's dependencies. Only this crate gets other
- * flags: it compiles in half the time, and checks its debug assertions. Cargo is asked for a static library too, because it gives every
- * cdylib of a crate the same file name, and this one would replace the shipped one.
+ * flags: it compiles in half the time, and checks its debug assertions. Cargo is asked for a static library too, because it gives
+ * every cdylib of a crate the same file name, and this one would replace the shipped one.
  */
 export async function buildAddon() {
   const kind = chosenBuildKind();

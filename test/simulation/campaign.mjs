@@ -1,5 +1,5 @@
-// The `nodes` target of `npm run sim`. Runs consecutive seeds of the cluster simulator until the time is up or one fails. A failing
-// plan is shrunk and saved, and its timeline printed. docs/internals/simulator.md describes the options.
+// The `nodes` target of `npm run sim`. Runs consecutive seeds of the cluster simulator until the time is up or one fails. A
+// failing plan is shrunk and saved, and its timeline printed. docs/internals/simulator.md describes the options.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { parseArgs } from 'node:util';

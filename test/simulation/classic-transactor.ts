@@ -1,5 +1,5 @@
-// A transactor (../support/transactions/transactors.mjs) that speaks the Kafka protocol as clients did before KIP-890: it adds each
-// partition to the transaction itself, and keeps its epoch from one transaction to the next. It reads with the SDK.
+// A transactor (../support/transactions/transactors.mjs) that speaks the Kafka protocol as clients did before KIP-890: it adds
+// each partition to the transaction itself, and keeps its epoch from one transaction to the next. It reads with the SDK.
 
 import { retry } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';

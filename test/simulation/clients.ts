@@ -1,5 +1,5 @@
-// The simulated load. Unchanged SDK clients produce, consume, read by key, share a group and run transactions, and the Kafka client of
-// `millrace load` produces, consumes and runs classic transactions. The real campaign's checkers receive what they see.
+// The simulated load. Unchanged SDK clients produce, consume, read by key, share a group and run transactions, and the Kafka
+// client of `millrace load` produces, consumes and runs classic transactions. The real campaign's checkers receive what they see.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, text } from '@millrace/client';
@@ -272,7 +272,9 @@ export class Clients {
     return () => obstacle;
   }
 
-  /** Sends large records to the last partition until the returned function is called. Only such a stream causes direct appends. */
+  /**
+   * Sends large records to the last partition until the returned function is called. Only such a stream causes direct appends.
+   */
   streamLargeRecords(): () => void {
     const [stream, target] = [this.#stream, this.partitions.at(-1) as Partition];
     const timer = setInterval(() => stream && this.#send('stream', stream.send, target, stream.sequence++, 400_000), 50);

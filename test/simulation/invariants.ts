@@ -1,5 +1,5 @@
-// Shows the control plane's safety checker what every simulated node does, through wrappers around four shipped methods. The wrappers
-// only read, so they change no event of a run.
+// Shows the control plane's safety checker what every simulated node does, through wrappers around four shipped methods. The
+// wrappers only read, so they change no event of a run.
 
 import { DataThread } from '../../ts/broker/threads/data-thread.js';
 import { ControlPlane } from '../../ts/cluster/control-plane.js';

@@ -1,5 +1,6 @@
-// TigerBeetle's liveness check. The core is a set of nodes with a majority of the voters and enough replicas of every partition. Only the
-// links within the core, and from it to the clients, are healed. The other link faults stay until every kind of client has been served.
+// TigerBeetle's liveness check. The core is a set of nodes with a majority of the voters and enough replicas of every partition.
+// Only the links within the core, and from it to the clients, are healed. The other link faults stay until every kind of client
+// has been served.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../bench/load/cluster/until.js';
@@ -63,7 +64,9 @@ function needsOutsideLeader(outside: readonly SimulatedNode[], { nodes, report }
   });
 }
 
-/** Returns `first` and some more nodes. Together they have a minority of the voters, and at most one replica of each partition. */
+/**
+ * Returns `first` and some more nodes. Together they have a minority of the voters, and at most one replica of each partition.
+ */
 async function chooseOutside(first: SimulatedNode, random: Random, scene: Scene): Promise<SimulatedNode[]> {
   let voters: readonly number[] = [];
   await scene.waitFor(async () => {

@@ -1,5 +1,6 @@
-// Topics that may lose acknowledged records. Each has one partition, one consumer, and one producer that sends each number once with
-// `acks=1`. It uses the Kafka protocol, because the SDK's writes always wait for all in-sync replicas. These promises remain:
+// Topics that may lose acknowledged records. Each has one partition, one consumer, and one producer that sends each number once
+// with `acks=1`. It uses the Kafka protocol, because the SDK's writes always wait for all in-sync replicas. These promises
+// remain:
 //
 // 1. The log has only records that were sent, each at most once.
 // 2. An acknowledged record is either lost, or at its acknowledged offset and before all records that were sent later.

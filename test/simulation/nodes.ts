@@ -195,7 +195,9 @@ export class SimulatedNode {
     };
   }
 
-  /** Once a node has been removed, `--quorum` may name no member any more, so every node gets `--join` with the address of one. */
+  /**
+   * Once a node has been removed, `--quorum` may name no member any more, so every node gets `--join` with the address of one.
+   */
   #currentOptions(): Readonly<Record<string, string>> {
     const { nodes, removedNodes } = this.#report.controlPlane.latestImage;
     const options = { ...this.#options, 'node-id': String(this.id), data: this.directories.join() };

@@ -47,12 +47,15 @@ const workloadNames = /** @type {const} */ (['queue', 'requests', 'acks-1', 'unc
 /** @type {readonly FaultKind[]} */
 const powerCutKinds = ['power-cut', 'power-cut-all', 'outage', 'io-errors', ...damageKinds];
 /**
- * The faults that never accompany damage. The repair needs a working disk, and the intact replicas must return before the election
- * stops waiting for them.
+ * The faults that never accompany damage. The repair needs a working disk, and the intact replicas must return before the
+ * election stops waiting for them.
  * @type {readonly FaultKind[]}
  */
 const kindsWithoutDamage = ['hang', 'slow', 'full', 'full-all', 'io-errors', 'outage'];
-/** These faults need three nodes, so that a healthy majority remains. With fewer, a failed disk rightly fails its producers. @type {readonly FaultKind[]} */
+/**
+ * These faults need three nodes, so that a healthy majority remains. With fewer, a failed disk rightly fails its producers. @type
+ * {readonly FaultKind[]}
+ */
 const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', ...damageKinds];
 
 /** @typedef {typeof mixedKinds[number] | typeof damageKinds[number]} FaultKind */
@@ -70,7 +73,8 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @typedef {object} Episode
  * @property {readonly Fault[]} faults These start, run and heal independently of each other.
  * @property {Fault} [lasting] This fault heals only after the others have, and all clients have been served in spite of it.
- * @property {readonly Fault[]} [linkFaults] These stay outside a core of nodes until all clients have been served; see liveness.ts.
+ * @property {readonly Fault[]} [linkFaults] These stay outside a core of nodes until all clients have been served; see
+ * liveness.ts.
  * @property {boolean} startsHealthy Whether the episode waits until the cluster has fully recovered from the one before.
  */
 
@@ -181,7 +185,12 @@ function planCoreEpisode(random, faults, nodesCount) {
   return { faults: faults.filter(({ kind }) => !placementKinds.includes(kind)), linkFaults, startsHealthy: true };
 }
 
-/** A node crashes while it moves replicas between its drives. @param {Random} random @param {number} nodesCount @returns {Episode} */
+/**
+ * A node crashes while it moves replicas between its drives.
+ * @param {Random} random
+ * @param {number} nodesCount
+ * @returns {Episode}
+ */
 function planDriveMove(random, nodesCount) {
   const move = { ...planFault(random, 'drain-drive', nodesCount), atMs: 400 };
   const crash = planFault(random, random.pick(['kill', 'power-cut']), nodesCount);
@@ -224,7 +233,12 @@ function planEpisode(random, kinds, nodesCount) {
   return { faults: faults.filter(({ kind }) => kind !== 'clock' || lasting.kind !== 'clock'), lasting, startsHealthy: true };
 }
 
-/** A damaged node must be repaired before the next fault. @param {Episode} episode @param {number} index @param {readonly Episode[]} all */
+/**
+ * A damaged node must be repaired before the next fault.
+ * @param {Episode} episode
+ * @param {number} index
+ * @param {readonly Episode[]} all
+ */
 function afterDamage(episode, index, all) {
   const isAfterDamage = all[index - 1]?.faults.some(({ kind }) => damageKinds.some((damage) => damage === kind));
   return isAfterDamage ? { ...episode, startsHealthy: true } : episode;

@@ -11,8 +11,8 @@ import { onDisk } from './runtime/files.js';
 import { kernel } from './runtime/kernel.js';
 
 /**
- * Checks the files of the stopped nodes from each partition's log start on. Every batch must be intact. The replicas must be equal
- * byte for byte, unless the topic is compacted: each replica runs its own cleaner. As in Kafka, a deletion that a change of
+ * Checks the files of the stopped nodes from each partition's log start on. Every batch must be intact. The replicas must be
+ * equal byte for byte, unless the topic is compacted: each replica runs its own cleaner. As in Kafka, a deletion that a change of
  * leader has interrupted may have reached only some replicas, so the records that it asked for are not compared.
  */
 export function compareReplicas(

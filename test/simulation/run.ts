@@ -1,5 +1,5 @@
-// One run of the simulator: starts the cluster and its clients, injects the plan's faults, and checks the healed cluster. It ends at
-// the first violation.
+// One run of the simulator: starts the cluster and its clients, injects the plan's faults, and checks the healed cluster. It ends
+// at the first violation.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Admin } from '@millrace/client/admin';

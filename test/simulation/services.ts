@@ -42,7 +42,9 @@ export async function startQueue({ clients, random, report, isProducing, watch }
   return { progress, topics: [topic], findUnfinished };
 }
 
-/** Two servers restart in turn, so one always runs. A request may time out, but gets neither a wrong reply nor `NoServerError`. */
+/**
+ * Two servers restart in turn, so one always runs. A request may time out, but gets neither a wrong reply nor `NoServerError`.
+ */
 export async function startRequests({
   clients,
   random,

@@ -33,7 +33,10 @@ export class FaultyClock {
     };
   }
 
-  /** Sets the clock ahead of the real time, or behind it. A running process follows within two seconds. @param {number} offsetMs */
+  /**
+   * Sets the clock ahead of the real time, or behind it. A running process follows within two seconds.
+   * @param {number} offsetMs
+   */
   set(offsetMs) {
     writeFileSync(`${this.#file}.new`, `${offsetMs < 0 ? '' : '+'}${offsetMs / 1000}\n`);
     renameSync(`${this.#file}.new`, this.#file);

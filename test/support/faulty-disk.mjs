@@ -10,7 +10,10 @@ import { promisify } from 'node:util';
 const firstSector = 2048;
 const sectorsPerMiB = 2048;
 
-/** `EXT4_IOC_SHUTDOWN`, which XFS shares, with `EXT4_GOING_FLAGS_NOLOGFLUSH`: from now on the filesystem writes nothing, not even its journal. */
+/**
+ * `EXT4_IOC_SHUTDOWN`, which XFS shares, with `EXT4_GOING_FLAGS_NOLOGFLUSH`: from now on the filesystem writes nothing, not even
+ * its journal.
+ */
 const shutDownScript = 'open(my $fs, "<", $ARGV[0]) or die $!; ioctl($fs, 0x8004587d, my $flags = pack("L", 2)) or die $!';
 
 /** @param {string} command @param {readonly string[]} args */
@@ -21,8 +24,8 @@ function run(command, ...args) {
 const runAsync = promisify(execFile);
 
 /**
- * A real ext4 or XFS filesystem, in memory, that can fill up, overcommit its space, fail, hang, lose power and return to an earlier
- * state. bit-rot.mjs damages the files on it.
+ * A real ext4 or XFS filesystem, in memory, that can fill up, overcommit its space, fail, hang, lose power and return to an
+ * earlier state. bit-rot.mjs damages the files on it.
  *
  * ```
  * path ── ext4 ── partition of a loop device ── image ── backing ext4 ── loop device ── tmpfs

@@ -45,7 +45,9 @@ export function indexFiles(data: string, topicId: string): readonly string[] {
   );
 }
 
-/** Waits until the topic is indexed up to `end`, and merged. Records that came after a pause may keep small files of their own. */
+/**
+ * Waits until the topic is indexed up to `end`, and merged. Records that came after a pause may keep small files of their own.
+ */
 export async function indexed(data: string, topicId: string, end: number): Promise<void> {
   const isComplete = (path: string) => readFileSync(path).subarray(-200).includes('MRKI');
   const indexEnd = () => {
@@ -55,7 +57,9 @@ export async function indexed(data: string, topicId: string, end: number): Promi
   await expect.poll(indexEnd, patience).toBe(end);
 }
 
-/** The bytes that the nodes read for some work: what the kernel counts for their index readers, and the records that they decode. */
+/**
+ * The bytes that the nodes read for some work: what the kernel counts for their index readers, and the records that they decode.
+ */
 export async function costOf(nodes: readonly { readonly pid: number; readonly url: string }[], work: () => Promise<unknown>) {
   // The latest count of each node and thread. An idle reader ends, and its count must not drop out of the total.
   const sizes = new Map<string, number>();

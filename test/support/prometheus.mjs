@@ -13,7 +13,9 @@ import { reserveHost } from './cluster-process.mjs';
  * @property {string} [lastError]
  */
 
-/** @typedef {{ readonly metric: Readonly<Record<string, string>>, readonly value: readonly [time: number, value: string] }} Series */
+/**
+ * @typedef {{ readonly metric: Readonly<Record<string, string>>, readonly value: readonly [time: number, value: string] }} Series
+ */
 
 /** The text of examples/alerts.yml. */
 export const shippedRules = () => readFileSync(new URL('../../examples/alerts.yml', import.meta.url), 'utf8');

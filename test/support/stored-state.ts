@@ -1,5 +1,6 @@
-// Stores one of each kind of state that a secured cluster keeps, and checks later that it is still there. The tests of upgrades and
-// of stored formats use it. Frozen data directories hold what `writeState` wrote in the past, so only add checks that they pass.
+// Stores one of each kind of state that a secured cluster keeps, and checks later that it is still there. The tests of upgrades
+// and of stored formats use it. Frozen data directories hold what `writeState` wrote in the past, so only add checks that they
+// pass.
 
 import { type Client, type ConnectOptions, text } from '@millrace/client';
 import type { SchemaRegistry } from '@millrace/client/registry';

@@ -30,7 +30,9 @@ export function startTracing() {
           span.end();
         }
       }),
-    /** Waits for a chain of spans in which each is the parent of the next, such as "a > b > c". `others` are from another process. */
+    /**
+     * Waits for a chain of spans in which each is the parent of the next, such as "a > b > c". `others` are from another process.
+     */
     async expectChain(chain: string, others: () => readonly SpanSummary[] = () => []): Promise<void> {
       await expect.poll(() => chainsOf([...spans().map(summaryOf), ...others()]), { timeout: 50_000 }).toContain(chain);
     },

@@ -38,7 +38,9 @@ const chainsOf = (kind) => [
 
 /** @param {BuildKind} kind */
 export function isBuilt(kind) {
-  return chainsOf(kind).flat().every((product) => product.isFresh());
+  return chainsOf(kind)
+    .flat()
+    .every((product) => product.isFresh());
 }
 
 /** Installs and builds whatever is out of date. @param {BuildKind} kind @param {import('./lock.mjs').Lock} lock */

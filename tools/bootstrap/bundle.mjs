@@ -73,7 +73,10 @@ const sharedErrors = {
   },
 };
 
-/** Builds the browser SDK: `sdk.js`, `sdk-admin.js`, `sdk-registry.js`, `sdk-tracing.js`, a file per codec and schema format, and `zstd.wasm`. */
+/**
+ * Builds the browser SDK: `sdk.js`, `sdk-admin.js`, `sdk-registry.js`, `sdk-tracing.js`, a file per codec and schema format, and
+ * `zstd.wasm`.
+ */
 export async function buildBundle() {
   const stamp = inputs();
   const esbuild = await import('esbuild');

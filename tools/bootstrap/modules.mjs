@@ -20,7 +20,9 @@ const projects = [
   ...libraries.map((name) => ({ source: join(packages, name, 'src'), output: join(packages, name, 'lib') })),
 ];
 
-/** Folders in dist/ that others write to: the bundlers, the conformance tests, tools/client-package.ts and tools/api-reference.ts. */
+/**
+ * Folders in dist/ that others write to: the bundlers, the conformance tests, tools/client-package.ts and tools/api-reference.ts.
+ */
 const foreignFolders = [
   consoleOutput,
   programFolder,

@@ -118,7 +118,10 @@ export class ExampleRun {
     return postgres;
   }
 
-  /** Starts a program and returns its first line of output. `echo` shows the later lines. If the program ends, so does the example. */
+  /**
+   * Starts a program and returns its first line of output. `echo` shows the later lines. If the program ends, so does the
+   * example.
+   */
   start(name: string, program: Program, { echo = false } = {}): Promise<string> {
     console.log(`starting ${name}`);
     const child = this.#spawn(program, 'pipe');

@@ -1,14 +1,4 @@
-import {
-  appendFileSync,
-  closeSync,
-  cpSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs';
+import { appendFileSync, closeSync, cpSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
 import { spawnStage } from '../stages/spawn-stage.js';
@@ -34,8 +24,8 @@ const folder = join(targetFolder, 'mutants');
 const crate = join(folder, 'native');
 
 /**
- * A copy of the native crate that contains the mutants, of which one is active at a time. Only one process may use it at once. Each
- * test is first run once without any mutant, to check that it passes.
+ * A copy of the native crate that contains the mutants, of which one is active at a time. Only one process may use it at once.
+ * Each test is first run once without any mutant, to check that it passes.
  */
 export class MutantSandbox {
   readonly #passing = new Set<string>();

@@ -1,5 +1,5 @@
-// Builds what bundlers take from the SDK's package for a page in production (docs/decisions/0186). It does what an application's own
-// minifier cannot know to be safe: it sets `isCompact`, and shortens internal property names.
+// Builds what bundlers take from the SDK's package for a page in production (docs/decisions/0186). It does what an application's
+// own minifier cannot know to be safe: it sets `isCompact`, and shortens internal property names.
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,8 +15,8 @@ const firstExports = ['connect', 'json', 'text'];
 const pureCalls = ['describe', 'observe', 'this.#context.observe', 'this.#runtime.observe'];
 
 /**
- * Bundles the workspace's compiled modules into `folder`. `input` has the path of each entry point by its new name. The entry points
- * share their code, so that they agree about classes and the shortened names.
+ * Bundles the workspace's compiled modules into `folder`. `input` has the path of each entry point by its new name. The entry
+ * points share their code, so that they agree about classes and the shortened names.
  */
 export async function writeCompactBuild(
   input: Record<string, string>,

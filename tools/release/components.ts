@@ -26,7 +26,9 @@ export interface Component {
 /** Permissive licenses, which ask only that their notices are passed on. */
 const allowedLicenses = ['0BSD', 'Apache-2.0', 'BSD-2-Clause', 'BSD-3-Clause', 'ISC', 'MIT', 'Unicode-3.0', 'Unlicense', 'Zlib'];
 
-/** Libraries that Node.js loads, each allowed its own license. GCC's exception lets a program under any license use the library. */
+/**
+ * Libraries that Node.js loads, each allowed its own license. GCC's exception lets a program under any license use the library.
+ */
 const reviewedLicenses: Readonly<Record<string, string>> = {
   libgcc: 'GPL-3.0-only WITH GCC-exception-3.1',
   libstdcxx: 'GPL-3.0-only WITH GCC-exception-3.1',
@@ -67,7 +69,9 @@ export function brokerComponents(): readonly Component[] {
   return [...bundledPackages(), ...crates()];
 }
 
-/** The direct dependencies of one of our npm packages. npm chooses the versions of their own dependencies when it installs them. */
+/**
+ * The direct dependencies of one of our npm packages. npm chooses the versions of their own dependencies when it installs them.
+ */
 export function libraryComponents(dependencies: object = {}): readonly Component[] {
   const names = Object.keys(dependencies).filter((name) => !name.startsWith('@millrace/'));
   return names.map((name) => npmPackage(`node_modules/${name}`));

@@ -1,11 +1,11 @@
-// Finds the SDK's property names that a minifier may change. It changes every property of a name, so a name is internal only if each of
-// its uses is: the SDK declares it, and no application, library, JSON document or string refers to it.
+// Finds the SDK's property names that a minifier may change. It changes every property of a name, so a name is internal only if
+// each of its uses is: the SDK declares it, and no application, library, JSON document or string refers to it.
 
 import ts from 'typescript';
 
 /**
- * The modules whose types describe only the SDK's own objects. The others describe JSON, schemas, or objects of the browser and of
- * OpenTelemetry, which the checker cannot tell from ours.
+ * The modules whose types describe only the SDK's own objects. The others describe JSON, schemas, or objects of the browser and
+ * of OpenTelemetry, which the checker cannot tell from ours.
  */
 const internalModule =
   /\/packages\/(client\/src\/(core\/(?!tracing|compression\/(?!codec))|browser\/(?!page))|protocol\/src\/(records|proto)\/|common\/src\/clock)/;
@@ -31,7 +31,9 @@ export function internalNames(program: ts.Program, entryPoints: readonly string[
   return [...declared].filter((name) => !kept.has(name));
 }
 
-/** Whether an identifier names a property of a library's type, or one that its type does not declare, as with `any` and `Record`. */
+/**
+ * Whether an identifier names a property of a library's type, or one that its type does not declare, as with `any` and `Record`.
+ */
 function isForeignProperty(checker: ts.TypeChecker, name: ts.Identifier): boolean {
   const owner = ownerOf(checker, name);
   if (owner === undefined) return false;
@@ -52,7 +54,10 @@ function ownerOf(checker: ts.TypeChecker, name: ts.Identifier): ts.Type | undefi
   return undefined;
 }
 
-/** Returns the properties of every type that an application can reach from the exports, without passing through an `@internal` member. */
+/**
+ * Returns the properties of every type that an application can reach from the exports, without passing through an `@internal`
+ * member.
+ */
 function publicNames(program: ts.Program, entryPoints: readonly string[]): Set<string> {
   const checker = program.getTypeChecker();
   const exported = entryPoints

@@ -61,7 +61,9 @@ export async function writeLibrary(name: (typeof publishedPackages)[number], tar
 /** The entry points that pages can import, by their file in the compact build. */
 const pageEntries = { index: '.', admin: './admin', registry: './registry', react: './react' };
 
-/** Makes the compact build the default for browsers. The condition `development`, as in Vite's server, selects the plain modules. */
+/**
+ * Makes the compact build the default for browsers. The condition `development`, as in Vite's server, selects the plain modules.
+ */
 async function addCompactBuild(target: string, names: readonly string[]): Promise<void> {
   const manifest = JSON.parse(readFileSync(join(target, 'package.json'), 'utf8'));
   const input: Record<string, string> = {};

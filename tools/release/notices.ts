@@ -16,7 +16,9 @@ const validator = new Validation.JsonStrictValidator(Spec.Version.v1dot6);
 /** One of our own packages. */
 type Product = Pick<Component, 'ecosystem' | 'name' | 'version' | 'qualifiers'>;
 
-/** Writes both files to the `target` folder. Throws if a license is not allowed, or if the bill of materials violates its schema. */
+/**
+ * Writes both files to the `target` folder. Throws if a license is not allowed, or if the bill of materials violates its schema.
+ */
 export async function writeNotices(target: string, product: Product, components: readonly Component[]): Promise<void> {
   const problems = components.flatMap((component) => licenseProblem(component) ?? []);
   if (problems.length > 0) throw new PackagingError(problems.join('\n'));

@@ -15,8 +15,8 @@ const secondsDefault = 60;
 const testBuild = '--test-build';
 
 /**
- * Parses `--seed S`, `--seconds N` and `--target T` (repeatable), each also as `--name=value`, `--resume` and `--test-build`. Returns
- * an error message on failure.
+ * Parses `--seed S`, `--seconds N` and `--target T` (repeatable), each also as `--name=value`, `--resume` and `--test-build`.
+ * Returns an error message on failure.
  */
 export function parseCampaignArguments(args: readonly string[]): CampaignArguments | string {
   const given = { seed: [] as string[], seconds: [] as string[], target: [] as string[] };

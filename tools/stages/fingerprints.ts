@@ -1,8 +1,10 @@
-// Decides whether a recorded result still stands. A stage's fingerprint is a hash of its command, the product, and the stage's own files.
+// Decides whether a recorded result still stands. A stage's fingerprint is a hash of its command, the product, and the stage's
+// own files.
 //
-// The own files are the stage's inputs, and every file or folder that they name in a string, directly or through other modules. That finds
-// imports, and also the worker scripts, Java sources and documents that a test opens by path. A string that only looks like a path costs a
-// needless run. A path that is assembled from several strings can be missed, which is why all fixtures count as the product.
+// The own files are the stage's inputs, and every file or folder that they name in a string, directly or through other modules.
+// That finds imports, and also the worker scripts, Java sources and documents that a test opens by path. A string that only looks
+// like a path costs a needless run. A path that is assembled from several strings can be missed, which is why all fixtures count
+// as the product.
 
 import { createHash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
@@ -29,7 +31,9 @@ export class Fingerprints {
   readonly #root: string;
   readonly #modifiedMs = new Map<string, number | undefined>();
   readonly #hashes = new Map<string, string>();
-  /** The files that each path stands for: the file itself, or those in the folder apart from tests. It has none of the product. */
+  /**
+   * The files that each path stands for: the file itself, or those in the folder apart from tests. It has none of the product.
+   */
   readonly #filesByPath = new Map<string, string[]>();
   /** The paths that each module names. Most of them do not exist. */
   readonly #namedPaths = new Map<string, readonly string[]>();
@@ -56,7 +60,10 @@ export class Fingerprints {
     return hashOf(JSON.stringify([process.version, command, env, inherited.sort(), this.#product, this.#hashOfFiles(own)]));
   }
 
-  /** Returns a file of the stage or the product that has been written since. The stage may then have run other code than its fingerprint says. */
+  /**
+   * Returns a file of the stage or the product that has been written since. The stage may then have run other code than its
+   * fingerprint says.
+   */
   editedFileOf({ inputs }: Pick<Stage, 'inputs'>): string | undefined {
     const all = [...this.#hashes.keys()];
     const files = inputs === undefined ? all : [...this.ownFilesOf(inputs), ...all.filter(isProduct)];

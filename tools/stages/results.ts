@@ -1,5 +1,6 @@
-// Records the result of each step of a long run, so that `--resume` can continue it. A step is a stage, a campaign's target or a mutant.
-// The file has one JSON object per line and is only appended to, so neither a crash nor a second run beside this one loses a result.
+// Records the result of each step of a long run, so that `--resume` can continue it. A step is a stage, a campaign's target or a
+// mutant. The file has one JSON object per line and is only appended to, so neither a crash nor a second run beside this one
+// loses a result.
 
 import { randomInt } from 'node:crypto';
 import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -39,7 +40,10 @@ export class Results {
     this.seed = seed ?? this.#read().at(-1)?.seed ?? String(randomInt(2 ** 31));
   }
 
-  /** Returns the recorded result, unless the step has to run again. A flaky result stands, because passing once more would prove nothing. */
+  /**
+   * Returns the recorded result, unless the step has to run again. A flaky result stands, because passing once more would prove
+   * nothing.
+   */
   standing(name: string, fingerprint: string): Result | undefined {
     const result = this.#latest(name, fingerprint);
     return result?.tally.failed === 0 ? result : undefined;

@@ -30,7 +30,10 @@ const progressEveryMs = 30_000;
 const nameWidth = 40;
 const costliestCount = 10;
 
-/** Runs the stages, prints a summary and returns the exit code. The last line printed is the total, in its machine-readable format. */
+/**
+ * Runs the stages, prints a summary and returns the exit code. The last line printed is the total, in its machine-readable
+ * format.
+ */
 export async function runStages(stages: readonly Stage[], options: RunOptions): Promise<number> {
   const { runnable, outcomes } = checkTools(stages.filter(({ filter }) => options.filter === undefined || filter !== undefined));
   const due = runnable.filter((stage) => {

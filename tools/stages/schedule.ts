@@ -1,5 +1,5 @@
-// Runs stages side by side. Some use a whole core, and many mostly wait for a timeout or an election, so no fixed number suits them all.
-// One stage more than there are cores always runs. More are added, one at a time, while the machine has idle CPU.
+// Runs stages side by side. Some use a whole core, and many mostly wait for a timeout or an election, so no fixed number suits
+// them all. One stage more than there are cores always runs. More are added, one at a time, while the machine has idle CPU.
 
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
@@ -10,7 +10,9 @@ const idleShareMin = 0.25;
 /** The memory that a stage with a cluster and a few JVMs needs. */
 const stageMemorySize = 2 * 2 ** 30;
 
-/** The most stages that run at once by default. With more, a cluster can miss its heartbeats when all of them get busy together. */
+/**
+ * The most stages that run at once by default. With more, a cluster can miss its heartbeats when all of them get busy together.
+ */
 export const defaultJobs = Math.max(1, Math.min(2 * availableParallelism() + 1, Math.round(totalmem() / stageMemorySize)));
 
 /** Calls `run` for each stage, in order as far as their lanes allow. */

@@ -12,8 +12,8 @@ const wrongUsage = 2;
 const isNamedBy = ({ name }: Stage, only: string) => `${name}/`.startsWith(`${only}/`);
 
 /**
- * Runs the stages that the command-line arguments select, records their results in `folder`, and returns the exit code. The stages of
- * a campaign depend on the seed of its run.
+ * Runs the stages that the command-line arguments select, records their results in `folder`, and returns the exit code. The
+ * stages of a campaign depend on the seed of its run.
  */
 export async function runSelected(
   folder: string,

@@ -23,13 +23,16 @@ interface SpawnOptions {
 
 export interface Cost {
   readonly seconds: number;
-  /** The CPU time of the command and its descendants. It lacks a process whose parent exited without waiting for it, such as Chromium's renderers. */
+  /**
+   * The CPU time of the command and its descendants. It lacks a process whose parent exited without waiting for it, such as
+   * Chromium's renderers.
+   */
   readonly cpuSeconds: number;
 }
 
 /**
- * Runs its arguments, and then writes their CPU time to descriptor 3. Node has no call that returns that of a child. The descriptor is a
- * socket, which ends when this process dies. The subshell then kills the group.
+ * Runs its arguments, and then writes their CPU time to descriptor 3. Node has no call that returns that of a child. The
+ * descriptor is a socket, which ends when this process dies. The subshell then kills the group.
  */
 const timingScript = '(read _ <&3; kill -9 0) & "$@" 3>&-; status=$?; times >&3; exit $status';
 

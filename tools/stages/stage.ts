@@ -10,8 +10,8 @@ export interface Stage {
   /** Returns the arguments to add for `--filter PATTERN`. A stage without this does not run when a filter is given. */
   readonly filter?: (pattern: string) => readonly string[];
   /**
-   * The test files or scripts that the stage runs. Its result stands until the product changes, or one of these files, or a file that they
-   * name (fingerprints.ts). Without this list, any change in the repository counts.
+   * The test files or scripts that the stage runs. Its result stands until the product changes, or one of these files, or a file
+   * that they name (fingerprints.ts). Without this list, any change in the repository counts.
    */
   readonly inputs?: readonly string[];
   /** Stages with the same lane run one at a time, in order, because they share something such as Cargo's build directory. */

@@ -1,7 +1,7 @@
 // The stages of each npm script. Stages start in the order of their list, so the slowest come first.
 //
-// Short test files share a stage and its process, because importing the sources takes longer than most of their tests. Every other file has
-// a stage of its own, named after its path, such as `e2e/cluster/repair.long`.
+// Short test files share a stage and its process, because importing the sources takes longer than most of their tests. Every
+// other file has a stage of its own, named after its path, such as `e2e/cluster/repair.long`.
 
 import { availableParallelism } from 'node:os';
 import { root } from '#paths';
@@ -175,8 +175,8 @@ const shortStages: readonly Stage[] = [
 const simulation: Stage = { ...shortStage('simulation', 'simulation', /^test\/simulation\//), lane: 'cargo' };
 
 /**
- * The end-to-end tests of HTTP behaviour again, on uWebSockets.js. All other stages use node:http, as the packages do. The tests in
- * test/integration/http, and a few others, name both servers themselves.
+ * The end-to-end tests of HTTP behaviour again, on uWebSockets.js. All other stages use node:http, as the packages do. The tests
+ * in test/integration/http, and a few others, name both servers themselves.
  */
 const libraryStages = [
   ...filesIn('e2e/node', 'node registry-api.long shutdown.long silent-connections tls tls.long tls-principals.long'),
@@ -314,7 +314,10 @@ const postgres18Stages = conformanceStages
 
 const faultCampaign = 'test/fault/cluster/campaign.mjs';
 
-/** These run alone, because their load has a fixed rate that takes more than a core, and a client that falls behind counts as stuck. */
+/**
+ * These run alone, because their load has a fixed rate that takes more than a core, and a client that falls behind counts as
+ * stuck.
+ */
 const clusterFaultStages: readonly Stage[] = [
   { ...vitestStage('cluster-faults', 'cluster-faults', filesIn('fault/cluster', 'campaign'), 'clusterFaults'), runsAlone: true },
   {
@@ -418,7 +421,9 @@ const longFilesOfNativeMemory = [
   ...filesIn('e2e/security', 'visitor-records.long web-fuzz.long'),
 ];
 
-/** The tests of `npm run sanitize`. Other programs, such as curl and Chromium, do not run with the sanitizer's runtime preloaded. */
+/**
+ * The tests of `npm run sanitize`. Other programs, such as curl and Chromium, do not run with the sanitizer's runtime preloaded.
+ */
 export const sanitizerStages: readonly Stage[] = [...extendedStages, ...longFilesOfNativeMemory.map(fileStage)].filter(
   ({ name, needs = [] }) => /^(integration|e2e|fault\/crash)/.test(name) && needs.length === 0,
 );

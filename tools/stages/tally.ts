@@ -27,7 +27,9 @@ export function add(a: Tally, b: Tally): Tally {
 
 export const isGreen = ({ failed, flaky }: Tally): boolean => failed + flaky === 0;
 
-/** Formats the machine-readable total that is printed as the last line. Campaigns have their own words for the first two counts. */
+/**
+ * Formats the machine-readable total that is printed as the last line. Campaigns have their own words for the first two counts.
+ */
 export function totalLine({ passed, failed, skipped, flaky }: Tally, good = 'passed', bad = 'failed'): string {
   return `${passed} ${good}, ${failed} ${bad}${flaky > 0 ? `, ${flaky} flaky` : ''}${skipped > 0 ? `, ${skipped} skipped` : ''}`;
 }

@@ -20,8 +20,8 @@ export interface NodeTerminal {
 const stopWaitMs = 30_000;
 
 /**
- * Maximum log output to buffer while the log's disk is full or hangs. The buffer is written once there is space, and further output
- * is dropped.
+ * Maximum log output to buffer while the log's disk is full or hangs. The buffer is written once there is space, and further
+ * output is dropped.
  */
 const logBacklogMax = 1 << 20;
 
@@ -66,7 +66,10 @@ export async function runUntilSignal(
   return problems.length === 0 ? 'done' : 'failed';
 }
 
-/** A refill can take hours, which a supervisor's start timeout does not allow. Only the printed line waits for it, as /readyz does. */
+/**
+ * A refill can take hours, which a supervisor's start timeout does not allow. Only the printed line waits for it, as /readyz
+ * does.
+ */
 async function announce(node: Node, config: BrokerConfig, terminal: NodeTerminal, log: Logger, stopping: Promise<void>) {
   const ready = { ready: true, pid: process.pid, ...node.addresses, ...(config.dev && { auth: developmentLogin }) };
   for (const data of node.dataDirectories) writeNodeFile(data, ready, log);

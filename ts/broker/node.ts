@@ -543,7 +543,8 @@ export class Node {
     const gateway = await this.#listen('clients');
     if (!gateway.ok) return gateway;
     const { kafka, gateways } = gateway.value;
-    const [urls, admin] = [gateways.slice(0, config.gateway.length), gateways[config.gateway.length]];
+    const urls = gateways.slice(0, config.gateway.length);
+    const admin = gateways[config.gateway.length];
     this.#addresses = {
       kafka,
       gateway: urls[0] ?? '',
@@ -662,8 +663,8 @@ export class Node {
   }
 
   /**
-   * Shuts down gracefully: hands over leaderships, completes requests in flight, tells clients when to reconnect, writes a checkpoint and releases
-   * the data directory.
+   * Shuts down gracefully: hands over leaderships, completes requests in flight, tells clients when to reconnect, writes a
+   * checkpoint and releases the data directory.
    */
   async stop(reason: string): Promise<readonly string[]> {
     this.#tls.clients?.stop();

@@ -46,8 +46,8 @@ export class DecodeQueue implements RecordViews {
 }
 
 /**
- * Decodes records for the REST API and for searches on a worker thread, which starts on demand and stops when idle. The node survives if the
- * thread fails to start or dies, because the thread holds no state beyond its current tasks.
+ * Decodes records for the REST API and for searches on a worker thread, which starts on demand and stops when idle. The node
+ * survives if the thread fails to start or dies, because the thread holds no state beyond its current tasks.
  *
  * A node has one pool, on the cluster thread, and it decodes one request at a time. That makes the memory budget node-wide:
  * the queued batches, one decompressed batch and one response (ts/gateway/http/record-views.ts has their limits).

@@ -1,7 +1,7 @@
 // Generates the completion scripts of bash, zsh and fish from one list of rules.
 //
-// Each script joins the words before the cursor into a line, with a space after each, and appends "-" if the word at the cursor is
-// an option. The first rule whose pattern matches that line gives the offers. If no rule matches, the shell offers file names.
+// Each script joins the words before the cursor into a line, with a space after each, and appends "-" if the word at the cursor
+// is an option. The first rule whose pattern matches that line gives the offers. If no rule matches, the shell offers file names.
 
 import type { Command, CommandEntry } from './command.js';
 import type { OptionSpec } from './options.js';

@@ -479,7 +479,9 @@ export class ControlPlane {
     return this.#publisher.shardOf(name);
   }
 
-  /** Asks a node about the logs that it leads. Resolves with no results if that node cannot be reached, or runs an older release. */
+  /**
+   * Asks a node about the logs that it leads. Resolves with no results if that node cannot be reached, or runs an older release.
+   */
   lookUp(nodeId: number, lookups: readonly LogLookup[]): Promise<readonly LookupResult[]> {
     return new Promise((resolve) => {
       const { lookUp } = this.#events;

@@ -28,7 +28,10 @@ import type { SharePartitions } from './share/share-partitions.js';
 import { TrafficSampler } from './sockets/traffic.js';
 import type { Subscriptions } from './subscriptions/subscriptions.js';
 
-/** The time between sweeps. The slack lets a sweep share a wake-up with a request, such as a queue worker's keep-alive every 850 ms. */
+/**
+ * The time between sweeps. The slack lets a sweep share a wake-up with a request, such as a queue worker's keep-alive every 850
+ * ms.
+ */
 const sweepMs = { min: 800, max: 1_080 };
 
 /**

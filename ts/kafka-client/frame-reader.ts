@@ -1,6 +1,9 @@
 const prefixSize = 4;
 const frameSizeMax = 128 * 2 ** 20;
-/** Frames in this range use recycled buffers. A new buffer for each would cost more in page faults and collections than the copying. */
+/**
+ * Frames in this range use recycled buffers. A new buffer for each would cost more in page faults and collections than the
+ * copying.
+ */
 const recycledSizes = { min: 512 * 1024, max: 9 * 2 ** 20 };
 const sparesMax = 4;
 const tlsAlertType = 21;

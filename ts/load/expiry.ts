@@ -79,8 +79,8 @@ export class RetentionCheck {
 }
 
 /**
- * Finds the keys of one partition whose last record is missing, which compaction cannot explain. A producer uses its keys in turn,
- * so a record's number gives its key. Producers have no common order, so the last record of any of them will do.
+ * Finds the keys of one partition whose last record is missing, which compaction cannot explain. A producer uses its keys in
+ * turn, so a record's number gives its key. Producers have no common order, so the last record of any of them will do.
  */
 export class LastRecords {
   readonly missingKeys = new Set<number>();

@@ -6,7 +6,9 @@ import { count, number, object, oneOf, optional, type TypeOf, text } from '../rp
 import type { Topology } from './driver.js';
 import { counted } from './workload.js';
 
-/** A time in which at least one partition had records in flight and acknowledged none. Seconds count from the start of the run. */
+/**
+ * A time in which at least one partition had records in flight and acknowledged none. Seconds count from the start of the run.
+ */
 export const outageSchema = object({ fromSecond: number, seconds: number });
 export type Outage = TypeOf<typeof outageSchema>;
 
@@ -84,7 +86,9 @@ export class EventLog {
 }
 
 const intervalsMs = { min: 500, max: 5_000 };
-/** The interval is this multiple of the fastest response, so that describing a large cluster does not become a load of its own. */
+/**
+ * The interval is this multiple of the fastest response, so that describing a large cluster does not become a load of its own.
+ */
 const intervalFactor = 20;
 const responseMsMax = 3_000;
 

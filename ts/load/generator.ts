@@ -1,4 +1,5 @@
-// One thread of the load generator: its share of a run's producers and consumers. run.ts calls these methods from the main thread.
+// One thread of the load generator: its share of a run's producers and consumers. run.ts calls these methods from the main
+// thread.
 
 import { assert } from '@millrace/common/assert';
 import { slicesOf } from '@millrace/common/collections';
@@ -79,7 +80,10 @@ export class Generator {
     return this.#run.connectProducers().then(() => undefined, messageOf);
   }
 
-  /** Connects the consumers. The records that were due before `backlogEndUs` are the backlog. Returns an error message if that fails. */
+  /**
+   * Connects the consumers. The records that were due before `backlogEndUs` are the backlog. Returns an error message if that
+   * fails.
+   */
   startReading(backlogEndUs: number): Promise<string | undefined> {
     return this.#current.connectConsumers(backlogEndUs).then(() => undefined, messageOf);
   }
@@ -175,7 +179,8 @@ class ThreadRun {
   }
 
   #receiver(check: RecordCheck, backlogEndUs: number): OnRecord {
-    const [measured, backlog] = [this.#measured, this.#backlog];
+    const measured = this.#measured;
+    const backlog = this.#backlog;
     let batch: Uint8Array | undefined;
     let view: DataView;
     let nowUs = 0;

@@ -173,8 +173,8 @@ export class KafkaDriver implements Driver {
   }
 
   /**
-   * Sends a request about one topic, and returns its result if the error code is 0 or `acceptedCode`. Retries go to each broker in
-   * turn, because some clusters serve these requests only on their controller.
+   * Sends a request about one topic, and returns its result if the error code is 0 or `acceptedCode`. Retries go to each broker
+   * in turn, because some clusters serve these requests only on their controller.
    */
   #administer<Result extends AdminResult>(
     request: string,

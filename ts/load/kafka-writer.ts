@@ -35,7 +35,10 @@ const codecs = {
   zstd: { id: 4, level: 3 },
 } as const;
 
-/** Batches in this range use recycled buffers. A new buffer for each would cost more in page faults and collections than the copying. */
+/**
+ * Batches in this range use recycled buffers. A new buffer for each would cost more in page faults and collections than the
+ * copying.
+ */
 const recycledSizes = { min: 16 * 1024, max: 65 * 1024 };
 const sparesMax = 128;
 /** The buffers of acknowledged batches. They are shared by the thread's writers. */

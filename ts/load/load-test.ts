@@ -24,7 +24,7 @@ import {
   type Step,
   type Thresholds,
 } from './result.js';
-import { Run, type RunProgress, type Threads } from './run.js';
+import { LoadRun, type RunProgress, type Threads } from './run.js';
 import { highestSustained } from './sustained-rate.js';
 import { counted, countText, hasGroups, replyTopicsOf, type Workload } from './workload.js';
 
@@ -238,7 +238,8 @@ class LoadTest {
   async #measure(whole: Workload, settings: TopicSettings, isSynced: boolean): Promise<Measured> {
     const { target, machines, onStatus, onProgress } = this.#options;
     const count = machines?.count ?? 1;
-    const [sizeMax, backlogSize] = [Math.ceil(whole.sizeMax / count), Math.ceil(whole.backlogSize / count)];
+    const sizeMax = Math.ceil(whole.sizeMax / count);
+    const backlogSize = Math.ceil(whole.backlogSize / count);
     const workload = {
       ...whole,
       rate: whole.rate / count,
@@ -247,7 +248,7 @@ class LoadTest {
       backlogSize,
     };
     const topics = range(workload.topics).map((topic) => `${this.#name}-${this.#runsCount}-${topic}`);
-    const run = new Run(this.#options.threads, workload, this.#signal);
+    const run = new LoadRun(this.#options.threads, workload, this.#signal);
     const ended = new AbortController();
     if (this.#runsCount++ === 0) onStatus?.(`connecting the clients; the topics begin with ${this.#name}`);
     try {
@@ -282,7 +283,9 @@ class LoadTest {
     return { nodeIds: nodeIds.filter((nodeId) => !this.#nodeWatch?.stopped.has(nodeId)), leaders };
   }
 
-  /** Returns the run with the highest sustained rate. A run that fails or has findings ends the search, and is returned instead. */
+  /**
+   * Returns the run with the highest sustained rate. A run that fails or has findings ends the search, and is returned instead.
+   */
   async #findMax(measure: (rate: number) => Promise<Measured>, p99MsMax: number): Promise<Measured & Pick<LoadResult, 'search'>> {
     const steps: Step[] = [];
     const runs: { best?: Measured; last?: Measured; bad?: Measured } = {};

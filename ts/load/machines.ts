@@ -1,7 +1,8 @@
 // Lets several machines run one test. They exchange messages through a topic of the cluster under test, so none opens a port.
 //
-// The machines are equals. Each takes the workload and the credentials from its own command line, and a message can only say that a
-// machine has reached a step, with its figures, or that it has left. All machines read all figures, so they reach the same result.
+// The machines are equals. Each takes the workload and the credentials from its own command line, and a message can only say that
+// a machine has reached a step, with its figures, or that it has left. All machines read all figures, so they reach the same
+// result.
 
 import { createHash, randomUUID } from 'node:crypto';
 import { deferred, sleep, unlessAborted } from '@millrace/common/async';
@@ -21,7 +22,9 @@ type Message = TypeOf<typeof messageSchema>;
 
 interface Machine {
   readonly settingsHash: string;
-  /** The latest step that the machine has reached, and its latest result. It cannot be more than one step ahead of this machine. */
+  /**
+   * The latest step that the machine has reached, and its latest result. It cannot be more than one step ahead of this machine.
+   */
   step: number;
   result: MachineResult | undefined;
   hasLeft: boolean;
@@ -114,7 +117,9 @@ export class Machines {
     );
   }
 
-  /** A message that is sent after the topic's deletion creates it again. That topic ends before the messages that we have read. */
+  /**
+   * A message that is sent after the topic's deletion creates it again. That topic ends before the messages that we have read.
+   */
   async #hasRecreatedTopic(): Promise<boolean> {
     if (this.#hasForeignRecord || !this.#machines.has(this.#id)) return false;
     const end = await unlessAborted(this.#driver.offsetAt(this.#topic, 'end'), AbortSignal.timeout(leaveMs)).catch(

@@ -126,7 +126,8 @@ function summarize(
   };
   const pointsOf = (some: readonly NodeSample[]) =>
     some.slice(1).map((sample, index): NodeResult['timeline'][number] => {
-      const [before, second] = [some[index] as NodeSample, sample.atMs / 1000];
+      const before = some[index] as NodeSample;
+      const second = sample.atMs / 1000;
       const { cores, syncP99Ms } = between(before, sample);
       return sample.isAfterGap || sample.cpuSeconds < before.cpuSeconds ? { second } : { second, cores, syncP99Ms };
     });

@@ -10,7 +10,9 @@ export function clockUs(): number {
   return seconds * 1e6 + nanoseconds / 1e3;
 }
 
-/** The bundle of pacer-worker.ts. The path works from ts/load, dist/load and dist/program, which are two levels below the root. */
+/**
+ * The bundle of pacer-worker.ts. The path works from ts/load, dist/load and dist/program, which are two levels below the root.
+ */
 const workerFile = new URL('../../dist/program/pacer-worker.js', import.meta.url);
 
 /** The cells of a pacer's shared memory. `isTickPending` keeps ticks from piling up, and `unchanging` is only slept on. */

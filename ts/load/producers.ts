@@ -1,8 +1,9 @@
 // The producers of one thread: the schedule, the batches and the latency of their acknowledgements.
 //
-// With a rate, the schedule is an open loop: record `n` is due at `n / rate`, whatever happened to earlier records, and its latency
-// counts from then. If the buffer is full, records are built later but keep their due times. Without a rate, a record is due when
-// the buffer has room for it. With a ramp, the rate changes over time, and record `n` is due when its integral reaches `n`.
+// With a rate, the schedule is an open loop: record `n` is due at `n / rate`, whatever happened to earlier records, and its
+// latency counts from then. If the buffer is full, records are built later but keep their due times. Without a rate, a record is
+// due when the buffer has room for it. With a ramp, the rate changes over time, and record `n` is due when its integral reaches
+// `n`.
 
 import type { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { layout } from '@millrace/protocol/records/header';
@@ -27,7 +28,9 @@ const graceUs = 5e6;
 const recordOverhead = 32;
 
 export const beatMs = 50;
-/** In a wait with fewer beats, the thread may have been too busy to read the acknowledgement. That is no outage of the cluster. */
+/**
+ * In a wait with fewer beats, the thread may have been too busy to read the acknowledgement. That is no outage of the cluster.
+ */
 const outageBeatsMin = 15;
 
 export interface ProducerPlan {
@@ -67,7 +70,9 @@ interface Producer {
 export class Producers {
   readonly counts: SequenceCounts;
   readonly acknowledgement = newHistogram();
-  /** The time from a record's due time until it was built, without waits for the buffer. The generator alone causes this delay. */
+  /**
+   * The time from a record's due time until it was built, without waits for the buffer. The generator alone causes this delay.
+   */
   readonly sendDelay = newHistogram();
   /** The time between rounds of writing, which at a steady rate is a whole number of record intervals. It is 0 without a rate. */
   readonly roundUs: number;
@@ -158,13 +163,18 @@ export class Producers {
     return this.#nowUs() >= this.#window.fromUs;
   }
 
-  /** Without a rate, the measured part lasts until the last acknowledgement, because a short run may end with all of its records in flight. */
+  /**
+   * Without a rate, the measured part lasts until the last acknowledgement, because a short run may end with all of its records
+   * in flight.
+   */
   get measuredSeconds(): number {
     const { fromUs, endUs } = this.#window;
     return Math.max(0, (this.#rate > 0 ? endUs : Math.max(endUs, this.#lastAcknowledgedUs)) - fromUs) / 1e6;
   }
 
-  /** Acknowledgements per second in the measured part of the run. Late ones from the warm-up cannot lift it above the target rate. */
+  /**
+   * Acknowledgements per second in the measured part of the run. Late ones from the warm-up cannot lift it above the target rate.
+   */
   get measuredRate(): number {
     const rate = this.measuredSeconds === 0 ? 0 : this.#acknowledgedInWindow / this.measuredSeconds;
     return this.#rate > 0 ? Math.min(rate, (this.#firstRate + this.#rate) / 2) : rate;
@@ -238,7 +248,9 @@ export class Producers {
   }
 
   #dueUs(index: number): number {
-    const [rate, slope, { warmupSeconds }] = [this.#firstRate, this.#slope, this.#workload];
+    const rate = this.#firstRate;
+    const slope = this.#slope;
+    const { warmupSeconds } = this.#workload;
     const rampIndex = index - rate * warmupSeconds;
     if (slope === 0 || rampIndex <= 0) return this.firstDueUs + (index * 1e6) / rate;
     return this.firstDueUs + 1e6 * (warmupSeconds + (Math.sqrt(rate ** 2 + 2 * slope * rampIndex) - rate) / slope);

@@ -1,9 +1,9 @@
 // Reads a run's partitions again after the last acknowledgement. Live consumers cannot prove that nothing was lost, because a
 // cluster can deliver a record and then lose it, for example when a node returns with older data.
 //
-// Records are recognized by their numbers (see records.ts), so it does not matter if later records reuse the offsets of lost ones.
-// A missing record is expired if it has left an empty offset behind, and retention or compaction was allowed to remove it (see
-// expiry.ts). The rest are lost.
+// Records are recognized by their numbers (see records.ts), so it does not matter if later records reuse the offsets of lost
+// ones. A missing record is expired if it has left an empty offset behind, and retention or compaction was allowed to remove it
+// (see expiry.ts). The rest are lost.
 
 import { messageOf } from '@millrace/common/result';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
@@ -60,8 +60,10 @@ export class ReadBack {
     for (let key = 0; key < workload.keys; key++)
       keysByPartition[partitionOfKey(Buffer.from(keyText(key)), workload.partitions)]?.push(key);
     this.#partitions = plan.partitions.flatMap((index) => {
-      const [topic, partition] = [Math.floor(index / workload.partitions), index % workload.partitions];
-      const [written, keys] = [topics[topic] as string, keysByPartition[partition] ?? []];
+      const topic = Math.floor(index / workload.partitions);
+      const partition = index % workload.partitions;
+      const written = topics[topic] as string;
+      const keys = keysByPartition[partition] ?? [];
       const lanes = workload.delivery === 'filtered' ? keys : [partition];
       return [written, ...replyTopicsOf(workload, [written])].map((name) => {
         const retention = new RetentionCheck(plan, () => log.topicConfigs(name));

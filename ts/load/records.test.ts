@@ -25,7 +25,9 @@ test('a NumberSet still counts the gaps that it no longer stores', () => {
   expect(set.firstMissing).toBeGreaterThan(0);
 });
 
-/** Checks deliveries of one sequence, given as [number, offset] or as a number with a new offset. Five records were acknowledged. */
+/**
+ * Checks deliveries of one sequence, given as [number, offset] or as a number with a new offset. Five records were acknowledged.
+ */
 function findingsOf(
   deliveries: readonly (number | [number, number])[],
   changes: Partial<Workload> = {},

@@ -186,8 +186,10 @@ export class RecordCheck {
    * as missed instead, and the read-back decides whether they are lost.
    */
   result({ sent, acknowledged }: SequenceCounts, removed?: ReadonlyMap<number, Removed>) {
-    let [expectedCount, missedCount] = [0, 0];
-    const [findings, examples] = [{ ...this.#findings }, [...this.#examples]];
+    let expectedCount = 0;
+    let missedCount = 0;
+    const findings = { ...this.#findings };
+    const examples = [...this.#examples];
     for (const [id, received] of this.#received) {
       const acknowledgedCount = acknowledged[id] ?? 0;
       const { count, end } = removed?.get(id) ?? { count: 0, end: 0 };

@@ -180,10 +180,8 @@ export function combine(workload: Workload, machines: readonly MachineResult[]):
     endToEnd: latencyOfAll('endToEnd'),
     sendDelay: latencyOfAll('sendDelay'),
   };
-  const [backlogRecords, backlogSeconds] = [
-    sum((each) => each.backlogRecords),
-    Math.max(...machines.map((each) => each.backlogSeconds)),
-  ];
+  const backlogRecords = sum((each) => each.backlogRecords);
+  const backlogSeconds = Math.max(...machines.map((each) => each.backlogSeconds));
   const generators = machines.map(({ generator }) => generator);
   const outages = mergeOutages(machines.flatMap((machine) => machine.outages));
   const noCounts = { sent: 0, acknowledged: 0, unsent: 0, delivered: 0, redelivered: 0 };
@@ -271,7 +269,9 @@ function generatorBottleneck(
   return `It sent 1 % of the records more than ${msText(lateMs)} late, which is most of the p99. Run it on a machine that is otherwise idle.`;
 }
 
-/** The p99 that thresholds and `--find-max` apply to: the higher of acknowledgement and end to end. A backlog has only the former. */
+/**
+ * The p99 that thresholds and `--find-max` apply to: the higher of acknowledgement and end to end. A backlog has only the former.
+ */
 export function judgedP99Ms({ workload, latency }: Figures): number | undefined {
   const acknowledgement = latency.acknowledgement?.p99Ms;
   return acknowledgement && Math.max(acknowledgement, (readsLive(workload) && latency.endToEnd?.p99Ms) || 0);

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { encodeHistogram, newHistogram } from './histograms.js';
 import { noFindings } from './records.js';
-import { Run, type Threads } from './run.js';
+import { LoadRun, type Threads } from './run.js';
 import { defaultWorkload } from './workload.js';
 
 test('a run that is interrupted during a sample stops writing before it compares what was sent and received', async () => {
@@ -23,7 +23,7 @@ test('a run that is interrupted during a sample stops writing before it compares
     },
   };
   const threads = { all: async (call: (each: unknown) => unknown) => [call(generator)] } as unknown as Threads;
-  await expect(new Run(threads, defaultWorkload, interruption.signal).measure(() => undefined)).rejects.toThrow(
+  await expect(new LoadRun(threads, defaultWorkload, interruption.signal).measure(() => undefined)).rejects.toThrow(
     'counted after writing',
   );
 });
@@ -51,7 +51,7 @@ async function measure(undelivered: number, readBack: { isDone: boolean; found: 
     totals: () => ({ measured: {}, backlog: {}, sendDelay: '', notes: [], outages: [] }),
   };
   const threads = { count: 1, all: async (call: (each: unknown) => unknown) => [call(generator)] } as unknown as Threads;
-  const result = new Run(threads, defaultWorkload, new AbortController().signal).measure(() => undefined);
+  const result = new LoadRun(threads, defaultWorkload, new AbortController().signal).measure(() => undefined);
   await vi.runAllTimersAsync();
   return result;
 }

@@ -92,7 +92,7 @@ type Checked = Pick<MachineResult, 'findings' | 'examples' | 'readBack'> & {
 };
 const noCounts = (): Sample['counts'] => ({ sent: 0, acknowledged: 0, delivered: 0, backlog: 0 });
 
-export class Run {
+export class LoadRun {
   readonly #threads: Threads;
   readonly #workload: Workload;
   readonly #signal: AbortSignal;
@@ -212,12 +212,15 @@ export class Run {
   /** Collects the threads' samples, and returns whether any thread is still writing. */
   async #sample(wasWriting: boolean, onProgress: (progress: RunProgress) => void): Promise<boolean> {
     const samples = await this.#threads.all((generator) => generator.sample());
-    const [before, beforeUs, usageBefore] = [this.#counts, this.#sampledUs, this.#usage];
+    const before = this.#counts;
+    const beforeUs = this.#sampledUs;
+    const usageBefore = this.#usage;
     this.#sampledUs = this.#nowUs();
     this.#usage = readUsage();
     this.#counts = samples.reduce((sums, { counts }) => addCounts(sums, counts), noCounts());
     this.#failure ??= samples.find(({ failure }) => failure)?.failure;
-    const [isWriting, isWarm] = [samples.some((sample) => sample.isWriting), samples.every((sample) => sample.isWarm)];
+    const isWriting = samples.some((sample) => sample.isWriting);
+    const isWarm = samples.every((sample) => sample.isWarm);
     const elapsedMs = (this.#sampledUs - beforeUs) / 1000;
     const acknowledgedCount = this.#counts.acknowledged - before.acknowledged;
 
@@ -283,7 +286,9 @@ export class Run {
     const stored = storedCount(this.#workload, acknowledged);
     this.#counts = { ...this.#counts, acknowledged };
     await threads.all((generator) => generator.startReadBack(sums));
-    let [readCount, idleMs, interruptedMs] = [0, 0, 0];
+    let readCount = 0;
+    let idleMs = 0;
+    let interruptedMs = 0;
     const idleMsMax = this.#failure === undefined ? patienceMs : readBackLimits.failedMs;
     for (;;) {
       await sleep(systemClock, readBackPollMs);

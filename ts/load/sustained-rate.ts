@@ -33,11 +33,14 @@ export async function highestSustained(
   isSustainedAt: (rate: number) => Promise<boolean>,
   narrowingSteps = 2,
 ): Promise<SustainedRate> {
-  let [sustained, tooMuch] = [0, rateMin];
+  let sustained = 0;
+  let tooMuch = rateMin;
   for (let rate = rateMin, misses = 0; rate < rateMax && misses < missesInARowMax; rate *= 2) {
-    if ((await isSustainedAt(rate)) || (await isSustainedAt(rate)))
-      [sustained, tooMuch, misses] = [rate, Math.min(rate * 2, rateMax), 0];
-    else misses++;
+    if ((await isSustainedAt(rate)) || (await isSustainedAt(rate))) {
+      sustained = rate;
+      tooMuch = Math.min(rate * 2, rateMax);
+      misses = 0;
+    } else misses++;
   }
   for (let step = 0; step < narrowingSteps; step++) {
     const rate = (sustained + tooMuch) / 2;

@@ -287,7 +287,9 @@ function* recordsIn(topic: string, partition: number, batch: BatchWriter) {
   }
 }
 
-/** A batch counts as acknowledged once its requests, and the partition's earlier ones, have their replies. Servers echo the value. */
+/**
+ * A batch counts as acknowledged once its requests, and the partition's earlier ones, have their replies. Servers echo the value.
+ */
 function sendAsRequests(client: Client, topic: string, onFailure: (error: unknown) => void): Writer['send'] {
   const latest: Promise<void>[] = [];
   return (partition, batch, onAcknowledged) => {

@@ -94,7 +94,9 @@ const sequencesMax = 1_000_000;
 const connectionsMax = 100_000;
 const secondsMax = 7 * 24 * 3600;
 
-/** A producer numbers its records separately in each lane. A lane is a key if consumers filter by key, and a partition otherwise. */
+/**
+ * A producer numbers its records separately in each lane. A lane is a key if consumers filter by key, and a partition otherwise.
+ */
 export function lanesCount({ delivery, keys, partitions }: Workload): number {
   return delivery === 'filtered' ? keys : partitions;
 }

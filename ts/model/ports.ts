@@ -110,7 +110,10 @@ export interface StoredBatch extends Appended {
   readonly isLogAppendTime: boolean;
 }
 
-/** Whole batches in log order. In a compacted log their offsets may have gaps, also after `base`. The bytes are valid only until the callback returns. */
+/**
+ * Whole batches in log order. In a compacted log their offsets may have gaps, also after `base`. The bytes are valid only until
+ * the callback returns.
+ */
 export interface Batches {
   readonly parts: readonly Uint8Array[];
   /**
@@ -544,7 +547,10 @@ export interface NewTopic {
 
 /** Commands that apply to the receiving node and not to the whole cluster. */
 export interface NodeCommands {
-  /** Sets the log level until the next restart, or the next change of the `log-level` setting. Resolves once all threads have been notified. */
+  /**
+   * Sets the log level until the next restart, or the next change of the `log-level` setting. Resolves once all threads have been
+   * notified.
+   */
   setLogLevel(level: LogLevel): Promise<Result<void, Failure>>;
   /** Samples traffic for one second and returns the busiest connections, busiest first. */
   listConnections(): Promise<Result<readonly ConnectionUsage[], Failure>>;

@@ -1,6 +1,6 @@
-// A read-only partition accepts imports instead of producers' batches. Its leader epoch says so: epochs alternate between writable
-// and read-only ranges, and a change of `read.only` moves the partition to the next range. The store therefore needs no setting,
-// and every stored batch shows whether it was imported.
+// A read-only partition accepts imports instead of producers' batches. Its leader epoch says so: epochs alternate between
+// writable and read-only ranges, and a change of `read.only` moves the partition to the next range. The store therefore needs no
+// setting, and every stored batch shows whether it was imported.
 
 import { isServiceTopic } from '@millrace/protocol/internal-topics';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';

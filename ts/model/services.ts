@@ -5,7 +5,9 @@ import { methodProxy } from './method-proxy.js';
 /** The features that run on a worker thread of their own in every node. See docs/internals/services.md. */
 export type ServiceName = 'registry' | 'mirror' | 'backup' | 'tier';
 
-/** A service's methods as a gateway calls them. A call fails if the method throws, or if the service is overloaded or restarts. */
+/**
+ * A service's methods as a gateway calls them. A call fails if the method throws, or if the service is overloaded or restarts.
+ */
 export type RemoteService<Api> = {
   readonly [Method in keyof Api]: Api[Method] extends (...args: infer Args) => infer Value
     ? (...args: Args) => Promise<Result<Awaited<Value>, Failure>>

@@ -27,7 +27,8 @@ export function coresTime(cores: readonly number[]): BusyTime {
  */
 export function timeOfCores(stat: string, cores: readonly number[]): BusyTime {
   const wanted = new Set(cores.map((core) => `cpu${core}`));
-  let [busy, all] = [0, 0];
+  let busy = 0;
+  let all = 0;
   for (const line of stat.split('\n')) {
     const [name = '', ...times] = line.split(' ');
     if (!wanted.has(name)) continue;

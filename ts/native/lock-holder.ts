@@ -34,6 +34,7 @@ function lockFile(dataDirectory: string): Stats | undefined {
  * number.
  */
 function deviceOf(dev: number): number {
-  const [major, minor] = [(dev >> 8) & 0xfff, (dev & 0xff) | ((dev >> 12) & 0xfff00)];
+  const major = (dev >> 8) & 0xfff;
+  const minor = (dev & 0xff) | ((dev >> 12) & 0xfff00);
   return (major << 8) | minor;
 }

@@ -328,7 +328,9 @@ export class LogStore {
     return resultOf(this.#native.createPartitions(exact(requestId), partitions));
   }
 
-  /** Appends a batch, or an import, that is too large for a ring. The bytes are copied, so the caller may reuse them on return. */
+  /**
+   * Appends a batch, or an import, that is too large for a ring. The bytes are copied, so the caller may reuse them on return.
+   */
   appendLarge(
     partition: number,
     requestId: number,

@@ -2,7 +2,9 @@ import { filterLimits } from '@millrace/protocol/record-filter';
 import { decodedSizeMax, type RecordQuery } from '@millrace/protocol/record-query';
 import { loadAddon } from './load.js';
 
-/** Returns one byte for each of a batch's records, which is 0 if the query need not test it. Returns null if it need test none. */
+/**
+ * Returns one byte for each of a batch's records, which is 0 if the query need not test it. Returns null if it need test none.
+ */
 export function prefilter(
   records: Uint8Array,
   count: number,

@@ -13,7 +13,8 @@ export function availableResources(
   host: Resources = { coresCount: availableParallelism(), memorySize: totalmem() },
   read = tryReadText,
 ): Resources {
-  const [cores, sizes] = [[host.coresCount], [host.memorySize]];
+  const cores = [host.coresCount];
+  const sizes = [host.memorySize];
   // A line is `id:controllers:path`. cgroup v2 has no controllers there, and v1 has a mount for each line.
   for (const [, controllers, path = ''] of (read('/proc/self/cgroup') ?? '').matchAll(/^\d+:([^:]*):(.*)$/gm)) {
     for (const parts = path.split('/'); parts.length > 0; parts.pop()) {

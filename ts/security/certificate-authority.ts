@@ -110,7 +110,8 @@ export class CertificateAuthority {
   /** The inverse of `privatePem`. An error message never quotes the text. */
   static parse(pem: string, nowMs: number): Result<CertificateAuthority, string> {
     try {
-      const [certificate, key] = [new X509Certificate(pem), createPrivateKey(pem)];
+      const certificate = new X509Certificate(pem);
+      const key = createPrivateKey(pem);
       if (!/^CN=Millrace CA \w+$/.test(certificate.subject) || !certificate.checkPrivateKey(key))
         return failed('it is not an authority that millrace init created');
       if (Date.parse(certificate.validTo) <= nowMs) return failed(`the authority expired on ${certificate.validTo}`);

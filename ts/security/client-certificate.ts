@@ -62,7 +62,8 @@ function elementsIn(bytes: Uint8Array): readonly Element[] {
 
 function formatAttribute(attribute: Element): string {
   const [type, given] = childrenOf(attribute);
-  const [oid, value] = [formatOid(required(type).content), required(given)];
+  const oid = formatOid(required(type).content);
+  const value = required(given);
   const keyword = keywords.get(oid);
   const text = keyword === undefined ? undefined : textOf(value);
   if (text !== undefined) return `${keyword}=${escaped(text)}`;
@@ -85,7 +86,12 @@ function formatOid(bytes: Uint8Array): string {
 
 /** Returns `undefined` unless the value is a valid string, so that two different values never get the same text. */
 function textOf({ tag, content }: Element): string | undefined {
-  const [utf8, printable, teletex, ia5, general, bmp] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
+  const utf8 = 0x0c;
+  const printable = 0x13;
+  const teletex = 0x14;
+  const ia5 = 0x16;
+  const general = 0x1b;
+  const bmp = 0x1e;
   if (tag === teletex) return String.fromCharCode(...content);
   if (![utf8, printable, ia5, general, bmp].includes(tag)) return undefined;
   try {

@@ -55,8 +55,13 @@ export class FairQueue {
   }
 
   #dropOne(newestNetwork: string, newest: Waiting[]): void {
-    let [network, longest] = [newestNetwork, newest];
-    for (const [other, waiting] of this.#byNetwork) if (waiting.length > longest.length) [network, longest] = [other, waiting];
+    let network = newestNetwork;
+    let longest = newest;
+    for (const [other, waiting] of this.#byNetwork)
+      if (waiting.length > longest.length) {
+        network = other;
+        longest = waiting;
+      }
     longest.pop()?.drop();
     if (longest.length === 0) this.#byNetwork.delete(network);
     this.#waitingCount -= 1;

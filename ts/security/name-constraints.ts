@@ -1,5 +1,5 @@
-// The names that the authority of `millrace init` may certify (RFC 5280, 4.2.1.10). A browser that trusts ca.pem then trusts it for
-// these names only. A permitted name is a domain, which includes its subdomains, or a range of addresses such as 10.0.0.0/8.
+// The names that the authority of `millrace init` may certify (RFC 5280, 4.2.1.10). A browser that trusts ca.pem then trusts it
+// for these names only. A permitted name is a domain, which includes its subdomains, or a range of addresses such as 10.0.0.0/8.
 
 import { isIP } from 'node:net';
 import { defaultPeerName } from '../model/config/tls-config.js';

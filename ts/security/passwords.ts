@@ -77,7 +77,8 @@ export class Passwords {
   #checkWithoutHashing(host: string, name: string, password: string): Attempt<Login> | undefined {
     if (!this.#limiter.admits(host, name)) return this.#throttled(name);
     if (!isWellFormed(name, password)) return this.#conclude(this.#passwordClaim(host, name), 'password', false);
-    const [verified, digest] = [this.#verified.get(name), this.#digest(password)];
+    const verified = this.#verified.get(name);
+    const digest = this.#digest(password);
     if (verified === undefined || !timingSafeEqual(verified, digest)) return undefined;
     return this.#conclude(this.#passwordClaim(host, name), 'password', true);
   }
@@ -121,7 +122,8 @@ export class Passwords {
 
   /** A password is checked against the user's SCRAM-SHA-256 credential, or against the other if there is none. */
   #passwordClaim(host: string, name: string): Claim {
-    const [first, second] = [this.#claim(host, name, 'SCRAM-SHA-256'), this.#claim(host, name, 'SCRAM-SHA-512')];
+    const first = this.#claim(host, name, 'SCRAM-SHA-256');
+    const second = this.#claim(host, name, 'SCRAM-SHA-512');
     return first.userId === undefined && second.userId !== undefined ? second : first;
   }
 

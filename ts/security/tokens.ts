@@ -1,16 +1,18 @@
-// Verifies and signs JWTs. They come from this cluster or from an identity provider, and neither's key is ever used for the other:
+// Verifies and signs JWTs. They come from this cluster or from an identity provider, and neither's key is ever used for the
+// other:
 //
 //   header typ      algorithm    key                        claims
 //   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope), kafka, visitor, rev
 //   millrace2+jwt   HS256        the same                   the same, with keys in limits, and holder (the subject)
 //   anything else   public key   the provider's key set     iss, aud, exp, and the claims with the name and the limits
 //
-// An older release would ignore a token's subject and keys. Such tokens therefore have the second type, which that release rejects.
+// An older release would ignore a token's subject and keys. Such tokens therefore have the second type, which that release
+// rejects.
 //
 // A visitor's token also has `fid`, the user's first ID, so that it outlasts a change of the password.
 //
-// `rev` is the time of the latest revocation when the token was issued. A token is revoked if its subject or issuer has a later one.
-// Unlike a comparison with `iat`, that does not depend on the nodes' clocks.
+// `rev` is the time of the latest revocation when the token was issued. A token is revoked if its subject or issuer has a later
+// one. Unlike a comparison with `iat`, that does not depend on the nodes' clocks.
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
 
@@ -138,7 +140,8 @@ export class Tokens {
   }
 
   #verifyOwn(host: string, token: string): Attempt<Login> {
-    const [key, tokenKeyId] = [this.#key(), tokenKeyIdOf(this.#ports.cluster.view.security.tables)];
+    const key = this.#key();
+    const tokenKeyId = tokenKeyIdOf(this.#ports.cluster.view.security.tables);
     if (key === undefined) return invalid(signatureIsWrong);
     const claims = this.#ownClaimsOf(token, key);
     if (!claims.ok) return claims;
@@ -201,7 +204,9 @@ export class Tokens {
     });
   }
 
-  /** A revocation is kept only for `token.max.lifetime.ms`. Rounding `iat` and `exp` to whole seconds can add 2 s to a lifetime. */
+  /**
+   * A revocation is kept only for `token.max.lifetime.ms`. Rounding `iat` and `exp` to whole seconds can add 2 s to a lifetime.
+   */
   #outlivesRevocations(iat: number, expiresAtMs: number): boolean {
     return expiresAtMs - iat * 1000 > this.#lifetimeMsMax + 2000;
   }

@@ -20,7 +20,10 @@ export class RateLimiter {
     this.#bytesPerSecond = bytesPerSecond;
   }
 
-  /** Resolves once the rate has allowed the bytes of all earlier calls. The caller may then send `size` bytes. Throws if `signal` aborts. */
+  /**
+   * Resolves once the rate has allowed the bytes of all earlier calls. The caller may then send `size` bytes. Throws if `signal`
+   * aborts.
+   */
   async take(size: number, signal?: AbortSignal): Promise<void> {
     const earlierSize = this.#takenSize;
     let waitMs = this.#timeUntilAllowed(earlierSize);

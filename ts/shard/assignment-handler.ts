@@ -118,7 +118,8 @@ export class AssignmentHandler {
 
   /** Applies the settings that the store does not keep. */
   #configure(hosted: HostedPartition): void {
-    const [partition, settings] = [this.#byName.get(partitionIdKey(hosted)), hosted.tiering];
+    const partition = this.#byName.get(partitionIdKey(hosted));
+    const settings = hosted.tiering;
     if (partition === undefined) return;
     if (settings === undefined) partition.tier = undefined;
     else if (partition.tier !== undefined) partition.tier.settings = settings;

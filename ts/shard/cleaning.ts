@@ -33,7 +33,8 @@ export class Cleaning {
     if (found.length > 0) this.#wake();
     this.#described = found.map(({ partition }) => partition);
     return found.map(({ partition, log }) => {
-      const [cleanedOffset, dirtySize] = [offset(log.firstDirty), log.dirtySize + log.uncleanableSize];
+      const cleanedOffset = offset(log.firstDirty);
+      const dirtySize = log.dirtySize + log.uncleanableSize;
       partition.compaction = { cleanedOffset, dirtySize, isUncleanable: this.#uncleanable.has(partition) };
       return { ...partition.name, ...log };
     });

@@ -41,8 +41,8 @@ export class KeyIndexes {
   }
 
   /**
-   * Returns the id of the index, or 0. A read opens the index without waiting for the metadata, which needs a controller and, during
-   * an upgrade, a new version.
+   * Returns the id of the index, or 0. A read opens the index without waiting for the metadata, which needs a controller and,
+   * during an upgrade, a new version.
    */
   update(partition: Partition): number {
     if (partition.keyIndex === 'off') return 0;

@@ -72,7 +72,9 @@ export class LeaderDialer {
 
   async #dial(leader: PeerShard): Promise<void> {
     const { shard, clock, dial, log } = this.#ports;
-    const [cluster, own, node] = [this.#cluster, this.#node(this.#cluster?.nodeId), this.#node(leader.nodeId)];
+    const cluster = this.#cluster;
+    const own = this.#node(this.#cluster?.nodeId);
+    const node = this.#node(leader.nodeId);
     if (cluster === undefined || own === undefined || node?.peer === undefined) return;
     const key = `${leader.nodeId} ${leader.shard}`;
     const epochs = { leaderBrokerEpoch: node.brokerEpoch, ownBrokerEpoch: own.brokerEpoch };

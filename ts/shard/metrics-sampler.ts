@@ -110,7 +110,8 @@ export class MetricsSampler {
   /** Returns their sizes by topic ID. */
   #sampleKeyIndexes(): ReadonlyMap<string, number> {
     this.#keyIndexes.surveyIfDue();
-    const [indexes, sizes] = [[...this.#keyIndexes.statuses], new Map<string, number>()];
+    const indexes = [...this.#keyIndexes.statuses];
+    const sizes = new Map<string, number>();
     for (const [{ topicId }, { size }] of indexes) sizes.set(topicId, size + (sizes.get(topicId) ?? 0));
     this.#gauges.keyIndexSize.set(sumOf(indexes, ([, { size }]) => size));
     this.#gauges.keyIndexLag.set(sumOf(indexes, ([, { unindexedSize }]) => unindexedSize));

@@ -286,8 +286,8 @@ export class Reads {
   }
 
   /**
-   * Starts the waiting searches for which there is room, and returns whether it has started any. The store then needs another tick,
-   * because a search that needs no I/O ends at once and wakes nothing.
+   * Starts the waiting searches for which there is room, and returns whether it has started any. The store then needs another
+   * tick, because a search that needs no I/O ends at once and wakes nothing.
    */
   startSearches(): boolean {
     const waitingCount = this.#searches.length;
@@ -370,7 +370,8 @@ export function headOf(
   slices: readonly HotSlice[],
   rings: readonly Uint8Array[],
 ) {
-  const [first, last] = [slices[0], slices.at(-1)];
+  const first = slices[0];
+  const last = slices.at(-1);
   if (first === undefined || last === undefined)
     return { logStart, highWatermark, lastStable, isCommitted: false, generation, base: 0, next: 0, leaderEpoch };
   const ends = endsOfBatches(bytesOf(last, rings));

@@ -89,7 +89,8 @@ export class Roles {
 
   /** Stops a follower from replicating, and withholds its roles until `resume` or its deletion. Returns false on a leader. */
   suspend(name: PartitionName): boolean {
-    const [partition, role] = [this.partitionOf(name), this.#roles.get(partitionIdKey(name))];
+    const partition = this.partitionOf(name);
+    const role = this.#roles.get(partitionIdKey(name));
     if (partition === undefined || role === undefined || role.leader === this.#nodeId) return false;
     this.#assign(partition, { ...role, leader: noNode, isr: [] });
     this.#suspended.add(partition);
@@ -103,7 +104,8 @@ export class Roles {
   }
 
   resume(name: PartitionName): void {
-    const [partition, role] = [this.partitionOf(name), this.#roles.get(partitionIdKey(name))];
+    const partition = this.partitionOf(name);
+    const role = this.#roles.get(partitionIdKey(name));
     if (partition !== undefined && role !== undefined && this.#suspended.delete(partition)) this.#assign(partition, role);
   }
 

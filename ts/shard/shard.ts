@@ -302,10 +302,12 @@ export class Shard implements LogEvents {
   }
 
   #read(gateway: ShardEnd, partition: Partition, slot: RingSlot): void {
-    const [from, sizeMax] = [gateway.word(slot, 0), gateway.word(slot, 1)];
+    const from = gateway.word(slot, 0);
+    const sizeMax = gateway.word(slot, 1);
     const isLarge = slot.flags === requestKind.largeRead;
     const forms = gateway.word(slot, 2);
-    const [allowPooledBuffer, allowFileRegion] = [(forms & replyForms.inReplyBuffer) !== 0, (forms & replyForms.inFiles) !== 0];
+    const allowPooledBuffer = (forms & replyForms.inReplyBuffer) !== 0;
+    const allowFileRegion = (forms & replyForms.inFiles) !== 0;
     this.#reads.read(gateway, partition, slot.requestId, {
       from,
       sizeMax,

@@ -59,9 +59,9 @@ export async function perfProduce(producer: PersistentTool, options: PerfProduce
 }
 
 /**
- * Runs `kafka-e2e-latency`, which sends each record after the previous one has arrived, and returns its median in milliseconds. The
- * tool's summary rounds percentiles down to whole milliseconds, so this uses the exact latency that it prints for every thousandth
- * record. The first half of those is the warm-up.
+ * Runs `kafka-e2e-latency`, which sends each record after the previous one has arrived, and returns its median in milliseconds.
+ * The tool's summary rounds percentiles down to whole milliseconds, so this uses the exact latency that it prints for every
+ * thousandth record. The first half of those is the warm-up.
  */
 export async function perfEndToEnd(
   jars: string,

@@ -87,8 +87,8 @@ const consumer: LiveClient = {
 };
 
 /**
- * Reads with an ordered push consumer, which needs no acknowledgements. That is also what `watch()` of the key-value client creates,
- * but it stores the consumer's state in a file, which takes about half of the server's CPU time. This one is in memory.
+ * Reads with an ordered push consumer, which needs no acknowledgements. That is also what `watch()` of the key-value client
+ * creates, but it stores the consumer's state in a file, which takes about half of the server's CPU time. This one is in memory.
  */
 async function connectNatsSubscriber(servers: string, stream: string, prefix: string, isWatch: boolean): Promise<Subscriber> {
   const connection = await connectToNats({ servers });

@@ -1,5 +1,5 @@
-//! Exports a thread's cursors (`push/`). With a fast path, they run with it. Without one, JavaScript calls `run`, supplies all tails
-//! and sends all pushes. `push/cursors.rs` describes the calls, and `push/mod.rs` their arguments.
+//! Exports a thread's cursors (`push/`). With a fast path, they run with it. Without one, JavaScript calls `run`, supplies all
+//! tails and sends all pushes. `push/cursors.rs` describes the calls, and `push/mod.rs` their arguments.
 
 use super::codec::latin1;
 use super::fast_path::{BindingFastPath, FastPathDriver};

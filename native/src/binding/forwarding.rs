@@ -7,7 +7,7 @@ use super::fast_path::{export_outcome, BindingFastPath, BindingOutcome};
 use super::guarded;
 use super::replication::BindingPeerShard;
 use crate::fast_path::forwarded::{ForwardedBatch, ForwardedEvent};
-use crate::fast_path::forwarder::{ForwarderEvent, RemoteRoute, Window};
+use crate::fast_path::forwarder::{ForwarderEvent, InFlightLimits, RemoteRoute};
 use crate::replication::frame::{Append, Appended};
 use crate::storage::log::partition::Ack;
 use crate::storage::types::{Durability, Offset, PartitionId, TopicId};
@@ -21,7 +21,7 @@ pub struct BindingWindow {
     pub size_max: f64,
 }
 
-impl From<BindingWindow> for Window {
+impl From<BindingWindow> for InFlightLimits {
     fn from(window: BindingWindow) -> Self {
         Self { count_max: window.count_max as usize, size_max: window.size_max as usize }
     }
@@ -127,7 +127,8 @@ impl BindingFastPath {
         })
     }
 
-    /// Forwards a batch, and lets the fast path forward the target's later ones. Returns false if the batch must wait for an event.
+    /// Forwards a batch, and lets the fast path forward the target's later ones. Returns false if the batch must wait for an
+    /// event.
     #[napi]
     pub fn forward(&self, link: f64, request_id: f64, target: BindingTarget, context: String, batch: &[u8]) -> bool {
         guarded(|| {

@@ -1,5 +1,5 @@
-//! Exports the key indexes (`key_index/`). The shard's thread opens them and shows them their logs. Any thread may then read one by
-//! its id.
+//! Exports the key indexes (`key_index/`). The shard's thread opens them and shows them their logs. Any thread may then read one
+//! by its id.
 
 use super::codec::latin1;
 use super::cursors::BindingBatchRange;

@@ -23,8 +23,8 @@ pub struct BindingPartition {
     pub handle: u32,
     pub topic: String,
     pub index: u32,
-    /// The epoch under which this node leads the partition. Before `becomeLeader`, the largest epoch that may have written to it, or
-    /// -1 if none.
+    /// The epoch under which this node leads the partition. Before `becomeLeader`, the largest epoch that may have written to it,
+    /// or -1 if none.
     pub leader_epoch: i32,
     /// The leader epoch of the last batch, or -1 if there is none.
     pub last_batch_epoch: i32,

@@ -173,8 +173,8 @@ pub fn attach_ring_writer(
 
 #[napi]
 impl BindingRingWriter {
-    /// Publishes a slot with the payload, after `prefix` as a little-endian u64. Returns whether the caller must wake the consumer, or
-    /// the reason why the claim has failed.
+    /// Publishes a slot with the payload, after `prefix` as a little-endian u64. Returns whether the caller must wake the
+    /// consumer, or the reason why the claim has failed.
     #[napi(ts_return_type = "boolean | 'would-block' | 'too-large' | 'closed'")]
     pub fn put(
         &mut self,

@@ -83,9 +83,9 @@ pub fn open_store(
 fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result<BindingStore, BindingFailure> {
     let (directory, recovered) = take_shard(directory, shard)?;
     let io = directory.open_shard_io()?;
-    // Three quarters of the file descriptors go to clients (`connection_limiter.rs`). The shards share the rest, less a small reserve. A
-    // file written with direct I/O needs two descriptors. A lower limit costs a sync whenever a recently written segment is
-    // closed to open another.
+    // Three quarters of the file descriptors go to clients (`connection_limiter.rs`). The shards share the rest, less a small
+    // reserve. A file written with direct I/O needs two descriptors. A lower limit costs a sync whenever a recently written
+    // segment is closed to open another.
     let share = descriptors_max().saturating_sub(256) / 9 / directory.node_shards_count as usize;
     let open_files_max = directory.store.open_files_max.min(share.max(16));
     let config = StoreConfig { open_files_max, needs_roles, ..directory.store };

@@ -1,4 +1,5 @@
-//! The log settings that an operator or a hardware profile may override. All others have values that were measured to work everywhere.
+//! The log settings that an operator or a hardware profile may override. All others have values that were measured to work
+//! everywhere.
 
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::StoreConfig;

@@ -2,8 +2,8 @@
 //! key, as Kafka's cleaner does when it builds its offset map. `filter.rs` is the second step.
 //!
 //! Each surveyed record gets a number: 0, 1, 2 and so on. Unlike offsets these have no gaps, so they can index two bitmaps, which
-//! say whether the record is obsolete and whether it is a tombstone. The second step reads the bitmaps instead of hashing the keys
-//! again, and can drop or copy most batches without decompressing them.
+//! say whether the record is obsolete and whether it is a tombstone. The second step reads the bitmaps instead of hashing the
+//! keys again, and can drop or copy most batches without decompressing them.
 
 use super::input::{Batch, Disk, ReadBuffers, SegmentReader};
 use super::key_map::{KeyHash, KeyMap};

@@ -1,5 +1,5 @@
-//! Tracks aborted and unfinished transactions for the cleaner. Every transaction with records in a plan has ended, because a plan stops at the
-//! last stable offset.
+//! Tracks aborted and unfinished transactions for the cleaner. Every transaction with records in a plan has ended, because a plan
+//! stops at the last stable offset.
 
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::transactions::aborted::{AbortedEntry, AbortedList};

@@ -169,7 +169,8 @@ impl Consensus {
         Ok(Some((stored, recovered.torn_size)))
     }
 
-    /// The last sequence of the copy of the log in this directory, or `None` if there is no copy. The newest copy has the highest.
+    /// The last sequence of the copy of the log in this directory, or `None` if there is no copy. The newest copy has the
+    /// highest.
     ///
     /// # Errors
     /// Same as `open`.

@@ -234,7 +234,8 @@ impl Collector {
 
     fn fail(&mut self, index: usize, error: ReadError) {
         self.pass.is_complete = true;
-        // Records below the local log start may have moved to tiered storage. The client fetches again, and the slow path decides.
+        // Records below the local log start may have moved to tiered storage. The client fetches again, and the slow path
+        // decides.
         let entry = &mut self.entries[index];
         if !matches!(error, ReadError::OutOfRange { .. }) || entry.offset < entry.offsets.log_start {
             entry.records = Records::Failed(error);

@@ -1,7 +1,7 @@
 //! Connects this thread's cursors (`push/`) to the logs that they follow, and to their sockets.
 //!
-//! A feed of this node reads its partition's published tail (`tails.rs`), whichever shard has it. A feed of another node keeps one
-//! `Fetch` in flight on the replication link to the leader, which `served_feeds.rs` answers when the partition advances.
+//! A feed of this node reads its partition's published tail (`tails.rs`), whichever shard has it. A feed of another node keeps
+//! one `Fetch` in flight on the replication link to the leader, which `served_feeds.rs` answers when the partition advances.
 
 use super::links::Links;
 use super::mailbox::Message;

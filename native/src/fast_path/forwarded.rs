@@ -1,7 +1,8 @@
 //! Stores the batches that other nodes have forwarded to this leader (see `forwarder.rs`).
 //!
 //! The sender has authorized its client, so only the topic's policy applies. A batch that the policy does not cover goes to
-//! TypeScript: one of a transaction or an import, one for a leader epoch that this node is not in, or one that finds the ring full.
+//! TypeScript: one of a transaction or an import, one for a leader epoch that this node is not in, or one that finds the ring
+//! full.
 //!
 //! A link's batches for one partition must reach the store in order. While TypeScript has some, later ones are therefore held:
 //!
@@ -13,7 +14,7 @@
 //! Without the hold, a busy partition would never return to the fast path. Transactions and imports stay outside this order,
 //! because they come from other producers and always go to TypeScript.
 
-use super::forwarder::{size_in_window, Window};
+use super::forwarder::{size_in_window, InFlightLimits};
 use super::grants::Grant;
 use super::mailbox::AppendResult;
 use super::pending_ops::{PendingOp, PendingOps, Source};
@@ -69,7 +70,7 @@ struct Sender {
 
 pub struct Forwarded {
     /// The limit on the batches that one link may have in flight. It is at least the window advertised to any sender.
-    window_max: Window,
+    window_max: InFlightLimits,
     senders: FxHashMap<LinkId, Sender>,
     pending_ops: PendingOps,
     /// The partitions whose held batches can continue in the next run.
@@ -81,7 +82,7 @@ pub struct Forwarded {
 }
 
 impl Forwarded {
-    pub(super) fn new(shard: u32, window_max: Window) -> Self {
+    pub(super) fn new(shard: u32, window_max: InFlightLimits) -> Self {
         Self {
             window_max,
             senders: FxHashMap::default(),

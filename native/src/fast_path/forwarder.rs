@@ -11,7 +11,8 @@
 //! Invariants:
 //!
 //! 1. Both sources use the same link, so a connection's batches for a partition keep their order when it changes between them.
-//! 2. Nothing is sent twice, and every batch gets one result. Without a response that is `LeaderChanged`: it may have been stored.
+//! 2. Nothing is sent twice, and every batch gets one result. Without a response that is `LeaderChanged`: it may have been
+//!    stored.
 //! 3. The batches without a response fit in the window that the leader has stated, so the leader never has to stop reading.
 //! 4. When a link closes, its routes end. Nothing is sent on the next link until TypeScript has failed what it had queued.
 
@@ -28,12 +29,12 @@ use std::collections::BTreeMap;
 
 /// What one link may have in flight. A single batch may exceed the size.
 #[derive(Clone, Copy, Debug)]
-pub struct Window {
+pub struct InFlightLimits {
     pub count_max: usize,
     pub size_max: usize,
 }
 
-impl Window {
+impl InFlightLimits {
     pub(super) fn holds(&self, count: usize, size: usize) -> bool {
         count == 1 || (count <= self.count_max && size <= self.size_max)
     }
@@ -67,7 +68,7 @@ struct SentBatch {
 }
 
 struct RemoteLeader {
-    window: Window,
+    window: InFlightLimits,
     batch_size_max: usize,
     in_flight: BTreeMap<u64, SentBatch>,
     in_flight_size: usize,
@@ -95,7 +96,7 @@ pub struct Forwarder {
 
 impl Forwarder {
     /// Allows batches on a link, or changes its window.
-    pub fn open(&mut self, link: LinkId, window: Window, batch_size_max: usize) {
+    pub fn open(&mut self, link: LinkId, window: InFlightLimits, batch_size_max: usize) {
         let leader = RemoteLeader { window, batch_size_max, in_flight: BTreeMap::new(), in_flight_size: 0, has_waiter: false };
         self.leaders.entry(link).or_insert(leader).window = window;
     }

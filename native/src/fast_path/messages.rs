@@ -35,7 +35,8 @@ const TIMEOUT_MS_MAX: u32 = 300_000;
 /// The highest values of the protocol's `Acks` and `Durability`.
 const ACKS_NONE: u32 = 2;
 const DURABILITY_FSYNC: u32 = 2;
-/// Frames are held for at most this long. JavaScript may be waiting for the leader of one partition, and must not delay the others.
+/// Frames are held for at most this long. JavaScript may be waiting for the leader of one partition, and must not delay the
+/// others.
 const HOLD_MS_MAX: u64 = 50;
 /// Longer than any valid topic name.
 const NAME_SIZE_MAX: usize = 256;

@@ -73,7 +73,7 @@ use allowances::Allowances;
 use budget::Budget;
 use dispatch::KafkaRequests;
 use forwarded::Forwarded;
-use forwarder::{Forwarder, Window};
+use forwarder::{Forwarder, InFlightLimits};
 use grants::Grants;
 use mailbox::Message;
 use pending_ops::{source_of, Source};
@@ -101,7 +101,7 @@ pub struct FastPathSettings {
     /// Kafka error codes for failed reads, supplied by TypeScript.
     pub read_error_codes: ReadErrorCodes,
     /// The most that one link of another node may forward without a response.
-    pub forwarded_max: Window,
+    pub forwarded_max: InFlightLimits,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -57,7 +57,8 @@ impl PublishedTail {
 }
 
 impl TailState {
-    /// The offsets, unless the replica's role has changed or its log was truncated since `earlier`. A reader's position may then name other records.
+    /// The offsets, unless the replica's role has changed or its log was truncated since `earlier`. A reader's position may then
+    /// name other records.
     pub fn offsets_since(&self, earlier: &ServedOffsets) -> Result<ServedOffsets, ReadError> {
         self.offsets.clone()?.if_unbroken_since(earlier)
     }

@@ -2,7 +2,7 @@
 
 use super::files::{Disk, FileReader, DAMAGED};
 use super::log_view::LogView;
-use super::run::{encode_chunk, encode_key, Chunk, Extent, Merged, Posting, Run};
+use super::run::{encode_chunk, encode_key, Chunk, Extent, Merged, Posting, SortedRun};
 use super::tree::{shared_size, TreeWriter};
 use super::Limits;
 use crate::compaction::Aborted;
@@ -24,7 +24,7 @@ const ABORTED_MAX: usize = 1 << 16;
 const RECORDS_SIZE_MAX: usize = 3 * DECOMPRESSED_SIZE_MAX;
 
 /// Indexes the records that follow `last`, as far as the memory and the log's intact batches go.
-pub fn index_after(disk: &mut Disk, log: &LogView, last: Option<&Run>, limits: Limits) -> IoResult<Arc<Run>> {
+pub fn index_after(disk: &mut Disk, log: &LogView, last: Option<&SortedRun>, limits: Limits) -> IoResult<Arc<SortedRun>> {
     let base = last.map_or(log.start, |run| run.extent.next);
     let lookup = log.aborted.clone().starting_at(base);
     let aborted = block_on(disk.io()?.io(), |files| async move { lookup.run(&files, ABORTED_MAX).await })?;
@@ -49,14 +49,14 @@ pub fn index_after(disk: &mut Disk, log: &LogView, last: Option<&Run>, limits: L
         depends_on: (end, log.epoch_before(end)),
         resume_at,
     };
-    Run::write(disk, log, extent, limits.block_size, |disk, tree| entries.write(disk, tree, limits.chunk_postings_max))
+    SortedRun::write(disk, log, extent, limits.block_size, |disk, tree| entries.write(disk, tree, limits.chunk_postings_max))
 }
 
 /// Chunks are copied as they are, unless retention has deleted their records.
-pub fn merge(disk: &mut Disk, log: &LogView, runs: &[Arc<Run>], limits: Limits) -> IoResult<Arc<Run>> {
+pub fn merge(disk: &mut Disk, log: &LogView, runs: &[Arc<SortedRun>], limits: Limits) -> IoResult<Arc<SortedRun>> {
     let depends_on = runs.iter().map(|run| run.extent.depends_on).max().expect("a merge has inputs");
     let extent = Extent { base: runs[0].extent.base.max(log.earliest), depends_on, ..runs[runs.len() - 1].extent };
-    Run::write(disk, log, extent, limits.block_size, |disk, tree| {
+    SortedRun::write(disk, log, extent, limits.block_size, |disk, tree| {
         let mut merged = Merged::open(disk, runs, &[])?;
         while let Some((key, chunk)) = merged.entry() {
             if Chunk::open(chunk)?.newest >= extent.base {

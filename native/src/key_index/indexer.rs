@@ -3,7 +3,7 @@
 use super::build::{index_after, merge};
 use super::files::Disk;
 use super::log_view::LogView;
-use super::run::{self, range_of, Run};
+use super::run::{self, range_of, SortedRun};
 use super::Shared;
 use crate::io::IoResult;
 use std::cmp::Reverse;
@@ -25,9 +25,9 @@ const TIERED_SIZE_MIN: u64 = 1 << 30;
 #[derive(Default)]
 pub struct Indexer {
     /// Consecutive runs of the log's current generation, from the log start.
-    runs: Vec<Arc<Run>>,
+    runs: Vec<Arc<SortedRun>>,
     /// The runs from before a compaction. Their offsets are still right, so they serve reads until `runs` has caught up.
-    outdated: Vec<Arc<Run>>,
+    outdated: Vec<Arc<SortedRun>>,
     obsolete: Vec<PathBuf>,
     /// Bytes of runs that were built since the log was last quiet.
     new_size: u64,
@@ -38,7 +38,7 @@ impl Indexer {
         let (mut indexer, mut found) = (Self::default(), Vec::new());
         let layout = (log.compaction.generation, log.cleaned_size());
         for (path, size) in run::list(disk, log) {
-            match Run::open(disk, log, &path, size) {
+            match SortedRun::open(disk, log, &path, size) {
                 Ok(run) if log.holds(&run) && (run.extent.generation, run.extent.cleaned_size) == layout => found.push(run),
                 _ => indexer.obsolete.push(path),
             }
@@ -57,7 +57,7 @@ impl Indexer {
         indexer
     }
 
-    pub fn runs_to_read(&self) -> Vec<Arc<Run>> {
+    pub fn runs_to_read(&self) -> Vec<Arc<SortedRun>> {
         if self.outdated.is_empty() { &self.runs } else { &self.outdated }.clone()
     }
 
@@ -137,6 +137,6 @@ impl Indexer {
     }
 }
 
-fn paths_of(runs: impl Iterator<Item = Arc<Run>>) -> impl Iterator<Item = PathBuf> {
+fn paths_of(runs: impl Iterator<Item = Arc<SortedRun>>) -> impl Iterator<Item = PathBuf> {
     runs.map(|run| run.path.clone())
 }

@@ -1,6 +1,6 @@
 //! What the index knows about its log: a plain value that may cross threads.
 
-use super::run::Run;
+use super::run::SortedRun;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::Segment;
@@ -71,7 +71,7 @@ impl LogView {
 
     /// Whether the run is intact and describes this log. Two logs that have the same leader epoch at an offset are equal up to
     /// there (durability.md rule 15).
-    pub(super) fn holds(&self, run: &Run) -> bool {
+    pub(super) fn holds(&self, run: &SortedRun) -> bool {
         let (end, epoch) = run.extent.depends_on;
         !run.is_damaged() && end <= self.log_end && (end <= self.start || self.epoch_before(end) == epoch)
     }
@@ -91,7 +91,7 @@ impl LogView {
     }
 
     /// The segments that have records after the run, each with the position of the first such batch.
-    pub(super) fn segments_after(&self, run: Option<&Run>) -> impl Iterator<Item = (&Segment, u64)> {
+    pub(super) fn segments_after(&self, run: Option<&SortedRun>) -> impl Iterator<Item = (&Segment, u64)> {
         let (next, (base, position)) = run.map_or((self.start, (Offset(0), 0)), |run| (run.extent.next, run.extent.resume_at));
         let segments = self.segments.iter().skip(self.segment_of(next));
         segments
@@ -99,7 +99,7 @@ impl LogView {
             .filter(|(segment, at)| *at < segment.size)
     }
 
-    pub(super) fn size_after(&self, run: Option<&Run>) -> u64 {
+    pub(super) fn size_after(&self, run: Option<&SortedRun>) -> u64 {
         self.segments_after(run).map(|(segment, position)| segment.size - position).sum()
     }
 }

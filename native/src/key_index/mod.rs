@@ -5,8 +5,8 @@
 //!       │           run            │     run     │  run  │                   │            │
 //!       ├─ `select`: keys ─► postings ─► their records ─►├─ the caller scans the rest ───►│
 //! ```
-//! A run is an immutable file that maps the keys in a range of offsets to postings. A posting has a record's offset, timestamp and
-//! file position. The indexer adds runs at the end, and merges them so that their number stays logarithmic.
+//! A run is an immutable file that maps the keys in a range of offsets to postings. A posting has a record's offset, timestamp
+//! and file position. The indexer adds runs at the end, and merges them so that their number stays logarithmic.
 //!
 //! The shard's thread only hands over a `LogView`. Other threads do all I/O, and never touch the store.
 //!
@@ -38,7 +38,7 @@ use crate::storage::types::Offset;
 use files::Disk;
 use indexer::Indexer;
 use plan::Plans;
-use run::Run;
+use run::SortedRun;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
@@ -108,7 +108,7 @@ struct State {
     /// Whether anything has changed since the indexer began its last step.
     has_news: bool,
     /// The runs that selects use.
-    runs: Vec<Arc<Run>>,
+    runs: Vec<Arc<SortedRun>>,
 }
 
 impl State {
@@ -116,7 +116,7 @@ impl State {
         self.grown_at_ms.is_none_or(|grown_at_ms| self.now_ms >= grown_at_ms + QUIET_MS)
     }
 
-    fn valid_runs(&self) -> &[Arc<Run>] {
+    fn valid_runs(&self) -> &[Arc<SortedRun>] {
         &self.runs[..self.runs.iter().take_while(|run| self.log.holds(run)).count()]
     }
 }

@@ -1,10 +1,11 @@
 //! Finds the postings that a query wants, and sorts them by offset.
 //!
 //! Runs are in key order and results in offset order, so even the first page needs a pass over all wanted keys. A plan keeps the
-//! result of that pass for the next pages. If it would be too large, it keeps the lowest offsets, and a later pass finds the rest.
+//! result of that pass for the next pages. If it would be too large, it keeps the lowest offsets, and a later pass finds the
+//! rest.
 
 use super::files::Disk;
-use super::run::{encode_key, is_cut_off, Chunk, Merged, Posting, Run};
+use super::run::{encode_key, is_cut_off, Chunk, Merged, Posting, SortedRun};
 use crate::io::IoResult;
 use crate::protocol::records::key_set::KeySet;
 use crate::storage::types::{Generation, Offset};
@@ -12,7 +13,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A pass gives up when it has visited this many chunks and postings for each offset in its range, because a scan of the log is then cheaper.
+/// A pass gives up when it has visited this many chunks and postings for each offset in its range, because a scan of the log is
+/// then cheaper.
 const VISITS_PER_OFFSET: u64 = 32;
 /// A history that needs many passes gives up sooner. Its scan reads at most this many records for each that it returns.
 const OFFSETS_PER_HISTORY_VISIT: u64 = 16;
@@ -25,8 +27,8 @@ pub struct Query {
     pub is_committed: bool,
     /// Allows leaving out a record whose key has a later one in the range.
     pub is_latest: bool,
-    /// An interval in milliseconds, and the offset at which the reader began. Allows leaving out a record if its key has an earlier
-    /// one since then in the same interval.
+    /// An interval in milliseconds, and the offset at which the reader began. Allows leaving out a record if its key has an
+    /// earlier one since then in the same interval.
     pub sampling: Option<(u32, Offset)>,
 }
 
@@ -55,7 +57,13 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(disk: &mut Disk, runs: &[Arc<Run>], query: &Query, range: Range<Offset>, postings_max: usize) -> IoResult<Self> {
+    pub fn new(
+        disk: &mut Disk,
+        runs: &[Arc<SortedRun>],
+        query: &Query,
+        range: Range<Offset>,
+        postings_max: usize,
+    ) -> IoResult<Self> {
         let runs = &runs[runs.partition_point(|run| run.extent.next <= range.start)..];
         let runs = &runs[..runs.partition_point(|run| run.extent.base < range.end)];
         let mut pass = Pass { query, until: range.end, range, postings: Vec::new(), postings_max, visits_count: 0 };
@@ -95,7 +103,7 @@ struct Pass<'query> {
 
 impl Pass<'_> {
     /// Returns false if it has given up.
-    fn run(&mut self, disk: &mut Disk, runs: &[Arc<Run>]) -> IoResult<bool> {
+    fn run(&mut self, disk: &mut Disk, runs: &[Arc<SortedRun>]) -> IoResult<bool> {
         let terms = self.query.terms();
         let Some((first, _)) = terms.first() else { return Ok(true) };
         let (mut merged, mut key) = (Merged::open(disk, runs, first)?, Vec::new());

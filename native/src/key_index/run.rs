@@ -126,14 +126,14 @@ impl Extent {
     }
 }
 
-pub struct Run {
+pub struct SortedRun {
     pub path: PathBuf,
     pub extent: Extent,
     root: Root,
     is_damaged: AtomicBool,
 }
 
-impl Run {
+impl SortedRun {
     /// Creates a run with the entries that `fill` adds. If that fails, no file is left.
     pub fn write(
         disk: &mut Disk,
@@ -218,7 +218,7 @@ pub fn list(disk: &mut Disk, log: &LogView) -> Vec<(PathBuf, u64)> {
         .collect()
 }
 
-pub fn range_of(runs: &[Arc<Run>]) -> Range<Offset> {
+pub fn range_of(runs: &[Arc<SortedRun>]) -> Range<Offset> {
     runs.first().zip(runs.last()).map(|(first, last)| first.extent.base..last.extent.next).unwrap_or_default()
 }
 
@@ -226,13 +226,13 @@ pub fn range_of(runs: &[Arc<Run>]) -> Range<Offset> {
 pub struct Merged<'runs>(BinaryHeap<Box<Input<'runs>>>);
 
 struct Input<'runs> {
-    run: &'runs Run,
+    run: &'runs SortedRun,
     cursor: TreeCursor,
 }
 
 impl<'runs> Merged<'runs> {
     /// Starts at the first entry whose key is at least `key_min`.
-    pub fn open(disk: &mut Disk, runs: &'runs [Arc<Run>], key_min: &[u8]) -> IoResult<Self> {
+    pub fn open(disk: &mut Disk, runs: &'runs [Arc<SortedRun>], key_min: &[u8]) -> IoResult<Self> {
         let mut inputs = BinaryHeap::new();
         for run in runs {
             let opened = FileReader::open(disk, &run.path, run.size()).and_then(|file| TreeCursor::open(disk, file, run.root));

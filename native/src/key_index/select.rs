@@ -3,7 +3,7 @@
 use super::files::{Disk, FileReader, DAMAGED};
 use super::log_view::LogView;
 use super::plan::{Plan, Query};
-use super::run::{range_of, Posting, Run};
+use super::run::{range_of, Posting, SortedRun};
 use super::{lock, Shared};
 use crate::io::IoResult;
 use crate::protocol::records::batch::HEADER_SIZE;
@@ -40,7 +40,7 @@ pub enum Found {
 pub struct Source<'index> {
     pub index: u64,
     pub log: &'index LogView,
-    pub runs: &'index [Arc<Run>],
+    pub runs: &'index [Arc<SortedRun>],
     pub shared: &'index Shared,
 }
 

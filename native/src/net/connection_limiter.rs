@@ -1,8 +1,9 @@
 //! Node-wide connection limits, shared by all threads that accept clients.
 //!
-//! A socket counts from the moment it is accepted. The total is capped, so that the log and the peers always have file descriptors
-//! left. Clients, which are the Kafka and WebSocket connections that have logged in, may take seven eighths of the sockets. The
-//! sockets that clients do not use at present are divided among three pools, and each pool equally among the threads:
+//! A socket counts from the moment it is accepted. The total is capped, so that the log and the peers always have file
+//! descriptors left. Clients, which are the Kafka and WebSocket connections that have logged in, may take seven eighths of the
+//! sockets. The sockets that clients do not use at present are divided among three pools, and each pool equally among the
+//! threads:
 //!
 //! ```text
 //!   1/2   pending logins on the gateway (login.rs)
@@ -23,8 +24,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The most sockets of an admin listener. A quarter of them may be clients.
 const ADMIN_SOCKETS_MAX: usize = 2048;
-/// The most connections without a login that count against the limit of their address, on a node that requires one. The pools bound
-/// the rest. Otherwise one host behind a NAT could lock out all others, without having any credentials.
+/// The most connections without a login that count against the limit of their address, on a node that requires one. The pools
+/// bound the rest. Otherwise one host behind a NAT could lock out all others, without having any credentials.
 const COUNTED_WITHOUT_LOGIN_MAX: usize = 256;
 /// The weight of a trusted proxy, and the highest of any address.
 pub(super) const WEIGHT_MAX: usize = 256;
@@ -184,7 +185,8 @@ impl ConnectionLimiter {
         self.lock().count_max
     }
 
-    /// The most pending logins of one thread. Each can hold tens of KiB, so they also follow `count_max`, which follows the memory.
+    /// The most pending logins of one thread. Each can hold tens of KiB, so they also follow `count_max`, which follows the
+    /// memory.
     pub(super) fn pending_max(&self, framing: Framing) -> usize {
         let counts = self.lock();
         let divisor = self.threads_count * if framing == Framing::Kafka { 8 } else { 2 };

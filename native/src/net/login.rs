@@ -3,8 +3,8 @@
 //!
 //! The number of these pending logins is limited too (`ConnectionLimiter::pending_max`). A new connection is always accepted,
 //! because in the kernel's backlog an attacker's connections would delay all others. It replaces the oldest connection of the
-//! address that has the most. If that were the whole rule, a storm of honest clients could replace each one before it has logged in.
-//! So half of an address's places stay with its first connections for `GRACE_MS`, and only the other half go to its newest.
+//! address that has the most. If that were the whole rule, a storm of honest clients could replace each one before it has logged
+//! in. So half of an address's places stay with its first connections for `GRACE_MS`, and only the other half go to its newest.
 //!
 //! A connection keeps its receive buffer while the buffer has undelivered bytes, so a few hundred connections that each send one
 //! byte would take the whole pool from authenticated clients. Those that have not logged in may keep a quarter of it. Beyond

@@ -1,6 +1,6 @@
 //! One step of one cursor: it sends a push, or finds out what it has to wait for.
 
-use super::feed::{Feed, Window};
+use super::feed::{Feed, RecentPayloads};
 use super::flow::{Outlet, Subscription, Turn};
 use super::hub::{lock, Hub};
 use super::matcher::{Progress, Recent};
@@ -105,7 +105,7 @@ impl Cursor {
 pub struct Environment {
     pub settings: Settings,
     pub hub: Arc<Hub>,
-    pub window: Window,
+    pub window: RecentPayloads,
     /// The delayed pushes of audiences: the time, the feed and the selection.
     pub timers: BTreeSet<(u64, FeedId, u64)>,
     pub events: Vec<Event>,
@@ -113,22 +113,22 @@ pub struct Environment {
 }
 
 /// The state of one call of `Cursors::run`.
-pub struct Run<'run, H> {
-    pub host: &'run mut H,
+pub struct Pass<'pass, H> {
+    pub host: &'pass mut H,
     pub now: Now,
     pub number: u64,
     pub budget: usize,
-    /// The thread's free send memory in bytes: now, and at the start of the run.
+    /// The thread's free send memory in bytes: now, and at the start of the pass.
     pub room: usize,
     pub first_room: usize,
-    pub pushes: &'run mut Vec<SocketPush>,
-    /// The outlets that have reached `round_size` bytes in this run.
+    pub pushes: &'pass mut Vec<SocketPush>,
+    /// The outlets that have reached `round_size` bytes in this pass.
     pub filled: Vec<OutletId>,
     /// The last batches that the host found, with their feed and offset. The next cursor usually wants the same.
     pub last_read: Option<(FeedId, Offset, Rc<Payload>)>,
 }
 
-impl<H: Host> Run<'_, H> {
+impl<H: Host> Pass<'_, H> {
     pub fn spend(&mut self, cost: usize) {
         self.budget = self.budget.saturating_sub(cost);
     }
@@ -170,9 +170,9 @@ pub struct Attached<'all> {
 }
 
 impl Attached<'_> {
-    pub fn step(&mut self, run: &mut Run<impl Host>) -> Next {
+    pub fn step(&mut self, pass: &mut Pass<impl Host>) -> Next {
         let recent = self.cursor.recent.take();
-        let is_writable = self.outlet.is_writable(run.host);
+        let is_writable = self.outlet.is_writable(pass.host);
         if !is_writable || self.subscription.credit.left() == 0 {
             self.fall_behind();
             self.cursor.window_from = Offset::MAX;
@@ -185,9 +185,9 @@ impl Attached<'_> {
         }
         self.cursor.window_from = self.cursor.window_from.min(self.feed.end());
         let outcome = match self.subscription.selection {
-            None => self.send_stored(run),
-            Some(_) if self.cursor.pace == Pace::Behind => self.join(run, recent).and_then(|()| self.send_selected(run)),
-            Some(_) => self.send_selected(run),
+            None => self.send_stored(pass),
+            Some(_) if self.cursor.pace == Pace::Behind => self.join(pass, recent).and_then(|()| self.send_selected(pass)),
+            Some(_) => self.send_selected(pass),
         };
         match outcome {
             Ok(next) | Err(Refusal::Wait(next)) => next,
@@ -204,7 +204,8 @@ impl Attached<'_> {
     fn request_read(&mut self) -> Next {
         self.fall_behind();
         let (push_size_max, is_latest) = (self.env.settings.push_size_max, self.subscription.is_latest());
-        // A filtered read leaves credit for the live cursors of other partitions, which would otherwise have to leave their audiences.
+        // A filtered read leaves credit for the live cursors of other partitions, which would otherwise have to leave their
+        // audiences.
         let share = self.subscription.credit.left().div_ceil(if self.subscription.selection.is_some() { 2 } else { 1 });
         let size_max = if is_latest { push_size_max } else { push_size_max.min(share) };
         if self.subscription.credit.start_read(self.cursor.turn(self.id), if is_latest { 0 } else { size_max }) {
@@ -240,14 +241,14 @@ impl Attached<'_> {
 
     // Stored batches.
 
-    fn send_stored(&mut self, run: &mut Run<impl Host>) -> Result<Next, Refusal> {
+    fn send_stored(&mut self, pass: &mut Pass<impl Host>) -> Result<Next, Refusal> {
         let (feed, from, pace) = (self.cursor.feed, self.cursor.position.next, self.cursor.pace);
         if from >= self.feed.end() {
             return Ok(self.wait_for_feed(Pace::Live));
         }
-        self.wait_if_busy(run)?;
+        self.wait_if_busy(pass)?;
         let (credit, push_size_max) = (&self.subscription.credit, self.env.settings.push_size_max);
-        let in_ring = run.read(feed, from, credit.left().min(push_size_max).min(self.outlet.read_size_max()));
+        let in_ring = pass.read(feed, from, credit.left().min(push_size_max).min(self.outlet.read_size_max()));
         let may_use_window = pace != Pace::Behind || from >= self.cursor.window_from;
         let payload = match (in_ring, self.env.window.get(feed, from).filter(|_| may_use_window)) {
             (Some(found), _) if found.size <= credit.left() || credit.may_overdraw() => found,
@@ -255,7 +256,7 @@ impl Attached<'_> {
             (None, None) if pace != Pace::Behind => return self.wait_for_feed_read(),
             _ => return Err(Refusal::NeedsRead),
         };
-        self.send(run, std::slice::from_ref(&payload), None)?;
+        self.send(pass, std::slice::from_ref(&payload), None)?;
         self.count_stored(&payload);
         if payload.next >= self.feed.end() {
             return Ok(self.wait_for_feed(Pace::Live));
@@ -293,7 +294,7 @@ impl Attached<'_> {
     // Selected records.
 
     /// Joins the audience if the cursor has reached the matcher. After a catch-up, it may take a last few records from memory.
-    fn join(&mut self, run: &mut Run<impl Host>, recent: Option<Arc<Mutex<Recent>>>) -> Result<(), Refusal> {
+    fn join(&mut self, pass: &mut Pass<impl Host>, recent: Option<Arc<Mutex<Recent>>>) -> Result<(), Refusal> {
         let selection = self.subscription.selection.clone().expect("the subscription has a selection");
         let (from, Settings { push_size_max, step_cost, .. }) = (self.cursor.position.next, self.env.settings);
         Arc::clone(&self.feed.membership().matcher).with(|matcher| {
@@ -312,25 +313,25 @@ impl Attached<'_> {
                 let (catch_up, mut budget) =
                     (CatchUp::new(Arc::clone(&selection), from..progress.next, push_size_max, None), 4 * step_cost);
                 let records = catch_up.close_gap(&lock(&recent), &mut budget, &self.env.hub);
-                run.spend(4 * step_cost - budget);
+                pass.spend(4 * step_cost - budget);
                 self.charge_matching((4 * step_cost - budget) as f64);
                 self.cursor.queued.push_back(Encoded::of(&records.ok_or(Refusal::NeedsRead)?, from, progress));
             }
-            run.spend(selection.filter.keys.as_ref().map_or(0, |keys| keys.keys().len() + keys.prefixes().len()));
-            self.feed.membership().join(matcher, self.id, &selection, self.subscription.client, run.now.monotonic_ms);
+            pass.spend(selection.filter.keys.as_ref().map_or(0, |keys| keys.keys().len() + keys.prefixes().len()));
+            self.feed.membership().join(matcher, self.id, &selection, self.subscription.client, pass.now.monotonic_ms);
             self.cursor.pace = Pace::Live;
-            self.queue_progress(run.host, progress.at(from));
+            self.queue_progress(pass.host, progress.at(from));
             Ok(())
         })
     }
 
-    fn send_selected(&mut self, run: &mut Run<impl Host>) -> Result<Next, Refusal> {
+    fn send_selected(&mut self, pass: &mut Pass<impl Host>) -> Result<Next, Refusal> {
         while let Some(encoded) = self.cursor.queued.front().cloned() {
             if !self.subscription.has_credit_for(encoded.size()) {
                 return Err(Refusal::NeedsRead);
             }
-            self.wait_if_busy(run)?;
-            self.send(run, &encoded.payloads, Some(encoded.progress))?;
+            self.wait_if_busy(pass)?;
+            self.send(pass, &encoded.payloads, Some(encoded.progress))?;
             self.cursor.queued.pop_front();
         }
         // Most cursors are idle, and should hold no memory.
@@ -367,7 +368,8 @@ impl Attached<'_> {
         self.cursor.position.next = next;
     }
 
-    /// Queues an empty batch that tells the client that nothing has matched below `progress.next`. Returns false if none is needed.
+    /// Queues an empty batch that tells the client that nothing has matched below `progress.next`. Returns false if none is
+    /// needed.
     pub fn queue_progress(&mut self, host: &impl Host, progress: Progress) -> bool {
         let next = self.skip_to(progress.next);
         let is_needed =
@@ -380,49 +382,49 @@ impl Attached<'_> {
 
     // Sending.
 
-    /// Whether the outlet takes no push until it has an allowance, or until the next run.
-    pub fn is_outlet_busy(&self, run: &Run<impl Host>) -> bool {
-        self.outlet.awaits_allowance || self.outlet.size_in_run(run.number) >= self.env.settings.round_size
+    /// Whether the outlet takes no push until it has an allowance, or until the next pass.
+    pub fn is_outlet_busy(&self, pass: &Pass<impl Host>) -> bool {
+        self.outlet.awaits_allowance || self.outlet.size_in_run(pass.number) >= self.env.settings.round_size
     }
 
-    fn wait_if_busy(&mut self, run: &Run<impl Host>) -> Result<(), Refusal> {
-        if !self.is_outlet_busy(run) {
+    fn wait_if_busy(&mut self, pass: &Pass<impl Host>) -> Result<(), Refusal> {
+        if !self.is_outlet_busy(pass) {
             return Ok(());
         }
         self.outlet.waiting.cursors.push_back(self.id);
         Err(Refusal::Wait(Next::Later))
     }
 
-    fn send(&mut self, run: &mut Run<impl Host>, payloads: &[Rc<Payload>], progress: Option<Progress>) -> Result<(), Refusal> {
+    fn send(&mut self, pass: &mut Pass<impl Host>, payloads: &[Rc<Payload>], progress: Option<Progress>) -> Result<(), Refusal> {
         let size = size_of_all(payloads);
-        self.reserve(run, size, size + payloads.len() * FRAME_OVERHEAD)?;
+        self.reserve(pass, size, size + payloads.len() * FRAME_OVERHEAD)?;
         let is_compacted = progress.is_some_and(|progress| self.cursor.position.pushed_next < progress.compacted_below);
         for payload in payloads {
             let freshness = progress.filter(|_| self.subscription.is_latest()).map(|progress| Freshness {
-                sent_at_ms: run.now.wall_ms.max(0) as u64,
+                sent_at_ms: pass.now.wall_ms.max(0) as u64,
                 is_behind: payload.next < progress.next,
-                lag_ms: progress.lag_ms(run.now.monotonic_ms),
+                lag_ms: progress.lag_ms(pass.now.monotonic_ms),
                 is_compacted,
             });
             let head = self.head_of(payload, freshness.unwrap_or_default());
             match self.outlet.socket {
-                Some(socket) => run.pushes.push(SocketPush { socket, head, payload: Rc::clone(payload) }),
+                Some(socket) => pass.pushes.push(SocketPush { socket, head, payload: Rc::clone(payload) }),
                 None => self.env.events.push(Event::Push { cursor: self.id, head, batches: payload.to_vec() }),
             }
-            run.spend(PUSH_COST + payload.size / 4096 + payload.parts_count());
+            pass.spend(PUSH_COST + payload.size / 4096 + payload.parts_count());
             self.cursor.position = Position { next: payload.next, pushed_next: payload.next, leader_epoch: payload.leader_epoch };
         }
         Ok(())
     }
 
     /// Takes the push's bytes from the send memory, the allowance and the credit.
-    fn reserve(&mut self, run: &mut Run<impl Host>, size: usize, framed_size: usize) -> Result<(), Refusal> {
+    fn reserve(&mut self, pass: &mut Pass<impl Host>, size: usize, framed_size: usize) -> Result<(), Refusal> {
         let Settings { push_size_max, round_size, .. } = self.env.settings;
-        if framed_size > run.first_room || size > push_size_max + round_size {
+        if framed_size > pass.first_room || size > push_size_max + round_size {
             return Err(Refusal::NeedsRead);
         }
-        if framed_size > run.room {
-            run.budget = 0;
+        if framed_size > pass.room {
+            pass.budget = 0;
             return Err(Refusal::Wait(Next::AfterSend));
         }
         let shortfall = self.outlet.shortfall(size);
@@ -432,11 +434,11 @@ impl Attached<'_> {
             self.outlet.waiting.cursors.push_front(self.id);
             return Err(Refusal::Wait(Next::Later));
         }
-        run.room -= framed_size;
-        self.outlet.on_pushed(run.number, size);
+        pass.room -= framed_size;
+        self.outlet.on_pushed(pass.number, size);
         self.subscription.credit.spend(size);
         self.cursor.served_at = self.subscription.credit.count_turn();
-        run.filled.extend(self.is_outlet_busy(run).then_some(self.subscription.outlet));
+        pass.filled.extend(self.is_outlet_busy(pass).then_some(self.subscription.outlet));
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! Owns one thread's cursors, feeds, subscriptions and outlets, and schedules the cursors round-robin.
 
-use super::cursor::{Attached, Cursor, Encoded, Environment, Next, Run, State};
-use super::feed::{Driving, Feed, Window};
+use super::cursor::{Attached, Cursor, Encoded, Environment, Next, Pass, State};
+use super::feed::{Driving, Feed, RecentPayloads};
 use super::filter::Selection;
 use super::flow::{Credit, Outlet, Subscription};
 use super::hub::{Hub, Inbox, Selections};
@@ -23,7 +23,7 @@ use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 
-/// A run costs at most this many steps of filtering.
+/// A pass costs at most this many steps of filtering.
 const STEPS_PER_RUN: usize = 8;
 /// A matcher copies this many bytes out of ring memory at a time.
 const MATCHED_SIZE_MAX: usize = 64 << 10;
@@ -66,7 +66,7 @@ impl Cursors {
     /// Other threads ring `doorbell` when this one must run.
     #[must_use]
     pub fn new(settings: Settings, hub: Arc<Hub>, doorbell: Option<Arc<Doorbell>>) -> Self {
-        let (window, timers, counters) = (Window::default(), BTreeSet::new(), Counters::default());
+        let (window, timers, counters) = (RecentPayloads::default(), BTreeSet::new(), Counters::default());
         let (outlets, subscriptions, feeds, cursors, by_socket, by_number, selections, tasks) = Default::default();
         let (env, inbox) = (
             Environment { settings, hub, window, timers, events: Vec::new(), counters },
@@ -147,7 +147,8 @@ impl Cursors {
         }
     }
 
-    /// Finds the subscription of a credit message. A flood of those finds none, and so goes to TypeScript, which charges the client.
+    /// Finds the subscription of a credit message. A flood of those finds none, and so goes to TypeScript, which charges the
+    /// client.
     #[must_use]
     pub fn find_subscription(&self, socket: ConnectionNumber, number: u32) -> Option<SubscriptionId> {
         self.by_number
@@ -176,7 +177,7 @@ impl Cursors {
     pub fn close_feed(&mut self, id: FeedId) {
         self.feeds.remove(&id);
         if self.feeds.is_empty() {
-            self.env.window = Window::default();
+            self.env.window = RecentPayloads::default();
         }
     }
 
@@ -319,13 +320,13 @@ impl Cursors {
 
     // Running.
 
-    /// Works for a bounded time, and returns true if more work is ready. The pushes have at most `room` bytes. The caller must send
-    /// them before the next run.
+    /// Works for a bounded time, and returns true if more work is ready. The pushes have at most `room` bytes. The caller must
+    /// send them before the next pass.
     pub fn run(&mut self, host: &mut impl Host, now: Now, room: usize, pushes: &mut Vec<SocketPush>) -> bool {
         self.runs_count += 1;
         self.fire_timers(now.monotonic_ms);
         let budget = STEPS_PER_RUN * self.env.settings.step_cost;
-        let mut run = Run {
+        let mut pass = Pass {
             host,
             now,
             number: self.runs_count,
@@ -337,26 +338,27 @@ impl Cursors {
             last_read: None,
         };
         let mut postponed = Vec::new();
-        while self.take_news() && run.budget > 0 {
-            while run.budget > 0 {
+        while self.take_news() && pass.budget > 0 {
+            while pass.budget > 0 {
                 let Some(task) = self.tasks.pop_front() else { break };
-                run.spend(1);
+                pass.spend(1);
                 match task {
-                    Task::Step(cursor) => postponed.extend((self.step(&mut run, cursor) == Next::AfterSend).then_some(task)),
-                    Task::Advance(feed) => self.advance(&mut run, feed),
-                    Task::Distribute(feed, selection) => self.distribute(&mut run, feed, selection),
-                    Task::Report(cursor, is_flush) => self.report(&run, cursor, is_flush),
+                    Task::Step(cursor) => postponed.extend((self.step(&mut pass, cursor) == Next::AfterSend).then_some(task)),
+                    Task::Advance(feed) => self.advance(&mut pass, feed),
+                    Task::Distribute(feed, selection) => self.distribute(&mut pass, feed, selection),
+                    Task::Report(cursor, is_flush) => self.report(&pass, cursor, is_flush),
                 }
             }
         }
-        for outlet in run.filled {
+        for outlet in pass.filled {
             self.wake_outlet(outlet);
         }
         postponed.into_iter().rev().for_each(|task| self.tasks.push_front(task));
         !self.tasks.is_empty()
     }
 
-    /// Queues the feeds that a matcher has notified. Returns false if there is no task, and other threads will then wake this one.
+    /// Queues the feeds that a matcher has notified. Returns false if there is no task, and other threads will then wake this
+    /// one.
     fn take_news(&mut self) -> bool {
         loop {
             let feeds = self.inbox.take(!self.tasks.is_empty());
@@ -393,11 +395,11 @@ impl Cursors {
         self.progress_due_ms = memberships().next().map(|_| now_ms + span_ms.max(PROGRESS_PERIOD_MS.0));
     }
 
-    fn step(&mut self, run: &mut Run<impl Host>, id: CursorId) -> Next {
+    fn step(&mut self, pass: &mut Pass<impl Host>, id: CursorId) -> Next {
         let Some(mut attached) = self.attach(id) else { return Next::Later };
-        let (next, subscription) = (attached.step(run), attached.cursor.subscription);
+        let (next, subscription) = (attached.step(pass), attached.cursor.subscription);
         let (outlet, has_waiting) = (attached.subscription.outlet, !attached.outlet.waiting.cursors.is_empty());
-        if has_waiting && !attached.is_outlet_busy(run) && attached.outlet.is_writable(run.host) {
+        if has_waiting && !attached.is_outlet_busy(pass) && attached.outlet.is_writable(pass.host) {
             self.wake_outlet(outlet);
         }
         self.pass_turn(subscription);
@@ -405,13 +407,13 @@ impl Cursors {
         next
     }
 
-    fn advance(&mut self, run: &mut Run<impl Host>, id: FeedId) {
+    fn advance(&mut self, pass: &mut Pass<impl Host>, id: FeedId) {
         let Some(feed) = self.feeds.get_mut(&id) else { return };
         feed.is_queued = false;
         let matcher = feed.membership.as_ref().map(|membership| Arc::clone(&membership.matcher));
         let driving = match &matcher {
-            Some(matcher) => matcher.with(|matcher| self.advance_matcher(run, id, matcher)),
-            None => watch(run, id, feed).map(|()| Driving::Wait),
+            Some(matcher) => matcher.with(|matcher| self.advance_matcher(pass, id, matcher)),
+            None => watch(pass, id, feed).map(|()| Driving::Wait),
         };
         let feed = self.feeds.get_mut(&id).expect("the feed is open");
         match driving {
@@ -428,20 +430,20 @@ impl Cursors {
         }
     }
 
-    fn advance_matcher(&mut self, run: &mut Run<impl Host>, id: FeedId, matcher: &mut Matcher) -> Result<Driving, Broken> {
-        let (feed, now_ms) = (self.feeds.get_mut(&id).expect("the feed is open"), run.now.monotonic_ms);
+    fn advance_matcher(&mut self, pass: &mut Pass<impl Host>, id: FeedId, matcher: &mut Matcher) -> Result<Driving, Broken> {
+        let (feed, now_ms) = (self.feeds.get_mut(&id).expect("the feed is open"), pass.now.monotonic_ms);
         let (member, mut driving) = (feed.membership().member, Driving::Wait);
         if matcher.progress().is_broken {
             return Err(Broken);
         }
         feed.ends = feed.ends.max(matcher.progress().ends);
         if matcher.is_driver(member) {
-            watch(run, id, feed)?;
+            watch(pass, id, feed)?;
             let (end, mut budget) = (feed.end(), self.env.settings.step_cost);
             if feed.read_from.is_none() {
-                let read = |from| run.read(id, from, MATCHED_SIZE_MAX).or_else(|| self.env.window.get(id, from));
+                let read = |from| pass.read(id, from, MATCHED_SIZE_MAX).or_else(|| self.env.window.get(id, from));
                 driving = feed.membership().drive(matcher, end, &mut budget, read);
-                run.spend(self.env.settings.step_cost - budget);
+                pass.spend(self.env.settings.step_cost - budget);
             }
             matcher.set_ends(feed.ends, end, now_ms);
         }
@@ -456,8 +458,9 @@ impl Cursors {
         Ok(driving)
     }
 
-    /// Encodes an audience's matches once, and queues them for its cursors. One that cannot accept them leaves, and reads them later.
-    fn distribute(&mut self, run: &mut Run<impl Host>, id: FeedId, selection: u64) {
+    /// Encodes an audience's matches once, and queues them for its cursors. One that cannot accept them leaves, and reads them
+    /// later.
+    fn distribute(&mut self, pass: &mut Pass<impl Host>, id: FeedId, selection: u64) {
         let Some(membership) = self.feeds.get_mut(&id).map(Feed::membership) else { return };
         let size_max = self.env.settings.push_size_max;
         let (matches, progress) =
@@ -466,18 +469,18 @@ impl Cursors {
         let cursors: Vec<CursorId> = membership.audiences[&selection].cursors.iter().copied().collect();
         // A cursor that joined after the first match has some of the records already, and needs another encoding.
         let mut by_start = FxHashMap::<Offset, Encoded>::default();
-        run.spend(cost);
+        pass.spend(cost);
         for id in &cursors {
             let mut attached = self.attach(*id).expect("a closed cursor has left its audience");
             attached.charge_matching(matching_cost as f64 / cursors.len() as f64);
             let start = attached.skip_to(from);
-            let is_affordable = start == from || run.budget > 0 || by_start.contains_key(&start);
+            let is_affordable = start == from || pass.budget > 0 || by_start.contains_key(&start);
             match &records {
                 Some(_) if start >= progress.next => continue,
-                Some(records) if is_affordable && attached.can_accept(run.host, records.size()) => {
+                Some(records) if is_affordable && attached.can_accept(pass.host, records.size()) => {
                     attached.env.counters.deliveries += 1;
                     let encoded = by_start.entry(start).or_insert_with(|| {
-                        run.spend(records.size() / BYTES_PER_COST);
+                        pass.spend(records.size() / BYTES_PER_COST);
                         Encoded::of(records, start, progress)
                     });
                     attached.queue(encoded.clone());
@@ -490,14 +493,14 @@ impl Cursors {
         self.env.counters.published_size += by_start.values().map(|encoded| encoded.size() as u64).sum::<u64>();
     }
 
-    fn report(&mut self, run: &Run<impl Host>, id: CursorId, is_flush: bool) {
+    fn report(&mut self, pass: &Pass<impl Host>, id: CursorId, is_flush: bool) {
         let Some(mut attached) = self.attach(id).filter(|attached| attached.is_in_audience()) else { return };
         let selection = attached.subscription.selection.as_ref().expect("the subscription has a selection").id;
         let (next, progress) =
             attached.feed.membership().matcher.with(|matcher| (matcher.position_of(selection), matcher.progress()));
         if is_flush && attached.skip_to(next) < progress.next {
             attached.fall_behind();
-        } else if !attached.queue_progress(run.host, progress.at(next)) {
+        } else if !attached.queue_progress(pass.host, progress.at(next)) {
             return;
         }
         self.wake_idle(id);
@@ -541,7 +544,7 @@ impl Cursors {
     }
 }
 
-fn watch(run: &mut Run<impl Host>, id: FeedId, feed: &mut Feed) -> Result<(), Broken> {
-    feed.ends = feed.ends.max(run.host.watch(id, feed.end())?.unwrap_or_default());
+fn watch(pass: &mut Pass<impl Host>, id: FeedId, feed: &mut Feed) -> Result<(), Broken> {
+    feed.ends = feed.ends.max(pass.host.watch(id, feed.end())?.unwrap_or_default());
     Ok(())
 }

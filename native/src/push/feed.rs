@@ -112,7 +112,8 @@ impl Membership {
         audience.cursors.insert(cursor);
     }
 
-    /// Returns the audience's position, the cursor's share of its unpaid cost, and the audience itself if this was its last cursor.
+    /// Returns the audience's position, the cursor's share of its unpaid cost, and the audience itself if this was its last
+    /// cursor.
     pub fn leave(&mut self, cursor: CursorId, selection: u64) -> (Progress, usize, Option<Audience>) {
         let cursors = &mut self.audiences.get_mut(&selection).expect("the cursor has joined").cursors;
         let count = cursors.len();
@@ -177,14 +178,14 @@ impl Drop for Membership {
 
 /// The newest batches that have come from other nodes or from reads, by the feed and the offset that they follow.
 #[derive(Default)]
-pub struct Window {
+pub struct RecentPayloads {
     payloads: FxHashMap<(FeedId, Offset), Rc<Payload>>,
     /// Oldest first, each with its size.
     order: VecDeque<((FeedId, Offset), usize)>,
     size: usize,
 }
 
-impl Window {
+impl RecentPayloads {
     pub fn get(&self, feed: FeedId, from: Offset) -> Option<Rc<Payload>> {
         self.payloads.get(&(feed, from)).cloned()
     }

@@ -399,7 +399,8 @@ impl Matcher {
         step
     }
 
-    /// Moves on without matching. The live cursors then read for themselves, and each gets its own error if the log is unreadable.
+    /// Moves on without matching. The live cursors then read for themselves, and each gets its own error if the log is
+    /// unreadable.
     pub fn skip_to(&mut self, end: Offset) {
         if end <= self.progress.next {
             return;

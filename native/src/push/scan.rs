@@ -1,6 +1,6 @@
 //! Filters batches that are no longer in memory. A scan says what to read, and TypeScript reads it from the key index, or from
-//! wherever the log is: a drive, another node or tiered storage. TypeScript also decides when each step runs, and charges its time
-//! to the client.
+//! wherever the log is: a drive, another node or tiered storage. TypeScript also decides when each step runs, and charges its
+//! time to the client.
 
 use super::filter::{Candidate, Selection};
 use super::hub::Hub;
@@ -17,7 +17,8 @@ use std::sync::Arc;
 /// One catch-up scans about this many bytes and makes at most this many reads, and then lets other subscribers read.
 const CATCH_UP_SIZE_MAX: usize = 4 << 20;
 const CATCH_UP_READS_MAX: usize = 16;
-/// A catch-up of latest values may go this many times as far once it has replaced a record, because each one sends the keys again.
+/// A catch-up of latest values may go this many times as far once it has replaced a record, because each one sends the keys
+/// again.
 const REPLACING_FACTOR: usize = 16;
 
 /// Describes the batches that a read has returned. Those of aborted transactions are empty.
@@ -88,7 +89,8 @@ struct Latest {
     size: usize,
     size_max: usize,
     has_replaced: bool,
-    /// The keys whose values can never be sent. The catch-up reads on while there are any, because a later record may replace them.
+    /// The keys whose values can never be sent. The catch-up reads on while there are any, because a later record may replace
+    /// them.
     too_large: FxHashSet<KeyHash>,
     /// The first record that did not fit.
     full_at: Option<Offset>,
@@ -273,7 +275,8 @@ impl Scan {
         }
     }
 
-    /// Ends a catch-up, and encodes what it has selected. `empty_until` is set if the log has no further batches below that offset.
+    /// Ends a catch-up, and encodes what it has selected. `empty_until` is set if the log has no further batches below that
+    /// offset.
     #[must_use]
     pub fn finish(self, empty_until: Option<Offset>) -> CaughtUp {
         let Purpose::CatchUp(CatchUp { selection, start, next, goal, kept, leader_epoch, scanned_size, .. }) = self.purpose

@@ -217,8 +217,8 @@ impl Walk {
     }
 }
 
-/// Visits the records of one batch without a pause, until `visit` returns false. It is not for data threads. Returns `None` if the
-/// batch is damaged, or decompresses to more than `size_max` bytes.
+/// Visits the records of one batch without a pause, until `visit` returns false. It is not for data threads. Returns `None` if
+/// the batch is damaged, or decompresses to more than `size_max` bytes.
 pub fn walk_batch(batch: &[u8], range: Range<Offset>, size_max: usize, mut visit: impl FnMut(&Record) -> bool) -> Option<Walk> {
     let (mut walk, input) =
         (Walk { inline_size_max: size_max, ..Walk::new(range) }, Input { batches: batch, decompressed: None });

@@ -26,8 +26,9 @@
 //! Kinds 8 to 10 exist from version 4, and forward a client's batch (`fast_path/forwarder.rs`). Their "follower" is the
 //! node that dialled, which need not have a replica. `Appended` may have the flags `BUFFERED` and `DUPLICATE`.
 //!
-//! Kinds 11 and 12 bring new batches to the subscribers of a node without a replica (`fast_path/served_feeds.rs`), if the leader's
-//! proxy window allows it. A `Fetch` may have the flag `COMMITTED`. With only an id, a `Fetch` cancels and a `Fetched` refuses.
+//! Kinds 11 and 12 bring new batches to the subscribers of a node without a replica (`fast_path/served_feeds.rs`), if the
+//! leader's proxy window allows it. A `Fetch` may have the flag `COMMITTED`. With only an id, a `Fetch` cancels and a `Fetched`
+//! refuses.
 
 use crate::protocol::records::batch::OFFSET_MAX;
 use crate::storage::log::leader_epochs::LeaderEpochs;

@@ -146,8 +146,8 @@ impl<S: Sockets> Replicator<S> {
         follower.set_nodes(&mut cx, nodes);
     }
 
-    /// Stops or resumes taking batches, for a shard whose disk has failed or stalled. Its replicas still follow their leaders' log
-    /// starts, and stay out of the in-sync replicas. Call `run` afterwards.
+    /// Stops or resumes taking batches, for a shard whose disk has failed or stalled. Its replicas still follow their leaders'
+    /// log starts, and stay out of the in-sync replicas. Call `run` afterwards.
     pub fn set_paused(&mut self, store: &mut Store, now: Now, is_paused: bool) {
         let (_, follower, mut cx) = self.parts(store, now);
         follower.set_paused(&mut cx, is_paused);
@@ -215,8 +215,8 @@ impl<S: Sockets> Replicator<S> {
         self.receive_and_send(store, now, false)
     }
 
-    /// Like `run`, but holds back a new high watermark on links that wait for the result of a forwarded batch, so that both travel
-    /// in one packet. If `has_deferred_offsets`, call `run_without_receiving` once the clients have been served.
+    /// Like `run`, but holds back a new high watermark on links that wait for the result of a forwarded batch, so that both
+    /// travel in one packet. If `has_deferred_offsets`, call `run_without_receiving` once the clients have been served.
     pub fn run_before_clients(&mut self, store: &mut Store, now: Now) -> bool {
         self.receive_and_send(store, now, true)
     }

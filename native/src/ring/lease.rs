@@ -8,8 +8,8 @@ use std::sync::Arc;
 /// One reader thread's lease on one ring (durability.md rule 17). While it holds a position, no byte at or after that
 /// position is overwritten. It is acquired and released once per wake-up, not once per batch.
 ///
-/// Used by a single thread. Lease words are assigned to threads when the threads are started. The thread's JavaScript uses the same
-/// word, and may hold its lease during a native call, so `release` restores what the word held before.
+/// Used by a single thread. Lease words are assigned to threads when the threads are started. The thread's JavaScript uses the
+/// same word, and may hold its lease during a native call, so `release` restores what the word held before.
 pub struct LeaseHolder {
     memory: RingMemory,
     index: usize,

@@ -107,7 +107,8 @@ impl Claim {
 
     /// Copies `bytes` to the start of the slot.
     pub fn write(&self, bytes: &[u8]) {
-        // SAFETY: the ring gives a claimed slot to no reader, and a claim lends its bytes only through `fill`, which is exclusive.
+        // SAFETY: the ring gives a claimed slot to no reader, and a claim lends its bytes only through `fill`, which is
+        // exclusive.
         unsafe { self.payload.write(0, bytes) }
     }
 
@@ -216,8 +217,8 @@ impl RingWriter {
     }
 
     /// Publishes the claim. The consumer sees it once all older claims are published or aborted. Returns true if the
-    /// tail has moved and the consumer is asleep. In that case this writer rings the doorbell if it has one, and otherwise the caller must wake the
-    /// consumer.
+    /// tail has moved and the consumer is asleep. In that case this writer rings the doorbell if it has one, and otherwise the
+    /// caller must wake the consumer.
     pub fn publish(&mut self, claim: Claim, target: u32, flags: u32, request_id: u64) -> bool {
         let size = claim.payload.size() as u32;
         self.finish_claim(&claim, SlotHeader { size, state: STATE_PUBLISHED, target, flags, request_id, reserved: 0 })

@@ -83,7 +83,9 @@ const { process } = globalThis as {
   readonly process?: { readonly nextTick?: (callback: () => void) => void; readonly browser?: boolean };
 };
 
-/** Runs `callback` once no microtask is left, and before any I/O. A browser cannot tell when that is, and runs it in a microtask. */
+/**
+ * Runs `callback` once no microtask is left, and before any I/O. A browser cannot tell when that is, and runs it in a microtask.
+ */
 export function afterMicrotasks(callback: () => void): void {
   // A bundler's stand-in for `process` would use a timer.
   inMicrotask(() => (process?.nextTick === undefined || process.browser ? callback() : process.nextTick(callback)));

@@ -106,9 +106,12 @@ export function durationText(ms: number): string {
 const nameUnitsMs: Readonly<Record<string, number>> = { ms: 1, seconds: 1_000, minutes: 60_000, hours: 3_600_000 };
 export const timeUnitOf = (name: string) => nameUnitsMs[/[.-](ms|seconds|minutes|hours)(?:-max)?$/.exec(name)?.[1] ?? ''];
 
-/** Converts a duration such as "3d" or a size such as "1 GiB" to the number that the setting takes. Other text is only trimmed. */
+/**
+ * Converts a duration such as "3d" or a size such as "1 GiB" to the number that the setting takes. Other text is only trimmed.
+ */
 export function settingValue(name: string, text: string): string {
-  const [compact, unitMs] = [text.replaceAll(' ', ''), timeUnitOf(name)];
+  const compact = text.replaceAll(' ', '');
+  const unitMs = timeUnitOf(name);
   const number =
     unitMs === undefined ? name.endsWith('.bytes') && parseSize(compact) : (parseDuration(compact) ?? Number.NaN) / unitMs;
   return Number.isInteger(number) ? String(number) : text.trim();

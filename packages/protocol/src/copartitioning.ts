@@ -104,7 +104,10 @@ class Division {
     for (let step = 0; step < count && (step < candidatesMax || bestScore < 0); step++) {
       const member = (start + step) % count;
       const score = this.#hasSpace(member) ? mix((this.#seeds[member] ?? 0) + Math.imul(number, 0x9e3779b9)) : -1;
-      if (score > bestScore) [best, bestScore] = [member, score];
+      if (score > bestScore) {
+        best = member;
+        bestScore = score;
+      }
     }
     this.offer(number, best);
   }

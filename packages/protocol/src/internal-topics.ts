@@ -28,7 +28,9 @@ export function isCoordinatorTopic(name: string): boolean {
   return name === offsetsTopic || name === transactionsTopic;
 }
 
-/** Whether the topic holds the state of a node service. It is written by imports, and only super users have access to its records. */
+/**
+ * Whether the topic holds the state of a node service. It is written by imports, and only super users have access to its records.
+ */
 export function isServiceTopic(name: string): boolean {
   return serviceTopics.has(name);
 }

@@ -58,8 +58,8 @@ export interface FilterRequest {
 }
 
 /**
- * One string for a header's name and value. The length keeps "a" = "bc" apart from "ab" = "c". With `isFirstSegment`, `value` is the
- * part of the header's value before its first "/".
+ * One string for a header's name and value. The length keeps "a" = "bc" apart from "ab" = "c". With `isFirstSegment`, `value` is
+ * the part of the header's value before its first "/".
  */
 export function headerTerm(name: ByteString, value: ByteString, isFirstSegment = false): string {
   return `${name.length}${isFirstSegment ? '/' : ':'}${name}${value}`;
@@ -72,7 +72,8 @@ export function parseKeySet(list: KeyList): Result<KeySet, Failure> {
   const count = list.keys.length + list.prefixes.length;
   if (count > keysMax)
     return invalid(`${count} keys and key prefixes are more than the limit of ${keysMax}; use a common prefix`);
-  const [keys, prefixes] = [list.keys.map(byteString), list.prefixes.map(byteString)];
+  const keys = list.keys.map(byteString);
+  const prefixes = list.prefixes.map(byteString);
   if (keys.some(({ length }) => length > keySizeMax)) return invalid(`a key to select may have at most ${keySizeMax} bytes`);
   if (prefixes.some(({ length }) => length > prefixSizeMax))
     return invalid(`a key prefix may have at most ${prefixSizeMax} bytes`);

@@ -52,8 +52,8 @@ export interface RecordQuery {
   /** The keys to select, in the form of a subscription's filter. `undefined` selects every key. */
   readonly keys: { readonly keys: readonly Uint8Array[]; readonly keyPrefixes: readonly Uint8Array[] } | undefined;
   /**
-   * A `plainRun` that every match contains. It is tested first, so a record without it is not reported as undecoded because of another
-   * term. If `isField`, that holds only for values that start with "{".
+   * A `plainRun` that every match contains. It is tested first, so a record without it is not reported as undecoded because of
+   * another term. If `isField`, that holds only for values that start with "{".
    */
   readonly required: { readonly run: string; readonly isField: boolean } | undefined;
   matches(record: QueriedRecord, decoder?: QueryDecoder): boolean;

@@ -19,7 +19,10 @@ const primitives = Object.entries({
 const leaves = ['primitive', 'primitive', 'primitive', 'logical', 'enum', 'fixed', 'reference'] as const;
 const containers = ['record', 'record', 'union', 'union', 'array', 'map'] as const;
 
-/** Covers every kind of type, with namespaces, aliases, defaults and recursion. Some results are invalid, such as a union with duplicates. */
+/**
+ * Covers every kind of type, with namespaces, aliases, defaults and recursion. Some results are invalid, such as a union with
+ * duplicates.
+ */
 export class RandomAvro {
   readonly #choose: Choose;
   readonly #defined: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * An intentional difference between Millrace's and Apache Kafka's responses. docs/reference/kafka-clients.md lists those that users may
- * encounter.
+ * An intentional difference between Millrace's and Apache Kafka's responses. docs/reference/kafka-clients.md lists those that
+ * users may encounter.
  */
 export interface KnownDifference {
   readonly why: string;

@@ -183,7 +183,9 @@ test('a Streams application is listed with its instance and topics, also once it
   await cells('Streams applications', 'Internal topics').toEqual([expect.stringContaining('counts-changelog')]);
 });
 
-/** Each page, with the buttons that open its dialogs. The tests of connectors, mirrors, drives and reassignments check the rest. */
+/**
+ * Each page, with the buttons that open its dialogs. The tests of connectors, mirrors, drives and reassignments check the rest.
+ */
 const pages: Readonly<Record<string, readonly (string | RegExp)[]>> = {
   overview: [],
   topics: ['Create topic', 'Keyboard shortcuts'],

@@ -40,7 +40,10 @@ async function screenshots(page: Page, name: string): Promise<void> {
   }
 }
 
-/** Counts the bytes that the page receives, apart from the status of the cluster and the topic, whose total depends on elapsed time. */
+/**
+ * Counts the bytes that the page receives, apart from the status of the cluster and the topic, whose total depends on elapsed
+ * time.
+ */
 async function countReceived(page: Page): Promise<() => number> {
   const session = await page.context().newCDPSession(page);
   const polls = new Set<string>();

@@ -10,7 +10,10 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
 
-/** CLI commands whose --help examples run against a running node. They run in this order, because some use what earlier ones create. */
+/**
+ * CLI commands whose --help examples run against a running node. They run in this order, because some use what earlier ones
+ * create.
+ */
 const withNode = [
   'topic create',
   'topic list',
@@ -98,7 +101,10 @@ const elsewhere = [
 ];
 /** Results of an earlier benchmark run. */
 const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
-/** CLI commands that need several nodes. Their --help examples run in cluster-resize.test.ts, recover.long.test.ts and rolling-restart.long.test.ts. */
+/**
+ * CLI commands that need several nodes. Their --help examples run in cluster-resize.test.ts, recover.long.test.ts and
+ * rolling-restart.long.test.ts.
+ */
 const withCluster = ['cluster drain', 'cluster remove', 'cluster recover', 'cluster ok-to-stop'];
 /** CLI commands that need a node with several data directories. Their --help examples run in drive-commands.long.test.ts. */
 const withDrives = ['drive drain', 'drive move', 'drive abandon'];

@@ -9,7 +9,9 @@ export async function coordinatorOf(client: Client, transactionalId: string): Pr
   return topic?.partitions[partitionOfGroup(transactionalId, topic.partitions.length)]?.leaderId ?? 0;
 }
 
-/** Numbered transactions that each write their number to three partitions and to a group's offset, and a table that follows them. */
+/**
+ * Numbered transactions that each write their number to three partitions and to a group's offset, and a table that follows them.
+ */
 export class Ledger {
   readonly #client: Client;
   readonly #name: string;
@@ -41,7 +43,10 @@ export class Ledger {
       this.#changes.push(value);
   }
 
-  /** Must commit. `beforeCommit` runs when the records are stored. With it, no offsets are sent, so that the commit follows at once. */
+  /**
+   * Must commit. `beforeCommit` runs when the records are stored. With it, no offsets are sent, so that the commit follows at
+   * once.
+   */
   async transfer(beforeCommit?: () => void): Promise<void> {
     const [topic, number] = [this.#name, this.#count + 1];
     await this.#producer.transaction(async (tx) => {

@@ -20,7 +20,9 @@ function acceptedOn(address: string): number {
   return readFileSync('/proc/net/tcp', 'utf8').match(new RegExp(`: ${local} \\S+ 01 `, 'gi'))?.length ?? 0;
 }
 
-/** A client on each thread of node 1 uses partitions on every shard of all nodes. Node 1 has no replica of the others' partitions. */
+/**
+ * A client on each thread of node 1 uses partitions on every shard of all nodes. Node 1 has no replica of the others' partitions.
+ */
 export async function checkForwarding(cluster: ProcessCluster, threads: number): Promise<void> {
   const open = async () => {
     const client = await connect(cluster.node(1).gateway, { directConnections: false });

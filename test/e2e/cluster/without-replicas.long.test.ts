@@ -1,4 +1,5 @@
-// Five nodes, and topics with one to three replicas. Node 5 is drained first, so it has no replica of any topic, not even of an internal one.
+// Five nodes, and topics with one to three replicas. Node 5 is drained first, so it has no replica of any topic, not even of an
+// internal one.
 
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';

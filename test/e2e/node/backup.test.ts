@@ -32,7 +32,8 @@ import {
   write,
 } from './backup-node.js';
 
-// The backup engine against a real node, with races placed exactly. test/conformance/backup*.test.ts add the CLI and an S3 server.
+// The backup engine against a real node, with races placed exactly. test/conformance/backup*.test.ts add the CLI and an S3
+// server.
 
 removeDirectoriesAfterwards();
 shareNode();

@@ -16,7 +16,9 @@ afterAll(async () => {
   await killAll();
 });
 
-/** Has one member handle `count` records. Returns the offsets that it handled, its errors, and whether it stayed the same member. */
+/**
+ * Has one member handle `count` records. Returns the offsets that it handled, its errors, and whether it stayed the same member.
+ */
 async function handleAll(kind: string, count: number, blockMs: number) {
   const [name, offsets, errors] = [`${kind}-${blockMs}`, [] as number[], [] as unknown[]];
   const eachMessage = ({ offset }: { readonly offset: number }) => {

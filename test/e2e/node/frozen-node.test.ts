@@ -1,6 +1,6 @@
 // Each folder of test/fixtures/node-directory is the data directory of a secured node that an earlier build wrote. A failure here
-// means that users would lose state in an upgrade, so fix the code and never the fixture. After adding to a stored format, freeze the
-// next directory: npm run build && FREEZE_NODE=NUMBER npx vitest run --project e2e frozen-node
+// means that users would lose state in an upgrade, so fix the code and never the fixture. After adding to a stored format, freeze
+// the next directory: npm run build && FREEZE_NODE=NUMBER npx vitest run --project e2e frozen-node
 
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,7 +35,10 @@ async function start(data: string) {
   };
 }
 
-/** The first run stops cleanly, so its state is in segments and checkpoints. The second is killed, so its state is in the journals. */
+/**
+ * The first run stops cleanly, so its state is in segments and checkpoints. The second is killed, so its state is in the
+ * journals.
+ */
 async function freeze(folder: string): Promise<void> {
   if (existsSync(folder)) throw new Error(`${folder} already exists and must not be regenerated; use the next number`);
   const data = join(await newDirectory(), 'data');

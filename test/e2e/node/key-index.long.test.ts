@@ -10,7 +10,10 @@ afterAll(killAll);
 const [small, large] = [100_000, 10_000_000];
 const options = ['--memory', '256MiB'];
 
-/** The first 100,000 records have one visitor's ten orders, and one key's chart. The others are ten orders each of 100,000 visitors. */
+/**
+ * The first 100,000 records have one visitor's ten orders, and one key's chart. The others are ten orders each of 100,000
+ * visitors.
+ */
 function keyOf(number: number): string {
   if (number < small && number % 10_000 === 1) return `v5-ann/${number}`;
   if (number < small && number % 100 === 0) return 'v7-chart';

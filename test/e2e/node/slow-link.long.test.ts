@@ -30,7 +30,9 @@ async function setUp(topic: string, partitions: number) {
   onTestFinished(() => reader.destroy().then(link.close));
   const producer = writer.producer();
   let count = 0;
-  /** Writes the next updates, which go round the keys. Each value is its update's number, and each record takes about 110 bytes. */
+  /**
+   * Writes the next updates, which go round the keys. Each value is its update's number, and each record takes about 110 bytes.
+   */
   const write = (updatesCount: number) =>
     Promise.all(
       Array.from({ length: updatesCount }, () =>

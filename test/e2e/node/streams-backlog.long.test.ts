@@ -16,7 +16,9 @@ const guarantees = ['at-least-once', 'exactly-once'] as const;
 const keys = [...'abcdefgh'];
 const second = tumbling({ sizeMs: 1000 });
 
-/** Writes one record for each millisecond, in order, to partitions 0 to 2. Its value is one of `keys`. Partition 3 stays empty. */
+/**
+ * Writes one record for each millisecond, in order, to partitions 0 to 2. Its value is one of `keys`. Partition 3 stays empty.
+ */
 async function fill({ client }: StreamsFixture, topic: string, fromMs: number, toMs: number): Promise<void> {
   const producer = client.producer();
   for (let timestamp = fromMs; timestamp < toMs; timestamp++) {

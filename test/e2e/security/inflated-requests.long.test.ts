@@ -33,8 +33,10 @@ const codec = { apis, encodeRequest };
 const clientMessage = hostile.loadClientMessage(fileURLToPath(new URL('../../../proto', import.meta.url)));
 const turnMeter = new URL('../../support/security/turn-meter.mjs', import.meta.url);
 /**
- * The bytes that a thread may allocate in one turn, for each element of the largest request. Decoding is one step, and takes up to
- * 350. A handler that does much more for each element must yield (packages/common/src/stepwise.ts). The topics of a subscription are also
+ * The bytes that a thread may allocate in one turn, for each element of the largest request. Decoding is one step, and takes up
+ * to
+ * 350. A handler that does much more for each element must yield (packages/common/src/stepwise.ts). The topics of a subscription
+ *      are also
  * authorized in one step.
  */
 const turnSizePerElementMax = (name: string) => (/subscribedTopicNames|^join\w+ \w+ \.topics/.test(name) ? 1500 : 450);

@@ -27,7 +27,8 @@ import { commitOf, fetchFrom, type NamedTopic, produceTo, type Resources } from 
 import { createFilledTopic, createResources } from '../../support/security/kafka-resources.js';
 import { connectAs, password, startSecuredNode } from '../../support/security/secured-node.js';
 
-// What the matrix cannot show: grants and their revocation, requests that are partly allowed, and indirect ways to learn of a topic.
+// What the matrix cannot show: grants and their revocation, requests that are partly allowed, and indirect ways to learn of a
+// topic.
 
 removeDirectoriesAfterwards();
 afterAll(killAll);

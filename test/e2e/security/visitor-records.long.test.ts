@@ -63,7 +63,9 @@ async function sdkWith(auth: StaticAuth): Promise<Client> {
   return client;
 }
 
-/** Each sends a batch to partition 0 and returns the errors: over Kafka, and over a WebSocket to the leader and to the other node. */
+/**
+ * Each sends a batch to partition 0 and returns the errors: over Kafka, and over a WebSocket to the leader and to the other node.
+ */
 async function sendersOf(topic: string, auth: { token: string }) {
   const leader = (await root.admin.describeTopic(topic)).partitions[0]?.leaderId ?? 0;
   const kafka = await connectWith(cluster.addressesOf(leader).kafka, { mechanism: 'OAUTHBEARER', secret: auth.token });

@@ -179,7 +179,10 @@ class Operator {
     await this.#awaitAlerts();
   }
 
-  /** Returns the command's output if a preferred leader is not in sync. Under load, a follower that stalls leaves the ISR at any time. */
+  /**
+   * Returns the command's output if a preferred leader is not in sync. Under load, a follower that stalls leaves the ISR at any
+   * time.
+   */
   async #electLeaders() {
     try {
       await this.#run('cluster elect-leaders --json');
@@ -191,7 +194,10 @@ class Operator {
     }
   }
 
-  /** Follows docs/operating/backup.md. The other cluster is one secured node with two drives. @param {import('./history.mjs').History} history */
+  /**
+   * Follows docs/operating/backup.md. The other cluster is one secured node with two drives.
+   * @param {import('./history.mjs').History} history
+   */
   async backUpAndRestore(history) {
     const s3 = await startSeaweedFs(join(this.#directory, 's3'), ipOf(clientHost));
     const [url, env] = [`s3://${s3.bucket}/acceptance`, { ...s3.env, AWS_ENDPOINT_URL: s3.endpoint }];
@@ -315,7 +321,12 @@ class Operator {
   }
 }
 
-/** Each committed record as one line, with its offset and timestamp. @param {Client} client @param {string} topic @param {number} partition */
+/**
+ * Each committed record as one line, with its offset and timestamp.
+ * @param {Client} client
+ * @param {string} topic
+ * @param {number} partition
+ */
 async function readPartition(client, topic, partition) {
   const lines = [];
   for await (const { offset, timestamp, value } of client.read({ topic, partition, from: 'beginning' }))

@@ -1,4 +1,5 @@
-// What the campaign adds for nodes with several drives: the faults of one drive, and drains that are under way during other faults.
+// What the campaign adds for nodes with several drives: the faults of one drive, and drains that are under way during other
+// faults.
 import { readdirSync } from 'node:fs';
 import { admin, adminAt } from './built.mjs';
 import { addressOf } from './network.mjs';
@@ -70,7 +71,8 @@ export const driveInjectors = {
 /**
  * Notes the partitions that the victim leads on the drives that a fault will spare. Returns a check that waits until all clients
  * are served, and reports any of these partitions that has lost its leader.
- * @param {import('./faults.mjs').Scene} scene @param {number} victim @param {string} faulty The data directory that the fault will hit.
+ * @param {import('./faults.mjs').Scene} scene @param {number} victim @param {string} faulty The data directory that the fault
+ * will hit.
  */
 export async function watchOtherDrives({ nodes, service, print, onViolation }, victim, faulty) {
   if (!nodes.hasSeveralDrives) return service;
@@ -104,7 +106,9 @@ export async function hasRefusedDrive(nodes, nodeId) {
   return (await describeDrives(nodes, nodeId)).some((drive) => drive.nodeId === nodeId && drive.state === 'failed');
 }
 
-/** Drains the next drive of every node at the start of each episode, so that replicas change drives while its faults are active. */
+/**
+ * Drains the next drive of every node at the start of each episode, so that replicas change drives while its faults are active.
+ */
 export class DriveDraining {
   #nodes;
   #turn = 0;
@@ -142,7 +146,10 @@ export class DriveDraining {
     await Promise.all(nodes.ids.map(drain));
   }
 
-  /** Deals each node's replicas out to its drives. With `--resize` the replicas may change meanwhile, so each attempt reads them again. */
+  /**
+   * Deals each node's replicas out to its drives. With `--resize` the replicas may change meanwhile, so each attempt reads them
+   * again.
+   */
   #spread() {
     return untilAccepted(this.#nodes, async (api) => {
       const partitions = (await admin.partitionStatesAt(addressOf(1, 'kafka'))).filter(({ name }) => !briefPartitions.test(name));

@@ -22,7 +22,8 @@ import { addressOf, between, clientHost, towards } from './network.mjs';
  * @property {(findObstacle: import('./run.mjs').FindObstacle) => Promise<boolean>} waitFor Reports an obstacle that stays.
  * @property {() => Promise<unknown>} service Resolves once all clients make progress.
  * @property {() => Promise<unknown>} drainage Resolves once consumers have read and committed everything.
- * @property {() => Promise<boolean>} recovery Resolves, with false after a violation, once the cluster is healthy and all clients make progress.
+ * @property {() => Promise<boolean>} recovery Resolves, with false after a violation, once the cluster is healthy and all clients
+ * make progress.
  * @property {() => Promise<unknown>} scrub Resolves once the cluster is healthy, and a scrub has left no damage.
  */
 

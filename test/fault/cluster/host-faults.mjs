@@ -108,7 +108,11 @@ export const hostInjectors = {
   'start-behind': (target) => setClock(target, -1, target.choice & 0x100 ? target.nodes.ids : [target.victim]),
 };
 
-/** A host without power sends no TCP resets, so its packets are dropped meanwhile. @param {Target} target @param {Damage} damage */
+/**
+ * A host without power sends no TCP resets, so its packets are dropped meanwhile.
+ * @param {Target} target
+ * @param {Damage} damage
+ */
 async function cutPower(target, damage) {
   const { nodes, network, victim, others, choice, service } = target;
   const random = new Random(choice);
@@ -171,7 +175,8 @@ async function cutPowerAfterWriteBack({ bufferedTopicId }, { disk, data }) {
 }
 
 /**
- * Starts the victim, and does what docs/operating/repair.md tells an operator. A node with several drives refuses only the damaged one.
+ * Starts the victim, and does what docs/operating/repair.md tells an operator. A node with several drives refuses only the
+ * damaged one.
  * @param {Target} target @param {Damage} damage
  */
 async function restart(target, damage) {
@@ -222,7 +227,11 @@ async function awaitLeadersWithoutVictim({ nodes, victim, others: [askedId = 0],
   });
 }
 
-/** Leaves either nothing, or enough for the node to notice before a write fails. @param {Target} target @param {readonly Disk[]} disks */
+/**
+ * Leaves either nothing, or enough for the node to notice before a write fails.
+ * @param {Target} target
+ * @param {readonly Disk[]} disks
+ */
 function fill({ choice }, disks) {
   const leftKiB = choice & 0x100 ? 8192 : 0;
   for (const disk of disks) disk.fill(leftKiB);

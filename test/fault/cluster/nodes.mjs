@@ -179,7 +179,10 @@ export class Nodes {
     await Promise.all([this.endAll('SIGKILL'), ...[...this.#disks.values()].flat().map((disk) => disk.release())]);
   }
 
-  /** Copies the data from the faulty disks, which end with the campaign, to its directory. A failed disk is copied as far as it can be read. */
+  /**
+   * Copies the data from the faulty disks, which end with the campaign, to its directory. A failed disk is copied as far as it
+   * can be read.
+   */
   saveData() {
     for (const nodeId of this.#disks.keys())
       for (const [drive, data] of this.directoriesOf(nodeId).entries())

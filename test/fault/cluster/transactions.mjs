@@ -7,7 +7,9 @@ import { monotonicMs } from './built.mjs';
 import { replay } from './compacted.mjs';
 import { withPlantedFaults } from './planted.mjs';
 
-/** @typedef {Awaited<ReturnType<typeof import('../../support/transactions/transactors.mjs').installTransactor>>} StartTransactor */
+/**
+ * @typedef {Awaited<ReturnType<typeof import('../../support/transactions/transactors.mjs').installTransactor>>} StartTransactor
+ */
 /** @typedef {ReadonlyMap<import('./options.mjs').Library, StartTransactor>} Transactors */
 
 export class Transactions {

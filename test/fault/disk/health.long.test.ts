@@ -1,6 +1,6 @@
-// Causes each fault on a real cluster under load, checks the verdict and the alerts' metric, follows the runbook, and checks that the
-// cluster is healthy again. Node 1 has a clock that can be set, node 2 one small disk, and node 3 two.
-// The faults that take hours or another system are in test/integration/cluster/health-conditions.test.ts.
+// Causes each fault on a real cluster under load, checks the verdict and the alerts' metric, follows the runbook, and checks that
+// the cluster is healthy again. Node 1 has a clock that can be set, node 2 one small disk, and node 3 two. The faults that take
+// hours or another system are in test/integration/cluster/health-conditions.test.ts.
 
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

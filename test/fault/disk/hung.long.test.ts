@@ -21,7 +21,9 @@ removeDirectoriesAfterwards();
 const groups = ['a', 'b', 'c'];
 const groupOptions = ['--offsets-topic-num-partitions', '3', '--group-initial-rebalance-delay-ms', '0'];
 
-/** Stops a process's data threads with ptrace, as a system call that does not return would. Returns a function that resumes them. */
+/**
+ * Stops a process's data threads with ptrace, as a system call that does not return would. Returns a function that resumes them.
+ */
 function blockDataThreads(pid: number, count: number): () => void {
   const tasks = `/proc/${pid}/task`;
   const read = (id: string, file: string) => readFileSync(`${tasks}/${id}/${file}`, 'utf8');

@@ -224,7 +224,8 @@ test.for([
     const leader = (await state())?.leaderId;
     const restarted = others.find((nodeId) => (nodeId === leader) === (role === 'leader')) ?? expect.fail();
     await cluster.node(restarted).kill(signal);
-    // The remaining node must notice that it has no majority. After a quicker restart it may be the controller without an election.
+    // The remaining node must notice that it has no majority. After a quicker restart it may be the controller without an
+    // election.
     await sleep(7000);
     const startMs = performance.now();
     await Promise.all([cluster.start(restarted), writable()]);

@@ -1,4 +1,5 @@
-// The conditions that take hours or another system to cause, with a manual clock. test/fault/disk/health.long.test.ts causes the others.
+// The conditions that take hours or another system to cause, with a manual clock. test/fault/disk/health.long.test.ts causes the
+// others.
 
 import { readFileSync } from 'node:fs';
 import { createMetricsBuffer } from '@millrace/common/metrics/buffer';

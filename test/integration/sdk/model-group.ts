@@ -99,7 +99,10 @@ class ModelGroup {
 
 type Options = Partial<GroupConsumerOptions<string | null, string | null>>;
 
-/** A consumer that has joined, and has no partitions yet. It commits automatically only at handovers, unless `options` says otherwise. */
+/**
+ * A consumer that has joined, and has no partitions yet. It commits automatically only at handovers, unless `options` says
+ * otherwise.
+ */
 export async function joinModelGroup(options: Options = {}, connectOptions: ConnectOptions = {}) {
   const server = new ModelServer();
   server.create('t', 3);

@@ -1,5 +1,5 @@
-// The parts of `node:fs` that a node uses, on the simulated disk of the running process. They share that disk with the Rust store,
-// so a power cut loses what they have not synced.
+// The parts of `node:fs` that a node uses, on the simulated disk of the running process. They share that disk with the Rust
+// store, so a power cut loses what they have not synced.
 
 import { readFileSync as readRealFile } from 'node:fs';
 import { constants } from 'node:os';
@@ -161,8 +161,8 @@ export const files = {
 };
 
 /**
- * Creates an empty file that holds disk space, as the addon's function of this name does. The syncs stand in for the periodic commit
- * of a real file system.
+ * Creates an empty file that holds disk space, as the addon's function of this name does. The syncs stand in for the periodic
+ * commit of a real file system.
  */
 export function holdDiskSpace(path: string, size: number): boolean {
   const file = disk().open(path, true);

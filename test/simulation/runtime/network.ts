@@ -1,6 +1,6 @@
-// Simulated TCP, and `node:net` on top of it. A connection delivers its bytes in order, late and in any pieces. While a link drops
-// packets, the sender retransmits with exponential back-off, as Linux does. Each end of a connection belongs either to a `Socket` or
-// to native code, and can move between them.
+// Simulated TCP, and `node:net` on top of it. A connection delivers its bytes in order, late and in any pieces. While a link
+// drops packets, the sender retransmits with exponential back-off, as Linux does. Each end of a connection belongs either to a
+// `Socket` or to native code, and can move between them.
 
 import { EventEmitter } from 'node:events';
 import { Duplex } from 'node:stream';

@@ -93,7 +93,9 @@ export class Process {
     return draw < scheduler.preemptionChance ? 20 * this.random.next() : 0.002 + 0.03 * draw;
   }
 
-  /** Runs an action as this process. The caller must be an event that has no promise callbacks pending, and do nothing after it. */
+  /**
+   * Runs an action as this process. The caller must be an event that has no promise callbacks pending, and do nothing after it.
+   */
   run(action: () => void): void {
     if (!this.isAlive) return;
     if (this.#deferred !== undefined) return void this.#deferred.push(action);

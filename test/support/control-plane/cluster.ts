@@ -1,5 +1,5 @@
-// The fixture of directed tests of the control plane: several nodes without shards or clients, on a manual clock. A test can stop at a
-// chosen millisecond and look inside every node. The seed decides only delays. Random faults belong in test/simulation.
+// The fixture of directed tests of the control plane: several nodes without shards or clients, on a manual clock. A test can stop
+// at a chosen millisecond and look inside every node. The seed decides only delays. Random faults belong in test/simulation.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
-// The safety rules of the control plane. The cluster simulator and the directed tests both report to this checker what their nodes do.
+// The safety rules of the control plane. The cluster simulator and the directed tests both report to this checker what their
+// nodes do.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { ControlPlane } from '../../../ts/cluster/control-plane.js';

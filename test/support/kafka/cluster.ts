@@ -105,7 +105,9 @@ export class KafkaCluster {
     return created;
   }
 
-  /** Waits until every running node has applied all metadata changes so far. They apply changes in order, so one more shows it. */
+  /**
+   * Waits until every running node has applied all metadata changes so far. They apply changes in order, so one more shows it.
+   */
   async untilMetadataApplied(): Promise<void> {
     this.#markersCount += 1;
     await this.createTopic(`marker-${this.#markersCount}`, [this.#anyNode]);

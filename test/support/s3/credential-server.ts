@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net';
 import type { TestS3 } from './server.js';
 
 /**
- * Serves the bucket's key as a container's agent, EC2's metadata service and STS would. It expires after a minute, so it is always due
- * for renewal.
+ * Serves the bucket's key as a container's agent, EC2's metadata service and STS would. It expires after a minute, so it is
+ * always due for renewal.
  */
 export async function startCredentialServer({ env: keys }: TestS3) {
   const state = { secret: keys.AWS_SECRET_ACCESS_KEY };

@@ -1,5 +1,5 @@
-// Preloaded into a node with `--import`. Each worker thread logs the turns of its event loop in which it allocated more than 1 MiB.
-// Allocated bytes follow the work that JavaScript does, and unlike time they do not depend on the load of the machine.
+// Preloaded into a node with `--import`. Each worker thread logs the turns of its event loop in which it allocated more than 1
+// MiB. Allocated bytes follow the work that JavaScript does, and unlike time they do not depend on the load of the machine.
 
 import { writeSync } from 'node:fs';
 import { GCProfiler, getHeapStatistics } from 'node:v8';

@@ -35,7 +35,9 @@ export class TransactionHistory {
   #sources = new Map();
   /** What each reader has received from each partition. @type {Map<string, string[][]>} */
   #reads = new Map();
-  /** Offsets that a client fetched when its transactions up to `last` had ended. @type {{ last: Transaction, offset: number }[]} */
+  /**
+   * Offsets that a client fetched when its transactions up to `last` had ended. @type {{ last: Transaction, offset: number }[]}
+   */
   #offsets = [];
 
   /** @param {OnViolation} report */

@@ -34,7 +34,11 @@ export class TransactionLoad {
     this.history = new TransactionHistory(onViolation);
   }
 
-  /** @param {Client} client @param {Readonly<Record<string, () => Promise<Transactor> | Transactor>>} clients @param {number} seed */
+  /**
+   * @param {Client} client
+   * @param {Readonly<Record<string, () => Promise<Transactor> | Transactor>>} clients
+   * @param {number} seed
+   */
   async start(client, clients, seed) {
     await client.admin.createTopic(ledger.topic, { partitions: ledger.partitions, configs: { 'segment.bytes': '20000' } });
     await client.admin.createTopic(table.topic, { partitions: table.partitions, configs: tableConfigs });

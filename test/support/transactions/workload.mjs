@@ -49,7 +49,12 @@ export class TransactionWorkload {
   lastRead;
   lastError = 'no error';
 
-  /** @param {string} name @param {() => Promise<Transactor> | Transactor} open @param {number} seed @param {WorkloadScene} scene */
+  /**
+   * @param {string} name
+   * @param {() => Promise<Transactor> | Transactor} open
+   * @param {number} seed
+   * @param {WorkloadScene} scene
+   */
   constructor(name, open, seed, scene) {
     this.name = name;
     this.#open = open;

@@ -2,8 +2,8 @@ import { join } from 'node:path';
 import * as pbjs from 'protobufjs-cli/pbjs.js';
 import { protoEntry, protoFolder } from '../paths.mjs';
 
-// Use numbers and not Long objects, since packages/protocol/src/proto/messages.ts rejects values beyond the safe integer range. Unused
-// functions are omitted.
+// Use numbers and not Long objects, since packages/protocol/src/proto/messages.ts rejects values beyond the safe integer range.
+// Unused functions are omitted.
 const options = [
   ...['--target', 'static-module', '--wrap', 'es6', '--es6', '--force-number', '--no-comments'],
   ...['--no-create', '--no-verify', '--no-convert', '--no-delimited', '--no-service', '--no-typeurl'],

@@ -89,7 +89,10 @@ function typeOf(field) {
   return isAbsentNull ? `${single(field)} | null` : single(field);
 }
 
-/** Enums are typed as numbers, because a newer peer may send values that this version does not know. @param {protobuf.Field} field */
+/**
+ * Enums are typed as numbers, because a newer peer may send values that this version does not know.
+ * @param {protobuf.Field} field
+ */
 function single(field) {
   const { resolvedType, type } = field;
   if (resolvedType !== null) return resolvedType instanceof protobuf.Enum ? 'number' : resolvedType.name;

@@ -2,8 +2,8 @@
 //
 // Once a node has had several drives, each holds the file drives.json, which names that drive and lists all of them. So any one
 // drive knows which others should be there. An empty directory in the place of a known drive is either a new drive or the bare
-// mount point. They are told apart by the directory's path inside its filesystem: `/` on a drive that is mounted at /mnt/nvme1, but
-// `/mnt/nvme1` on the root filesystem underneath.
+// mount point. They are told apart by the directory's path inside its filesystem: `/` on a drive that is mounted at /mnt/nvme1,
+// but `/mnt/nvme1` on the root filesystem underneath.
 
 import {
   closeSync,
@@ -73,7 +73,8 @@ export function planDrives(found: readonly FoundDirectory[], mustExist: boolean)
   const conflict = findConflict(found);
   if (conflict !== undefined) return failed(conflict);
   const absent = newest?.drives.filter(({ id }) => !files.some(({ driveId }) => driveId === id)) ?? [];
-  // When a drive dies, the others may be mounted one place further up. The place that stays vacant then stands for the dead drive.
+  // When a drive dies, the others may be mounted one place further up. The place that stays vacant then stands for the dead
+  // drive.
   const displaced = absent.filter(({ path }) => found.some((each) => each.path === path && each.contents.kind === 'drive'));
   const drives: PlannedDrive[] = [];
   for (const { path, pathInFilesystem, unmounted, contents } of found) {

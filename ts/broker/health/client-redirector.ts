@@ -2,7 +2,9 @@ import { backoffMs } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { Image } from '../../cluster/metadata/image.js';
 
-/** A node counts as isolated only after the others have had the time to elect new leaders, so the first disconnect need not wait. */
+/**
+ * A node counts as isolated only after the others have had the time to elect new leaders, so the first disconnect need not wait.
+ */
 const backoff = { initialMs: 1000, maxMs: 40_000 };
 
 /** Whether any partition can get a leader that this node does not learn of. If not, a disconnect would only harm its clients. */

@@ -1,8 +1,8 @@
-// Everything that can make a cluster less than healthy. This is the only place that has these rules: `cluster status`, the console
-// and the metrics show what it finds, and each alert in examples/alerts.yml selects one of its entries.
+// Everything that can make a cluster less than healthy. This is the only place that has these rules: `cluster status`, the
+// console and the metrics show what it finds, and each alert in examples/alerts.yml selects one of its entries.
 //
-// An entry has the name of its runbook in docs/OPERATING.md. It is `critical` if clients fail or wait now, and a `warning` if they
-// are at risk. What routine work also causes, such as a rolling restart, counts only after `graceMs`.
+// An entry has the name of its runbook in docs/OPERATING.md. It is `critical` if clients fail or wait now, and a `warning` if
+// they are at risk. What routine work also causes, such as a rolling restart, counts only after `graceMs`.
 
 import { addToCount } from '@millrace/common/collections';
 import { counted, durationText } from '@millrace/common/quantities';
@@ -46,7 +46,10 @@ export interface Condition {
   find(facts: Facts): Finding | false | readonly (Finding | false)[];
 }
 
-const [second, minute, hour, day] = [1000, 60_000, 3_600_000, 86_400_000];
+const second = 1000;
+const minute = 60_000;
+const hour = 3_600_000;
+const day = 86_400_000;
 const critical = (graceMs: number, find: Condition['find']): Condition => ({ severity: 'critical', graceMs, find });
 const warning = (graceMs: number, find: Condition['find']): Condition => ({ severity: 'warning', graceMs, find });
 const ifAny = (count: number, noun: string, state: string) => count > 0 && { summary: `${counted(count, noun)} ${state}` };
@@ -55,7 +58,8 @@ const lastingMs = 2 * recentMs;
 
 /** Visits every partition, so it runs only when the view has changed. */
 export function surveyPartitions(view: ClusterView) {
-  const [outOfSync, blockedBy] = [new Map<number, number>(), new Map<number, number>()];
+  const outOfSync = new Map<number, number>();
+  const blockedBy = new Map<number, number>();
   let reassigning = 0;
   for (const topic of view.topics()) {
     for (const route of topic.partitions) {
@@ -66,7 +70,8 @@ export function surveyPartitions(view: ClusterView) {
       if (isBlockedByFullDisk(topic, route)) for (const nodeId of fullReplicas) addToCount(blockedBy, nodeId, 1);
     }
   }
-  const [drives, unusableHere] = [driveProblems(view), offlinePartitionCount(view, ({ error }) => error !== 'disk-full')];
+  const drives = driveProblems(view);
+  const unusableHere = offlinePartitionCount(view, ({ error }) => error !== 'disk-full');
   return { ...countPartitions(view), outOfSync, blockedBy, reassigning, drives, unusableHere };
 }
 

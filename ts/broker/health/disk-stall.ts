@@ -8,7 +8,8 @@
 // partition that has a replica on it.
 //
 // While the disks of most voters stall too, no leader could change, and a report would only move leaderships once they are back.
-// The node then stays ready, or a load balancer would remove all nodes, until one probe has taken three timeouts: the disk is hung.
+// The node then stays ready, or a load balancer would remove all nodes, until one probe has taken three timeouts: the disk is
+// hung.
 
 import { constants, open } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -116,7 +117,8 @@ export class DiskStall {
     const state = this.#nextState();
     if (state !== this.#state) {
       this.#state = state;
-      [this.#goodProbes, this.#hasDisconnected] = [0, false];
+      this.#goodProbes = 0;
+      this.#hasDisconnected = false;
       this.#ports.onChange(state);
     }
     if (state === 'recovering' && this.#probe.waitedPolls === 0) this.#goodProbes += 1;

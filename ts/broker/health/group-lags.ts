@@ -1,9 +1,9 @@
-// Consumer lag for /metrics. The node that coordinates a group has its committed offsets, and asks the partitions' leaders for the rest
-// (log-lookups.ts). It needs no replica of its own.
+// Consumer lag for /metrics. The node that coordinates a group has its committed offsets, and asks the partitions' leaders for
+// the rest (log-lookups.ts). It needs no replica of its own.
 //
-// The lag in records needs each partition's high watermark, which all groups share. The lag in seconds needs the timestamp at each
-// committed offset, which costs the leader a read. A timestamp is therefore kept until the group commits another offset, and groups
-// that keep moving take turns.
+// The lag in records needs each partition's high watermark, which all groups share. The lag in seconds needs the timestamp at
+// each committed offset, which costs the leader a read. A timestamp is therefore kept until the group commits another offset, and
+// groups that keep moving take turns.
 
 import type { Clock } from '@millrace/common/clock';
 import { gauge, valuesOf } from '@millrace/common/metrics/definitions';
@@ -53,7 +53,10 @@ const readsPerUpdateMax = 1000;
 const uncommittedMax = 50_000;
 /** A group that waits for its turn keeps its previous lag in seconds for this long. */
 const secondsKeptMs = 300_000;
-/** A record that a running group waits at is read again this often if its partition grows, because its transaction may have aborted. */
+/**
+ * A record that a running group waits at is read again this often if its partition grows, because its transaction may have
+ * aborted.
+ */
 const readAgainMs = 30_000;
 
 /** The timestamp of the first record from `offset` on, which was looked up while the partition ended at `end`. */
@@ -197,7 +200,8 @@ export class GroupLags {
 const committedPartitions = ({ offsets }: GroupCommits) => offsets.filter((_, at) => at % 2 === 0);
 
 function partitionsWithoutOffset(commits: GroupCommits, partitionsCount: number, countMax: number): readonly number[] {
-  const [committed, found] = [new Set(committedPartitions(commits)), [] as number[]];
+  const committed = new Set(committedPartitions(commits));
+  const found = [] as number[];
   for (let partition = 0; partition < partitionsCount && found.length < countMax; partition++)
     if (!committed.has(partition)) found.push(partition);
   return found;
@@ -229,7 +233,8 @@ function measure(
   const behind = [];
   let records = 0;
   for (let at = 0; at < offsets.length; at += 2) {
-    const [partition, offset] = [offsets[at] ?? 0, offsets[at + 1] ?? 0];
+    const partition = offsets[at] ?? 0;
+    const offset = offsets[at + 1] ?? 0;
     const end = ends?.get(partition);
     if (end === undefined) return { commits, series, records: undefined, behind: [] };
     if (end <= offset) continue;
@@ -263,7 +268,8 @@ function timeLookups(measurements: readonly Measurement[], nowMs: number): reado
     if (lookups.length >= readsPerUpdateMax) break;
     for (const backlog of behind) {
       const { partition, offset, end } = backlog;
-      const [knownMs, found] = [timeAt(series, backlog), series.times.get(partition)];
+      const knownMs = timeAt(series, backlog);
+      const found = series.times.get(partition);
       const mayHaveAborted = !commits.isIdle && found?.end !== end && nowMs - (found?.readAtMs ?? 0) >= readAgainMs;
       if (knownMs !== undefined && !mayHaveAborted) continue;
       series.lastTurnMs = nowMs;

@@ -15,7 +15,10 @@ export interface Progress {
   readonly isUnused?: true;
 }
 
-/** A partition in which records wait for the group. `progress` is the offset, or in a queue the jobs that are finished or postponed. */
+/**
+ * A partition in which records wait for the group. `progress` is the offset, or in a queue the jobs that are finished or
+ * postponed.
+ */
 export type Backlog = Readonly<Record<'partition' | 'offset' | 'end' | 'progress' | 'committedAtMs', number>>;
 
 interface TimedBacklog extends Backlog {
@@ -48,18 +51,24 @@ export class GroupProgress {
   #leftCount: number | undefined;
   /** By partition. Undefined before the first update. */
   #pauses: ReadonlyMap<number, Pause> | undefined;
-  /** The lengths of each partition's last two pauses. A group that always commits rarely is stuck only after twice its usual time. */
+  /**
+   * The lengths of each partition's last two pauses. A group that always commits rarely is stuck only after twice its usual time.
+   */
   readonly #previousMs = new Map<number, readonly [number, number]>();
 
   constructor(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>) {
-    [this.#clock, this.#createdMs] = [clock, clock.monotonicMs()];
+    this.#clock = clock;
+    this.#createdMs = clock.monotonicMs();
   }
 
   update(backlogs: readonly TimedBacklog[], hasMembers: boolean, isAbandoned: boolean): Progress {
     const nowMs = this.#clock.monotonicMs();
     if (hasMembers) this.#memberSeenMs = nowMs;
     // A member that starts after a break gets the full time.
-    if (hasMembers && this.#leftCount !== undefined) [this.#pauses, this.#leftCount] = [new Map(), undefined];
+    if (hasMembers && this.#leftCount !== undefined) {
+      this.#pauses = new Map();
+      this.#leftCount = undefined;
+    }
     const overdue = this.#follow(backlogs);
     this.#wasStuck = overdue !== undefined && (hasMembers || this.#wasStuck);
     if (nowMs - this.#memberSeenMs < rejoinMs) return overdue ? { waiting: { ...overdue, members: 'running' } } : {};
@@ -74,7 +83,9 @@ export class GroupProgress {
     return { ...(isUnused && { isUnused }), ...(waiting && (waiting.members === 'lost' || !isUnused) && { waiting }) };
   }
 
-  /** Tracks how long each partition's offset has stood still. Of those over their limit, returns the one that has waited longest. */
+  /**
+   * Tracks how long each partition's offset has stood still. Of those over their limit, returns the one that has waited longest.
+   */
   #follow(backlogs: readonly TimedBacklog[]) {
     const nowMs = this.#clock.monotonicMs();
     const paused = backlogs.map((backlog) => ({ ...backlog, pause: this.#pauseOf(backlog) }));
@@ -94,7 +105,8 @@ export class GroupProgress {
   #pauseOf({ partition, progress, committedAtMs, timestampMs = Infinity }: TimedBacklog): Pause {
     const known = this.#pauses?.get(partition);
     if (known?.progress === progress) return known;
-    const [nowMs, wallMs] = [this.#clock.monotonicMs(), this.#clock.wallMs()];
+    const nowMs = this.#clock.monotonicMs();
+    const wallMs = this.#clock.wallMs();
     // A node that has just become the coordinator has only the log to tell how long the record has waited.
     const ageMs = this.#pauses === undefined ? Math.max(0, wallMs - Math.max(committedAtMs, timestampMs)) : 0;
     return { progress, startMs: nowMs - ageMs, startWallMs: wallMs - ageMs };

@@ -1,4 +1,5 @@
-// The leader's side of the lag metrics (group-lags.ts). The cluster thread divides a request among the data threads, which read the logs.
+// The leader's side of the lag metrics (group-lags.ts). The cluster thread divides a request among the data threads, which read
+// the logs.
 
 import { concatBytes } from '@millrace/common/bytes';
 import type { Clock } from '@millrace/common/clock';
@@ -64,7 +65,10 @@ export interface LogsPorts {
   extentOf(route: PartitionRoute): Extent | undefined;
 }
 
-/** Runs lookups on a data thread, one at a time, so that they take little from its clients. The result may be shorter than the request. */
+/**
+ * Runs lookups on a data thread, one at a time, so that they take little from its clients. The result may be shorter than the
+ * request.
+ */
 export async function lookUpLogs(
   { routing, clock, extentOf }: LogsPorts,
   lookups: readonly LogLookup[],
@@ -88,8 +92,8 @@ export async function lookUpLogs(
 }
 
 /**
- * Skips transaction markers and aborted records, because a consumer that has read everything may have committed the offset of one.
- * Returns `nowMs` for a record without a timestamp, and if the aborted records go on for too long to tell.
+ * Skips transaction markers and aborted records, because a consumer that has read everything may have committed the offset of
+ * one. Returns `nowMs` for a record without a timestamp, and if the aborted records go on for too long to tell.
  */
 async function timestampFrom(routed: RoutedPartition, log: Extent, from: number, nowMs: number): Promise<LookupResult> {
   let offset = Math.max(from, log.logStart) as Offset;

@@ -22,8 +22,9 @@ const intervalMsMax = 5_000;
  * Bounds the age of the users and ACLs by which a node serves clients. The node regularly asks the controller for its commit
  * index. Once it has applied that entry, it knows every revocation from before it asked, so the lease counts from the question.
  *
- * Knowing a controller would not be enough: a learner keeps naming one that has lost its quorum, and a node that reconnects has not
- * caught up yet. The gateways enforce the lease on their own clocks, so it also ends if this thread hangs. Runs on the cluster thread.
+ * Knowing a controller would not be enough: a learner keeps naming one that has lost its quorum, and a node that reconnects has
+ * not caught up yet. The gateways enforce the lease on their own clocks, so it also ends if this thread hangs. Runs on the
+ * cluster thread.
  */
 export class MetadataLease {
   readonly #durationMs: number;

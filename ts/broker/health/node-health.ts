@@ -112,7 +112,9 @@ export class HealthMonitor {
     this.broadcast();
   }
 
-  /** The count is broadcast with the next thread usage, so that an unauthenticated client cannot cause messages to every thread. */
+  /**
+   * The count is broadcast with the next thread usage, so that an unauthenticated client cannot cause messages to every thread.
+   */
   countRejectedPeer(): void {
     this.#rejectedPeersCount += 1;
   }

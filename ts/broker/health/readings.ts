@@ -14,7 +14,10 @@ const samplesPerWindow = 6;
 
 const sumOf = (values: Iterable<number>) => [...values].reduce((sum, value) => sum + value, 0);
 
-/** Names are those of the definitions, without prefix and unit. Windows start when they are first read, and must be read regularly. */
+/**
+ * Names are those of the definitions, without prefix and unit. Windows start when they are first read, and must be read
+ * regularly.
+ */
 export class Readings {
   readonly #series: ReadonlyMap<string, readonly StoredSeries[]>;
   readonly #windows = new Map<string, { readonly atMs: number; readonly totals: ByLabel }[]>();
@@ -76,7 +79,8 @@ export class Readings {
         `${name} ${from}`,
         this.#by(name, label, (words) => sumOf(words.subarray(from, to))),
       );
-    const [slow, seconds] = [increases(latencyBounds.indexOf(slowSeconds) + 1, -1), increases(-1)];
+    const slow = increases(latencyBounds.indexOf(slowSeconds) + 1, -1);
+    const seconds = increases(-1);
     return [...increases(0, -1)].map(([value, count]) => ({
       value,
       slowShare: (slow.get(value) ?? 0) / Math.max(1, count),

@@ -1,6 +1,6 @@
-// Each node checks the conditions every few seconds, and remembers since when each finding has held. The node that is asked for the
-// verdict checks again, and so do all others for it. A running node that does not respond is itself a problem, so "healthy" always
-// means that every node has checked.
+// Each node checks the conditions every few seconds, and remembers since when each finding has held. The node that is asked for
+// the verdict checks again, and so do all others for it. A running node that does not respond is itself a problem, so "healthy"
+// always means that every node has checked.
 
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@millrace/common/async';
@@ -57,7 +57,9 @@ const reportSchema = object({
 });
 type Report = TypeOf<typeof reportSchema>;
 
-const [intervalMs, responseWaitMs, askAgainMs] = [5000, 2000, 200];
+const intervalMs = 5000;
+const responseWaitMs = 2000;
+const askAgainMs = 200;
 /** The most findings of one condition on one node. One more then counts the rest. */
 const findingsMax = 50;
 /** In a larger cluster, it would cost too much if every node kept asking all others. */
@@ -117,14 +119,17 @@ export class HealthVerdict {
   check(): Report | undefined {
     const { clock, history, stalledDrives, onChange } = this.#ports;
     const { forecasts, failedAtMs } = history;
-    const [view, node, readings] = [this.#view, this.node, this.#readings];
+    const view = this.#view;
+    const node = this.node;
+    const readings = this.#readings;
     if (node === undefined) return undefined;
     const now = { wallMs: Math.floor(clock.wallMs()), monotonicMs: clock.monotonicMs() };
     this.#partitions ??= surveyPartitions(view);
     const groups = { ...this.groups, lags: ownLags(view, view.topic(offsetsTopic), this.groups.lags) ?? [] };
     const drives = { forecasts: forecasts(), stalledDrives: stalledDrives() };
     const facts: Facts = { ...now, ...drives, view, node, readings, groups, failedAtMs, partitions: this.#partitions };
-    const [before, labels] = [this.#since, new Map<string, Record<string, string>>()];
+    const before = this.#since;
+    const labels = new Map<string, Record<string, string>>();
     this.#since = new Map();
     const findAll = (conditions: Readonly<Record<string, Condition>>, nodeId?: number) =>
       Object.entries(conditions).flatMap(([name, condition]) =>
@@ -144,7 +149,8 @@ export class HealthVerdict {
         }),
       );
     // The metadata of a node that is starting is out of date.
-    const [ofCluster, ofNode] = [this.#isStarting ? [] : findAll(clusterConditions), findAll(nodeConditions, view.nodeId)];
+    const ofCluster = this.#isStarting ? [] : findAll(clusterConditions);
+    const ofNode = findAll(nodeConditions, view.nodeId);
     const exported = { rank: worstRankOf([...ofCluster, ...ofNode]), findings: [...labels.values()] };
     if (!isDeepStrictEqual(exported, this.exported)) {
       this.exported = exported;
@@ -174,7 +180,8 @@ export class HealthVerdict {
       if (matches(reportSchema, response) || !this.#isActive(nodeId)) return [];
       const [severity, summary] =
         response === undefined ? (['warning', 'not responding'] as const) : (['notice', 'runs an older release'] as const);
-      const [details, sinceMs] = ['its drives and groups were not checked', this.#uncheckedSinceMs.get(nodeId) ?? askedAtMs];
+      const details = 'its drives and groups were not checked';
+      const sinceMs = this.#uncheckedSinceMs.get(nodeId) ?? askedAtMs;
       return [{ alert: 'MillraceDown', severity, summary: `Node ${nodeId} ${summary}`, details, sinceMs, nodeId }];
     });
     this.#uncheckedSinceMs = new Map(unchecked.map(({ nodeId, sinceMs }) => [nodeId, sinceMs]));
@@ -201,7 +208,8 @@ export class HealthVerdict {
   /** Keeps trying, because a node that has just started may have no link yet. */
   async #ask(nodeId: number): Promise<unknown> {
     const { clock, ask } = this.#ports;
-    const [endMs, waiting] = [clock.monotonicMs() + responseWaitMs, new AbortController()];
+    const endMs = clock.monotonicMs() + responseWaitMs;
+    const waiting = new AbortController();
     const deadline = sleep(clock, responseWaitMs, waiting.signal);
     for (; ; await sleep(clock, askAgainMs)) {
       const response = await Promise.race([ask(nodeId), deadline]);

@@ -44,7 +44,9 @@ export function eventsOf(delta: Delta, index: number, timeMs: number): readonly 
   });
 }
 
-/** The start of this node, which only it can tell from a crash. `before` is undefined if a snapshot has brought the registration. */
+/**
+ * The start of this node, which only it can tell from a crash. `before` is undefined if a snapshot has brought the registration.
+ */
 export function ownStart(node: NodeImage, before: Image | undefined, hasStoppedCleanly: boolean, timeMs: number): RecordedEvent {
   const { runId: id, nodeId, startCount } = node;
   const isNew = before !== undefined && (before.nodes.get(nodeId)?.brokerEpoch ?? 0) === 0;
@@ -101,7 +103,8 @@ function configChanges({ before, after, touched }: Delta): readonly Change[] {
   const keysOf = <Key>(from: ReadonlyMap<Key, unknown>, to: ReadonlyMap<Key, unknown>) =>
     from === to ? [] : [...new Set([...from.keys(), ...to.keys()])].filter((key) => from.get(key) !== to.get(key));
   for (const topicId of touched) {
-    const [from, to] = [before.topics.get(topicId), after.topics.get(topicId)];
+    const from = before.topics.get(topicId);
+    const to = after.topics.get(topicId);
     if (from && to) compare({ kind: 'topic-configured', topic: to.name }, from.configs, to.configs);
   }
   for (const groupId of keysOf(before.groupConfigs, after.groupConfigs)) {
@@ -120,8 +123,8 @@ function configChanges({ before, after, touched }: Delta): readonly Change[] {
 }
 
 /**
- * Merges the nodes' events, oldest first. An event gets the median of the times at which nodes saw it, because a node that was cut
- * off sees it late.
+ * Merges the nodes' events, oldest first. An event gets the median of the times at which nodes saw it, because a node that was
+ * cut off sees it late.
  */
 export function mergeEvents(recorded: readonly RecordedEvent[]): readonly HistoryEvent[] {
   const distinct = [...groupBy(recorded, ({ id }) => id).values()].map((copies): HistoryEvent => {

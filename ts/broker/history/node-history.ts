@@ -74,7 +74,10 @@ export class NodeHistory {
   readonly #changes: RotatingLog<RecordedEvent>;
   /** The samples of the minute that is not in `#day` yet. */
   #openMinute: Sample[] = [];
-  /** The topics and groups whose history was requested last, oldest first. Samples include them even if they are not among the busiest. */
+  /**
+   * The topics and groups whose history was requested last, oldest first. Samples include them even if they are not among the
+   * busiest.
+   */
   readonly #watched = new Set<string>();
   /** Limits the building and merging of reports to half of the thread's time. */
   readonly #work: PacedQueue;
@@ -245,7 +248,8 @@ export class NodeHistory {
     for (const each of this.#logs) damagedCount += await each.load();
     if (damagedCount > 0) log.warn({ damagedCount, data }, 'skipped damaged lines of the history; its charts will have gaps');
     // The previous run's last minute is only among the recent samples.
-    const [closedMinutes, open] = [new Set(this.#day.entries.map(({ timeMs }) => timeMs)), this.#openMinute];
+    const closedMinutes = new Set(this.#day.entries.map(({ timeMs }) => timeMs));
+    const open = this.#openMinute;
     const unclosed = this.#recent.entries.filter((sample) => !closedMinutes.has(minuteOf(sample)) && !open.includes(sample));
     this.#openMinute = [];
     for (const sample of [...unclosed, ...open]) this.#addToMinute(sample);

@@ -124,7 +124,8 @@ export function forecast(nodeId: number, drive: DriveStatus, samples: readonly S
   });
   const mean = (select: (point: (typeof points)[number]) => number) =>
     points.reduce((sum, point) => sum + select(point), 0) / points.length;
-  const [meanMs, meanSize] = [mean(({ ms }) => ms), mean(({ size }) => size)];
+  const meanMs = mean(({ ms }) => ms);
+  const meanSize = mean(({ size }) => size);
   const slope = mean(({ ms, size }) => (ms - meanMs) * (size - meanSize)) / mean(({ ms }) => (ms - meanMs) ** 2);
   const times = points.map(({ ms }) => ms);
   const trendMs = (largest(times) ?? 0) - (smallest(times) ?? 0);
@@ -243,7 +244,8 @@ function gapsOf(
   };
   const gaps: HistoryGap[] = [];
   for (const timeMs of times) {
-    const [reason, last] = [reasonAt(timeMs), gaps.at(-1)];
+    const reason = reasonAt(timeMs);
+    const last = gaps.at(-1);
     if (reason === undefined) continue;
     const fromMs = last?.reason === reason && last.toMs === timeMs ? (gaps.pop()?.fromMs ?? timeMs) : timeMs;
     gaps.push({ nodeId, reason, fromMs, toMs: Math.min(timeMs + stepMs, toMs) });

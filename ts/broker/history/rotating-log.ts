@@ -1,8 +1,8 @@
 // A list of the newest entries, in memory and in two files. Entries are appended to NAME, which replaces NAME.old once it has
 // `capacity` lines. The files therefore hold at least the list, and at most twice as much.
 //
-// A line is the CRC-32 of an entry's JSON, a space and that JSON. Each write starts with a line break, so that a torn line damages
-// no later one. Nothing is synced: the files survive the death of the process, and a power cut may cost their last lines.
+// A line is the CRC-32 of an entry's JSON, a space and that JSON. Each write starts with a line break, so that a torn line
+// damages no later one. Nothing is synced: the files survive the death of the process, and a power cut may cost their last lines.
 
 import { appendFile, readFile, rename, stat } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -56,7 +56,8 @@ export class RotatingLog<Entry> {
 
   /** Puts the files' entries before those that were added meanwhile. Returns the number of lines that it could not use. */
   async load(): Promise<number> {
-    const [old, current] = [await this.#readLines(`${this.#path}.old`), await this.#readLines(this.#path)];
+    const old = await this.#readLines(`${this.#path}.old`);
+    const current = await this.#readLines(this.#path);
     this.#linesCount = current?.length ?? this.#limits.capacity;
     const lines = [...(old ?? ['']), ...(current ?? [''])].slice(-this.#limits.capacity);
     const loaded: Entry[] = [];

@@ -17,7 +17,9 @@ export const figureFields = {
   durationMs: count,
   receivedRate: number,
   sentRate: number,
-  /** The produce requests in each bucket of `latencyBounds`. Counts can be added over time and over nodes, and percentiles cannot. */
+  /**
+   * The produce requests in each bucket of `latencyBounds`. Counts can be added over time and over nodes, and percentiles cannot.
+   */
   latencies: array(count),
   lagRecords: number,
   lagMs: number,
@@ -73,7 +75,8 @@ function rank(values: ReadonlyMap<string, number>, watched: ReadonlySet<string>,
 
 /** The time-weighted mean over the samples that know the value, or `undefined` if none does. */
 function meanOf<T extends Figures>(samples: readonly T[], select: (sample: T) => number | undefined): number | undefined {
-  let [sum, durationMs] = [0, 0];
+  let sum = 0;
+  let durationMs = 0;
   for (const sample of samples) {
     const value = select(sample);
     if (value === undefined) continue;
@@ -154,7 +157,9 @@ interface ThreadRates {
   readonly rates: ReadonlyMap<string, number>;
 }
 
-/** Takes samples from shared memory and from the reports that the cluster thread gets anyway, so data threads do nothing for it. */
+/**
+ * Takes samples from shared memory and from the reports that the cluster thread gets anyway, so data threads do nothing for it.
+ */
 export class Sampler {
   readonly #ports: SamplerPorts;
   readonly #threads = new Map<object, ThreadRates>();
@@ -172,7 +177,8 @@ export class Sampler {
     const before = this.#threads.get(thread);
     // Reports that were queued during a pause arrive together, and the time between them means nothing.
     if (before !== undefined && atMs - before.atMs < 1000) return;
-    const [totals, rates] = [new Map<string, number>(), new Map<string, number>()];
+    const totals = new Map<string, number>();
+    const rates = new Map<string, number>();
     for (const { topicId, appendedSize } of usage) addToCount(totals, topicId, appendedSize);
     for (const [topicId, total] of before === undefined ? [] : totals) {
       // The total falls when a replica leaves the thread.
@@ -188,7 +194,8 @@ export class Sampler {
 
   /** Returns the figures since the previous call. The counters start with the process, so they never fall. */
   take(timeMs: number, watched: ReadonlySet<string>): Sample {
-    const [before, now] = [this.#counters, readCounters(this.#ports)];
+    const before = this.#counters;
+    const now = readCounters(this.#ports);
     this.#counters = now;
     const durationMs = Math.max(1, Math.round(now.atMs - before.atMs));
     const rateOf = (key: 'received' | 'sent') => Math.round((1000 * (now[key] - before[key])) / durationMs);
@@ -224,7 +231,8 @@ export class Sampler {
     const own = nowMs - atMs > lagsAgeMaxMs ? undefined : this.#ports.ownLags(report);
     const unknown = new Set(own?.filter(({ records }) => records === undefined).map(({ group }) => group));
     const byGroup = new Map<string, number>();
-    let [lagRecords, lagMs] = [0, 0];
+    let lagRecords = 0;
+    let lagMs = 0;
     for (const { group, records = 0, seconds = 0 } of own ?? []) {
       if (!unknown.has(group)) byGroup.set(group, (byGroup.get(group) ?? 0) + records);
       lagRecords += records;

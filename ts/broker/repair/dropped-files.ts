@@ -6,8 +6,8 @@ import { type DroppedFile, droppedFolder, parseDroppedName } from '@millrace/pro
 const listIntervalMs = 2000;
 
 /**
- * Watches DATA/dropped on each drive. The folder is the only record of its files, so their alert survives a restart and ends when the
- * operator has deleted them.
+ * Watches DATA/dropped on each drive. The folder is the only record of its files, so their alert survives a restart and ends when
+ * the operator has deleted them.
  */
 export class DroppedFiles {
   readonly #folders: readonly string[];

@@ -151,7 +151,9 @@ export class Repairer {
   }
 
   async #repairSegment(repair: Repair, offset: number): Promise<{ state: SegmentState; remaining?: SegmentDamage | undefined }> {
-    let [from, end, patchedAt] = [segmentOf(offset), Number.POSITIVE_INFINITY, -1];
+    let from = segmentOf(offset);
+    let end = Number.POSITIVE_INFINITY;
+    let patchedAt = -1;
     let remaining: SegmentDamage | undefined;
     for (;;) {
       const { status, damage, next, logEnd } = await this.#ports.run(repair.name, { step: 'check', from, sizeMax: checkSizeMax });
@@ -160,7 +162,8 @@ export class Repairer {
       end = Math.min(end, logEnd);
       // Damage that is still there after its patch means that the device does not keep the write.
       if (damage !== undefined && damage.at.position > patchedAt && (await this.#patch(repair, damage))) {
-        [from, patchedAt] = [damage.at, damage.at.position];
+        from = damage.at;
+        patchedAt = damage.at.position;
         continue;
       }
       remaining ??= damage;
@@ -172,7 +175,8 @@ export class Repairer {
 
   #confirm(repair: Repair, damage: SegmentDamage | undefined): void {
     if (repair.isConfirmed) return;
-    [repair.isConfirmed, repair.damage] = [true, damage];
+    repair.isConfirmed = true;
+    repair.damage = damage;
     this.#ports.onEvent('found', repair);
   }
 

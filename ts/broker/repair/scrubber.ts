@@ -91,7 +91,8 @@ export class Scrubber {
     const { after = '', completedAt } = this.#position;
     const replicas = (await this.#ports.replicas()).map((replica) => ({ ...replica, key: partitionIdKey(replica) }));
     const due = replicas.filter(({ key, size }) => key > after && size > 0).sort((a, b) => (a.key < b.key ? -1 : 1));
-    [progress.checkedReplicas, progress.totalReplicas] = [replicas.length - due.length, replicas.length];
+    progress.checkedReplicas = replicas.length - due.length;
+    progress.totalReplicas = replicas.length;
     const wantedRate = isRequested ? Number.POSITIVE_INFINITY : this.#backgroundRate(replicas);
     const bytesPerSecond = () => Math.min(wantedRate, this.#settings.bytesPerSecondMax());
     for (const { topicId, partition, key } of due) {

@@ -312,7 +312,9 @@ export class DataThread {
     if (this.#nextReportStep === undefined) this.#continueReport(this.#sendUsage(), clock);
   }
 
-  /** The report reads every committed offset, which can take 100 ms, so it gets one millisecond of each turn of the event loop. */
+  /**
+   * The report reads every committed offset, which can take 100 ms, so it gets one millisecond of each turn of the event loop.
+   */
   #continueReport(report: Stepwise, clock: SystemClock): void {
     const endMs = clock.monotonicMs() + 1;
     const { done } = advance(report, () => clock.monotonicMs() >= endMs);

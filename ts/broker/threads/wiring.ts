@@ -163,12 +163,10 @@ function createLink(gateway: number, shard: number, batches: RingMemory, memory:
     replies: ring(memory.replyRingCapacity, 0),
     responsesSizeMax: memory.responsesSizeMax,
   };
-  const [large, groups, transactions, shares] = [
-    new MessageChannel(),
-    new MessageChannel(),
-    new MessageChannel(),
-    new MessageChannel(),
-  ];
+  const large = new MessageChannel();
+  const groups = new MessageChannel();
+  const transactions = new MessageChannel();
+  const shares = new MessageChannel();
   const end = (side: 'port1' | 'port2') => ({
     memory: link,
     port: large[side],

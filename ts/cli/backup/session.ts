@@ -72,7 +72,10 @@ const pollMs = 500;
 /** A job that is lost with its node is started again this many times. */
 const restartsMax = 5;
 
-/** Runs a job in this process with a progress line, and reports its failure. The job must print through the terminal that it is given. */
+/**
+ * Runs a job in this process with a progress line, and reports its failure. The job must print through the terminal that it is
+ * given.
+ */
 export async function withBucket(
   options: BucketOptions,
   terminal: Terminal,

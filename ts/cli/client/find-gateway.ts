@@ -43,7 +43,8 @@ export async function findGateway(
     const result = results.get(address);
     return result === undefined || result.kind === 'gateway' ? [] : [[address, result]];
   });
-  const [connected, isolated] = [gateway(false), gateway(true)];
+  const connected = gateway(false);
+  const isolated = gateway(true);
   if (connected === undefined && isolated !== undefined) onIsolated?.(isolated);
   return connected ?? isolated ?? failures;
 }

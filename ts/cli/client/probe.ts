@@ -15,7 +15,9 @@ export type ProbeResult =
   | { readonly kind: 'gateway'; readonly isIsolated: boolean }
   /** A gateway that rejected the request. `text` is its explanation. */
   | { readonly kind: 'rejected'; readonly text: string }
-  /** A node that serves no clients at present, or any HTTP 503. `text` says why. With `hasStatus`, it still reports its status. */
+  /**
+   * A node that serves no clients at present, or any HTTP 503. `text` says why. With `hasStatus`, it still reports its status.
+   */
   | { readonly kind: 'unavailable'; readonly text: string; readonly hasStatus: boolean }
   /** No connection could be made. `code` is the system error code. */
   | { readonly kind: 'unreachable'; readonly code: string }

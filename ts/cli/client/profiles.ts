@@ -1,8 +1,8 @@
 // Profiles: named clusters with their credentials, in a file that only its owner can read.
 //
-// A command's cluster comes from the first of these: --profile, --bootstrap, either MILLRACE_BOOTSTRAP or MILLRACE_CLI_PROFILE, the
-// current profile, the default address. A profile's credentials are used only if the profile has chosen the cluster, and so reach
-// only the cluster at its addresses.
+// A command's cluster comes from the first of these: --profile, --bootstrap, either MILLRACE_BOOTSTRAP or MILLRACE_CLI_PROFILE,
+// the current profile, the default address. A profile's credentials are used only if the profile has chosen the cluster, and so
+// reach only the cluster at its addresses.
 
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';

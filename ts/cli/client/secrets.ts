@@ -1,4 +1,5 @@
-// Reads passwords and tokens. None comes from the command line, which other users see in ps and which shells keep in their history.
+// Reads passwords and tokens. None comes from the command line, which other users see in ps and which shells keep in their
+// history.
 
 import { openSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';

@@ -75,7 +75,10 @@ export interface Following {
 /** Shows the progress of a departure until it is done. Ctrl-C ends only the waiting. */
 export async function followDeparture({ poller, nodeId, isDone }: Following, terminal: Terminal): Promise<ExitReason> {
   const startedAt = performance.now();
-  let [total, left, reportedAt, hasSeenDeparture] = [0, 0, startedAt, false];
+  let total = 0;
+  let left = 0;
+  let reportedAt = startedAt;
+  let hasSeenDeparture = false;
   const now = () => ({
     count: total - left,
     elapsedMs: performance.now() - startedAt,

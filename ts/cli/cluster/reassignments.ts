@@ -65,7 +65,8 @@ export async function awaitReassignments(addresses: Addresses, topics: readonly 
   const admin = adminAtAny(addresses);
   const startMs = performance.now();
   // A reassignment that has ended leaves the list, so its bytes are remembered here.
-  const [peaks, remaining] = [new Map<string, number>(), new Map<string, number>()];
+  const peaks = new Map<string, number>();
+  const remaining = new Map<string, number>();
   const sum = (sizes: ReadonlyMap<string, number>) => [...sizes.values()].reduce((total, size) => total + size, 0);
   const snapshot = () => {
     const copied = sum(peaks) - sum(remaining);

@@ -39,6 +39,7 @@ export function droppedTable(nodes: readonly NodeScrubStatus[]): string {
 
 function partialTable(headings: readonly string[], rows: readonly (string | number)[][], total: number): string {
   if (rows.length === 0) return '';
-  const [table, more] = [columns(headings, rows), total - rows.length];
+  const table = columns(headings, rows);
+  const more = total - rows.length;
   return more > 0 ? `${table}and ${more} more; see the logs of the nodes\n` : table;
 }

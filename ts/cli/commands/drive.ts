@@ -94,7 +94,9 @@ const nameOf = ({ nodeId, path }: Drive) => `the drive ${path} of node ${nodeId}
 
 async function followDrain(admin: Admin, drive: Drive, terminal: Terminal): Promise<ExitReason> {
   const startedAt = performance.now();
-  let [total, left, reportedAt] = [0, 0, startedAt];
+  let total = 0;
+  let left = 0;
+  let reportedAt = startedAt;
   const now = () => ({
     count: total - left,
     elapsedMs: performance.now() - startedAt,

@@ -46,7 +46,8 @@ export const groupSkip = defineCommand({
   run({ options, positionals: [groupId = '', place = ''] }, terminal) {
     const [, topic, number] = /^([^:]+):(\d{1,9})$/.exec(place) ?? [];
     if (topic === undefined) throw new UsageError(`TOPIC:PARTITION must be a partition such as orders:0, not "${place}"`);
-    const [partition, { isolation }] = [Number(number), options];
+    const partition = Number(number);
+    const { isolation } = options;
     const offset = options.offset === undefined ? undefined : parseCount(options.offset);
     if (options.offset !== undefined && offset === undefined)
       throw new UsageError(`--offset must be the offset of a record, not "${options.offset}"`);
@@ -130,7 +131,8 @@ export const groupResend = defineCommand({
           ? await namedLetters(client, groupId, topic, named)
           : lettersFrom(client, groupId, topic, time === 0 ? 'beginning' : { time });
       const resendOptions = { allowsMissingHeaders: options['without-headers'], isDryRun: !execute };
-      let [sentCount, failedCount] = [0, 0];
+      let sentCount = 0;
+      let failedCount = 0;
       for await (const resent of resendDeadLetters(client, status, letters, resendOptions)) {
         if (resent.isSent) sentCount++;
         else failedCount++;

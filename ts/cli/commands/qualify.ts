@@ -35,7 +35,8 @@ export const command = defineCommand({
     const { durationFactor, seconds, sizeMax } = modes[quick ? 'quick' : 'full'];
     const paths = requestedDirectories(data);
     const stem = output.replace(/\.(html|json)$/, '');
-    const [page, file] = [`${stem}.html`, `${stem}.json`];
+    const page = `${stem}.html`;
+    const file = `${stem}.json`;
     for (const written of [page, file, `${file}.new`]) checkWritable(written);
 
     terminal.error('millrace: step 1 of 3: checking the host\n');

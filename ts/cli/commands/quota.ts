@@ -45,7 +45,8 @@ export const quotaSet = defineCommand({
 
 function entityOf(given: OptionValues<typeof options>): QuotaEntity {
   const nameOf = (type: 'user' | 'client-id' | 'ip') => {
-    const [name, isDefault] = [given[`for-${type}`], given[`default-${type}`]];
+    const name = given[`for-${type}`];
+    const isDefault = given[`default-${type}`];
     if (isDefault && name !== undefined) throw new UsageError(`give either --for-${type} or --default-${type}`);
     return isDefault ? null : name;
   };

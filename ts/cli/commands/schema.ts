@@ -115,7 +115,8 @@ export const schemaDiff = defineCommand({
   ],
   options: { ...jsonOption, ...clientOptions },
   run({ options, positionals: [subject = '', oldText, newText] }, terminal) {
-    const [oldVersion, newVersion] = [parseVersion(oldText), parseVersion(newText)];
+    const oldVersion = parseVersion(oldText);
+    const newVersion = parseVersion(newText);
     return withRegistry(options, terminal, async (registry) => {
       const from = oldText === undefined ? (await registry.listVersions(subject)).at(-2) : oldVersion;
       const [before, after] = await Promise.all([registry.getVersion(subject, from), registry.getVersion(subject, newVersion)]);

@@ -12,7 +12,8 @@ import { UsageError } from '../usage-error.js';
 function topicLimitOf(text: string): TopicLimit {
   const at = text.indexOf('=');
   if (at < 0) return text;
-  const [name, key] = [text.slice(0, at), text.slice(at + 1)];
+  const name = text.slice(0, at);
+  const key = text.slice(at + 1);
   return name.endsWith('^') ? { topic: name.slice(0, -1), keyPrefixes: [key] } : { topic: name, keys: [key] };
 }
 
@@ -45,7 +46,8 @@ export const tokenCreate = defineCommand({
   },
   run({ options }, terminal) {
     const { subject } = options;
-    const [readTopics, writeTopics] = [options['read-topic'].map(topicLimitOf), options['write-topic'].map(topicLimitOf)];
+    const readTopics = options['read-topic'].map(topicLimitOf);
+    const writeTopics = options['write-topic'].map(topicLimitOf);
     const limits = options.limit.map((text) => text.split('=')).map(([name, value]) => [name, parseSize(value ?? '')]);
     return withClient(options, terminal, async ({ admin }) => {
       const issued = await admin.issueToken({

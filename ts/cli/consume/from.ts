@@ -36,7 +36,9 @@ function parsePosition(option: string, text: string): Exclude<StartPosition, 'be
   return time === undefined ? undefined : { time };
 }
 
-/** Parses one of `timeForms`, and returns undefined for any other position. rpk's form of a time ago, `@-15m`, is accepted too. */
+/**
+ * Parses one of `timeForms`, and returns undefined for any other position. rpk's form of a time ago, `@-15m`, is accepted too.
+ */
 export function parseTimePosition(option: string, text: string): number | undefined {
   if (/^@(?!-)/.test(text)) return parseTime(option, text);
   // A number without an @ is an offset.

@@ -43,6 +43,7 @@ export class Printer {
 
 function recordOf(scan: RecordScan) {
   const part = (from: number, end: number) => (end === nullLength ? null : scan.bytes.subarray(from, end));
-  const [key, value] = [part(scan.keyFrom, scan.keyEnd), part(scan.valueFrom, scan.valueEnd)];
+  const key = part(scan.keyFrom, scan.keyEnd);
+  const value = part(scan.valueFrom, scan.valueEnd);
   return { offset: scan.offset, timestamp: scan.timestamp, key, value, headers: readHeaders(scan) };
 }

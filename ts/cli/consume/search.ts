@@ -41,7 +41,9 @@ export async function search(
   const { max, inspector, format = parseFormat('%v\\n') } = settings;
   const output = new Output(terminal);
   const startedAt = performance.now();
-  let [printedCount, undecodedCount, isComplete] = [0, 0, true];
+  let printedCount = 0;
+  let undecodedCount = 0;
+  let isComplete = true;
   let page: SearchPage | undefined;
   const snapshot = () => {
     const { searched = 0, total = 0 } = page?.progress ?? {};
@@ -55,7 +57,8 @@ export async function search(
   const print = async (topic: string, found: FoundRecord) => {
     const { partition, offset, truncated } = found;
     const headers = found.headers.map(({ name, value }) => ({ name, value: bytesOfView(value) }));
-    const [key, value] = [bytesOfView(found.key), bytesOfView(found.value)];
+    const key = bytesOfView(found.key);
+    const value = bytesOfView(found.value);
     const frames = {
       key: key ? readFrame(key, headers, 'key') : undefined,
       value: value ? readFrame(value, headers, 'value') : undefined,

@@ -53,7 +53,8 @@ function parseMount(line: string): Mount | undefined {
   const [before = '', after] = line.split(' - ');
   const fields = before.split(' ');
   const [type, source, superOptions] = after?.split(' ') ?? [];
-  const [point, options] = [fields[4], fields[5]];
+  const point = fields[4];
+  const options = fields[5];
   if (point === undefined || options === undefined || type === undefined || source === undefined) return undefined;
   const all = [...options.split(','), ...(superOptions?.split(',') ?? [])];
   return { point: unescapeOctal(point), type, source, options: [...new Set(all)] };

@@ -83,8 +83,8 @@ export function readAuthority(directory: string): CertificateAuthority {
 }
 
 /**
- * Creates the directory, its empty data directory, the files, and subdirectories of the same kind. It never overwrites, and leaves no
- * file after an error.
+ * Creates the directory, its empty data directory, the files, and subdirectories of the same kind. It never overwrites, and
+ * leaves no file after an error.
  */
 export function createDirectory(directory: string, files: Files, subdirectories: Readonly<Record<string, Files>> = {}): void {
   const existing = [...Object.keys({ ...files, ...subdirectories }), fileNames.data].find((name) =>

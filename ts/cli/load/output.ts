@@ -41,7 +41,9 @@ export function interruption(terminal: Terminal): AbortSignal {
   return interrupted.signal;
 }
 
-/** Runs a test with its progress on stderr, and ends its threads. If it cannot run, this prints the reason and returns undefined. */
+/**
+ * Runs a test with its progress on stderr, and ends its threads. If it cannot run, this prints the reason and returns undefined.
+ */
 export async function runWithProgress(options: LoadTestOptions, terminal: Terminal): Promise<LoadResult | undefined> {
   const clear = terminal.isStderrTty ? clearLine : '';
   const onStatus = (text: string) => terminal.error(`${clear}millrace: ${printable(text)}\n`);

@@ -16,7 +16,10 @@ import { UsageError } from '../usage-error.js';
 import type { Cluster } from './options.js';
 import { interruption, runWithProgress, tableText, verdictOf } from './output.js';
 
-/** The predictions are for one client thread, one replica and no consumer. Reading the records afterwards is the catch-up workload. */
+/**
+ * The predictions are for one client thread, one replica and no consumer. Reading the records afterwards is the catch-up
+ * workload.
+ */
 const common = { ...defaultWorkload, replicationFactor: 1, durability: 'fsync', subscriptions: 0, warmupSeconds: 1 } as const;
 const predictedWorkloads: readonly Workload[] = [
   { ...common, name: 'steady', rate: steady.ratePerSecond, recordSize: steady.valueSize, partitions: 1 },

@@ -34,8 +34,8 @@ export async function runInspection(
 }
 
 /**
- * Runs `inspect` on each of a node's data directories, or on the one file or directory that has this name. A damaged drive does not
- * keep the others from being inspected. Returns the first outcome that is worse than a torn tail.
+ * Runs `inspect` on each of a node's data directories, or on the one file or directory that has this name. A damaged drive does
+ * not keep the others from being inspected. Returns the first outcome that is worse than a torn tail.
  */
 export async function inspectEach(
   list: string,

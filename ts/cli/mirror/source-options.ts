@@ -85,7 +85,8 @@ function readFiles(options: Options, names: readonly (keyof Options)[]): readonl
 }
 
 async function loginOf(options: Options, terminal: Terminal, prefix: 'from' | 'from-registry', variable: string) {
-  const [username, file] = [options[`${prefix}-user`], options[`${prefix}-password-file`]];
+  const username = options[`${prefix}-user`];
+  const file = options[`${prefix}-password-file`];
   if (username === undefined && file !== undefined) throw new UsageError(`--${prefix}-password-file needs --${prefix}-user`);
   if (username === undefined) return undefined;
   const given = file === undefined ? process.env[variable] : readSecretFile(`--${prefix}-password-file`, file);

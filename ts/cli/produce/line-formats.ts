@@ -36,7 +36,8 @@ function encodingPut({ partition, serializers = {} }: LineFormat, headers: Outgo
     if (keyText === null && from === end) return;
     const encode = (text: Uint8Array | null, serialize: Serializers['key']) =>
       text && serialize ? encodeValue(serialize, parseJson(text, lineNumber), lineNumber) : text;
-    const [key, value] = [encode(keyText, serializers.key), encode(bytes.subarray(from, end), serializers.value)];
+    const key = encode(keyText, serializers.key);
+    const value = encode(bytes.subarray(from, end), serializers.value);
     if (value === null) outbox.putTombstone(partition, key, headers, undefined);
     else outbox.put(partition, key, value, 0, value.length, headers);
   };

@@ -8,7 +8,9 @@ export interface Property {
   readonly doc?: unknown;
 }
 
-/** The named types of a generated TypeScript module. Every name and text from a schema is escaped, so a schema cannot add code. */
+/**
+ * The named types of a generated TypeScript module. Every name and text from a schema is escaped, so a schema cannot add code.
+ */
 export class Declarations {
   readonly #names = new Map<unknown, string>();
   readonly #texts = new Map<string, string>();

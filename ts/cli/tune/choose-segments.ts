@@ -28,7 +28,8 @@ export function directAppendChoice(points: readonly DirectAppendPoint[]): readon
   const rateOf = (size: number, method: DirectAppendPoint['method']) =>
     points.find((point) => point.size === size && point.method === method)?.rate;
   const variants = directAppendSizes.flatMap((size) => {
-    const [journal, segment] = [rateOf(size, 'journal'), rateOf(size, 'segment')];
+    const journal = rateOf(size, 'journal');
+    const segment = rateOf(size, 'segment');
     return journal === undefined || segment === undefined ? [] : [{ size, journal, segment }];
   });
   if (variants.length === 0)

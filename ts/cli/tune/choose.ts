@@ -113,7 +113,8 @@ function chooseSync(syncs: readonly SyncPoint[]): readonly Choice[] {
     const single = syncs.filter((point) => point.method === method && point.depth === 1 && point.size === 4096);
     return single.length === 0 ? Number.POSITIVE_INFINITY : Math.max(...single.map(({ p50Us }) => p50Us));
   };
-  const [linked, dsync] = [worst('linked'), worst('dsync')];
+  const linked = worst('linked');
+  const dsync = worst('dsync');
   if (linked === Number.POSITIVE_INFINITY && dsync === linked) return [];
   const value = dsync < linked * significanceRatio ? 'dsync' : 'linked';
   const text = (us: number) => (us === Number.POSITIVE_INFINITY ? 'unsupported' : `${Math.round(us)} µs`);
@@ -156,7 +157,8 @@ function journalWritesChoice(syncs: readonly SyncPoint[], method: SyncMethod): r
 function groupCommitSizeChoice(syncs: readonly SyncPoint[], method: SyncMethod): readonly Choice[] {
   const timeOf = (size: number) =>
     syncs.find((point) => point.method === method && point.size === size && point.depth === 1 && !point.areCoresAwake)?.p50Us;
-  const [small, large] = [timeOf(4096), timeOf(256 * 1024)];
+  const small = timeOf(4096);
+  const large = timeOf(256 * 1024);
   if (small === undefined || large === undefined || large <= small) return [];
   const fixedCostBytes = (small / (large - small)) * (256 * 1024 - 4096);
   const size = 2 ** Math.round(Math.log2(2 * fixedCostBytes));

@@ -16,7 +16,8 @@ const connectionsCount = 3;
 const windowsCount = 4;
 /** Warm-up time, which keeps JIT compilation and cold caches out of the round-trip times. */
 const warmupMs = 1_000;
-const [steadyValue, ingestValue] = [new Uint8Array(steady.valueSize).fill(7), new Uint8Array(ingest.recordSize).fill(7)];
+const steadyValue = new Uint8Array(steady.valueSize).fill(7);
+const ingestValue = new Uint8Array(ingest.recordSize).fill(7);
 
 function makeBatch(): BatchWriter {
   const batch = new BatchWriter();
@@ -51,7 +52,8 @@ export function measureClient(budgetMs: number): Promise<number> {
 
 function bestWindow(url: string, windowMs: number): Promise<number> {
   const periods: number[] = [];
-  let [windowStart, count] = [performance.now(), 0];
+  let windowStart = performance.now();
+  let count = 0;
   return new Promise((resolve, reject) => {
     const transport: Transport = dial(url, {
       onOpen: () => {
@@ -62,7 +64,8 @@ function bestWindow(url: string, windowMs: number): Promise<number> {
         const elapsedMs = performance.now() - windowStart;
         if (elapsedMs >= windowMs) {
           periods.push((elapsedMs * 1000) / count);
-          [windowStart, count] = [performance.now(), 0];
+          windowStart = performance.now();
+          count = 0;
         }
         if (periods.length < windowsCount) return transport.send(makeBatch().finish());
         transport.close(1000, '');
@@ -84,7 +87,8 @@ export function measureEcho(budgetMs: number): Promise<number[]> {
     const latencies: number[] = [];
     const begin = performance.now();
     const sendRequest = async () => {
-      const [sentAt, batch] = [performance.now(), new BatchWriter()];
+      const sentAt = performance.now();
+      const batch = new BatchWriter();
       batch.append(Date.now(), null, steadyValue, []);
       transport.send(batch.finish());
       await new Promise<void>((resolve) => pendingResponses.push(resolve));

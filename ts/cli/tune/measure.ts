@@ -318,7 +318,8 @@ export class MachineProbe {
     for (const name of ['snappy', 'lz4', 'zstd', 'gzip'] as const) {
       this.#onProgress(`compression, ${name}`);
       const codec = await codecLoaders[name]();
-      let [count, compressedSize] = [0, 0];
+      let count = 0;
+      let compressedSize = 0;
       const startedAt = performance.now();
       do {
         compressedSize = (await codec.compress(text)).length;

@@ -1,4 +1,5 @@
-// Measures what other programs use while this one measures: the host's counters, minus those of this process and its ended children.
+// Measures what other programs use while this one measures: the host's counters, minus those of this process and its ended
+// children.
 //
 // The kernel also works for this process, in threads and filesystem journals that are not charged to it. So only CPU time in user
 // mode counts, and a share of this process's own I/O is allowed for the filesystem.
@@ -12,7 +13,9 @@ export interface OtherLoad {
   readonly diskRate: number;
 }
 
-const [ticksPerSecond, sectorSize, filesystemShare] = [100, 512, 0.05];
+const ticksPerSecond = 100;
+const sectorSize = 512;
+const filesystemShare = 0.05;
 /** The most that a host uses while it still counts as idle. */
 const idle: OtherLoad = { cores: 0.25, diskRate: 2 };
 

@@ -53,7 +53,8 @@ function predictSteady(measurements: Measurements): Prediction {
   // Background load stretches the node's own processing time.
   const processingMs =
     (singleRecordCost * clientBatchUs * measurements.topology.cores.length) / availableCores(measurements) / 1000;
-  const [p50Ms, p99Ms] = [quantileOf(sums, 0.5) + processingMs, quantileOf(sums, 0.99) + processingMs];
+  const p50Ms = quantileOf(sums, 0.5) + processingMs;
+  const p99Ms = quantileOf(sums, 0.99) + processingMs;
   return { workload: 'steady', rate: steady.ratePerSecond, p50Ms, p99Ms, limit: 'target rate' };
 }
 

@@ -50,11 +50,14 @@ function numaNodes(folder: string, allowed: readonly number[]): Topology['numaNo
 
 function deviceOf(directory: string): string {
   const { dev } = statSync(directory);
-  const [major, minor] = [Math.floor(dev / 256) % 4096, (dev % 256) + Math.floor(dev / 2 ** 20) * 256];
+  const major = Math.floor(dev / 256) % 4096;
+  const minor = (dev % 256) + Math.floor(dev / 2 ** 20) * 256;
   return `${major}:${minor}`;
 }
 
-/** The name of the whole disk that holds the directory, such as nvme0n1. A filesystem without one is named by its device number. */
+/**
+ * The name of the whole disk that holds the directory, such as nvme0n1. A filesystem without one is named by its device number.
+ */
 export function diskOf(directory: string): string {
   const link = join('/sys/dev/block', deviceOf(directory));
   if (!existsSync(link)) return `device ${basename(link)}`;

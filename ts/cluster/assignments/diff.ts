@@ -73,7 +73,8 @@ export function hostedPartition(image: Image, topic: TopicImage, partition: numb
 type LogSettings = Pick<HostedPartition, 'settings' | 'compaction' | 'tiering' | 'keyIndex'>;
 
 function logSettingsOf({ topicDefaults }: Image, topic: TopicImage): LogSettings {
-  const [{ settings, configs }, keyIndex] = [topic, keyIndexOf(topic)];
+  const { settings, configs } = topic;
+  const keyIndex = keyIndexOf(topic);
   const compaction = compactionOf(configs, topicDefaults);
   const tiering = tieringOf(configs, topicDefaults);
   return { settings, ...(compaction && { compaction }), ...(tiering && { tiering }), ...(keyIndex && { keyIndex }) };
@@ -108,8 +109,10 @@ class AssignmentBuilder {
   }
 
   diff(topicId: TopicId, oldImage: Image | undefined, image: Image): void {
-    const [before, after] = [oldImage?.topics.get(topicId), image.topics.get(topicId)];
-    const [old, wanted] = [oldImage && before && logSettingsOf(oldImage, before), after && logSettingsOf(image, after)];
+    const before = oldImage?.topics.get(topicId);
+    const after = image.topics.get(topicId);
+    const old = oldImage && before && logSettingsOf(oldImage, before);
+    const wanted = after && logSettingsOf(image, after);
     const isReconfigured = old !== undefined && wanted !== undefined && !areSame(old, wanted);
     const count = Math.max(before?.partitions.length ?? 0, after?.partitions.length ?? 0);
     for (let partition = 0; partition < count; partition++) {

@@ -31,7 +31,8 @@ export function localShards(layout: NodeLayout, topicId: TopicId): LocalShards {
   const shardOf = shardsOfTopic(topicId);
   const locations = layout.locations?.get(topicId);
   const current = (partition: number, state: PartitionImage | undefined) => {
-    const [location, drive] = [locations?.get(partition), state?.drives?.[layout.nodeId]?.drive];
+    const location = locations?.get(partition);
+    const drive = state?.drives?.[layout.nodeId]?.drive;
     const isValid = location !== undefined && (location.isMoving || drive === undefined || location.drive === drive);
     return isValid ? location.shard : homeShard(shardOf, partition, shardsOfDrive(layout, drive));
   };

@@ -20,7 +20,8 @@ export function roleChanges(before: Image, after: Image, touched: Iterable<Topic
     const previous = before.topics.get(topicId);
     const min = minInSyncReplicasOf(topic.configs, after.topicDefaults);
     const hasNewMin = min !== minInSyncReplicasOf(previous?.configs ?? {}, before.topicDefaults);
-    const [shardOf, local] = [shardsOfTopic(topicId), localShards(layout, topicId)];
+    const shardOf = shardsOfTopic(topicId);
+    const local = localShards(layout, topicId);
     for (const [partition, state] of topic.partitions.entries()) {
       const { leader, leaderEpoch, partitionEpoch, replicas, isr, elr, lastKnownElr, uncleanEpoch } = state;
       const isRemoved = !replicas.includes(nodeId);

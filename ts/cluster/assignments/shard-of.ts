@@ -20,7 +20,9 @@ export function shardsOfTopic(topicId: TopicId): TopicShards {
   };
 }
 
-/** The shard that the metadata gives a node's replica. A move to a shard that the replica's drive no longer has does not count. */
+/**
+ * The shard that the metadata gives a node's replica. A move to a shard that the replica's drive no longer has does not count.
+ */
 export function replicaShard(
   defaultShard: TopicShards,
   partition: number,
@@ -33,7 +35,10 @@ export function replicaShard(
   return moved >= range.first && moved < range.first + range.count ? moved : homeShard(defaultShard, partition, range);
 }
 
-/** The shard on which a drive with these shards recovers and creates the partition. For a drive without any, no shard has that number. */
+/**
+ * The shard on which a drive with these shards recovers and creates the partition. For a drive without any, no shard has that
+ * number.
+ */
 export function homeShard(defaultShard: TopicShards, partition: number, { first, count }: ShardRange): number {
   return count === 0 ? first : first + defaultShard(partition, count);
 }

@@ -36,7 +36,8 @@ export function linkThrottles(image: Image, layout: NodeLayout): readonly (reado
   const copies = [...image.topics.values()]
     .flatMap(copiesOf)
     .filter(({ follower }) => image.nodes.get(follower)?.state === 'active');
-  const [sendShare, receiveShare] = [sharesOf(image, copies, 'leader'), sharesOf(image, copies, 'follower')];
+  const sendShare = sharesOf(image, copies, 'leader');
+  const receiveShare = sharesOf(image, copies, 'follower');
   const shards = Array.from(
     { length: layout.shardsCount },
     () => new Map<string, LinkThrottle & { partitions: PartitionName[] }>(),
@@ -68,7 +69,8 @@ function sharesOf({ nodeConfigs }: Image, copies: readonly Copy[], side: Side): 
 function copiesOf(topic: TopicImage): readonly Copy[] {
   const known = copiesByTopic.get(topic);
   if (known !== undefined) return known;
-  const [listsLeader, listsFollower] = [listedReplicas(topic, 'leader'), listedReplicas(topic, 'follower')];
+  const listsLeader = listedReplicas(topic, 'leader');
+  const listsFollower = listedReplicas(topic, 'follower');
   const copies: Copy[] = [];
   for (const [partition, state] of topic.partitions.entries()) {
     const { leader, replicas, isr, reassignment } = state;

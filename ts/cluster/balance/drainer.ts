@@ -41,7 +41,8 @@ export class Drainer {
     const image = this.#ports.image();
     if (!isController() || image.nodes !== this.#plannedNodes) {
       if (this.#plannedNodes !== undefined) this.#ticksLeft = 0;
-      [this.#queue, this.#plannedNodes] = [undefined, undefined];
+      this.#queue = undefined;
+      this.#plannedNodes = undefined;
     }
     if (!isController() || this.#isBusy || --this.#ticksLeft > 0 || leavingNodes(image).length === 0) return;
     this.#ticksLeft = stepIntervalTicks;

@@ -1,4 +1,5 @@
-// Describes the nodes' drives, and plans the moves that even them out. Both are pure functions of the metadata and the usage reports.
+// Describes the nodes' drives, and plans the moves that even them out. Both are pure functions of the metadata and the usage
+// reports.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { DriveDescription, PlannedDriveMove } from '@millrace/protocol/admin/generated/api';
@@ -20,7 +21,9 @@ import type { DriveUsage, UsageReport, UsageReports } from './usage-collector.js
 
 const sortedNodes = ({ nodes }: Image) => [...nodes.values()].sort((a, b) => a.nodeId - b.nodeId);
 
-/** A removed drive is listed for as long as it holds a replica. The metadata does not list the drive of a node that has only one. */
+/**
+ * A removed drive is listed for as long as it holds a replica. The metadata does not list the drive of a node that has only one.
+ */
 export function describeDrives(image: Image, reports: UsageReports): readonly DriveDescription[] {
   return sortedNodes(image).flatMap((node) => {
     const { nodeId, shardsCount } = node;
@@ -116,7 +119,8 @@ function loadsOf({ topics }: Image, { nodeId, drives = [] }: NodeImage, report: 
   const sizes = new Map(Object.entries(report.sizes).map(([topicId, pairs]) => [topicId, new Map(pairs)]));
   for (const { topicId, topic, partition, state } of replicasOfNode(topics.values(), nodeId)) {
     const { drive = -1, target } = state.drives?.[nodeId] ?? {};
-    const [load, size] = [loads.get(target ?? drive), sizes.get(topicId)?.get(partition) ?? 0];
+    const load = loads.get(target ?? drive);
+    const size = sizes.get(topicId)?.get(partition) ?? 0;
     if (load === undefined) continue;
     load.size += size;
     load.count += 1;

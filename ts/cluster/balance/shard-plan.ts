@@ -20,7 +20,8 @@ export function planShardMoves(image: Image): readonly ShardMove[] {
   const moves: ShardMove[] = [];
   for (const { nodeId, shards } of shardsByDrive(image)) {
     while (moves.length < shardMovesMax) {
-      const [from, to] = [cheapest(shards, [({ count }) => -count]), cheapest(shards, [({ count }) => count])];
+      const from = cheapest(shards, [({ count }) => -count]);
+      const to = cheapest(shards, [({ count }) => count]);
       if (from.count - to.count <= 1) break;
       // The topic that is most concentrated on the full shard goes first, which also spreads each topic's traffic.
       const surplusOf = (topic: string) => (from.partitions.get(topic)?.length ?? 0) - (to.partitions.get(topic)?.length ?? 0);

@@ -132,7 +132,9 @@ function decideCreateTopic(
   });
 }
 
-/** These override every default of the cluster that could lose a service's state. ts/services/state-topic.ts relies on both times. */
+/**
+ * These override every default of the cluster that could lose a service's state. ts/services/state-topic.ts relies on both times.
+ */
 const configs = {
   'cleanup.policy': 'compact',
   'min.compaction.lag.ms': '60000',

@@ -1,5 +1,5 @@
-// Decides which drive holds each replica on a node that has several (docs/internals/drives.md). The controller applies these rules
-// after every command, so no other command needs to know about drives:
+// Decides which drive holds each replica on a node that has several (docs/internals/drives.md). The controller applies these
+// rules after every command, so no other command needs to know about drives:
 //
 //   1. A new replica gets the drive with the fewest replicas per free byte.
 //   2. A replica on a working drive that is being drained gets a target, to which its node copies it.

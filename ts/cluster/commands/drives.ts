@@ -135,8 +135,8 @@ function drainDrive(image: Image, { nodeId, path, isDraining }: TypeOf<typeof dr
 }
 
 /**
- * Gives up the replicas on the offline drives at this path, even those that hold the only copy of their records. A partition without
- * another replica starts again, empty. Returns the number of replicas.
+ * Gives up the replicas on the offline drives at this path, even those that hold the only copy of their records. A partition
+ * without another replica starts again, empty. Returns the number of replicas.
  */
 function abandonDrive(image: Image, { nodeId, path }: TypeOf<typeof abandonRequest>): Decision<number> {
   const found = findDrive(image, nodeId, path);
@@ -166,7 +166,8 @@ function abandonDrive(image: Image, { nodeId, path }: TypeOf<typeof abandonReque
 function moveToDrives(image: Image, { moves }: { readonly moves: readonly DriveMove[] }): Decision<undefined> {
   const changes = new DriveChanges(image);
   for (const { topic: name, partition, nodeId, path } of moves) {
-    const [topic, found] = [topicOfName(image, name), findDrive(image, nodeId, path)];
+    const topic = topicOfName(image, name);
+    const found = findDrive(image, nodeId, path);
     if (!topic.ok) return topic;
     if (!found.ok) return found;
     const { node, drive } = found.value;

@@ -30,7 +30,8 @@ export function moveToShards(image: Image, { moves }: { readonly moves: readonly
     const topic = clientTopicOfName(image, move.topic);
     if (!topic.ok) return topic;
     const { topicId, partitions } = topic.value;
-    const [state, node] = [partitions[partition], image.nodes.get(nodeId)];
+    const state = partitions[partition];
+    const node = image.nodes.get(nodeId);
     const name = `${move.topic}-${partition}`;
     const refuse = (why: string) =>
       failed({
@@ -40,7 +41,9 @@ export function moveToShards(image: Image, { moves }: { readonly moves: readonly
     if (state === undefined) return refuse('the topic has no such partition');
     if (node === undefined || !state.replicas.includes(nodeId)) return refuse(`its replicas are on nodes [${state.replicas}]`);
     const range = shardsOfDrive(node, state.drives?.[nodeId]?.drive);
-    const [first, last, owner] = [range.first, range.first + range.count - 1, node.drives ? "the replica's drive" : 'the node'];
+    const first = range.first;
+    const last = range.first + range.count - 1;
+    const owner = node.drives ? "the replica's drive" : 'the node';
     if (shard < first || shard > last)
       return refuse(last < first ? `${owner} is offline` : `${owner} has shards ${first} to ${last}`);
     const { [nodeId]: previous, ...others } = moved.get(name)?.shards ?? state.shards ?? {};

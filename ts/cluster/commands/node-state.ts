@@ -78,7 +78,8 @@ export function setFailingLinks(image: Image, byNode: ReadonlyMap<number, readon
   const records: MetadataRecord[] = [];
   let hasRecovered = false;
   for (const [nodeId, node] of image.nodes) {
-    const [before = [], failingLinks = []] = [node.failingLinks, byNode.get(nodeId)];
+    const before = node.failingLinks ?? [];
+    const failingLinks = byNode.get(nodeId) ?? [];
     if (JSON.stringify(before) === JSON.stringify(failingLinks)) continue;
     hasRecovered ||= failingLinks.length < before.length;
     nodes.set(nodeId, { ...node, failingLinks });
@@ -89,7 +90,9 @@ export function setFailingLinks(image: Image, byNode: ReadonlyMap<number, readon
   return ok({ records: [...records, ...changes.records], response: hasRecovered });
 }
 
-/** Takes a running node's replicas out of service, because their shard or their files have failed. Repeating it changes nothing. */
+/**
+ * Takes a running node's replicas out of service, because their shard or their files have failed. Repeating it changes nothing.
+ */
 export function failReplicas(image: Image, request: TypeOf<typeof failedReplicas>): Decision<undefined> {
   const { nodeId, isDataLost } = request;
   const changes = new PartitionChanges(image);

@@ -179,7 +179,10 @@ export class PartitionDraft {
     this.#next.uncleanEpoch = this.#next.leaderEpoch;
   }
 
-  /** Elects a replica that may lack committed records: one of `longest` if the logs were compared. Returns false if none is available. */
+  /**
+   * Elects a replica that may lack committed records: one of `longest` if the logs were compared. Returns false if none is
+   * available.
+   */
   electUnclean(longest: readonly number[] = [], absent: readonly number[] = []): boolean {
     const next = this.#next;
     const intact = next.replicas.filter((nodeId) => !next.emptied.includes(nodeId));

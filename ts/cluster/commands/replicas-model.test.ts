@@ -128,7 +128,9 @@ class Model {
     this.#advance(leader);
   }
 
-  /** The high watermark covers the committed ISR and proposed additions, and stops below the minimum ISR or with other candidates. */
+  /**
+   * The high watermark covers the committed ISR and proposed additions, and stops below the minimum ISR or with other candidates.
+   */
   #advance(nodeId: number): void {
     const view = this.#viewOf(nodeId);
     const { leader, leaderEpoch, isr, elr, lastKnownElr } = stateIn(view);

@@ -76,7 +76,9 @@ export function mergeStaticSettings(image: Image, nodeId: number, settings: Sett
     // One config can have several settings, in different units. They change together.
     const ofConfig = (values: SettingValues) =>
       Object.fromEntries(Object.entries(values).filter(([name]) => configOf(name) === key));
-    const [before, now, current] = [ofConfig(previous), ofConfig(settings), ofConfig(merged)];
+    const before = ofConfig(previous);
+    const now = ofConfig(settings);
+    const current = ofConfig(merged);
     if (areSameValues(before, now) || (isEmpty(now) && !areSameValues(before, current))) continue;
     for (const name of Object.keys(current)) delete merged[name];
     Object.assign(

@@ -319,7 +319,8 @@ export class Controller {
         };
       });
     members.sort((a, b) => a.nodeId - b.nodeId);
-    const [voters, elections] = [voterStatus(this.#quorumState), this.#ports.pendingElections()];
+    const voters = voterStatus(this.#quorumState);
+    const elections = this.#ports.pendingElections();
     return { controllerId: nodeOf(ownMember), quorumEpoch, commitIndex, members, voters, elections };
   }
 }

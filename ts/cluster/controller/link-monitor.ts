@@ -24,8 +24,8 @@ export interface LinkMonitorPorts {
 }
 
 /**
- * On the controller, asks every node which others it reaches, three times per session timeout. It records the failing links in the
- * metadata, where the partition rules keep leaders away from them (decision 0177).
+ * On the controller, asks every node which others it reaches, three times per session timeout. It records the failing links in
+ * the metadata, where the partition rules keep leaders away from them (decision 0177).
  */
 export class LinkMonitor {
   readonly #ports: LinkMonitorPorts;
@@ -42,7 +42,8 @@ export class LinkMonitor {
   tick(): void {
     const { replica, links } = this.#ports;
     if (!replica.raft.isActiveLeader || !hasFeature(replica.image, 'avoiding failing links')) {
-      [this.#history, this.#round] = [undefined, undefined];
+      this.#history = undefined;
+      this.#round = undefined;
     } else if (links.ticks % Math.ceil(links.silentTicksMax / 3) === 0) {
       this.#endRound();
       const round = new Map([[nodeOf(replica.raft.state.member), links.report]]);
@@ -53,7 +54,8 @@ export class LinkMonitor {
 
   #endRound(): void {
     const { replica, controller, onRecovered } = this.#ports;
-    const [round, nodes] = [this.#round, [...replica.image.nodes.values()]];
+    const round = this.#round;
+    const nodes = [...replica.image.nodes.values()];
     if (round === undefined) return;
     this.#round = undefined;
     this.#history ??= new LinkHistory(nodes);
@@ -85,8 +87,8 @@ export class LinkMonitor {
 }
 
 /**
- * The controller fences the nodes that it has no link to, whichever end dialled. The voter that is linked to the most nodes should
- * therefore have that role, and among those, the one whose own connections work best.
+ * The controller fences the nodes that it has no link to, whichever end dialled. The voter that is linked to the most nodes
+ * should therefore have that role, and among those, the one whose own connections work best.
  */
 export function betterController(
   controller: number,

@@ -29,7 +29,9 @@ export interface MinimumReplication {
   readonly setting: string;
 }
 
-/** With two replicas and min.insync.replicas=2, either node's failure would stop writes, so one replica grows straight to three. */
+/**
+ * With two replicas and min.insync.replicas=2, either node's failure would stop writes, so one replica grows straight to three.
+ */
 const replicationFactorDefault = 3;
 
 type Settings = Readonly<Record<'offsetsTopic' | 'transactionsTopic' | 'auditTopic', Pick<NewTopic, 'replicationFactor'>>>;

@@ -43,7 +43,8 @@ export function withPlacement(
     const kept = Object.entries(byNode).filter(([nodeId]) => state.replicas.includes(Number(nodeId)));
     return kept.length === 0 ? undefined : Object.fromEntries(kept);
   };
-  const [shards, drives] = [ofReplicas(given.shards), ofReplicas(given.drives)];
+  const shards = ofReplicas(given.shards);
+  const drives = ofReplicas(given.drives);
   return { ...state, ...(shards && { shards }), ...(drives && { drives }) };
 }
 

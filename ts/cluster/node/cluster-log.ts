@@ -85,7 +85,8 @@ export class ClusterLog {
   }
 
   #logNodeChanges({ before, after }: Delta): void {
-    const [known, problems] = [new Set(linkProblems(before.nodes.values())), linkProblems(after.nodes.values())];
+    const known = new Set(linkProblems(before.nodes.values()));
+    const problems = linkProblems(after.nodes.values());
     for (const text of problems) if (!known.has(text)) this.#events.onLog({ level: 'warn', fields: {}, text });
     if (known.size > 0 && problems.length === 0)
       this.#events.onLog({ level: 'info', fields: {}, text: 'no link between running nodes is failing any more' });

@@ -7,8 +7,9 @@
 //   2. The time that this node found earlier, advanced by the monotonic clock.
 //   3. The time that another node found earlier.
 //
-// Otherwise the time is not confirmed: the node stamps with its own clock and expires nothing. A cluster of one node has no clock to
-// compare with, and trusts its own. All times here are offsets from the monotonic clock, so a jump of a system clock changes none of them.
+// Otherwise the time is not confirmed: the node stamps with its own clock and expires nothing. A cluster of one node has no clock
+// to compare with, and trusts its own. All times here are offsets from the monotonic clock, so a jump of a system clock changes
+// none of them.
 
 import type { Clock } from '@millrace/common/clock';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';

@@ -58,7 +58,8 @@ export class FailedReplicas {
     const isHealthy = this.#shards.size + this.#partitions.size === 0 && drives.every(({ state }) => state === 'online');
     if (image === this.#reportedImage || (isHealthy && !this.#isDiskFull)) return [];
     this.#reportedImage = image;
-    const [lost, intact]: [PartitionName[], PartitionName[]] = [[], []];
+    const lost: PartitionName[] = [];
+    const intact: PartitionName[] = [];
     for (const topic of image.topics.values()) {
       const { topicId, partitions } = topic;
       const shardOf = shardsOfTopic(topicId);

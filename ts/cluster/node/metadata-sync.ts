@@ -1,7 +1,8 @@
 // Brings this node's metadata up to date on demand, like a linearizable read in Raft (ReadIndex).
 //
 // Knowing a controller proves little. A node that was cut off hears from the controller before it has the entries that it missed,
-// and a frozen one has not yet noticed any loss. The controller itself may have been replaced. A sync therefore takes three steps:
+// and a frozen one has not yet noticed any loss. The controller itself may have been replaced. A sync therefore takes three
+// steps:
 //   1. It asks the controller for its quorum epoch and its applied index.
 //   2. It waits until this node has applied that index.
 //   3. It asks the voters for their epochs. A later controller needs a majority of them, so if a majority knows no later epoch,
@@ -45,10 +46,13 @@ async function syncMetadata(ports: Ports): Promise<Result<undefined, Failure>> {
   return (await isLatestEpoch(ports, result.value.quorumEpoch)) ? ok(undefined) : failed({ error: 'no-controller' });
 }
 
-/** Whether a majority of the voters knows no later epoch. A voter of an earlier release sends no epoch, and counts as agreeing. */
+/**
+ * Whether a majority of the voters knows no later epoch. A voter of an earlier release sends no epoch, and counts as agreeing.
+ */
 function isLatestEpoch({ replica: { raft }, links, clock }: Ports, quorumEpoch: number): Promise<boolean> {
   const voters = raft.members.filter(({ isVoter }) => isVoter);
-  let [agreeingCount, respondedCount] = [0, 0];
+  let agreeingCount = 0;
+  let respondedCount = 0;
   const isMajority = () => agreeingCount > voters.length / 2;
   return new Promise((resolve) => {
     const finish = withDeadline(clock, votersWaitMs, () => resolve(isMajority()));

@@ -43,7 +43,10 @@ export class Publications {
     });
   }
 
-  /** Calls back once the entry at `index` is applied. The gateways have then been sent its changes of leaders, whatever the shards do. */
+  /**
+   * Calls back once the entry at `index` is applied. The gateways have then been sent its changes of leaders, whatever the shards
+   * do.
+   */
   waitUntilApplied(index: number, done: Waiter['done']): void {
     this.#waiters.push({ index, done, ticks: 0 });
     this.review();

@@ -182,8 +182,10 @@ function blockedPartitions(
   { nodeIds, running, staying }: NodeSets,
 ): Pick<StopCheck, 'partitions' | 'partitionsCount' | 'tooFewReplicasCount'> {
   const ignored = new Set(ignoredTopics);
-  const [permanent, temporary]: [StopCheck['partitions'][number][], StopCheck['partitions'][number][]] = [[], []];
-  let [partitionsCount, tooFewReplicasCount] = [0, 0];
+  const permanent: StopCheck['partitions'][number][] = [];
+  const temporary: StopCheck['partitions'][number][] = [];
+  let partitionsCount = 0;
+  let tooFewReplicasCount = 0;
   for (const { name: topic, configs, partitions } of topics.values()) {
     if (ignored.has(topic)) continue;
     const minInSyncReplicas = minInSyncReplicasOf(configs, topicDefaults);

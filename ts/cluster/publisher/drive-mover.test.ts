@@ -13,7 +13,9 @@ import { DriveMover } from './drive-mover.js';
 const drivesIn = (...states: readonly DriveState[]) =>
   states.map((state, index) => ({ id: index + 1, path: `/${index + 1}`, state, shardsCount: 1, totalSize: 300, freeSize: 100 }));
 
-/** Starts moving a replica from drive 1 to drive 2, and pauses the move once drive 2 has opened the copy. `resume` continues it. */
+/**
+ * Starts moving a replica from drive 1 to drive 2, and pauses the move once drive 2 has opened the copy. `resume` continues it.
+ */
 async function pausedMove(failure?: { readonly step: HandoverCall['step']; readonly error: 'storage-failed' | 'internal' }) {
   const cluster = new TestCluster(3, () => ({ drives: drivesIn('online', 'online'), shardsCount: 2 }));
   const name = { topicId: cluster.create('t', { assignments: [[2, 3, 1]] }), partition: 0 };

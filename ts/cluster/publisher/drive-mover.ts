@@ -25,7 +25,9 @@ export interface ReplicaCopy {
   copyRest(): Promise<void>;
   /** Makes recovery keep the copy. Call it once a checkpoint lists it. */
   keep(): Promise<void>;
-  /** Deletes the copy from the target drive, even after `copyRest` has installed it. Call it only if no shard has opened the copy. */
+  /**
+   * Deletes the copy from the target drive, even after `copyRest` has installed it. Call it only if no shard has opened the copy.
+   */
   withdraw(): Promise<void>;
   /** Stops copying, and deletes the copy unless `copyRest` has completed it. */
   cancel(): void;
@@ -46,7 +48,9 @@ export interface DriveMoverPorts extends DriveMoverEvents {
   image(): Image;
   /** Step 1 has ended, and `ready` names the replica. */
   onReady(): void;
-  /** Deletes a replica from a shard, including its leader or follower state. Resolves after the deletion, or when the node stops. */
+  /**
+   * Deletes a replica from a shard, including its leader or follower state. Resolves after the deletion, or when the node stops.
+   */
   remove(shard: number, name: PartitionName): Promise<void>;
 }
 
@@ -134,7 +138,8 @@ export class DriveMover {
       this.#fail(move, released.error.message ?? released.error.error);
       return { shard };
     }
-    const [home, target] = [this.#homeShard(name, move.from), this.#homeShard(name, move.to)];
+    const home = this.#homeShard(name, move.from);
+    const target = this.#homeShard(name, move.to);
     const copied = await untilAborted(move.abandon, this.#adoptCopy(move, target, hosted));
     if (typeof copied === 'string') move.copy.cancel();
     const original = await this.#adopt(home, hosted, shard);
@@ -160,7 +165,8 @@ export class DriveMover {
       const { drive: from, target: to } = this.#stateOf(name)?.drives?.[layout.nodeId] ?? {};
       if (from === undefined || to === undefined || [from, to].some((drive) => shardsOfDrive(layout, drive).count === 0))
         continue;
-      const [abort, abandon] = [new AbortController(), new AbortController()];
+      const abort = new AbortController();
+      const abandon = new AbortController();
       this.#move = { ...name, from, to, copy: copyReplica(name, from, to), abort, abandon, isReady: false };
       void this.#prepare(this.#move);
     }
@@ -185,7 +191,8 @@ export class DriveMover {
       result = await this.#adopt(shard, hosted, shard, copy.source);
       if ('failure' in result) throw new Error(result.failure.message);
     } catch (error) {
-      // An offline shard's journal may refer to the copy's files, and recovery would fail without them. Recovery deletes them later.
+      // An offline shard's journal may refer to the copy's files, and recovery would fail without them. Recovery deletes them
+      // later.
       const mayBeAdopted = result !== undefined && 'failure' in result && result.failure.error === 'storage-failed';
       // A replica that is later created in the same directory would inherit the marker, and the next start would delete it.
       if (!mayBeAdopted) await copy.withdraw();
@@ -261,7 +268,10 @@ export class DriveMover {
     });
   }
 
-  /** Whether the source drive is offline and the target healthy, so that the controller may create a new, empty replica on the target. */
+  /**
+   * Whether the source drive is offline and the target healthy, so that the controller may create a new, empty replica on the
+   * target.
+   */
   #mayRestartOnTarget({ from, to }: Move): boolean {
     const drives = this.#ports.image().nodes.get(this.#ports.layout.nodeId)?.drives ?? [];
     return (

@@ -313,10 +313,8 @@ export class MetadataPublisher {
     const header = roleUpdateHeader(this.#image, this.#layout.nodeId);
     for (const role of this.#heldRemovals.splice(0))
       this.#events.onRoles({ shard: this.shardOf(role), ...header, roles: [role] });
-    const [arrived, topicIds] = [
-      new Map(arrivals.map((each) => [partitionIdKey(each), each.shard])),
-      new Set(arrivals.map(({ topicId }) => topicId)),
-    ];
+    const arrived = new Map(arrivals.map((each) => [partitionIdKey(each), each.shard]));
+    const topicIds = new Set(arrivals.map(({ topicId }) => topicId));
     for (const update of roleChanges(emptyImage, this.#image, topicIds, this.#layout))
       this.#events.onRoles({ ...update, roles: update.roles.filter((role) => arrived.has(partitionIdKey(role))) });
     for (const { result, shard } of arrivals) if (result !== undefined) this.#view.record(result, shard);

@@ -69,8 +69,8 @@ export class ShardMover {
   }
 
   /**
-   * Call it before the first assignment. If a replica is missing from the drive that the metadata names, but another drive has it,
-   * the files count. Otherwise the node would delete them and create an empty replica.
+   * Call it before the first assignment. If a replica is missing from the drive that the metadata names, but another drive has
+   * it, the files count. Otherwise the node would delete them and create an empty replica.
    */
   setRecovered(replicas: readonly RecoveredReplica[]): void {
     const driveOf = (name: PartitionName) => this.#driveOf(name);
@@ -127,7 +127,8 @@ export class ShardMover {
     const { current, wanted } = localShards(this.layout, topicId);
     const moves: Move[] = [];
     topic?.partitions.forEach((state, partition) => {
-      const [from, to] = [current(partition, state), wanted(partition, state)];
+      const from = current(partition, state);
+      const to = wanted(partition, state);
       if (from === to || !state.replicas.includes(this.layout.nodeId)) return;
       const kind = this.#driveOfShard(from) === this.#driveOfShard(to) ? 'shard' : 'found';
       moves.push({ topicId, partition, topic, from, to, kind });

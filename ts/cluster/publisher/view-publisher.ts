@@ -49,7 +49,8 @@ export class ViewPublisher {
     const { topicId, name, configs } = topic;
     const { nodeId } = this.#layout;
     const results = this.#results.get(topicId);
-    const [local, shardOf] = [localShards(this.#layout, topicId), shardsOfTopic(topicId)];
+    const local = localShards(this.#layout, topicId);
+    const shardOf = shardsOfTopic(topicId);
     const partitions = topic.partitions.map((state, partition): PartitionRoute => {
       const { leader, leaderEpoch, replicas, isr, elr, reassignment } = state;
       const shard = local.current(partition, state);

@@ -33,7 +33,10 @@ export interface BootstrapPorts {
   onFatal(reason: ExitReason, message: string): void;
 }
 
-/** The previous run of a node looks alive for up to a session after its host lost power, so a duplicate ID must persist 2 s longer. */
+/**
+ * The previous run of a node looks alive for up to a session after its host lost power, so a duplicate ID must persist 2 s
+ * longer.
+ */
 const duplicateExtraTicks = 20;
 /** A cluster whose voters were all wiped dials their addresses every 250 ms. They wait for that before they found another. */
 const foundingTicksMin = 4;
@@ -91,7 +94,9 @@ export class Bootstrap {
       : { own, image: this.#ports.replica.image, members: this.#raft.members };
   }
 
-  /** A survivor has the old cluster's log until the new one's snapshot arrives. Its member IDs mean nothing in the new cluster. */
+  /**
+   * A survivor has the old cluster's log until the new one's snapshot arrives. Its member IDs mean nothing in the new cluster.
+   */
   get #hasFormerLog(): boolean {
     return this.#successorId !== undefined && this.#successorId !== this.#ports.replica.image.clusterId;
   }

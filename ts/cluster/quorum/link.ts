@@ -5,8 +5,9 @@
 //   request    2 · JSON { id, name, body }
 //   response   3 · JSON { id, body }
 //
-// A path that drops only large packets, as with a wrong MTU, carries heartbeats but no records. Padded pings make it fail like a cut one.
-// Each end opens with such a ping, and sends nothing else until it has the other's. A second frame therefore proves both directions.
+// A path that drops only large packets, as with a wrong MTU, carries heartbeats but no records. Padded pings make it fail like a
+// cut one. Each end opens with such a ping, and sends nothing else until it has the other's. A second frame therefore proves both
+// directions.
 
 import { PendingRequests } from '../../rpc/pending-requests.js';
 import { anything, type CallSchemas, count, matches, object, parseJson } from '../../rpc/schema.js';
@@ -115,7 +116,8 @@ export class ControlLink {
     this.#held = undefined;
     this.#isProven = held === undefined;
     for (const parts of held ?? []) this.#channel.send(...parts);
-    const [kind, rest] = [frame[0], frame.subarray(1)];
+    const kind = frame[0];
+    const rest = frame.subarray(1);
     if (kind === frameKinds.raft) this.#events.onRaftMessage(this, rest);
     else if (kind !== frameKinds.ping && !this.#receiveJson(kind, rest)) this.close('it sent a malformed frame');
   }

@@ -77,7 +77,9 @@ export class QuorumRecovery {
     this.#request = request;
   }
 
-  /** Whether recovery has been requested, and this node is still in the old cluster. Registering shows that the quorum is alive. */
+  /**
+   * Whether recovery has been requested, and this node is still in the old cluster. Registering shows that the quorum is alive.
+   */
   get isPending(): boolean {
     const request = this.#request;
     return request !== undefined && this.#mayServe(request) && request.clusterId === this.#ports.replica.image.clusterId;

@@ -37,7 +37,8 @@ export function nextVoterChange(state: QuorumState): MemberChange | undefined {
   const requested = nextMemberChange(state.members, state.commitIndex, quorumOf, true);
   if (requested !== undefined) return requested;
   if (voterChoice !== undefined) return changeTowards(state, targetVoters(state, voterChoice));
-  const [promoted, demoted] = [promotion(state), demotion(state)];
+  const promoted = promotion(state);
+  const demoted = demotion(state);
   // A voter that is down goes first. Beside it, the replacement would be one more node without which nothing commits.
   const down = state.members.find((each) => each.isVoter && !stayingVoters(state).includes(each) && !isRunning(state, each));
   if (promoted !== undefined && down !== undefined && isDispensable(state, down)) return { kind: 'demote', member: down.member };

@@ -1,5 +1,5 @@
-// A voter that starts waits for the absent voters, because its disk may have forgotten an entry that only they have (decision 0127).
-// A voter that kept running can often rule that out, and so end the wait (decision 0177).
+// A voter that starts waits for the absent voters, because its disk may have forgotten an entry that only they have (decision
+// 0127). A voter that kept running can often rule that out, and so end the wait (decision 0177).
 
 import type { Clock } from '@millrace/common/clock';
 import { boolean, count, object, optional, type TypeOf } from '../../rpc/schema.js';
@@ -11,7 +11,10 @@ import type { RunIdentity } from './run-identity.js';
 
 const witnessRequest = object({
   hasStoppedCleanly: boolean,
-  /** How long the new run has held the node's ports. It answers no handshake during recovery, but no other run fits into that time. */
+  /**
+   * How long the new run has held the node's ports. It answers no handshake during recovery, but no other run fits into that
+   * time.
+   */
   ageMs: optional(count),
 });
 type WitnessRequest = TypeOf<typeof witnessRequest>;
@@ -88,7 +91,9 @@ export class Witness {
 
   #observe(member: number, isNeededForCommits: boolean): void {
     const { raft, image } = this.#replica;
-    const [link, node, runs = []] = [this.#links.toMember(member), image.nodes.get(nodeOf(member)), this.#runs.get(member)];
+    const link = this.#links.toMember(member);
+    const node = image.nodes.get(nodeOf(member));
+    const runs = this.#runs.get(member) ?? [];
     const [seen] = runs;
     const hasLeader = raft.state.leader !== 0;
     if (link !== undefined) {

@@ -142,7 +142,10 @@ export class RaftHost {
     return [this.#log.snapshot(), ...this.#log.entries()];
   }
 
-  /** Replaces the log with that of a new cluster, which has this snapshot and this node as its only member. No write may be running. */
+  /**
+   * Replaces the log with that of a new cluster, which has this snapshot and this node as its only member. No write may be
+   * running.
+   */
   foundWith(content: Uint8Array): void {
     this.#check(this.#log.foundWith(content));
     if (this.#isStopped) return;

@@ -40,9 +40,12 @@ export function currentOffsets(
   for (const each of committed.values()) if (newest === undefined || each.committedAtMs > newest.committedAtMs) newest = each;
   const topicId = newest?.topicId;
   const current = [...committed].filter(([, each]) => (each.topicId ?? topicId) === topicId);
-  const [offsets, committedAtMs] = [new Float64Array(2 * current.length), new Float64Array(current.length)];
+  const offsets = new Float64Array(2 * current.length);
+  const committedAtMs = new Float64Array(current.length);
   current.forEach(([partition, each], at) => {
-    [offsets[2 * at], offsets[2 * at + 1], committedAtMs[at]] = [partition, each.offset, each.committedAtMs];
+    offsets[2 * at] = partition;
+    offsets[2 * at + 1] = each.offset;
+    committedAtMs[at] = each.committedAtMs;
   });
   return { topicId, offsets, committedAtMs };
 }

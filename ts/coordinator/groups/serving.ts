@@ -225,7 +225,8 @@ export class Serving {
   /** Calls back once the listed state is durable. */
   list(request: ListRequest, done: (groups: readonly ListedGroup[]) => void): void {
     const { topic, isActive } = request;
-    const [matches, nowMs] = [isActive ? isActiveIn : readsTopic, this.#options.clock.monotonicMs()];
+    const matches = isActive ? isActiveIn : readsTopic;
+    const nowMs = this.#options.clock.monotonicMs();
     const groups = Array.from(this.#groups.values(), ({ group }) => group)
       .filter((group) => topic === undefined || matches(group, this.#options.cluster, topic, nowMs))
       .map(toListedGroup)

@@ -17,8 +17,8 @@ type TransactionRejection = 'no-transaction' | 'producer-fenced' | 'coordinator-
 const backlogSizeMax = { own: 8 << 20, all: 32 << 20 };
 
 /**
- * Appends a coordinator's records to the log, and defers actions until the records are durable. An instance lasts for one load of the
- * log. After a failure it is discarded together with its deferred actions.
+ * Appends a coordinator's records to the log, and defers actions until the records are durable. An instance lasts for one load of
+ * the log. After a failure it is discarded together with its deferred actions.
  */
 export class Appender<R> {
   readonly #encode: (record: R, wallMs: number) => LogRecord;

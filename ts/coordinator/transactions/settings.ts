@@ -10,7 +10,9 @@ export interface TransactionSettings {
   readonly sweepIntervalMs: number;
   /** Approximate memory limit in bytes. Above it no new ID is accepted, and above twice as much no transaction can grow. */
   readonly sizeMax: number;
-  /** Maximum size of one record, and of one append. It limits the partitions of a transaction, and is below any batch size limit. */
+  /**
+   * Maximum size of one record, and of one append. It limits the partitions of a transaction, and is below any batch size limit.
+   */
   readonly recordSizeMax: number;
   /** Maximum number of pending requests. Further requests get a retriable error. */
   readonly requestsMax: number;

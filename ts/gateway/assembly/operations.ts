@@ -27,8 +27,8 @@ import type { GatewayContext } from './context.js';
 import type { PartitionAccess } from './partition-access.js';
 
 /**
- * Creates the operations that all protocols share, and the writer of the audit topic if there is one. `localHost` serves the share
- * partitions of this thread's shard.
+ * Creates the operations that all protocols share, and the writer of the audit topic if there is one. `localHost` serves the
+ * share partitions of this thread's shard.
  */
 export function createOperations(
   { settings, ports, metrics, deadlines, fetchMemory }: GatewayContext,

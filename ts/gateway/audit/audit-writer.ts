@@ -92,7 +92,8 @@ export class AuditWriter implements AuditLog {
   async #write(partition: number): Promise<void> {
     if (this.#isClosed) return;
     const { append, batchSizeMax, count, log } = this.#ports;
-    const [queue, stream] = [this.#queues[partition] as AuditQueue, auditStreams[partition] as AuditStream];
+    const queue = this.#queues[partition] as AuditQueue;
+    const stream = auditStreams[partition] as AuditStream;
     // Half of a batch leaves room for its framing.
     const records = queue.peek(Math.min(recordsSizeMax, batchSizeMax / 2));
     const droppedCount = queue.unreportedDrops;

@@ -29,7 +29,9 @@ export class Access {
     return this.#ports.authorizer.isEnforced;
   }
 
-  /** The part of the principal that a group coordinator needs to tell which topics it may describe. Undefined if security is off. */
+  /**
+   * The part of the principal that a group coordinator needs to tell which topics it may describe. Undefined if security is off.
+   */
   get memberPrincipal(): Principal | undefined {
     if (!this.isEnforced) return undefined;
     const { name, host, scope } = this.requester.principal;

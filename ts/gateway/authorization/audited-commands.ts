@@ -21,7 +21,9 @@ export type AuditedCommands = Pick<
 /** The most partitions that one event names. */
 const listedMax = 10;
 
-/** Wraps the commands that several protocols share, so that each is audited as a change by this request. It authorizes nothing. */
+/**
+ * Wraps the commands that several protocols share, so that each is audited as a change by this request. It authorizes nothing.
+ */
 export function auditedCommands(commands: ClusterCommands, access: Access): AuditedCommands {
   /** `configs` is recorded only after a success. A rejected config may be a password that was meant for another product. */
   const audit = async <T>(

@@ -4,7 +4,8 @@
 //   2. The client's TLS certificate.
 //   3. `User:ANONYMOUS`, if the ACLs allow it anything at all. Otherwise the client is told to log in.
 //
-// The users and ACLs may be out of date, so callers first ask `node.clientRejection()` whether the node serves the request at all.
+// The users and ACLs may be out of date, so callers first ask `node.clientRejection()` whether the node serves the request at
+// all.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

@@ -55,7 +55,9 @@ function signedId(secret: string, { name, subject, tokenId, scope }: Principal, 
   return 2 ** 52 + (sign(secret, `producers of ${owner}`) >>> 8) * 2 ** 28 + (id % 2 ** 28);
 }
 
-/** The only layout that nodes before metadata version 11 accept. Such IDs stay valid, because their producers outlive an upgrade. */
+/**
+ * The only layout that nodes before metadata version 11 accept. Such IDs stay valid, because their producers outlive an upgrade.
+ */
 function legacyId(secret: string, { name, subject, scope }: Principal, id: number): number {
   const low = id % 2 ** 32;
   return 2 ** 52 + (sign(secret, `producer ${low} ${JSON.stringify([name, subject ?? scope])}`) >>> 12) * 2 ** 32 + low;
@@ -146,13 +148,17 @@ function failureOf(
   }
 }
 
-/** The coordinator verifies that a transactional batch has the producer ID of the request's transactional ID, if that fits a number. */
+/**
+ * The coordinator verifies that a transactional batch has the producer ID of the request's transactional ID, if that fits a
+ * number.
+ */
 function checkProducer(ports: Ports, { requester }: Access, header: BatchHeader): Failure | undefined {
   if (!header.hasProducer || (header.isTransactional && header.producerId <= Number.MAX_SAFE_INTEGER)) return undefined;
   const secret = secretOf(ports);
   // An ID from an older node is unsigned. Its producer must ask for a new one, which also creates the key.
   if (secret === undefined) return header.producerId < 2 ** 52 ? foreignProducer : secretIsMissing;
-  const [{ principal }, id] = [requester, Number(header.producerId)];
+  const { principal } = requester;
+  const id = Number(header.producerId);
   const isOwn =
     id === signedId(secret, principal, id) ||
     id === signedId(secret, kafkaOwnerOf(principal), id) ||

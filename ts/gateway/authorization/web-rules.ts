@@ -36,8 +36,8 @@ export function ofVisibleTopics<T extends { readonly topic: string }>(access: Ac
 }
 
 /**
- * Returns the configs in a topic's description. A principal that may write to the topic always sees its limits on records, so that
- * it can check records before sending them. Rejected writes would reveal those limits anyway.
+ * Returns the configs in a topic's description. A principal that may write to the topic always sees its limits on records, so
+ * that it can check records before sending them. Rejected writes would reveal those limits anyway.
  */
 export function visibleConfigs(access: Access, node: NodeView, topic: string): ReturnType<NodeView['configsOf']> {
   if (access.allows(actions.describeTopicConfigs(topic))) return node.configsOf(topic);
@@ -91,7 +91,10 @@ export function visibleTransaction(access: Access, transaction: TransactionStatu
   return { ...transaction, partitions: ofVisibleTopics(access, transaction.partitions) };
 }
 
-/** For a failure to read all of a group's offsets, or all open transactions, whose message may name a topic that the principal may not describe. */
+/**
+ * For a failure to read all of a group's offsets, or all open transactions, whose message may name a topic that the principal may
+ * not describe.
+ */
 export function withoutTopicNames(access: Access, failure: Failure): Failure {
   const { message: _, ...rest } = failure;
   return access.isEnforced && failure.error !== 'group-id-not-found' ? rest : failure;

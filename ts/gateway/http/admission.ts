@@ -58,8 +58,8 @@ function isSameConsole(one: string, other: string): boolean {
 const fallbacksMax = 8;
 
 /**
- * The consoles that a page may use: first the one that served it from `host`, then those that it may move to. The list is empty if
- * no node advertises `host`, as behind a load balancer, because the other nodes would reject the page's origin.
+ * The consoles that a page may use: first the one that served it from `host`, then those that it may move to. The list is empty
+ * if no node advertises `host`, as behind a load balancer, because the other nodes would reject the page's origin.
  */
 export function consolesFor(nodes: NodeAddresses, listener: ListenerKind, host: string): readonly ConsoleAddress[] {
   const all = consolesOf(nodes, listener);

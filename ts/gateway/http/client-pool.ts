@@ -1,7 +1,7 @@
 // Shares HTTP connections, or memory for bodies, among the clients of one thread.
 //
-// Users are refused when their part is full. Untrusted clients, which are visitors and clients that are not identified yet, are never
-// refused, because the next one may turn out to be a user. They replace each other instead.
+// Users are refused when their part is full. Untrusted clients, which are visitors and clients that are not identified yet, are
+// never refused, because the next one may turn out to be a user. They replace each other instead.
 
 import { addToCount } from '@millrace/common/collections';
 import { networkOf, siteOf } from '@millrace/protocol/security/host';
@@ -57,7 +57,8 @@ export class ClientPool {
    * `isProxy`, may take all that is free, and any size while nothing is in use.
    */
   reserveForUser(holder: Holder, host: string, size: number, isProxy = false): boolean {
-    const [users, network] = [this.#users, networkOf(host)];
+    const users = this.#users;
+    const network = networkOf(host);
     const held = users.entries.get(holder)?.size ?? 0;
     const own = (users.sizes.get(network) ?? 0) - held;
     const left = this.#limits.usersSizeMax() - (users.size - held) - size;
@@ -91,14 +92,20 @@ export class ClientPool {
     }
   }
 
-  /** The oldest holder of the site that holds most. The newer half is spared, so that a user's burst has time to be identified. */
+  /**
+   * The oldest holder of the site that holds most. The newer half is spared, so that a user's burst has time to be identified.
+   */
   #victim(): Holder | undefined {
     const { entries, sizes, size: total } = this.#untrusted;
     let victim: Holder | undefined;
-    let [largest, passed] = [0, 0];
+    let largest = 0;
+    let passed = 0;
     for (const [holder, { address, size }] of entries) {
       const own = sizes.get(address) ?? 0;
-      if (own > largest) [victim, largest] = [holder, own];
+      if (own > largest) {
+        victim = holder;
+        largest = own;
+      }
       passed += size;
       if (passed > total / 2) break;
     }
@@ -110,6 +117,7 @@ export type PoolOf = (listener: Pick<ClientTransport, 'isAdmin'>) => ClientPool;
 
 /** The admin listener has a pool to itself. */
 export function poolsByListener(limitsOf: (listener: Pick<ClientTransport, 'isAdmin'>) => PoolLimits): PoolOf {
-  const [admin, others] = [new ClientPool(limitsOf({ isAdmin: true })), new ClientPool(limitsOf({}))];
+  const admin = new ClientPool(limitsOf({ isAdmin: true }));
+  const others = new ClientPool(limitsOf({}));
   return ({ isAdmin }) => (isAdmin ? admin : others);
 }

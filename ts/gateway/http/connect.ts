@@ -84,7 +84,8 @@ class ConnectCall {
   open(kind: 'ticket' | 'voucher', subject: string, sealed: string): Result<Claims, Failure> {
     const invalid = (message: string) => failed<Failure>({ error: 'authentication-failed', message });
     const [payload = '', signature = ''] = sealed.split('.', 2);
-    const [given, expected] = [Buffer.from(signature), Buffer.from(this.#sign(kind, [kind, subject, payload]))];
+    const given = Buffer.from(signature);
+    const expected = Buffer.from(this.#sign(kind, [kind, subject, payload]));
     if (given.length !== expected.length || !timingSafeEqual(given, expected)) return invalid(`the ${kind} is not valid`);
     const claims: Claims = JSON.parse(Buffer.from(payload, 'base64url').toString());
     const { clock, routing } = this.context.operations;

@@ -30,7 +30,9 @@ const timeoutMs = 30_000;
 const isInDoubt = (result: ProduceResult) =>
   !result.ok && (result.error.error === 'leader-changed' || result.error.error === 'not-enough-replicas-after-append');
 
-/** Whether a failover may have kept the batch out. The in-sync replicas are then too few until a stalled follower has rejoined. */
+/**
+ * Whether a failover may have kept the batch out. The in-sync replicas are then too few until a stalled follower has rejoined.
+ */
 const isHeldUp = (result: ProduceResult) => mustWait(result) || (!result.ok && result.error.error === 'not-enough-replicas');
 
 /**

@@ -193,7 +193,8 @@ function filterParameters(request: HttpRequest): Result<RecordFilter, Failure> {
       error: 'invalid-request',
       message: `unknown parameter ${misspelled}; the filters are ${filterNames.join(', ')}`,
     });
-  const [keys, prefixes] = [query.getAll('key').map(decoder.value), query.getAll('keyPrefix').map(decoder.value)];
+  const keys = query.getAll('key').map(decoder.value);
+  const prefixes = query.getAll('keyPrefix').map(decoder.value);
   const pairs = query.getAll('header').map((pair) => [pair, pair.indexOf('=')] as const);
   if (pairs.some(([, at]) => at < 0)) return failed({ error: 'invalid-request', message: 'a header filter must be NAME=VALUE' });
   const headers = pairs.map(([pair, at]) => ({ name: pair.slice(0, at), value: decoder.value(pair.slice(at + 1)) }));
@@ -329,7 +330,9 @@ interface FetchedBytes extends PartitionOffsets {
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
-/** Returns a copy of the batches at an offset. The first batch may exceed `sizeMax`. With `keys`, other records may be left out. */
+/**
+ * Returns a copy of the batches at an offset. The first batch may exceed `sizeMax`. With `keys`, other records may be left out.
+ */
 export function fetchBytes(
   context: RouteContext,
   from: Omit<ReadRequest, 'countMax' | 'filter'>,

@@ -17,7 +17,9 @@ export function measureJson(
   text: Uint8Array,
   elementsMax: number,
 ): { readonly elementsCount: number; readonly isTooDeep: boolean } {
-  let [elementsCount, depth, isInString] = [0, 0, false];
+  let elementsCount = 0;
+  let depth = 0;
+  let isInString = false;
   for (let at = 0; at < text.length && elementsCount <= elementsMax && depth <= depthMax; at++) {
     const byte = text[at];
     if (byte === quote) isInString = !isInString;

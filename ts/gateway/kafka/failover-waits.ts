@@ -38,7 +38,9 @@ export class FailoverWaits {
     cluster.onChange(() => this.#onViewChanged());
   }
 
-  /** Calls `respond` once the partitions have leaders and the controller is known, or the wait is over. Usually that is at once. */
+  /**
+   * Calls `respond` once the partitions have leaders and the controller is known, or the wait is over. Usually that is at once.
+   */
   whenSettled(routesIn: Wait['routesIn'], respond: () => void): void {
     const isRecent = this.#clock.monotonicMs() - this.#changedMs < failoverWindowMs;
     if (!isRecent || this.#waits.size >= failoverWaitsMax || isSettled(this.#cluster.view, routesIn)) {

@@ -14,7 +14,8 @@ export type PartitionRequest = TopicRequest['partitions'][number];
 export type TopicResponse = FetchResponse['responses'][number];
 export type PartitionResponse = TopicResponse['partitions'][number];
 
-const [initialEpoch, finalEpoch] = [0, -1];
+const initialEpoch = 0;
+const finalEpoch = -1;
 const sizePrefixLength = 4;
 const notFound = failed(kafkaErrors.FETCH_SESSION_ID_NOT_FOUND.code);
 

@@ -480,10 +480,14 @@ export class KafkaServer implements NetEvents, TrafficSource {
     cause: BrokerCloseReason,
     reason: string,
   ): boolean {
-    let [victim, highestScore]: [KafkaConnection | undefined, number] = [undefined, Number.NEGATIVE_INFINITY];
+    let victim: KafkaConnection | undefined;
+    let highestScore = Number.NEGATIVE_INFINITY;
     for (const connection of connections) {
       const score = scoreOf(connection) ?? Number.NEGATIVE_INFINITY;
-      if (score > highestScore) [victim, highestScore] = [connection, score];
+      if (score > highestScore) {
+        victim = connection;
+        highestScore = score;
+      }
     }
     if (victim === undefined) return false;
     this.#abort(victim.number, cause, reason);

@@ -117,7 +117,10 @@ export class Member {
     if (this.#call?.kind !== 'heartbeat') this.#sendHeartbeat();
   }
 
-  /** Counts another request as a heartbeat, because it has renewed the session at the coordinator. Returns false if the member has ended. */
+  /**
+   * Counts another request as a heartbeat, because it has renewed the session at the coordinator. Returns false if the member has
+   * ended.
+   */
   noteRenewal(receivedMs: number): boolean {
     if (this.#phase !== 'active') return false;
     this.#lastHeartbeatMs = Math.max(this.#lastHeartbeatMs, receivedMs);
@@ -127,7 +130,10 @@ export class Member {
     return true;
   }
 
-  /** Called when the client is known to have stopped processing. A static member may leave temporarily. `done` is given if the client asked. */
+  /**
+   * Called when the client is known to have stopped processing. A static member may leave temporarily. `done` is given if the
+   * client asked.
+   */
   leave(isTemporary: boolean, done?: (result: Result<undefined, Failure>) => void): void {
     if (this.#phase === 'leaving') {
       done?.(ok(undefined));

@@ -259,7 +259,8 @@ function quotaCounts(writer: MetricsWriter): QuotaCounts {
 }
 
 function requestCounts(writer: MetricsWriter): RequestCounts {
-  const [elements, yields] = [writer.counter('requestElements'), writer.counter('requestYields')];
+  const elements = writer.counter('requestElements');
+  const yields = writer.counter('requestYields');
   return {
     decoded: (count) => elements.add(count),
     yielded: () => yields.add(),
@@ -288,7 +289,8 @@ function proxyCounts(writer: MetricsWriter): ProxyCounts {
 
 function kafkaServerMetrics(writer: MetricsWriter): KafkaServerMetrics {
   const open = writer.gauge('kafkaConnections');
-  const [opened, requests] = [writer.counter('kafkaOpened'), writer.counter('kafkaRequests')];
+  const opened = writer.counter('kafkaOpened');
+  const requests = writer.counter('kafkaRequests');
   const countClosed = labeledCounter(writer, 'kafkaClosed', closeReasons);
   let count = 0;
   return {

@@ -22,8 +22,8 @@ const freeFractionMin = 1 / 16;
  * One fetch in progress. It makes passes over all entries, each pass starting from scratch, until one
  * yields enough bytes or the wait time is over.
  *
- * An entry is skipped if it is known to have nothing to read at its fetch offset. For watched partitions that is known from `Tails`,
- * and for others from an earlier read or describe call.
+ * An entry is skipped if it is known to have nothing to read at its fetch offset. For watched partitions that is known from
+ * `Tails`, and for others from an earlier read or describe call.
  */
 export class DelayedFetch implements Deadline {
   readonly #ports: FetchPorts;

@@ -15,7 +15,10 @@ import { outcomesIn, type PartitionError, PartitionRequests } from './partition-
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
-/** A group's offsets for WebSocket and REST clients, which may be connected to any node. Every callback may be called synchronously. */
+/**
+ * A group's offsets for WebSocket and REST clients, which may be connected to any node. Every callback may be called
+ * synchronously.
+ */
 export class GroupOffsets {
   readonly #groupRouting: GroupRouting;
   readonly #ports: CommitPorts;
@@ -51,7 +54,8 @@ export class GroupOffsets {
     const claim = { groupId, memberId: member?.memberId ?? '', generationId: member?.memberEpoch ?? -1 };
     const commit = commitOffsets(this.#ports, { ...claim, supportsGroupIdNotFound: true, topics, transaction }, (outcomes) => {
       const index = outcomes.findIndex(([error]) => error !== undefined);
-      const [error, rejected] = [outcomes[index]?.[0], offsets[index]];
+      const error = outcomes[index]?.[0];
+      const rejected = offsets[index];
       if (error === undefined || rejected === undefined) return done(ok(undefined));
       const what = `could not commit the offset of ${rejected.topic}-${rejected.partition}`;
       done(failed(failureOf(commitErrorOf(error, member !== undefined), what)));

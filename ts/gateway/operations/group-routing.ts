@@ -99,7 +99,9 @@ export class GroupRouting {
     this.#list({ topic }, done);
   }
 
-  /** See `ListRequest.isActive`. It resolves at the first such group, so the failover of another coordinator does not delay it. */
+  /**
+   * See `ListRequest.isActive`. It resolves at the first such group, so the failover of another coordinator does not delay it.
+   */
   hasActiveGroup(topic: string): Promise<Result<boolean, Failure>> {
     return new Promise((resolve) =>
       this.#list(

@@ -19,8 +19,8 @@ import { SerialTasks } from '../requests/serial-tasks.js';
 import { InternalTopic } from './internal-topic.js';
 
 /**
- * The most partitions that one request to a coordinator changes. A coordinator handles a request in one step, and the request must
- * fit in a message between nodes, also with the longest topic name.
+ * The most partitions that one request to a coordinator changes. A coordinator handles a request in one step, and the request
+ * must fit in a message between nodes, also with the longest topic name.
  */
 export const partitionsPerRequestMax = 1_000;
 
@@ -41,7 +41,9 @@ const notCoordinator: GroupRejection = { error: 'not-coordinator' };
  * offsets topic. That topic is created on the first group request.
  */
 export class Groups implements GroupCoordinator {
-  /** Verifies one producer's commits for a group in turn. A slow verification would otherwise let its offset replace a later one. */
+  /**
+   * Verifies one producer's commits for a group in turn. A slow verification would otherwise let its offset replace a later one.
+   */
   readonly verifications = new SerialTasks(verificationsMax);
   /** One listing runs at a time, because each holds the groups of all shards until the slowest has responded. */
   readonly #listings = new SerialTasks(listingsMax);

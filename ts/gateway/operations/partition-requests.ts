@@ -43,7 +43,9 @@ export class PartitionRequests<P extends { readonly partition: number }> {
     return this.#errors.map((errors) => errors.map((error) => (error === 'accepted' ? reason : error)));
   }
 
-  /** Takes the outcomes of the accepted partitions. Returns all, indexed by the topic's and partition's positions in the request. */
+  /**
+   * Takes the outcomes of the accepted partitions. Returns all, indexed by the topic's and partition's positions in the request.
+   */
   outcomes(coordinatorOutcomes: readonly PartitionError[]): readonly (readonly PartitionError[])[] {
     let next = 0;
     return this.#errors.map((errors) => errors.map((error) => (error === 'accepted' ? coordinatorOutcomes[next++] : error)));

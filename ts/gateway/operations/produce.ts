@@ -460,7 +460,8 @@ function transactionalFieldsOf(batch: Uint8Array) {
   if (!isTransactionalBatch(batch) || (view.getInt16(layout.attributes) & attributeBits.control) !== 0)
     return { producer: undefined, baseSequence: -1 };
   const producerId = Number(view.getBigInt64(layout.producerId));
-  const [producerEpoch, baseSequence] = [view.getInt16(layout.producerEpoch), view.getInt32(layout.baseSequence)];
+  const producerEpoch = view.getInt16(layout.producerEpoch);
+  const baseSequence = view.getInt32(layout.baseSequence);
   const isValid = Number.isSafeInteger(producerId) && producerId >= 0 && producerEpoch >= 0 && baseSequence >= 0;
   return { producer: isValid ? { producerId, producerEpoch } : undefined, baseSequence };
 }

@@ -79,7 +79,8 @@ export async function describeReassignments(
 
 function progressOf({ topic, route, reassignment }: Running, sizeOn: (nodeId: number) => number): ReassignmentProgress {
   const { partition, leader, isr } = route;
-  const [adding, size] = [addingReplicas(route), sizeOn(leader)];
+  const adding = addingReplicas(route);
+  const size = sizeOn(leader);
   return {
     topic,
     partition,

@@ -46,13 +46,16 @@ export class Recompressor {
     }
   }
 
-  /** Each step continues one deflate stream, with the bytes of the step before as its dictionary. The result is one gzip member. */
+  /**
+   * Each step continues one deflate stream, with the bytes of the step before as its dictionary. The result is one gzip member.
+   */
   *#gzipped(uncompressed: Uint8Array, level: number): Stepwise<Uint8Array> {
     const records = uncompressed.subarray(layout.headerSize);
     const parts = [uncompressed.subarray(0, layout.headerSize), gzipHeader];
     let checksum = 0;
     for (let at = 0; ; at += stepSize) {
-      const [part, isLast] = [records.subarray(at, at + stepSize), at + stepSize >= records.length];
+      const part = records.subarray(at, at + stepSize);
+      const isLast = at + stepSize >= records.length;
       const dictionary = records.subarray(Math.max(0, at - stepSize), at);
       parts.push(deflateRawSync(part, { level, dictionary, finishFlush: isLast ? constants.Z_FINISH : constants.Z_SYNC_FLUSH }));
       checksum = crc32(part, checksum);

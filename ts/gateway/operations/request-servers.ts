@@ -10,7 +10,10 @@ import type { GroupRouting } from './group-routing.js';
 /** A caller asks for a second before it gives up, so it outlasts a cached absence. */
 const cacheMs = { served: 2_000, unserved: 200 };
 
-/** Tells callers whether a topic has a server. That takes a call to every coordinator, so the callers of one thread share the result. */
+/**
+ * Tells callers whether a topic has a server. That takes a call to every coordinator, so the callers of one thread share the
+ * result.
+ */
 export class RequestServers {
   readonly #routing: Routing;
   readonly #groupRouting: GroupRouting;

@@ -14,7 +14,9 @@ export type LookupResult = Result<boolean, { readonly message?: string }>;
 
 /** An entry that is used after this time is confirmed in the background, so that steady producers never wait. */
 export const refreshMs = 5000;
-/** An entry is not used after this time. It bounds how long a deleted schema is accepted, and covers a failover of the registry. */
+/**
+ * An entry is not used after this time. It bounds how long a deleted schema is accepted, and covers a failover of the registry.
+ */
 export const expiryMs = 30_000;
 const entriesMax = 10_000;
 const lookupsMax = 64;

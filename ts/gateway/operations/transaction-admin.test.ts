@@ -24,7 +24,9 @@ const known = (producerId: number, state: TransactionDescription['state'], parti
   partitions: partitions.map((partition) => ({ topic: 't', partition })),
 });
 
-/** Each call of `listOpen` returns the next of `snapshots`, and then the last again. Without `described`, coordinators are down. */
+/**
+ * Each call of `listOpen` returns the next of `snapshots`, and then the last again. Without `described`, coordinators are down.
+ */
 function cluster(snapshots: OpenPartitionTransaction[][], described?: readonly TransactionDescription[]) {
   const aborted: unknown[] = [];
   type Done = (result: unknown) => void;

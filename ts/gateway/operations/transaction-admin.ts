@@ -37,8 +37,8 @@ export const listAll = ({ transactions }: Ports, filter: TransactionFilter): Out
   new Promise((resolve) => transactions.listAll(filter, resolve));
 
 /**
- * Lists the open transactions, and with `includeIdle` also the ids that have none. If a coordinator does not respond, what is open
- * in the partitions is still listed, because that is when operators need it.
+ * Lists the open transactions, and with `includeIdle` also the ids that have none. If a coordinator does not respond, what is
+ * open in the partitions is still listed, because that is when operators need it.
  */
 export async function listTransactions(ports: Ports, includeIdle: boolean): Outcome<readonly TransactionStatus[]> {
   const open = await listOpen(ports);

@@ -39,7 +39,10 @@ const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'unknown-partition',
 ]);
 
-/** The rejection of a repeated commit says nothing about the first attempt, which may have succeeded before the producer was fenced. */
+/**
+ * The rejection of a repeated commit says nothing about the first attempt, which may have succeeded before the producer was
+ * fenced.
+ */
 const commitInDoubt: Failure = { error: 'timed-out', message: 'an earlier attempt to commit may or may not have succeeded' };
 
 const isCommit = (call: TransactionCall) => call.operation === 'end' && call.request.isCommit;

@@ -141,7 +141,9 @@ export class Transactions {
     next();
   }
 
-  /** A coordinator that cannot be reached counts as not knowing the producer: its loss is one reason for a hanging transaction. */
+  /**
+   * A coordinator that cannot be reached counts as not knowing the producer: its loss is one reason for a hanging transaction.
+   */
   #findOwner(producerId: number, done: (transactionalId: string | undefined) => void): void {
     mapBounded<{ readonly partition: number }, string | undefined>(
       this.#partitions,
@@ -173,7 +175,9 @@ function producersAt({ calls, route }: RoutedPartition, done: Done<readonly Know
 }
 
 function matcherOf(filter: TransactionFilter, nowMs: number): (listed: ListedTransaction) => boolean {
-  const [states, producerIds, { durationMsMin }] = [new Set(filter.states), new Set(filter.producerIds), filter];
+  const states = new Set(filter.states);
+  const producerIds = new Set(filter.producerIds);
+  const { durationMsMin } = filter;
   return ({ state, producerId, startedMs }) =>
     (states.size === 0 || states.has(state)) &&
     (producerIds.size === 0 || producerIds.has(producerId)) &&

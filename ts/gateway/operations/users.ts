@@ -80,7 +80,10 @@ export class Users {
     return this.#storePassword(requester, 'create', name, password);
   }
 
-  /** Ends the user's sessions and tokens on every node, except those of visitors. Fails with `unknown-user` or `unacceptable-credential`. */
+  /**
+   * Ends the user's sessions and tokens on every node, except those of visitors. Fails with `unknown-user` or
+   * `unacceptable-credential`.
+   */
   setPassword(requester: Requester, name: string, password: string): Promise<Done> {
     return this.#storePassword(requester, 'replace', name, password);
   }

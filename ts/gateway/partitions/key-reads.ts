@@ -21,7 +21,8 @@ export class KeyReads {
 
   /** See `ShardPort.select`. The time of the index's thread is charged to the client whose request is running. */
   select({ calls, route }: RoutedPartition, query: KeyQuery, done: (result: Result<KeyRead | undefined, Failure>) => void): void {
-    const [{ view }, { topicId }] = [this.#routing, route];
+    const { view } = this.#routing;
+    const { topicId } = route;
     const setting = view.topicById(topicId)?.keyIndex;
     if (setting === undefined && !this.#marking.has(topicId) && hasFeature(view, 'a key index on every replica')) {
       this.#marking.add(topicId);

@@ -17,7 +17,9 @@ const leaderErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'remote-read-pending',
 ]);
 
-/** Whether a request had no effect and failed only because the partition is between two leaders, or its leader is still loading. */
+/**
+ * Whether a request had no effect and failed only because the partition is between two leaders, or its leader is still loading.
+ */
 export function isLeaderFailure({ error }: Failure): boolean {
   return leaderErrors.has(error);
 }

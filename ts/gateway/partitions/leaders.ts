@@ -133,7 +133,9 @@ export class Leaders {
     return this.#startedSync;
   }
 
-  /** Returns a `ViewCheck` for the current view. The check passes if a metadata sync that began after `syncMark` has succeeded. */
+  /**
+   * Returns a `ViewCheck` for the current view. The check passes if a metadata sync that began after `syncMark` has succeeded.
+   */
   viewCheck(syncMark: number): ViewCheck {
     return this.#completedSync > syncMark || this.routing.view.nodes.length === 1 ? isViewCurrent : this.#startSync;
   }
@@ -145,8 +147,8 @@ export class Leaders {
   }
 
   /**
-   * Runs a read that promises every acknowledged write. A leader that is cut off does not know that it has a successor, so the view
-   * is synced first. All reads that arrive during one sync share the next.
+   * Runs a read that promises every acknowledged write. A leader that is cut off does not know that it has a successor, so the
+   * view is synced first. All reads that arrive during one sync share the next.
    */
   readCurrent<T>(read: () => void, done: Done<T>, size = 0): void {
     const onSynced = inRequest((isSynced: boolean) => (isSynced ? read() : done(failed(unconfirmed))));
@@ -154,8 +156,8 @@ export class Leaders {
   }
 
   /**
-   * Starts a request that asks leaders for their offsets. While visitors send many, theirs start together in rounds, and then share
-   * their calls (`ShardCalls.share`). One by one, each table of 24 partitions would cost 32 calls to other nodes.
+   * Starts a request that asks leaders for their offsets. While visitors send many, theirs start together in rounds, and then
+   * share their calls (`ShardCalls.share`). One by one, each table of 24 partitions would cost 32 calls to other nodes.
    */
   inRound(start: () => void): void {
     if (runningQueue()?.principal.visitor === undefined) return void start();

@@ -173,7 +173,9 @@ export class ProducerSequenceGuard {
   }
 }
 
-/** The error for the batches behind a gap. Only some clients split a batch that is too large; the others need the sequence error. */
+/**
+ * The error for the batches behind a gap. Only some clients split a batch that is too large; the others need the sequence error.
+ */
 function rejectionAfter({ error }: Gap): Failure {
   if (error === 'not-leader') return redirected;
   return error === 'batch-too-large' ? afterTooLarge : prematureSequence;

@@ -41,7 +41,9 @@ export class ShardCalls {
   readonly #onException: (error: unknown) => void;
   #sentSize = 0;
 
-  /** If `onException` returns, only the call that threw fails. By default it does not, because a local ring may be half written. */
+  /**
+   * If `onException` returns, only the call that threw fails. By default it does not, because a local ring may be half written.
+   */
   constructor(port: ShardPort, limits: CallLimits, onException: (error: unknown) => void = throwStorageFault) {
     this.port = port;
     this.#onException = onException;

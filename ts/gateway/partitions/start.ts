@@ -61,7 +61,8 @@ export interface StartLookup {
  *
  * If the requested offset is above the known high watermark, the shard is queried first. The client may have newer
  * information, because a produce response can arrive before the tail notification. In a replicated partition, only the shard
- * knows whether its high watermark is current and which leader epoch it has reached. It is queried unless the start needs neither.
+ * knows whether its high watermark is current and which leader epoch it has reached. It is queried unless the start needs
+ * neither.
  */
 export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: DoneWithLog): void {
   const { routed, start } = lookup;
@@ -188,7 +189,8 @@ function resume(lookup: StartLookup, log: KnownLog, position: Position, done: Do
 
 /**
  * Fails if the position may come from a topic or a leader that this node's view does not show yet: it has another topic ID, its
- * leader epoch is higher, or it has none and lies beyond `end`. Judging it by this log could report a truncation that never happened.
+ * leader epoch is higher, or it has none and lies beyond `end`. Judging it by this log could report a truncation that never
+ * happened.
  */
 export function checkPosition(lookup: Omit<StartLookup, 'start'>, position: Position, end: number): Failure | undefined {
   const { topic, route } = lookup.routed;

@@ -4,7 +4,7 @@
 import type { ClusterView } from '../../model/ports.js';
 import type { CallLimits } from '../partitions/call-queue.js';
 import type { GatewaySettings } from '../settings.js';
-import { readSizeMax, type Window } from './protocol.js';
+import { readSizeMax, type ProxyLimits } from './protocol.js';
 
 export type ProxySettings = Pick<GatewaySettings, 'waitingSizeMax' | 'waitingCallsMax' | 'unsentSizeMax' | 'limits'>;
 
@@ -26,7 +26,10 @@ function sumOverOtherNodes({ nodes, nodeId }: ClusterView, countOf: (shardsCount
 }
 
 /** What one gateway of another node may have in flight on this thread. */
-export function windowOf({ waitingSizeMax, waitingCallsMax, unsentSizeMax, limits }: ProxySettings, view: ClusterView): Window {
+export function windowOf(
+  { waitingSizeMax, waitingCallsMax, unsentSizeMax, limits }: ProxySettings,
+  view: ClusterView,
+): ProxyLimits {
   const rangeSize = Math.floor((view.nodes.find(({ nodeId }) => nodeId === view.nodeId)?.shardsCount ?? 0) / dialedMax) || 1;
   const servedCount = sumOverOtherNodes(view, (count) => Math.ceil(count / rangeSize));
   const shareOf = (total: number) => Math.floor(total / 2 / servedCount);

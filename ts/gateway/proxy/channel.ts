@@ -100,9 +100,11 @@ export class Channel {
 
   /** Messages in both directions replace heartbeats, even if there is only one call a second. */
   #postponeHeartbeat(): void {
-    const [{ clock }, { bytesRead }] = [this.#ports, this.#socket];
+    const { clock } = this.#ports;
+    const { bytesRead } = this.#socket;
     if (this.#isPaused || bytesRead === this.#receivedSize) return;
-    [this.#receivedSize, this.#silentCount] = [bytesRead, 0];
+    this.#receivedSize = bytesRead;
+    this.#silentCount = 0;
     // Resetting the timer for every message would be expensive.
     if (clock.monotonicMs() < this.#postponedAtMs + heartbeatMs / 10) return;
     this.#postponedAtMs = clock.monotonicMs();

@@ -8,7 +8,7 @@ import { ShardCalls } from '../partitions/shard-calls.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import { Channel, type ChannelPorts, heartbeatMs, idleMsMax } from './channel.js';
 import { type Forwarding, LeaderLink } from './leader-link.js';
-import { type Header, headerSizeMax, isToGateway, type ToLeader, type Window } from './protocol.js';
+import { type Header, headerSizeMax, isToGateway, type ToLeader, type ProxyLimits } from './protocol.js';
 import { RemoteShard } from './remote-shard.js';
 
 export interface LeaderConnectionPorts extends ChannelPorts {
@@ -23,7 +23,9 @@ export interface LeaderConnectionPorts extends ChannelPorts {
   onConnected(): void;
 }
 
-/** A leader counts as unreachable once requests have found no connection for `afterMs`, and until none has asked for `forgetMs`. */
+/**
+ * A leader counts as unreachable once requests have found no connection for `afterMs`, and until none has asked for `forgetMs`.
+ */
 const unreachable = { afterMs: 5000, forgetMs: 30_000 };
 const redialMs = { min: 20, max: 1000 };
 /** A log may hold batches up to the largest `--message-size-max`, whatever this node's own setting is. */
@@ -125,7 +127,7 @@ export class LeaderConnection {
     return true;
   }
 
-  #onWindow(window: Window): void {
+  #onWindow(window: ProxyLimits): void {
     this.#state = 'up';
     this.#allowsIdle = window.allowsIdle === true;
     this.#missed = undefined;

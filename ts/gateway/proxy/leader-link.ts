@@ -6,7 +6,7 @@ import type { PeerShard } from '../../native/replication.js';
 import { leaderWaitMs } from '../partitions/leader-waits.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import { type FastPathSockets, resultOf } from '../sockets/fast-path-results.js';
-import type { AppendFields, Target, Window } from './protocol.js';
+import type { AppendFields, Target, ProxyLimits } from './protocol.js';
 
 /** What a thread with a fast path needs to forward batches on its replication links. */
 export interface Forwarding extends Pick<FastPathSockets, 'failureOf' | 'dialLink'> {
@@ -37,7 +37,7 @@ export class LeaderLink {
   readonly #pending = new Map<number, Done>();
   #link: number | undefined;
   /** Each proxy connection states it anew, because it shrinks as the cluster grows. */
-  #window: Window | undefined;
+  #window: ProxyLimits | undefined;
   #cancelDial: (() => void) | undefined;
   #isFailingWaiters = false;
 
@@ -51,7 +51,7 @@ export class LeaderLink {
   }
 
   /** Returns the leader's shard if there is a link to it, and otherwise starts to dial. */
-  connect(window: Window): PeerShard | undefined {
+  connect(window: ProxyLimits): PeerShard | undefined {
     if (this.#link === undefined || window !== this.#window) this.#open(window);
     if (this.#link !== undefined) return this.#leader;
     this.#cancelDial ??= this.#dial();
@@ -62,7 +62,7 @@ export class LeaderLink {
     target: Target,
     fields: AppendFields,
     batch: Uint8Array,
-    window: Window,
+    window: ProxyLimits,
     done: Done,
   ): 'accepted' | 'full' | 'disconnected' {
     if (this.#isFailingWaiters) return 'disconnected';
@@ -78,7 +78,8 @@ export class LeaderLink {
 
   /** Ends the routes to these targets. Their batches in flight fail after `waitMs`, unless the former leader has responded. */
   removeTargets(targets: readonly Target[], waitMs: number): void {
-    const [{ native, deadlines, wake }, link] = [this.#ports, this.#link];
+    const { native, deadlines, wake } = this.#ports;
+    const link = this.#link;
     if (link === undefined) return;
     const onDeadline = () => {
       native.abandonForwarded(link, targets);
@@ -106,7 +107,7 @@ export class LeaderLink {
     this.#isFailingWaiters = false;
   }
 
-  #open(window: Window): void {
+  #open(window: ProxyLimits): void {
     const { callsMax, appendSizeMax: sizeMax, batchSizeMax } = window;
     const link = this.#ports.native.openForwarding(this.#leader, { countMax: callsMax / 2, sizeMax }, batchSizeMax);
     this.#window = window;

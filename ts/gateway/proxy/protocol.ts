@@ -85,7 +85,7 @@ const window = object({
   /** The leader understands `select`. */
   hasSelect: optional(boolean),
 });
-export type Window = TypeOf<typeof window>;
+export type ProxyLimits = TypeOf<typeof window>;
 
 /** A `ReadResult` or `Tail`, whose batches follow the header. */
 export interface ReadHeader extends Omit<ReadResult, 'batches'>, Pick<Tail, 'isCommitted'> {

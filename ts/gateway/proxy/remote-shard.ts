@@ -37,7 +37,7 @@ import {
   type Target,
   type ToGateway,
   type ToLeader,
-  type Window,
+  type ProxyLimits,
 } from './protocol.js';
 import { joinFetched } from './share-calls.js';
 
@@ -45,7 +45,7 @@ type Done<T> = (result: Result<T, Failure>) => void;
 
 /** An open connection to the shard. */
 export interface ShardConnection {
-  readonly window: Window;
+  readonly window: ProxyLimits;
   send(message: ToLeader, batches?: readonly Uint8Array[]): void;
 }
 
@@ -179,7 +179,8 @@ export class RemoteShard implements RemoteShardPort {
   append(handle: number, batch: Uint8Array, done: Done<Appended>, _acks?: Acks, context?: AppendContext): SubmitStatus {
     const fields =
       context !== undefined && 'expectedEnd' in context ? { expectedEnd: context.expectedEnd } : { transaction: context };
-    const [window, target] = [this.#connection?.window, this.#targets.get(handle)];
+    const window = this.#connection?.window;
+    const target = this.#targets.get(handle);
     if (window !== undefined && batch.length > window.batchSizeMax) {
       const message = `a batch of ${batch.length} bytes is larger than the maximum for its leader, ${window.batchSizeMax} bytes`;
       return reject(done, { error: 'batch-too-large', message });
@@ -292,7 +293,7 @@ export class RemoteShard implements RemoteShardPort {
   }
 
   /** Appends may take only half of the calls, so that writes that wait for a slow follower leave room for reads. */
-  #fits(call: PendingCall, { callsMax, appendSizeMax, readSizeMax }: Window): boolean {
+  #fits(call: PendingCall, { callsMax, appendSizeMax, readSizeMax }: ProxyLimits): boolean {
     const isAppend = call.method === 'append';
     if (this.#pending.count >= (isAppend ? callsMax / 2 : callsMax)) return false;
     const used = this.#inFlightSize[poolOf(call)];

@@ -11,7 +11,7 @@ import type { RoutedPartition } from '../partitions/routing.js';
 import type { Tails } from '../partitions/tails.js';
 import { Channel, type ChannelPorts, idleMsMax } from './channel.js';
 import { appendForwarded, forOtherNode, type LeaderPorts, whenLeading } from './leader-calls.js';
-import { type Call, type Header, headerSizeMax, isToLeader, type ToGateway, type Window } from './protocol.js';
+import { type Call, type Header, headerSizeMax, isToLeader, type ToGateway, type ProxyLimits } from './protocol.js';
 import { readHeaderOf, ServedWatches } from './served-watches.js';
 import { splitFetched } from './share-calls.js';
 
@@ -40,7 +40,7 @@ export class ServedGateway {
   /** The gateway's number on its node, once it has sent `start`. */
   gateway: number | undefined;
   readonly #name = `proxy ${++connectionsCount}`;
-  readonly #window: Window;
+  readonly #window: ProxyLimits;
   readonly #ports: ServedGatewayPorts;
   readonly #channel: Channel;
   readonly #watches: ServedWatches;
@@ -49,7 +49,7 @@ export class ServedGateway {
   #appendSize = 0;
   #isClosed = false;
 
-  constructor(socket: PeerSocket, nodeId: number, window: Window, ports: ServedGatewayPorts) {
+  constructor(socket: PeerSocket, nodeId: number, window: ProxyLimits, ports: ServedGatewayPorts) {
     this.nodeId = nodeId;
     this.#window = window;
     this.#ports = ports;

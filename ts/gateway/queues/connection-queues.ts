@@ -76,7 +76,10 @@ export class ConnectionQueues {
       : leaveShareGroup(this.#ports, { groupId, memberId });
   }
 
-  /** Removes each member for which `denialOf` returns an error, and releases its records. Its client gets that error when it rejoins. */
+  /**
+   * Removes each member for which `denialOf` returns an error, and releases its records. Its client gets that error when it
+   * rejoins.
+   */
   revoke(denialOf: (join: QueueMember['subscription']) => Failure | undefined): void {
     for (const [memberId, member] of this.#members)
       if (denialOf(member.subscription) !== undefined) void this.#remove(memberId, member, 'release');

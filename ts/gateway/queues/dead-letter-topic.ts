@@ -8,7 +8,8 @@ import { auditedCommands } from '../authorization/audited-commands.js';
 import type { Operations } from '../operations/operations.js';
 import { acceptsDeadLetters, checkDeadLetterName, deadLetterTopicConfigs } from '../share/dead-letters.js';
 
-const [nameConfig, copyConfig] = ['errors.deadletterqueue.topic.name', 'errors.deadletterqueue.copy.record.enable'];
+const nameConfig = 'errors.deadletterqueue.topic.name';
+const copyConfig = 'errors.deadletterqueue.copy.record.enable';
 
 export interface DeadLetterSetup {
   readonly groupId: string;

@@ -158,7 +158,8 @@ export class QueueMember {
 
   /** Sends a heartbeat whenever the coordinator reports a change, and at least once per interval. */
   async #stayInGroup(joined: HeartbeatResult): Promise<void> {
-    let [last, isSettled] = [joined, true];
+    let last = joined;
+    let isSettled = true;
     while (!this.#hasEnded) {
       const { memberEpoch } = last;
       const waitMs = memberTiming(last, this.#heartbeat.sessionTimeoutMs).heartbeatIntervalMs;

@@ -43,7 +43,8 @@ export class ClientMeter {
 
   /** Charges time to `request_percentage`. A visitor keeps half of its own for when there is none to spare. */
   chargeTime(durationMs: number, isCrowded = false): void {
-    const [own, spare] = [this.buckets.request_percentage, isCrowded ? undefined : this.visitor?.spareTime];
+    const own = this.buckets.request_percentage;
+    const spare = isCrowded ? undefined : this.visitor?.spareTime;
     if (spare === undefined || !(own?.tryTake(durationMs, 0.5) || spare.tryTake(durationMs))) own?.charge(durationMs);
   }
 

@@ -74,9 +74,11 @@ export function visitorNameOf({ subject, tokenId, host }: Principal): string {
  * the others share the quotas that were set for their issuer, which could otherwise multiply them.
  */
 function ofVisitor(ofUser: AppliedQuotas, user: string, principal: Principal): AppliedQuotas {
-  const [quotas, group] = [{ ...ofUser }, { user, subject: visitorNameOf(principal) }];
+  const quotas = { ...ofUser };
+  const group = { user, subject: visitorNameOf(principal) };
   for (const [name, limitName] of visitorQuotas) {
-    const [given, limit] = [ofUser[name], principal.visitor?.[limitName]];
+    const given = ofUser[name];
+    const limit = principal.visitor?.[limitName];
     const isSet = given !== undefined && given.isNodeDefault !== true;
     if (principal.subject === undefined && isSet) continue;
     const isShared = principal.subject === undefined && name === 'max_connections';
@@ -148,7 +150,8 @@ export class QuotaEnforcer {
 
   /**
    * Returns the node's default quotas for a principal. Unrelated clients share the principal of an anonymous client or a scoped
-   * token without a subject, so these get one request-time bucket per address. With a single bucket, one of them could throttle all the others.
+   * token without a subject, so these get one request-time bucket per address. With a single bucket, one of them could throttle
+   * all the others.
    */
   #defaultsOf({ name, host, scope, subject }: Principal, user: string): AppliedQuotas {
     const { defaults } = this.#settings;

@@ -17,7 +17,9 @@ export function mapBounded<Item, Output>(
   concurrency = inFlightMax,
 ): void {
   const results = new Array<Output>(items.length);
-  let [next, inFlight, isStarting] = [0, 0, false];
+  let next = 0;
+  let inFlight = 0;
+  let isStarting = false;
   // A call that completes synchronously re-enters this function. `isStarting` makes the outer loop continue instead of
   // recursing.
   const startMore = () => {

@@ -30,7 +30,10 @@ export interface RequestSource {
 
 export interface DecodedRequest {
   readonly elementsCount: number;
-  /** Handles the request, or rejects one that is malformed or exceeded `elementsMax`. `bytes` is valid until its handler has returned. */
+  /**
+   * Handles the request, or rejects one that is malformed or exceeded `elementsMax`. `bytes` is valid until its handler has
+   * returned.
+   */
   start(): void;
 }
 
@@ -118,7 +121,9 @@ export class RequestQueue implements Holder {
   #named: Pick<Holder, 'principal' | 'sender'> | undefined;
   #onClosed: Set<() => void> | undefined;
   #onEmpty: (() => void) | undefined;
-  /** The functions that end the running serial operations. An exception calls them, so that the sender's next operation can start. */
+  /**
+   * The functions that end the running serial operations. An exception calls them, so that the sender's next operation can start.
+   */
   #serialEnds: Set<() => void> | undefined;
 
   constructor(scheduler: RequestScheduler, source: RequestSource) {
@@ -137,8 +142,8 @@ export class RequestQueue implements Holder {
   }
 
   /**
-   * Without a buffer, `bytes` is valid only during the call, and a request that waits is copied. To bound those copies, it does not
-   * wait for a turn.
+   * Without a buffer, `bytes` is valid only during the call, and a request that waits is copied. To bound those copies, it does
+   * not wait for a turn.
    */
   submit(bytes: Uint8Array, buffer?: ReceiveBuffer): void {
     const release = buffer && (() => buffer.release());
@@ -331,7 +336,9 @@ export class RequestQueue implements Holder {
     }
   }
 
-  /** Runs part of a request. Its time is charged to the client. An exception closes the connection instead of ending the process. */
+  /**
+   * Runs part of a request. Its time is charged to the client. An exception closes the connection instead of ending the process.
+   */
   run(work: () => unknown): void {
     const outer = running;
     if (outer !== this) this.#switchTo(this);
@@ -418,7 +425,9 @@ export class RequestQueue implements Holder {
       done(failed(tooManySerial));
   }
 
-  /** Like `run`, but waits for a turn with time left, and for the sender's waiting steps, such as those that encode a response. */
+  /**
+   * Like `run`, but waits for a turn with time left, and for the sender's waiting steps, such as those that encode a response.
+   */
   runInTurn(work: () => void): void {
     if (this.#scheduler.mayRunNow(this)) this.run(work);
     else this.#scheduler.add(this, () => this.run(work), 'last');
@@ -472,7 +481,9 @@ export function inRequest<Args extends unknown[]>(callback: (...args: Args) => u
   return queue === undefined ? callback : (...args) => queue.run(() => callback(...args));
 }
 
-/** Takes a handler's return value. A generator is run, and a promise's rejection counts as an exception of the running request. */
+/**
+ * Takes a handler's return value. A generator is run, and a promise's rejection counts as an exception of the running request.
+ */
 export function watchRequest(result: unknown): void {
   if (result instanceof Promise) running?.run(() => result);
   else if (isStepwise(result) && running !== undefined) running.runHandler(result);
@@ -489,7 +500,9 @@ export function continueLater(work: () => void): void {
   else running.continueLater(work);
 }
 
-/** Runs an operation on a topic's partitions. Above `concurrentPartitionsMax` partitions, the sender's operations run serially. */
+/**
+ * Runs an operation on a topic's partitions. Above `concurrentPartitionsMax` partitions, the sender's operations run serially.
+ */
 export function onPartitions<T>(partitionsCount: number, operation: (done: Done<T>) => void, done: Done<T>): void {
   if (running === undefined || partitionsCount <= concurrentPartitionsMax) operation(done);
   else running.runSerially('partitions', operation, done);
@@ -498,8 +511,8 @@ export function onPartitions<T>(partitionsCount: number, operation: (done: Done<
 let groupOperationsCount = 0;
 
 /**
- * Runs an operation on all offsets of a group, which may call `onPartitions`. The number of offsets is not known in advance and is
- * usually small, so a sender may run four of these operations at a time.
+ * Runs an operation on all offsets of a group, which may call `onPartitions`. The number of offsets is not known in advance and
+ * is usually small, so a sender may run four of these operations at a time.
  */
 export function onWholeGroup<T>(operation: () => Promise<Result<T, Failure>>): Promise<Result<T, Failure>> {
   return inLane(`group ${groupOperationsCount++ % 4}`, operation);

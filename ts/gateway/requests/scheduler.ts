@@ -60,22 +60,28 @@ export interface SchedulerPorts {
 export const smallElementsMax = 1000;
 const elementsPerPartition = 8;
 const turnMs = 1;
-/** While this many senders wait, as after a failover, turns are longer. The rest of the event loop would otherwise take most of the time. */
+/**
+ * While this many senders wait, as after a failover, turns are longer. The rest of the event loop would otherwise take most of
+ * the time.
+ */
 const crowd = { sendersCount: 128, turnMs: 10 };
 /**
- * How long a large request runs before other requests get the thread. It is short, because a produce request takes several turns of
- * the event loop and can wait this long in each.
+ * How long a large request runs before other requests get the thread. It is short, because a produce request takes several turns
+ * of the event loop and can wait this long in each.
  */
 const sliceMs = 0.25;
 /** Below the 30 s after which most clients give up on a request. */
 const throttleMsMax = 20_000;
-/** An idle sender may use this much of its element quota at once. A tool that describes all groups sends several large requests. */
+/**
+ * An idle sender may use this much of its element quota at once. A tool that describes all groups sends several large requests.
+ */
 const burstMs = 40_000;
 const responseSizePerElement = 512;
 
 /**
  * Returns the sender: the key under which clients are scheduled and throttled together. A user's scoped tokens have another
- * key than the user, so their holders cannot delay that user. Each visitor has its own, after a line break, which no name contains.
+ * key than the user, so their holders cannot delay that user. Each visitor has its own, after a line break, which no name
+ * contains.
  */
 export function senderOf(principal: Principal): string {
   const { name, host, scope, visitor } = principal;
@@ -99,8 +105,8 @@ export class RequestScheduler {
   readonly subscribed: SenderBudget;
   readonly serialOperations = new SerialTasks(1024);
   /**
-   * The steps that wait for a turn, by sender. The first sender is next. Users, clients before their login and visitors have a map
-   * each. The maps take turns too, so thousands of visitors delay a user no more than one does.
+   * The steps that wait for a turn, by sender. The first sender is next. Users, clients before their login and visitors have a
+   * map each. The maps take turns too, so thousands of visitors delay a user no more than one does.
    */
   readonly #steps: readonly [Steps, Steps, Steps] = [new Map(), new Map(), new Map()];
   #nextMap = 0;
@@ -157,7 +163,9 @@ export class RequestScheduler {
     return this.#steps[0].size + this.#steps[1].size + this.#steps[2].size;
   }
 
-  /** Records the time that a request has used. Only a new turn resets it, and none is scheduled until half of the time is used. */
+  /**
+   * Records the time that a request has used. Only a new turn resets it, and none is scheduled until half of the time is used.
+   */
   spend(durationMs: number): void {
     this.#usedMs += durationMs;
     if (this.#usedMs >= turnMs / 2) this.#scheduleTurn();

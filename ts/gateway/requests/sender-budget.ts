@@ -71,7 +71,8 @@ export class SenderBudget {
     const hold = { holder };
     account.holds.add(hold);
     this.#accounts.set(sender, account);
-    [pool.size, account.size] = [pool.size + size, account.size + size];
+    pool.size = pool.size + size;
+    account.size = account.size + size;
     if (isVisitor && account.size > protectedSize) this.#large.add(account);
     return ok(() => {
       if (!account.holds.delete(hold)) return;

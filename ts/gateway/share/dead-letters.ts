@@ -44,7 +44,9 @@ export function acceptsDeadLetters(view: ClusterView, topic: string): boolean {
   return effectiveConfig(view.configsOf(topic) ?? {}, 'errors.deadletterqueue.group.enable', view.topicDefaults) === 'true';
 }
 
-/** `sources` are topics that the group reads. A dead letter in one of them would be delivered, and could fail again without end. */
+/**
+ * `sources` are topics that the group reads. A dead letter in one of them would be delivered, and could fail again without end.
+ */
 export function checkDeadLetterName(topic: string, sources: readonly string[], config: GroupConfig): Failure | undefined {
   const prefix = config.deadLetterTopicPrefix;
   if (sources.includes(topic))

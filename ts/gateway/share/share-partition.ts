@@ -317,7 +317,8 @@ export class SharePartition implements TailFollower {
       const acquirer = this.#acquirers.shift();
       if (acquirer === undefined) return;
       const config = this.#config;
-      const [window, from] = [this.#window, this.#firstAvailable(config)];
+      const window = this.#window;
+      const from = this.#firstAvailable(config);
       if (window !== undefined && from !== undefined) this.#read(acquirer, window, from, config);
       else acquirer.done(this.#nothing());
     }

@@ -42,7 +42,9 @@ export interface HostLimits {
 type Done<T> = (result: Result<T, Failure>) => void;
 type Request<V extends keyof ShareCalls> = ShareCalls[V]['request'];
 
-/** Returns the limits that keep a shard's share partitions within `sizeMax` bytes. Each takes 5 KiB, with its members and waits. */
+/**
+ * Returns the limits that keep a shard's share partitions within `sizeMax` bytes. Each takes 5 KiB, with its members and waits.
+ */
 export function hostLimitsWithin(sizeMax: number): HostLimits {
   const partitionsMax = Math.min(Math.floor(sizeMax / (5 << 10)), 100_000);
   return { partitionsMax, membersMax: 2.5 * partitionsMax, waitsCostMax: 5 * partitionsMax };

@@ -85,7 +85,10 @@ interface Range {
 export const unfinishedMax = 10_000;
 /** Due times are rounded up to a multiple of this, so that neighboring records that are postponed together share a range. */
 const dueStepMs = 100;
-/** The most characters of errors in a shard's memory, and in one stored state. Errors pile up while dead letters cannot be written. */
+/**
+ * The most characters of errors in a shard's memory, and in one stored state. Errors pile up while dead letters cannot be
+ * written.
+ */
 const errorsLengthMax = { shard: 8 << 20, state: 16 << 10 };
 const errorNotKept = 'the error was not kept, because too many dead letters were waiting';
 const noErrorGiven = {
@@ -101,9 +104,10 @@ const noErrorGiven = {
  *                        ▲                                                       ▲
  *                        start offset                                            nextOffset
  *
- * A member holds a locked record. An available record was released or its lock expired, and waits for another delivery. A postponed
- * record was released with a delay, and becomes available when that ends. An archiving record was rejected or has reached its delivery
- * limit, and waits for its dead letter to be written. The start offset is that of the oldest unfinished record.
+ * A member holds a locked record. An available record was released or its lock expired, and waits for another delivery. A
+ * postponed record was released with a delay, and becomes available when that ends. An archiving record was rejected or has
+ * reached its delivery limit, and waits for its dead letter to be written. The start offset is that of the oldest unfinished
+ * record.
  *
  * Invariants:
  * 1. A record is finished only because it was accepted, has a dead letter, is reported to `onSkipped`, or has no deliverable
@@ -126,7 +130,8 @@ export class InFlightWindow {
   #version = 1;
 
   constructor(state: ShareState, ports: WindowPorts) {
-    const [nowMs, wallMs] = [ports.clock.monotonicMs(), ports.clock.wallMs()];
+    const nowMs = ports.clock.monotonicMs();
+    const wallMs = ports.clock.wallMs();
     this.#ports = ports;
     this.#nextOffset = state.nextOffset;
     this.#ranges = state.unfinished.map((stored) => {
@@ -273,8 +278,8 @@ export class InFlightWindow {
   }
 
   /**
-   * Unlocks all records of a member. A silent member may only be computing, so it can still accept them until their locks would have
-   * expired. A job that blocks every worker for longer than the session timeout would otherwise never finish.
+   * Unlocks all records of a member. A silent member may only be computing, so it can still accept them until their locks would
+   * have expired. A job that blocks every worker for longer than the session timeout would otherwise never finish.
    */
   release(memberId: string, rules: WindowRules, isSilent = false): void {
     const nowMs = this.#ports.clock.monotonicMs();

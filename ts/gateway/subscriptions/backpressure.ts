@@ -41,7 +41,9 @@ const remainingBudgetDivisor = 16;
  */
 const progressSizeMin = 64 << 10;
 
-/** When this share of the budget is used, visitors that hold more than `visitorSizeMin` are closed without waiting, largest first. */
+/**
+ * When this share of the budget is used, visitors that hold more than `visitorSizeMin` are closed without waiting, largest first.
+ */
 const visitorsShare = 3 / 4;
 const visitorSizeMin = 128 << 10;
 
@@ -168,7 +170,8 @@ export class SendBudget implements Deadline {
   }
 
   /**
-   * Reserves up to `sizeMax` bytes for a read, and returns that amount. It is 0 if the socket is blocked or the budget is exhausted.
+   * Reserves up to `sizeMax` bytes for a read, and returns that amount. It is 0 if the socket is blocked or the budget is
+   * exhausted.
    *
    * Each grant takes only a fraction of the remaining budget, so under pressure readers get a little at a time instead of
    * nothing for long periods. A reader that needs `sizeMin` bytes for one batch gets them even if less remains. The budget

@@ -89,7 +89,8 @@ export class Cursors implements Deadline {
 
   /** Returns true if there may be more to do. */
   #runOnce(): boolean {
-    const [{ sendBudget, deadlines }, nowMs] = [this.#options, this.#clock.monotonicMs()];
+    const { sendBudget, deadlines } = this.#options;
+    const nowMs = this.#clock.monotonicMs();
     const dueMs = this.native.run(nowMs, sendBudget.left);
     if (this.#tick !== undefined) deadlines.remove(this.#tick, this);
     this.#tick = dueMs === null ? undefined : deadlines.add(dueMs - nowMs, this);

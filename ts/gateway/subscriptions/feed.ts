@@ -40,7 +40,9 @@ export interface FeedMember {
 /** Batches for one subscription. They are valid only during the call that passes them. */
 export interface PushContent {
   readonly batches: Batches;
-  /** Whether the batches stop short of the end of the partition. This and the other fields are known only for selected records. */
+  /**
+   * Whether the batches stop short of the end of the partition. This and the other fields are known only for selected records.
+   */
   readonly isBehind?: boolean;
   /** How long the matcher has been behind the end of the partition. */
   readonly lagMs?: number;
@@ -77,8 +79,8 @@ const rewatchMs = 1000;
 const retryMs = { min: 100, max: 10_000 };
 
 /**
- * How long a feed waits for its replica to serve consumers again. A replica that has left the ISR is usually back after a second, so
- * a crowd of readers waits for that too: moving each to the leader and back could keep the node too busy to stay in sync.
+ * How long a feed waits for its replica to serve consumers again. A replica that has left the ISR is usually back after a second,
+ * so a crowd of readers waits for that too: moving each to the leader and back could keep the node too busy to stay in sync.
  */
 const roleWait = { pollMs: 10, msMax: 1000, crowdCount: 256, crowdMsMax: 3000 };
 
@@ -95,7 +97,8 @@ export function feedName(routed: RoutedPartition, isolation: Isolation, isFilter
 
 /**
  * One partition at one isolation level, as the cursors of this thread follow it. A feed reads from one replica. If that is this
- * node's, it carries on through clean elections, and its readers do nothing. Otherwise it fails, and each continues on a new feed.
+ * node's, it carries on through clean elections, and its readers do nothing. Otherwise it fails, and each continues on a new
+ * feed.
  *
  * It opens by watching the partition, which checks the replica's role, and then lets the fast path follow the log. Until that is
  * possible, as with a leader of an earlier release, it passes each tail on. It also makes the reads that the cursors ask for.
@@ -182,7 +185,8 @@ export class Feed implements TailFollower, CursorEventTarget {
   }
 
   #awaitRole(sinceMs: number): void {
-    const [{ clock, findReplica }, { topic, route }] = [this.ports, this.routed];
+    const { clock, findReplica } = this.ports;
+    const { topic, route } = this.routed;
     const found = findReplica(topic.name, route.partition);
     const logOf = (routed: RoutedPartition) => feedName(routed, this.isolation, false);
     const isSameLog = found.ok && logOf(found.value) === logOf(this.routed);
@@ -234,7 +238,8 @@ export class Feed implements TailFollower, CursorEventTarget {
   }
 
   #tryFastPath(): void {
-    const [{ cursors, tails, clock }, { route, calls }] = [this.ports, this.routed];
+    const { cursors, tails, clock } = this.ports;
+    const { route, calls } = this.routed;
     if (!cursors.hasFastPath || clock.monotonicMs() < this.#rewatchAtMs) return;
     if (route.shard === remoteShard) {
       const leader = (calls.port as RemoteShardPort).linkForFeeds();
@@ -246,7 +251,9 @@ export class Feed implements TailFollower, CursorEventTarget {
 
   onTail(tail: Tail): void {
     if (this.#state !== 'passing-tails') return;
-    const [native, { route }, { batches }] = [this.ports.cursors.change(), this.routed, tail];
+    const native = this.ports.cursors.change();
+    const { route } = this.routed;
+    const { batches } = tail;
     // In a cluster only a change of leader truncates a log, and that ends the feed.
     const isSoleReplica = route.shard !== remoteShard && route.replicas.length === 1;
     if (isSoleReplica && tail.highWatermark < this.#tailEnd) {
@@ -306,7 +313,8 @@ export class Feed implements TailFollower, CursorEventTarget {
 }
 
 export function contentOf({ range, bytes, isBehind, lagMs, isCompacted }: CursorPush): PushContent {
-  const [base, next] = [range.base as Offset, range.next as Offset];
+  const base = range.base as Offset;
+  const next = range.next as Offset;
   return {
     batches: { base, next, leaderEpoch: range.leaderEpoch, parts: [bytes], size: bytes.length },
     isBehind,

@@ -17,7 +17,9 @@ const internal: Failure = { error: 'internal' };
  */
 const recent = { readsCount: 8, retryReadsCount: 256, recordsMax: 2048, sizeMax: 256 << 10, keptMs: 10_000 };
 
-/** A feed for the readers that have a filter or want latest values. Its reads go through native scans (native/src/push/scan.rs). */
+/**
+ * A feed for the readers that have a filter or want latest values. Its reads go through native scans (native/src/push/scan.rs).
+ */
 export class FilteredFeed extends Feed {
   #readsUntilAttempt = recent.readsCount;
   /** Set while the end of the partition is kept. */
@@ -58,7 +60,8 @@ export class FilteredFeed extends Feed {
   }
 
   protected override openNative(ends: PartitionOffsets): void {
-    const [{ cursors, shard }, { topic, route }] = [this.ports, this.routed];
+    const { cursors, shard } = this.ports;
+    const { topic, route } = this.routed;
     cursors
       .change()
       .openFeed(this.id, this.partition, ends, { name: this.name, topicName: topic.name, hasPartition: route.shard === shard });

@@ -78,7 +78,9 @@ const noSocket: SocketWriter = {
   terminate: nothing,
 };
 
-/** The flow of a REST request, which has no socket for pushes. It counts the bytes that the read quota is charged with afterwards. */
+/**
+ * The flow of a REST request, which has no socket for pushes. It counts the bytes that the read quota is charged with afterwards.
+ */
 export class RequestFlow extends Flow {
   scannedSize = 0;
 
@@ -195,8 +197,8 @@ class Lookup implements SubscriptionOwner, Deadline {
   }
 
   /**
-   * A lookup that outlasts `delete.retention.ms` may have read a record, and then missed its tombstone. Compaction removes a record no
-   * later than its tombstone, so a record that is still in the log was not deleted that way.
+   * A lookup that outlasts `delete.retention.ms` may have read a record, and then missed its tombstone. Compaction removes a
+   * record no later than its tombstone, so a record that is still in the log was not deleted that way.
    */
   *#finishIfStored({ routed, offset }: PartitionRecord, found: Result<FoundRecord, Failure>): Steps {
     const { scanner } = this.ports.feedPorts;
@@ -237,7 +239,9 @@ class Lookup implements SubscriptionOwner, Deadline {
     this.ports.remove(subscription);
   }
 
-  /** The connection keeps no list of its lookups, so each lookup polls whether the connection has closed or has become writable. */
+  /**
+   * The connection keeps no list of its lookups, so each lookup polls whether the connection has closed or has become writable.
+   */
   onDeadline(): void {
     // An earlier deadline of the same tick may have finished it.
     if (this.#done === undefined) return;
@@ -251,7 +255,8 @@ class Lookup implements SubscriptionOwner, Deadline {
   }
 
   #finish(result: Parameters<Done>[0]): void {
-    const [done, subscription] = [this.#done, this.#subscription];
+    const done = this.#done;
+    const subscription = this.#subscription;
     this.#done = undefined;
     if (done === undefined) return;
     this.ports.deadlines.remove(this.#tick, this);

@@ -29,12 +29,14 @@ export class Outlet implements CursorEventTarget {
 
   /** Called when the socket has drained, or the quota has changed or allows pushes again. */
   resume(): void {
-    const [native, { quota }] = [this.#cursors.change(), this.#flow];
+    const native = this.#cursors.change();
+    const { quota } = this.#flow;
     const pushSizeMax = Number.isFinite(quota?.pushSizeMax) ? quota?.pushSizeMax : undefined;
     const stepMs = quota?.filteringStepMs;
     if (pushSizeMax !== this.#pushSizeMax || stepMs !== this.#filteringStepMs)
       native.setQuota(this.id, pushSizeMax, stepMs && stepMs * costPerMs);
-    [this.#pushSizeMax, this.#filteringStepMs] = [pushSizeMax, stepMs];
+    this.#pushSizeMax = pushSizeMax;
+    this.#filteringStepMs = stepMs;
     native.setPaused(this.id, this.#isBlocked);
   }
 

@@ -97,7 +97,9 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   #leaderWait: CancelHandle | undefined;
   /** Where the reader starts once it has a feed. Cleared when that has been resolved to an offset. */
   #start: Start | undefined;
-  /** The value of `Leaders.syncMark` when `start` was set. The start may come from a leader epoch that the view did not show then. */
+  /**
+   * The value of `Leaders.syncMark` when `start` was set. The start may come from a leader epoch that the view did not show then.
+   */
   #syncMark: number;
   #isResolvingStart = false;
   /**
@@ -158,7 +160,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
 
   /** The newest known offsets of the partition. `undefined` if the reader has never reached its leader. */
   get ends(): PartitionOffsets | undefined {
-    const [current, atStart] = [this.#attachedFeed?.ends, this.#startEnds];
+    const current = this.#attachedFeed?.ends;
+    const atStart = this.#startEnds;
     // The feed may not have reached the offsets that the leader reported at the start.
     return current === undefined || (atStart !== undefined && hasAdvanced(atStart, current)) ? atStart : current;
   }
@@ -276,7 +279,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
 
   #onStopped({ next, pushedNext, leaderEpoch }: CursorPosition): void {
     if (next > this.#next) this.#raiseEpoch(leaderEpoch);
-    [this.#next, this.pushedNext] = [next as Offset, pushedNext as Offset];
+    this.#next = next as Offset;
+    this.pushedNext = pushedNext as Offset;
   }
 
   // Catch-up reads.
@@ -330,7 +334,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
 
   /** Returns the bytes sent. */
   #deliver(read: CatchUpRead): number {
-    const [{ pushes, logStart, scannedSize }, { routed }] = [read, this.#feed];
+    const { pushes, logStart, scannedSize } = read;
+    const { routed } = this.#feed;
     const last = pushes.at(-1)?.batches;
     const size = pushes.reduce((sum, { batches }) => sum + batches.size, 0);
     const framedSize = size + pushes.length * frameOverhead;
@@ -344,7 +349,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     else {
       this.#ports.countCaughtUp(size);
       this.#ports.sendBudget.endRead(this.flow);
-      [this.#next, this.pushedNext] = [last.next, last.next];
+      this.#next = last.next;
+      this.pushedNext = last.next;
       this.flow.quota?.chargeSent(size, scannedSize);
       for (const push of pushes)
         this.subscription.push({ ...push, routed, ends: read, isBehind: push.isBehind === true || last.next < this.startEnd });
@@ -500,7 +506,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   }
 
   #closeCursor(): void {
-    const [{ cursors }, { cursor }] = [this.#ports, this];
+    const { cursors } = this.#ports;
+    const { cursor } = this;
     if (cursor === 0) return;
     const position = cursors.change().closeCursor(cursor);
     this.cursor = 0;

@@ -200,7 +200,8 @@ export class Scanner {
         if (step === null) continue;
         if (step.kind !== 'decompress') return endOf(step);
         release?.();
-        [records, release] = [ok(noBytes), undefined];
+        records = ok(noBytes);
+        release = undefined;
         [records, release] = yield* this.#decompressInPool(bytes.subarray(step.at, step.at + step.size));
       }
       return { kind: 'failed', failure: damaged(chunk?.base ?? 0, records.ok ? tooManyBytes : records.error.message) };

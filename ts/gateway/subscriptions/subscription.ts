@@ -80,7 +80,8 @@ export interface SubscriptionOwner {
 const cancelled: Failure = { error: 'invalid-request', message: 'the subscription was cancelled before it started' };
 
 function openNative(request: SubscribeRequest, { ports: { cursors }, outlet, creditMax }: SubscriptionOwner): number {
-  const [id, { credit, selection, subject }] = [cursors.newId(), request];
+  const id = cursors.newId();
+  const { credit, selection, subject } = request;
   const client = subject === undefined ? `connection ${outlet.id}` : `subject ${subject}`;
   const spec = { outlet: outlet.id, number: request.id, isTagged: isTagged(request), credit, creditMax, client };
   const selected = selection && {

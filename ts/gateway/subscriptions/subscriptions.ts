@@ -89,7 +89,8 @@ export class Subscriptions implements SubscriptionsPorts {
     this.readScheduler = new ReadScheduler(options.sendBudget, options.limits.readsMax);
     const { clock } = options.leaders;
     this.cursors = new Cursors(options, clock);
-    const [scanner, { pushSizeMax }] = [new Scanner(options.records), options.settings];
+    const scanner = new Scanner(options.records);
+    const { pushSizeMax } = options.settings;
     this.feedPorts = {
       ...options,
       clock,
@@ -170,7 +171,10 @@ export class Subscriptions implements SubscriptionsPorts {
     }
   }
 
-  /** Starts a subscription, and charges its memory to the client. `onCreated` is called before `done`, unless it is rejected at once. */
+  /**
+   * Starts a subscription, and charges its memory to the client. `onCreated` is called before `done`, unless it is rejected at
+   * once.
+   */
   subscribe(
     request: SubscribeRequest,
     owner: SubscriptionOwner,

@@ -29,8 +29,8 @@ const otherScope: Failure = {
 };
 
 /**
- * The principal of one WebSocket connection. After Hello its name, subject and scope never change, so whatever was authorized stays so
- * until the ACLs change or the login ends.
+ * The principal of one WebSocket connection. After Hello its name, subject and scope never change, so whatever was authorized
+ * stays so until the ACLs change or the login ends.
  */
 export class ConnectionIdentity {
   readonly #ports: IdentityPorts;

@@ -22,8 +22,8 @@ export interface WebSocketListenerPorts extends HttpServerPorts {
    */
   readonly idleMsMax: number;
   /**
-   * Counts a client against the limit of its address, or returns the reason to reject it. After a success the caller must call `open`.
-   * Checking and counting are one step, because other threads take from the same limits.
+   * Counts a client against the limit of its address, or returns the reason to reject it. After a success the caller must call
+   * `open`. Checking and counting are one step, because other threads take from the same limits.
    */
   enter(client: ClientTransport): UpgradeRejection | undefined;
   /** Registers a connection that `enter` has counted. Returns `undefined` if its address opens connections too quickly. */

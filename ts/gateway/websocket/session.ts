@@ -113,8 +113,8 @@ export class Session {
   }
 
   /**
-   * The slow path's state, as reported to the fast path: `producing` if it has produce requests, which later ones must follow, and
-   * otherwise `idle`. It is `busy` if the session accepts no requests, or has so many others that their limit matters.
+   * The slow path's state, as reported to the fast path: `producing` if it has produce requests, which later ones must follow,
+   * and otherwise `idle`. It is `busy` if the session accepts no requests, or has so many others that their limit matters.
    */
   get slowPathState(): 'idle' | 'producing' | 'busy' {
     const hasManyOthers = this.requestsCount - this.#produceCount > this.#limits.requestsMax * uncountedShare;

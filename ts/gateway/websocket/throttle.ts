@@ -58,8 +58,8 @@ interface Lane {
 }
 
 /**
- * Applies quotas to one WebSocket connection as back-pressure. A request that is over its quota starts late, so it stays in flight
- * and fills the client's window. Subscriptions pause. The socket is still read, because pings and credit share it.
+ * Applies quotas to one WebSocket connection as back-pressure. A request that is over its quota starts late, so it stays in
+ * flight and fills the client's window. Subscriptions pause. The socket is still read, because pings and credit share it.
  */
 export class MessageThrottle implements PushQuota {
   readonly quota: ConnectionQuota;

@@ -19,13 +19,15 @@ export interface Axes {
   readonly yUnit: string;
 }
 
-const [width, height] = [460, 230];
+const width = 460;
+const height = 230;
 /** The plot area, to which the scales map. */
 export const area = { x: [44, width - 14], y: [height - 34, 20] } as const;
 
 /** `background` is drawn behind the lines. */
 export function lineChart(lines: readonly Line[], { x, y, xUnit, yUnit }: Axes, background: Content = []): Markup {
-  const [[left, right], [bottom, top]] = [area.x, area.y];
+  const [left, right] = area.x;
+  const [bottom, top] = area.y;
   const grid = [
     ...y.ticks.flatMap((tick) => [
       tag('line', { class: 'grid', x1: left, x2: right, y1: y.at(tick), y2: y.at(tick) }),

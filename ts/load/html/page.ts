@@ -352,7 +352,8 @@ function chart(
     .map((line) => ({ ...line, pieces: line.pieces.map((piece) => piece.map(([x, y]): Point => [x, Math.max(y, yMin)])) }));
   if (lines.length === 0) return [];
   const points = lines.flatMap(({ pieces }) => pieces.flat());
-  const [lowest, highest] = [Math.min(...points.map(([, y]) => y)), Math.max(...points.map(([, y]) => y))];
+  const lowest = Math.min(...points.map(([, y]) => y));
+  const highest = Math.max(...points.map(([, y]) => y));
   const y = yUnit === 'ms' ? logarithmic(lowest / 1.6, highest * 1.6, area.y) : linear(highest * 1.1, area.y);
   const x = xScale(Math.max(...points.map(([value]) => value)));
   const entries = lines.map(({ title: label, colour, isDashed }) => ({ label, colour, isDashed }));

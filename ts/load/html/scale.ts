@@ -29,7 +29,8 @@ const decadesOfFewTicks = 3;
 
 /** A logarithmic scale with ticks at powers of ten, and between them if there are few. Values must be positive. */
 export function logarithmic(min: number, max: number, [from, to]: Range): Scale {
-  const [low, high] = [Math.log10(min), Math.log10(max > min ? max : min * 10)];
+  const low = Math.log10(min);
+  const high = Math.log10(max > min ? max : min * 10);
   const factors = high - low > decadesOfFewTicks ? [1] : [1, 2, 5];
   const decades = Array.from({ length: Math.ceil(high) - Math.floor(low) + 1 }, (_, index) => Math.floor(low) + index);
   const candidates = decades.flatMap((decade) => factors.map((factor) => Number((factor * 10 ** decade).toPrecision(6))));

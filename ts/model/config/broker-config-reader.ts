@@ -46,7 +46,10 @@ export interface SettingSources {
   readonly options?: Readonly<Record<string, string>>;
 }
 
-/** MILLRACE_ variables that are not settings: the config file path, the CLI's connection, and variables read by this repository's tests. */
+/**
+ * MILLRACE_ variables that are not settings: the config file path, the CLI's connection, and variables read by this repository's
+ * tests.
+ */
 const nonSettingVariables: ReadonlySet<string> = new Set([
   'MILLRACE_CONFIG',
   'MILLRACE_BOOTSTRAP',

@@ -8,7 +8,8 @@ export function parseCores(text: string): readonly number[] | undefined {
   const cores: number[] = [];
   for (const range of text.trim().split(',')) {
     const [from = '', to = from, ...more] = range.split('-');
-    const [first, last] = [parseCount(from), parseCount(to)];
+    const first = parseCount(from);
+    const last = parseCount(to);
     if (first === undefined || last === undefined || more.length > 0 || last < first || last > coreMax) return undefined;
     for (let core = first; core <= last; core++) cores.push(core);
   }

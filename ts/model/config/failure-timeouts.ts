@@ -55,7 +55,8 @@ export interface FailureTimeouts {
 
 export function failureTimeoutsOf(config: Partial<Config>): FailureTimeouts {
   const setting = (name: keyof Config) => config[name] ?? failureTimeoutSettings[name].default;
-  const [sessionMs, electionMs] = [setting('broker.session.timeout.ms'), setting('controller.quorum.election.timeout.ms')];
+  const sessionMs = setting('broker.session.timeout.ms');
+  const electionMs = setting('controller.quorum.election.timeout.ms');
   return {
     sessionMs,
     electionMs,

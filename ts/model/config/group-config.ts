@@ -258,7 +258,8 @@ export function checkGroupConfig(name: string, text: string, settings: GroupConf
     return value.length <= topicNameLengthMax && row.isValid(normalized) ? ok(normalized) : invalid(`must be ${row.expected}`);
   }
   if (!/^[+-]?\d{1,20}$/.test(value)) return invalid('must be an integer');
-  const [min, max] = [boundName(name as NumberName, 'min'), boundName(name as NumberName, 'max')];
+  const min = boundName(name as NumberName, 'min');
+  const max = boundName(name as NumberName, 'max');
   if (Number(value) < settings[min]) return invalid(`must be greater than or equal to ${min} (${settings[min]})`);
   if (Number(value) > settings[max]) return invalid(`must be less than or equal to ${max} (${settings[max]})`);
   return ok(String(Number(value)));
@@ -268,7 +269,8 @@ export function checkGroupConfig(name: string, text: string, settings: GroupConf
 export function groupConfigsConflict(configs: GroupConfigs, settings: GroupConfigSettings, prefix = ''): string | undefined {
   for (const type of ['consumer', 'share'] as const) {
     const [timeout, interval] = [`${type}.session.timeout.ms`, `${type}.heartbeat.interval.ms`] as const;
-    const [timeoutMs, intervalMs] = [numberOf(configs, timeout, settings), numberOf(configs, interval, settings)];
+    const timeoutMs = numberOf(configs, timeout, settings);
+    const intervalMs = numberOf(configs, interval, settings);
     if (timeoutMs <= intervalMs)
       return `${prefix}${timeout} (${timeoutMs}) must be greater than ${prefix}${interval} (${intervalMs})`;
   }
@@ -278,7 +280,8 @@ export function groupConfigsConflict(configs: GroupConfigs, settings: GroupConfi
 /** Returns an error message if the broker settings contradict each other. A default may lie outside its bounds. */
 export function groupConfigSettingsConflict(settings: GroupConfigSettings): string | undefined {
   for (const name of numberNames) {
-    const [min, max] = [boundName(name, 'min'), boundName(name, 'max')];
+    const min = boundName(name, 'min');
+    const max = boundName(name, 'max');
     if (settings[min] > settings[max]) return `${min} must not exceed ${max}`;
   }
   return groupConfigsConflict({}, settings, 'group.');

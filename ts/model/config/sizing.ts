@@ -4,7 +4,9 @@ import { brokerSettings } from './broker-config.js';
 
 const MiB = 1 << 20;
 
-/** The memory of one data thread: the least that works, the least that it gets by default, and the most that it gets by default. */
+/**
+ * The memory of one data thread: the least that works, the least that it gets by default, and the most that it gets by default.
+ */
 export const threadMemory = { min: 32 * MiB, defaultMin: 64 * MiB, defaultMax: 256 * MiB };
 
 /** An eighth of the available memory, or up to a quarter if the threads need it. The page cache makes better use of the rest. */

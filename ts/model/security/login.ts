@@ -29,7 +29,10 @@ export interface LoginClient {
   readonly relay?: { readonly via: Requester['via']; readonly origin: string };
 }
 
-/** A successful login. It lasts until its principal expires, its user is deleted or gets another password, or its token is revoked. */
+/**
+ * A successful login. It lasts until its principal expires, its user is deleted or gets another password, or its token is
+ * revoked.
+ */
 export interface Login {
   readonly principal: Principal;
   readonly mechanism: LoginMechanism;
@@ -89,9 +92,9 @@ export interface Authenticator {
    */
   watch(login: Login, onEnd: (failure: Failure) => void): () => void;
   /**
-   * Issues a token for the login's own principal. A token can never do more than its issuer, so the caller must check a permission only
-   * if the request names a subject. A login with a scope cannot issue tokens. The token ends when its user is deleted. Unless it
-   * is a visitor's, it also ends when the user gets another password.
+   * Issues a token for the login's own principal. A token can never do more than its issuer, so the caller must check a
+   * permission only if the request names a subject. A login with a scope cannot issue tokens. The token ends when its user is
+   * deleted. Unless it is a visitor's, it also ends when the user gets another password.
    */
   issueToken(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>>;
 }

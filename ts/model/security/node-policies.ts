@@ -1,5 +1,5 @@
-// Each node authorizes its own clients by its own settings, so the cluster is only as secure as its most lenient node. A node with
-// `security.enable` therefore records those settings when it registers, in the security table `nodes` (tables.ts):
+// Each node authorizes its own clients by its own settings, so the cluster is only as secure as its most lenient node. A node
+// with `security.enable` therefore records those settings when it registers, in the security table `nodes` (tables.ts):
 //
 //   node ID      a `NodePolicy` as JSON
 //

@@ -27,13 +27,18 @@ export interface Job {
   readonly progress: JobProgress;
   /** The default is the system clock. */
   readonly wallMs?: () => number;
-  /** Returns the bucket of tiered storage that a backup refers to. Throws if neither the request nor the operator named its server. */
+  /**
+   * Returns the bucket of tiered storage that a backup refers to. Throws if neither the request nor the operator named its
+   * server.
+   */
   openTier(location: S3Address): ObjectStore;
   /** Tells the operator of something that does not stop the job. */
   notify(message: string): void;
 }
 
-/** Calls `task` for each item, `countMax` at a time. After a failure it starts no more, and waits for the others before it throws. */
+/**
+ * Calls `task` for each item, `countMax` at a time. After a failure it starts no more, and waits for the others before it throws.
+ */
 export async function forEachConcurrently<Item>(
   items: Iterable<Item> | AsyncIterable<Item>,
   countMax: number,

@@ -1,4 +1,5 @@
-// The mirror service. Every node follows the definitions in `__mirrors`, copies the partitions that it leads, and serves any request.
+// The mirror service. Every node follows the definitions in `__mirrors`, copies the partitions that it leads, and serves any
+// request.
 
 import { randomUUID } from 'node:crypto';
 import { errorForName } from '@millrace/client/internal/core/errors';

@@ -48,7 +48,8 @@ async function check(
     const [reader, writer] = direction === 'BACKWARD' ? [source, oldSource] : [oldSource, source];
     return formats[schemaType].compare(reader, writer, budget, compatibilityPolicy === 'LENIENT');
   });
-  const [fresh, existing] = ['the new schema', `version ${old.version}`];
+  const fresh = 'the new schema';
+  const existing = `version ${old.version}`;
   const roles = direction === 'BACKWARD' ? `${fresh} to read data of ${existing}` : `${existing} to read data of ${fresh}`;
   return found.map((each) => `${describe(each)} (${level} requires ${roles})`);
 }

@@ -73,7 +73,8 @@ export function deleteMode(state: RegistryState, scope: SettingScope): Update<Re
 }
 
 export function removalOfSettings({ configs, modes }: RegistryState, scope: SettingScope): Change[] {
-  const [config, mode] = [configs.get(scope), modes.get(scope)];
+  const config = configs.get(scope);
+  const mode = modes.get(scope);
   const removals = [config && remove({ kind: 'config', scope, config }), mode && remove({ kind: 'mode', scope, mode })];
   return removals.filter((change) => change !== undefined);
 }

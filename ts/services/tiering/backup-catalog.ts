@@ -36,12 +36,15 @@ export class BackupCatalog {
     await this.#ports.topic.sync();
     return Array.from({ length: partitionsCount }, (_, partition) => {
       const { segments } = this.#ports.catalog.logOf({ topicId, partition });
-      const [first, last] = [segments[0], segments.at(-1)];
+      const first = segments[0];
+      const last = segments.at(-1);
       return first && last && { from: first.base, until: last.end, lastKey: last.key };
     });
   }
 
-  /** Lists the segments of an extent that are still readable. Returns undefined if the log has been deleted or has diverged since. */
+  /**
+   * Lists the segments of an extent that are still readable. Returns undefined if the log has been deleted or has diverged since.
+   */
   async listSegments(name: PartitionName, { until, lastKey }: RemoteExtent): Promise<SegmentList | undefined> {
     await this.#ports.topic.sync();
     const { head, segments } = this.#ports.catalog.logOf(name);

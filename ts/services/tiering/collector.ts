@@ -14,7 +14,10 @@ const sweepsInFlightMax = 8;
 
 type Discarded = readonly [key: string, segment: DiscardedSegment];
 
-/** Deletes the objects of discarded segments that no backup holds, and nothing else. Runs on the node that leads the catalog's topic. */
+/**
+ * Deletes the objects of discarded segments that no backup holds, and nothing else. Runs on the node that leads the catalog's
+ * topic.
+ */
 export class Collector {
   readonly #ports: TierPorts;
   /** When the last successful sweep began. A segment that is discarded again has a new entry, and so starts over. */

@@ -2,8 +2,8 @@
 //
 //   holds/BACKUP_ID   in the tier bucket. It is written once, and deleted when its backup is pruned.
 //
-// A backup writes its hold first, and then refers only to segments that the catalog still lists as stored. The collector lists the
-// holds after it has seen that a segment is discarded. It therefore sees the hold of every backup that refers to the segment.
+// A backup writes its hold first, and then refers only to segments that the catalog still lists as stored. The collector lists
+// the holds after it has seen that a segment is discarded. It therefore sees the hold of every backup that refers to the segment.
 
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { Cancellable, ObjectStore } from '@millrace/common/s3/client';
@@ -36,7 +36,8 @@ export class Holds {
 
   covers(segmentKey: string): boolean {
     const slash = segmentKey.lastIndexOf('/');
-    const [logKey, base] = [segmentKey.slice(0, slash), Number.parseInt(segmentKey.slice(slash + 1), 10)];
+    const logKey = segmentKey.slice(0, slash);
+    const base = Number.parseInt(segmentKey.slice(slash + 1), 10);
     for (const { ranges } of this.#byKey.values()) {
       const [from = 0, until = 0] = ranges[logKey] ?? [];
       if (from <= base && base < until) return true;

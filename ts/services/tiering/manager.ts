@@ -73,7 +73,8 @@ export class TierManager {
     for (const local of locals) {
       const { head } = catalog.logOf(local);
       if (head === undefined || head.leaderEpoch > local.leaderEpoch) continue;
-      const [from, until] = [commonEnd(head, local), Math.max(head.end, local.start)];
+      const from = commonEnd(head, local);
+      const until = Math.max(head.end, local.start);
       if (from < until) onRecordsLost(local, from, until);
     }
     await writeAll(

@@ -115,7 +115,8 @@ export class RemoteReader {
   }
 
   #readAhead(range: RemoteRange): void {
-    let [count, size] = [0, 0];
+    let count = 0;
+    let size = 0;
     for (const download of this.#chunksIn(range)) {
       if (download !== undefined) this.#chunks.prefetch(download);
       count += 1;

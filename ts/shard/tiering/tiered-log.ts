@@ -49,7 +49,8 @@ export class TieredLog {
   survey(leadership: Leadership, wallMs: number): LocalLog | undefined {
     const { tiering } = this.#store;
     const handle = this.#handle;
-    const [state, extent] = [this.#store.partition(handle), this.#store.extent(handle)];
+    const state = this.#store.partition(handle);
+    const extent = this.#store.extent(handle);
     if (state === undefined || extent === undefined || state.isDamaged) return undefined;
     const startUnder = ({ ms, size }: RetentionLimits) => tiering.retainedStart(handle, ms, size) ?? state.logStart;
     return {

@@ -1,4 +1,5 @@
-//! The subset of the WebSocket protocol (docs/reference/websocket-protocol.md) that a subscriber and a publisher need, parsed in place.
+//! The subset of the WebSocket protocol (docs/reference/websocket-protocol.md) that a subscriber and a publisher need, parsed in
+//! place.
 
 use super::protobuf::{bytes_of, Fields, Value};
 

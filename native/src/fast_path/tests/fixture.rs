@@ -2,7 +2,7 @@
 //! for JavaScript records what it is handed.
 
 use super::frames::{decode_fetch_response, decode_produce_response, Fetched, Produced};
-use crate::fast_path::forwarder::Window;
+use crate::fast_path::forwarder::InFlightLimits;
 use crate::fast_path::routing::{PartitionRoute, ProducePolicy, TopicPolicy};
 use crate::fast_path::{FastPath, FastPathSettings, Link, Links, Mailbox, ReadErrorCodes};
 use crate::io::disk::sim::SimDisk;
@@ -58,7 +58,7 @@ pub const SETTINGS: FastPathSettings = FastPathSettings {
     sessions_size_max: 1 << 20,
     produce_timeout_min_ms: 5_000,
     read_error_codes: ReadErrorCodes { unknown_partition: 3, out_of_range: 1, corrupt: 2, storage: 56, not_leader: 6 },
-    forwarded_max: Window { count_max: 16, size_max: 1 << 20 },
+    forwarded_max: InFlightLimits { count_max: 16, size_max: 1 << 20 },
 };
 
 impl Fixture {

@@ -4,7 +4,7 @@ use super::fixture::{Fixture, TOPIC};
 use super::messages::{batch, message, WebSocketClient, WebSocketFixture};
 use super::record_checks::{keyed, visitor_rules};
 use crate::fast_path::forwarded::{ForwardedBatch, ForwardedEvent};
-use crate::fast_path::forwarder::{ForwarderEvent, RemoteRoute, Window};
+use crate::fast_path::forwarder::{ForwarderEvent, InFlightLimits, RemoteRoute};
 use crate::fast_path::{Access, Outcome, Protocol};
 use crate::net::SlowPathState;
 use crate::replication::frame::{Append, Appended, Frame};
@@ -38,7 +38,7 @@ impl Origin {
         server.fixture.fast_path.require_grants();
         let client = server.connect();
         server.fixture.fast_path.grant(Protocol::WebSocket, client.number, TOPIC, Access::Write);
-        server.fixture.fast_path.env.forwarder.open(LINK, Window { count_max: 2, size_max: 1 << 20 }, 10_000);
+        server.fixture.fast_path.env.forwarder.open(LINK, InFlightLimits { count_max: 2, size_max: 1 << 20 }, 10_000);
         let mut origin = Self { server, client };
         assert!(!origin.is_served(1, &[(5, batch(1))]), "the first batch has no route");
         assert!(origin.send_from_js());

@@ -1,7 +1,7 @@
 //! The native ends of simulated TCP connections. They only buffer: the simulator's network decides when bytes arrive.
 //!
-//! `io::socket::sim` does the opposite for Rust tests: it has no network, and delays and splits bytes by itself. The two share the
-//! code that receives and sends.
+//! `io::socket::sim` does the opposite for Rust tests: it has no network, and delays and splits bytes by itself. The two share
+//! the code that receives and sends.
 
 use super::{with_kernel, Descriptor, Kernel, Notice};
 use crate::io::socket::sim::{gather, Input};

@@ -105,7 +105,7 @@ fn run_workload(io: &mut Blocking<'_>, file: FileId, copy: Option<FileId>, spec:
     if !is_sequential(spec.work) {
         prepare(io, file, cycle_length * spec.size)?;
     }
-    let mut run = Run::new(file, copy, spec, memory, cycle_length);
+    let mut run = TimedIo::new(file, copy, spec, memory, cycle_length);
     let begin = Instant::now();
     run.run_until(io.io(), begin + spec.budget);
     if let Some(new) = copy.or((spec.work == DiskWorkload::SequentialWrite).then_some(file)) {
@@ -132,7 +132,7 @@ fn prepare(io: &mut Blocking<'_>, file: FileId, size: usize) -> IoResult<()> {
     io.sync(file)
 }
 
-struct Run<'ask> {
+struct TimedIo<'ask> {
     file: FileId,
     copy: Option<FileId>,
     spec: &'ask DiskBenchmark,
@@ -152,7 +152,7 @@ struct Run<'ask> {
     failure: Option<IoError>,
 }
 
-impl<'ask> Run<'ask> {
+impl<'ask> TimedIo<'ask> {
     fn new(file: FileId, copy: Option<FileId>, spec: &'ask DiskBenchmark, memory: AlignedBuffer, cycle_length: usize) -> Self {
         Self {
             file,

@@ -1,8 +1,9 @@
 //! Simulated sockets: seeded, deterministic, and as adversarial as TCP allows. A peer's bytes arrive in chunks of any size
 //! after any number of polls, a send accepts only what fits in the buffer, and readiness may be spurious.
 //!
-//! These sockets serve Rust tests, which play the peer and poll in a loop. There is no clock and no descriptor to wait on. The cluster
-//! simulator needs both, and has its network in TypeScript, so it uses `io::machine` instead. The two share `Input` and `gather`.
+//! These sockets serve Rust tests, which play the peer and poll in a loop. There is no clock and no descriptor to wait on. The
+//! cluster simulator needs both, and has its network in TypeScript, so it uses `io::machine` instead. The two share `Input` and
+//! `gather`.
 
 use super::{BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
 use crate::io::disk::sim::Random;

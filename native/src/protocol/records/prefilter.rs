@@ -1,10 +1,11 @@
 //! Rules out the records that can neither match a search nor count as undecoded, so that JavaScript tests only a few.
-//! packages/protocol/src/search-text.ts defines the spellings of a text. test/integration/http/search-scan.test.ts compares the two.
+//! packages/protocol/src/search-text.ts defines the spellings of a text. test/integration/http/search-scan.test.ts compares the
+//! two.
 
 use super::varint::{take_varint, take_varlong};
 
-/// Text that can stand for plain ASCII: characters that fold into it, their JSON escapes, the escapes of ASCII itself, and too many
-/// levels of escapes.
+/// Text that can stand for plain ASCII: characters that fold into it, their JSON escapes, the escapes of ASCII itself, and too
+/// many levels of escapes.
 #[rustfmt::skip]
 const HIDING: [&str; 30] = [
     "\u{130}", "\u{131}", "\u{307}", "\u{212a}", "\u{df}", "\u{1e9e}", r"\u0130", r"\u0131", r"\u0307", r"\u212a", r"\u00df", r"\u1e9e",

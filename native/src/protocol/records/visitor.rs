@@ -1,8 +1,8 @@
 //! Checks a visitor's batch, and builds the batch that is stored in its place.
 //!
-//! Only the keys, values, headers and producer fields are copied. Consumers therefore never parse an encoding that an untrusted client
-//! chose, and every record gets the node's time. The result is an ordinary producer's batch, so a leader on another node needs
-//! to know nothing about visitors. The log recognizes a retry by its sequence numbers, whatever its timestamp.
+//! Only the keys, values, headers and producer fields are copied. Consumers therefore never parse an encoding that an untrusted
+//! client chose, and every record gets the node's time. The result is an ordinary producer's batch, so a leader on another node
+//! needs to know nothing about visitors. The log recognizes a retry by its sequence numbers, whatever its timestamp.
 
 use super::batch::{validate, Attributes, BatchRules};
 use super::build::{BatchBuilder, NewRecord};

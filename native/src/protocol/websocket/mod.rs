@@ -5,8 +5,8 @@
 //!   message ─► produce_message.rs ─► batches to append ─► replies.rs ─► frame
 //!                                    batches to push ───► replies.rs ─► frame prefix that precedes them
 //! ```
-//! `packages/protocol/src/proto` is the complete codec and the reference. Any message accepted here decodes to the same values there, and
-//! the encoded output is byte-identical. A malformed or unusual message is declined and goes to the TypeScript codec.
+//! `packages/protocol/src/proto` is the complete codec and the reference. Any message accepted here decodes to the same values
+//! there, and the encoded output is byte-identical. A malformed or unusual message is declined and goes to the TypeScript codec.
 
 mod fields;
 mod produce_message;

@@ -54,7 +54,8 @@ pub struct Session {
     pub terms: FollowerTerms,
     /// The offset after the last batch received.
     pub next: Offset,
-    /// The durable end and log start that the leader knows. `None` if it has asked for a reset, and so ignored those in the `Open`.
+    /// The durable end and log start that the leader knows. `None` if it has asked for a reset, and so ignored those in the
+    /// `Open`.
     acknowledged: Option<(Offset, Offset)>,
     /// The leader has accepted this log as a prefix of its own.
     pub is_accepted: bool,

@@ -52,7 +52,8 @@ impl ReplacedFiles {
     }
 }
 
-/// Deletes the partition's replaced files without their delay, for an operation that waits for it. Returns true once none is left.
+/// Deletes the partition's replaced files without their delay, for an operation that waits for it. Returns true once none is
+/// left.
 pub fn remove_replaced_now(cx: &mut Context<'_>, handle: u32) -> bool {
     remove_due(cx, handle, u64::MAX);
     cx.partitions.live(handle).compaction().replaced.is_empty()

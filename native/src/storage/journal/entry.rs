@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! kind u8 · durability u8 · flags u16 · payload position in the write u32 · sequence u64 · topic id 16 · partition u32 ·
-//! leader epoch u32 · end before u64 · offset u64 · size u32 · batch CRC u32 · value u64 · timestamp i64 · ownership u64 · CRC of these u32
+//! leader epoch u32 · end before u64 · offset u64 · size u32 · batch CRC u32 · value u64 · timestamp i64 · ownership u64 · CRC of
+//! these u32
 //! ```
 
 use crate::protocol::records::crc32c::crc32c;

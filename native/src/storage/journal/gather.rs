@@ -16,9 +16,9 @@ const NEIGHBOUR_GAP: usize = 64;
 
 /// A contiguous memory range that holds adjacent batches of one journal write.
 #[derive(Debug)]
-struct Run(SharedSlice);
+struct AdjacentBatches(SharedSlice);
 
-impl Run {
+impl AdjacentBatches {
     fn address(&self) -> usize {
         self.0.address()
     }
@@ -42,7 +42,7 @@ impl Run {
 #[derive(Default)]
 pub struct Gather {
     /// Sorted by address.
-    runs: Vec<Run>,
+    runs: Vec<AdjacentBatches>,
     /// Index of the last payload's run, which the next payload usually extends.
     last: usize,
     /// The payloads, in entry order.
@@ -55,7 +55,7 @@ impl Gather {
     pub fn add(&mut self, payload: SharedSlice) {
         self.payload_size += payload.size();
         let at = self.insertion_index(payload.address());
-        let run = Run(payload.clone());
+        let run = AdjacentBatches(payload.clone());
         self.payloads.push(payload);
         if at > 0 && self.runs[at - 1].reaches(&run) {
             self.last = at - 1;
@@ -82,7 +82,7 @@ impl Gather {
     }
 
     /// Extends the last payload's run with the run directly above it.
-    fn join(&mut self, above: &Run) {
+    fn join(&mut self, above: &AdjacentBatches) {
         let run = &mut self.runs[self.last];
         self.block_count -= run.block_count();
         run.0.extend_over(&above.0);
@@ -183,7 +183,7 @@ impl Split {
     }
 }
 
-fn split(run: &Run) -> Split {
+fn split(run: &AdjacentBatches) -> Split {
     let in_block = run.address() % BLOCK_SIZE;
     let front = if in_block == 0 { 0 } else { (BLOCK_SIZE - in_block).min(run.0.size()) };
     let middle = (run.0.size() - front) / BLOCK_SIZE * BLOCK_SIZE;
@@ -191,7 +191,7 @@ fn split(run: &Run) -> Split {
 }
 
 /// Appends the slices of one run. Returns the buffer position for the next edge block.
-fn place_run(run: &Run, buffer: &mut AlignedBuffer, edge: usize, slices: &mut Vec<SharedSlice>) -> usize {
+fn place_run(run: &AdjacentBatches, buffer: &mut AlignedBuffer, edge: usize, slices: &mut Vec<SharedSlice>) -> usize {
     let split = split(run);
     let memory = run.0.bytes();
     let mut edge = edge;

@@ -175,9 +175,9 @@ impl MetadataJournal {
         journal.end = recovered.end;
         journal.last_sequence = recovered.last_sequence;
         journal.has_commit_marker = recovered.has_commit_marker;
-        // After a failed sync, Linux keeps the pages in the cache but marks them clean, so that no later sync writes them. Only the
-        // last frame can be in that state, because a failure ends all appends. It is written again, unless it is the base frame,
-        // which was durable before the file was renamed.
+        // After a failed sync, Linux keeps the pages in the cache but marks them clean, so that no later sync writes them. Only
+        // the last frame can be in that state, because a failure ends all appends. It is written again, unless it is the base
+        // frame, which was durable before the file was renamed.
         if recovered.last_start > 0 {
             let last_frame = &bytes[recovered.last_start as usize..recovered.end as usize];
             journal.write_at(files, recovered.last_start, last_frame, None).await?;

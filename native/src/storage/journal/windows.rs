@@ -21,7 +21,7 @@ const POOL_SIZE_MAX: usize = 60 << 20;
 /// Size of each read. All reads of one window are in flight together.
 const READ_SIZE: u64 = 1 << 20;
 
-struct Window {
+struct ReadWindow {
     buffer: Arc<AlignedBuffer>,
     from: u64,
     /// The position at which the read started. Bytes before it were copied from the previous window.
@@ -31,7 +31,7 @@ struct Window {
     unreadable: BTreeSet<u64>,
 }
 
-impl Window {
+impl ReadWindow {
     fn index_of(&self, position: u64) -> usize {
         (headroom_before(self.read_from) + position - self.read_from) as usize
     }
@@ -58,7 +58,7 @@ pub(super) struct Windows {
     files: Files,
     file: FileId,
     file_size: u64,
-    window: Window,
+    window: ReadWindow,
     ahead: Option<PendingRead>,
     /// Pool of window buffers. A buffer is reused once no batch in it is referenced.
     buffers: ReadBuffers,
@@ -68,7 +68,7 @@ impl Windows {
     /// `from` is the position at which the scan starts.
     pub fn new(files: Files, file: FileId, file_size: u64, from: u64) -> Self {
         let empty =
-            Window { buffer: Arc::new(AlignedBuffer::new(1)), from, read_from: from, end: from, unreadable: BTreeSet::new() };
+            ReadWindow { buffer: Arc::new(AlignedBuffer::new(1)), from, read_from: from, end: from, unreadable: BTreeSet::new() };
         let buffers = ReadBuffers::with_buffer_size((HEADROOM + WINDOW_SIZE) as usize, POOL_SIZE_MAX);
         Self { files, file, file_size, window: empty, ahead: None, buffers }
     }
@@ -126,7 +126,7 @@ impl Windows {
         PendingRead { buffer, from, end, reads }
     }
 
-    async fn finish_read(&self, PendingRead { buffer, from, end, reads }: PendingRead, position: u64) -> IoResult<Window> {
+    async fn finish_read(&self, PendingRead { buffer, from, end, reads }: PendingRead, position: u64) -> IoResult<ReadWindow> {
         let mut unreadable = BTreeSet::new();
         for (part, result) in parts_of(from, end).zip(reads.await) {
             match result {
@@ -137,7 +137,7 @@ impl Windows {
             }
         }
         let last = &self.window;
-        let window = Window { buffer, from: position, read_from: from, end, unreadable };
+        let window = ReadWindow { buffer, from: position, read_from: from, end, unreadable };
         let missing = (from - position) as usize;
         if missing == 0 {
             return Ok(window);
@@ -150,7 +150,7 @@ impl Windows {
             headroom.write(0, &last.buffer.bytes()[begin..begin + missing]);
         }
         let unreadable = last.unreadable.range(position..).copied().chain(window.unreadable).collect();
-        Ok(Window { unreadable, ..window })
+        Ok(ReadWindow { unreadable, ..window })
     }
 }
 

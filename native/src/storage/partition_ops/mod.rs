@@ -6,7 +6,8 @@
 //!     ─► entry durable ─► change files ─► [done entry] ─► resume
 //! ```
 //! A truncation or reset has the second entry for two reasons. Appends to a `buffered` partition are not journaled, so a replay
-//! that repeated the truncation would remove them. And if the first entry is damaged, the second shows that the files have changed.
+//! that repeated the truncation would remove them. And if the first entry is damaged, the second shows that the files have
+//! changed.
 
 pub mod create;
 mod keeping;

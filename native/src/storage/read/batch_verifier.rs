@@ -134,8 +134,8 @@ impl BatchOrder {
         Self { epochs: state.epochs().clone(), gaps_below: state.compaction().progress.gaps_below }
     }
 
-    /// Whether the batch may follow one that ends at `offset`. Its leader epoch must match the epoch cache, and there may be a gap
-    /// only where compaction has been. A gap can also be a corrupt base offset, which shows when the next batch overlaps.
+    /// Whether the batch may follow one that ends at `offset`. Its leader epoch must match the epoch cache, and there may be a
+    /// gap only where compaction has been. A gap can also be a corrupt base offset, which shows when the next batch overlaps.
     pub fn allows(&self, header: &BatchHeader, offset: Offset) -> bool {
         let is_next = (offset..=offset.max(self.gaps_below)).contains(&header.base());
         is_next && self.epochs.epoch_of(header.base_offset).is_none_or(|epoch| epoch == header.leader_epoch)

@@ -62,7 +62,8 @@ impl ServedOffsets {
         (self.is_leader && self.truncation_count == truncation_count).then_some(self).ok_or(ReadError::NotLeader)
     }
 
-    /// Fails unless a reader that started with the `earlier` snapshot may continue. A follower's reader ends with its leader epoch.
+    /// Fails unless a reader that started with the `earlier` snapshot may continue. A follower's reader ends with its leader
+    /// epoch.
     pub fn if_unbroken_since(self, earlier: &Self) -> Result<Self, ReadError> {
         if earlier.is_leader {
             return self.if_leader_since(earlier.truncation_count);

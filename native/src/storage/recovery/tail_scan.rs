@@ -16,7 +16,8 @@ pub struct TailStart {
     pub leader_epoch: i32,
 }
 
-/// The headers and markers of the batches from `start` on that are complete, have a valid CRC, are contiguous and lie below `limit`.
+/// The headers and markers of the batches from `start` on that are complete, have a valid CRC, are contiguous and lie below
+/// `limit`.
 pub async fn scan_batches(
     files: &Files,
     path: &std::path::Path,

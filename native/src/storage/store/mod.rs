@@ -185,7 +185,8 @@ impl Store {
         self.rings.attach(reader)
     }
 
-    /// Attaches the ring that holds a follower's newest batches for its consumers, and returns its index. The store writes it itself.
+    /// Attaches the ring that holds a follower's newest batches for its consumers, and returns its index. The store writes it
+    /// itself.
     pub fn attach_follower_ring(&mut self, writer: RingWriter, reader: RingReader) -> u32 {
         self.rings.attach_follower_ring(writer, reader)
     }

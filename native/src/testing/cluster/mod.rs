@@ -1,7 +1,8 @@
 //! Directed tests of the store and the replicator on three nodes, each with a simulated disk and simulated sockets.
 //!
-//! There is no controller and no election. A test states the roles ("node 2 leads, with the ISR 2 and 3"), and a leader gets every
-//! change of the ISR that it proposes. The cluster simulator (docs/internals/simulator.md) runs whole nodes under random faults.
+//! There is no controller and no election. A test states the roles ("node 2 leads, with the ISR 2 and 3"), and a leader gets
+//! every change of the ISR that it proposes. The cluster simulator (docs/internals/simulator.md) runs whole nodes under random
+//! faults.
 //!
 //! ```text
 //!   test ─► world ─┬─► nodes: Store + Replicator ◄─► network

@@ -1,5 +1,5 @@
-//! The nodes, their roles, the network and the clients, and the event loop that advances them. A process runs only when a real one
-//! would be woken, so a missing wake-up shows as a lack of progress.
+//! The nodes, their roles, the network and the clients, and the event loop that advances them. A process runs only when a real
+//! one would be woken, so a missing wake-up shows as a lack of progress.
 
 use super::cleaners::Cleaners;
 use super::model::{KnownBatch, Model};

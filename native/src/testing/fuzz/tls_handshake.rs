@@ -1,5 +1,5 @@
-//! Fuzzes what an untrusted client can send before a TLS handshake is complete: to a client listener, which uses `TlsSockets`, and to the
-//! peer port, which uses `MemorySession`. The server's keys are new in each handshake, so no input can complete one.
+//! Fuzzes what an untrusted client can send before a TLS handshake is complete: to a client listener, which uses `TlsSockets`,
+//! and to the peer port, which uses `MemorySession`. The server's keys are new in each handshake, so no input can complete one.
 
 use super::{seed, Seed};
 use crate::io::socket::sim::SimSockets;

@@ -1,8 +1,9 @@
 //! Simulates a node with several drives, whose partitions keep moving between them (durability.md rule 55).
 //!
 //! Each drive is a data directory with its own shards and its own `Workload`. The steps of a move are those of
-//! ts/cluster/publisher/drive-mover.ts and ts/broker/drives/replica-copy.ts, and all workloads continue between them. The metadata
-//! is modelled by which workload has the partition's model. The drives share one simulated disk, and so lose power together.
+//! ts/cluster/publisher/drive-mover.ts and ts/broker/drives/replica-copy.ts, and all workloads continue between them. The
+//! metadata is modelled by which workload has the partition's model. The drives share one simulated disk, and so lose power
+//! together.
 
 use super::audit::Shutdown;
 use super::harness::{Harness, Node};

@@ -8,7 +8,9 @@ import { type AdminClientOptions, createAdminClient } from './client.js';
 
 export type * from './index.js';
 
-/** Returns a client of the admin API, by default at the gateway that served this page. It takes the `auth` that `connect` takes. */
+/**
+ * Returns a client of the admin API, by default at the gateway that served this page. It takes the `auth` that `connect` takes.
+ */
 export function adminClient(addresses: GatewayAddresses = defaultGateway(), options: AdminClientOptions = {}): Admin {
   return createAdminClient(addresses, options, browserSender('adminClient', options), (login) =>
     connect(addresses, login as ConnectOptions),

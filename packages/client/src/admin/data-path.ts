@@ -69,8 +69,8 @@ export function dataPathMethods(context: Context, timeoutMs: number) {
     },
 
     /**
-     * Appends batches at their own offsets to a topic with `read.only=true`. If the log does not end at `expectedEndOffset`, it fails
-     * with `offset-conflict` and stores nothing. After any other failure, some of the first batches may have been stored.
+     * Appends batches at their own offsets to a topic with `read.only=true`. If the log does not end at `expectedEndOffset`, it
+     * fails with `offset-conflict` and stores nothing. After any other failure, some of the first batches may have been stored.
      */
     async importBatches(options: ImportOptions): Promise<{ readonly endOffset: number }> {
       const body = { importBatches: importRequest(options) };

@@ -44,8 +44,8 @@ import type { DataPathMethods } from './data-path.js';
 import { errorOf, namingTopic } from './errors.js';
 
 /**
- * The admin API, from `client.admin` or `adminClient`. Requests that are safe to repeat are retried. Others are sent again only if
- * the first attempt certainly had no effect.
+ * The admin API, from `client.admin` or `adminClient`. Requests that are safe to repeat are retried. Others are sent again only
+ * if the first attempt certainly had no effect.
  */
 export interface Admin extends DeclaredMethods, ReturnType<typeof adaptedMethods>, DataPathMethods {}
 
@@ -108,8 +108,8 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
   };
   return {
     /**
-     * Describes the cluster's nodes, metadata quorum and topics, and lists its unhealthy partitions. `includeTopics: false` leaves
-     * `topics` empty, which is much cheaper for a large cluster.
+     * Describes the cluster's nodes, metadata quorum and topics, and lists its unhealthy partitions. `includeTopics: false`
+     * leaves `topics` empty, which is much cheaper for a large cluster.
      */
     async describeCluster(options: { readonly includeTopics?: boolean } = {}): Promise<ClusterDescription> {
       checkOptions('describeCluster', options, { includeTopics: aBoolean });
@@ -122,7 +122,9 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
       return { ...status, topics: found ?? (await (topics ? Promise.all(topics.map((each) => topicOf(each))) : listTopics([]))) };
     },
 
-    /** Elects partition leaders. Returns one result per partition that was named, or else per partition that needed an election. */
+    /**
+     * Elects partition leaders. Returns one result per partition that was named, or else per partition that needed an election.
+     */
     async electLeaders(options: ElectionOptions = {}): Promise<readonly ElectionResult[]> {
       checkOptions('electLeaders', options, electionShape);
       const partitions = options.partitions?.map(({ topic, partition }) => ({ topic, partition }));
@@ -141,7 +143,10 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
       return listTopics(names);
     },
 
-    /** Describes a topic's partitions, follower lag, configs and sizes. If the topic does not exist, this fails at once instead of retrying. */
+    /**
+     * Describes a topic's partitions, follower lag, configs and sizes. If the topic does not exist, this fails at once instead of
+     * retrying.
+     */
     async describeTopic(name: string): Promise<TopicDetails> {
       checkTopicName('describeTopic', name);
       return topicDetailsOf(await call('describeTopic', { topic: name }));
@@ -195,8 +200,8 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
     },
 
     /**
-     * Aborts the open transaction of a transactional id, or a hanging transaction in one partition. Resolves to false if the id has
-     * no open transaction.
+     * Aborts the open transaction of a transactional id, or a hanging transaction in one partition. Resolves to false if the id
+     * has no open transaction.
      */
     async abortTransaction(target: string | HangingTransaction): Promise<boolean> {
       if (typeof target === 'object') checkOptions('abortTransaction', target, hangingShape);
@@ -209,7 +214,10 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
       return call('issueToken', tokenRequest(options));
     },
 
-    /** Changes the named quotas of an entity, and keeps its others. A null name is the default entity. A null value removes the quota. */
+    /**
+     * Changes the named quotas of an entity, and keeps its others. A null name is the default entity. A null value removes the
+     * quota.
+     */
     async setQuotas(entity: QuotaEntity, values: Readonly<Partial<Record<QuotaName, number | null>>>): Promise<void> {
       checkOptions('setQuotas', entity, quotaEntityShape);
       checkArgument('setQuotas', 'values', values, quotaValues);

@@ -7,7 +7,10 @@ import { type AdminClientOptions, createAdminClient } from './client.js';
 
 export type * from './index.js';
 
-/** Returns a client of the cluster's admin API. It takes the addresses, `ssl` and `auth` that `connect` takes, and needs no closing. */
+/**
+ * Returns a client of the cluster's admin API. It takes the addresses, `ssl` and `auth` that `connect` takes, and needs no
+ * closing.
+ */
 export function adminClient(addresses: GatewayAddresses = '127.0.0.1:9080', options: AdminClientOptions = {}): Admin {
   return createAdminClient(addresses, options, nodeSender(options), (login) => connect(addresses, login as ConnectOptions));
 }

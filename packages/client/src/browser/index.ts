@@ -10,8 +10,8 @@ export * from '../core/index.js';
 const runtime = { ...browserRuntime, ...onDemand };
 
 /**
- * Connects to a gateway, by default the one that served this page. With several addresses, the client uses the first that responds
- * and moves to another when its node fails.
+ * Connects to a gateway, by default the one that served this page. With several addresses, the client uses the first that
+ * responds and moves to another when its node fails.
  */
 export function connect(addresses: GatewayAddresses = defaultGateway(), options: ConnectOptions = {}): Promise<Client> {
   return connectWith(addresses, options, runtime);

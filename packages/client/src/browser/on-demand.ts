@@ -1,6 +1,6 @@
-// Loads the extras on first use. Methods such as `client.queue` return at once, so until the code has arrived they check their options and
-// return a stand-in. Its asynchronous methods wait for the real object, and the others answer as a member that has not joined yet.
-// Once the real object exists, the stand-in forwards everything to it.
+// Loads the extras on first use. Methods such as `client.queue` return at once, so until the code has arrived they check their
+// options and return a stand-in. Its asynchronous methods wait for the real object, and the others answer as a member that has
+// not joined yet. Once the real object exists, the stand-in forwards everything to it.
 //
 // The compact build leaves the checks to the real object, so it reports an invalid option as it does a failed load.
 
@@ -33,7 +33,10 @@ import { schemaCodec } from './schema-codec.js';
 
 const loadTimeoutMs = 30_000;
 
-/** Returns a function that imports a module, whose extras then replace their stand-ins. After a failure, the next call tries again. */
+/**
+ * Returns a function that imports a module, whose extras then replace their stand-ins. After a failure, the next call tries
+ * again.
+ */
 function loaderOf(importModule: () => Promise<{ extras: Partial<Extras>; messages?: MessageCodec }>): () => Promise<void> {
   let loading: Promise<void> | undefined;
   return () =>
@@ -235,7 +238,10 @@ class Pending<T extends object> {
     return membersOf<T, Name>(names, (call) => void this.#queuedCalls.push(call));
   }
 
-  /** Returns methods that open an iterator. A generator would not do, because the real iterators continue after an error or a `break`. */
+  /**
+   * Returns methods that open an iterator. A generator would not do, because the real iterators continue after an error or a
+   * `break`.
+   */
   iterators<Name extends keyof T>(...names: Name[]): Pick<T, Name> {
     return membersOf<T, Name>(names, (open) => {
       const done = { done: true, value: undefined } as const;

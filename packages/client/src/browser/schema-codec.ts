@@ -56,8 +56,8 @@ export function schemaCodec(table: string): MessageCodec {
 }
 
 /**
- * A table has `;` between messages and `,` between fields, and a field is `name:type:label:number`. The type `number` is left out, and so is
- * a field number that is one more than the last. The type `+` is the next message that has not been used yet.
+ * A table has `;` between messages and `,` between fields, and a field is `name:type:label:number`. The type `number` is left
+ * out, and so is a field number that is one more than the last. The type `+` is the next message that has not been used yet.
  */
 export function parseSchema(table: string): Schema {
   let lastType = serverMessage;

@@ -1,5 +1,5 @@
-// Entry point of /sdk.js and of the console's SDK. It includes the extras, because the node that served it may be down or upgraded by
-// the time they are needed.
+// Entry point of /sdk.js and of the console's SDK. It includes the extras, because the node that served it may be down or
+// upgraded by the time they are needed.
 
 import { type Client, type ConnectOptions, connectWith, type GatewayAddresses } from '../core/client.js';
 import { extras, messages } from './complete.js';

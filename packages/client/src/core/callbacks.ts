@@ -16,7 +16,10 @@ export function throwUncaught(error: unknown): void {
   });
 }
 
-/** The second argument of a handler. Node creates a controller's signal on first use, which is slow, and many handlers never use it. */
+/**
+ * The second argument of a handler. Node creates a controller's signal on first use, which is slow, and many handlers never use
+ * it.
+ */
 export function lazySignal(controller: AbortController): { readonly signal: AbortSignal } {
   return {
     get signal() {

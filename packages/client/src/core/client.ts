@@ -82,13 +82,13 @@ export interface ConnectOptions {
   /** Backoff after every address has been tried. It starts at `initialMs` and doubles up to `maxMs`. Default: 100 ms to 5 s. */
   readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number };
   /**
-   * Whether producers and consumers connect to partition leaders, at their advertised addresses. A leader that cannot be reached is
-   * used through the client's own node. Default: true. Browsers ignore this and keep one connection.
+   * Whether producers and consumers connect to partition leaders, at their advertised addresses. A leader that cannot be reached
+   * is used through the client's own node. Default: true. Browsers ignore this and keep one connection.
    */
   readonly directConnections?: boolean;
   /**
-   * Connects with TLS, as a `wss://` or `https://` address also does. In Node, an object sets the authorities to trust and a client
-   * certificate. Browsers use their own.
+   * Connects with TLS, as a `wss://` or `https://` address also does. In Node, an object sets the authorities to trust and a
+   * client certificate. Browsers use their own.
    */
   readonly ssl?: boolean | SslOptions;
   /**
@@ -144,8 +144,8 @@ const pingTimeoutMs = 30_000;
 const retryBackoff = { initialMs: 20, maxMs: 2_000 };
 
 /**
- * A client for one cluster. The producers, consumers and tables created from it share one connection. In Node, further connections
- * go to partition leaders.
+ * A client for one cluster. The producers, consumers and tables created from it share one connection. In Node, further
+ * connections go to partition leaders.
  */
 export class Client {
   readonly admin: Admin;
@@ -245,7 +245,10 @@ export class Client {
     });
   }
 
-  /** Resolves once the client is connected. Rejects after `timeoutMs`, with a retriable `ConnectionError` or `AuthenticationError`. */
+  /**
+   * Resolves once the client is connected. Rejects after `timeoutMs`, with a retriable `ConnectionError` or
+   * `AuthenticationError`.
+   */
   async waitUntilConnected(timeoutMs: number): Promise<void> {
     try {
       await this.#context.connection.opened(checkRange('timeoutMs', timeoutMs, 0, timerMsMax));

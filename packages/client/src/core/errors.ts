@@ -86,8 +86,8 @@ export class UnknownTopicError extends MillraceError {
 }
 
 /**
- * The cluster cannot serve the request for now, because a partition has no leader or too few in-sync replicas, or because there is
- * no controller. This normally ends with a failover or when a node returns.
+ * The cluster cannot serve the request for now, because a partition has no leader or too few in-sync replicas, or because there
+ * is no controller. This normally ends with a failover or when a node returns.
  */
 export class UnavailableError extends MillraceError {
   override readonly name = 'UnavailableError';

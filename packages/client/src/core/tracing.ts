@@ -1,8 +1,8 @@
 // Spans for OpenTelemetry, after its conventions for messaging and Kafka.
 //
-// `connect` loads this module only if the application has registered a tracer provider. The module imports nothing at run time: it
-// gets the provider, the context manager and the propagator from the object in which every copy of @opentelemetry/api 1.x keeps them.
-// A span's parent comes from the record's headers, so a trace continues even where the active context does not.
+// `connect` loads this module only if the application has registered a tracer provider. The module imports nothing at run time:
+// it gets the provider, the context manager and the propagator from the object in which every copy of @opentelemetry/api 1.x
+// keeps them. A span's parent comes from the record's headers, so a trace continues even where the active context does not.
 
 import type * as otel from '@opentelemetry/api';
 import type { DeliveryObserver } from './producer/record.js';
@@ -46,7 +46,8 @@ const linksMax = 128;
 /** W3C's limit for baggage, the longest of its headers. A longer header is not parsed. */
 const headerSizeMax = 8192;
 
-const [encoder, decoder] = [new TextEncoder(), new TextDecoder('utf-8', { ignoreBOM: true })];
+const encoder = new TextEncoder();
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 const headerGetter: otel.TextMapGetter<HeaderPairs> = {
   keys: (headers) => headers.map(([name]) => name),
@@ -109,8 +110,10 @@ export class Tracing {
     headers: HeaderPairs,
     enqueue: (headers: HeaderPairs, observer?: DeliveryObserver) => T,
   ): T {
-    const [active, carried] = [this.#active, this.#extract(headers)];
-    const [activeSpan, carriedSpan] = [spanContextOf(active), spanContextOf(carried)];
+    const active = this.#active;
+    const carried = this.#extract(headers);
+    const activeSpan = spanContextOf(active);
+    const carriedSpan = spanContextOf(carried);
     if (carriedSpan === undefined && !this.#startsTraces) return enqueue(headers);
     // A record that is passed on stays in its own trace, even if another trace is active.
     const isOtherTrace = carriedSpan !== undefined && carriedSpan.traceId !== activeSpan?.traceId;
@@ -237,7 +240,9 @@ export class Tracing {
     return manager === undefined ? work() : manager.with(context, work);
   }
 
-  /** Returns the context that the headers carry. It has nothing of the active one, whose span and baggage may be another record's. */
+  /**
+   * Returns the context that the headers carry. It has nothing of the active one, whose span and baggage may be another record's.
+   */
   #extract(headers: HeaderPairs): otel.Context {
     return this.#registered.propagation?.extract(emptyContext, headers, headerGetter) ?? emptyContext;
   }

@@ -11,7 +11,8 @@ export type MillraceProviderProps = { readonly children?: ReactNode } & (
   | {
       /**
        * Opens a client, which the provider closes when it unmounts. It is called after mounting, so never on a server, and again
-       * after an error, unless that has `retriable: false`. To connect again, for example as another user, change the provider's `key`.
+       * after an error, unless that has `retriable: false`. To connect again, for example as another user, change the provider's
+       * `key`.
        */
       readonly connect: () => Promise<Client>;
       readonly client?: undefined;

@@ -141,7 +141,8 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
 
   /** Removes the records that are outside the window or beyond the limit, and returns the others in order. */
   #trim(): readonly ConsumerRecord<Key, Value>[] {
-    const [entries, startMs] = [[...this.#records], this.#windowStartMs];
+    const entries = [...this.#records];
+    const startMs = this.#windowStartMs;
     if (this.#options.windowMs !== undefined) entries.sort(([, a], [, b]) => a.timestamp - b.timestamp);
     const kept = [];
     for (const [id, record] of entries) {

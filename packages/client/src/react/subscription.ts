@@ -77,7 +77,8 @@ export function useSubscription<State extends SubscriptionState, Opened extends 
   initial: State,
   open: Open<Opened>,
 ): readonly [State, { readonly source: Opened | undefined }] {
-  const [provided, { status, error }] = [useClient(), useConnectionStatus()];
+  const provided = useClient();
+  const { status, error } = useConnectionStatus();
   const client = enabled ? provided : undefined;
   // biome-ignore lint/correctness/useExhaustiveDependencies: `identity` is compared as JSON, and `open` is new in every render.
   const store = useMemo(() => new Store(client, open, initial), [client, JSON.stringify(identity)]);
@@ -85,7 +86,9 @@ export function useSubscription<State extends SubscriptionState, Opened extends 
   return [status === 'closed' ? { ...state, status, error } : state, store];
 }
 
-/** Returns the first render's initial data, until the hook has loaded or `identity` changes. It would be wrong for other options. */
+/**
+ * Returns the first render's initial data, until the hook has loaded or `identity` changes. It would be wrong for other options.
+ */
 export function useInitialData<Data>(
   identity: readonly unknown[],
   status: TableStatus,

@@ -42,7 +42,9 @@ const loading: TableState<never, never> = { data: new Map<never, never>(), statu
 /** A table's lag also grows while nothing arrives, and no event reports that. */
 const lagCheckMs = 1000;
 
-/** The latest value of each key of a topic. When the filter changes, the rows stay and are `stale` until the new ones have loaded. */
+/**
+ * The latest value of each key of a topic. When the filter changes, the rows stay and are `stale` until the new ones have loaded.
+ */
 export function useTable<Key extends TableKey = string, Value = Uint8Array>(
   topic: string,
   options: UseTableOptions<Key, Value> = {},

@@ -107,8 +107,8 @@ export class RegistryApi {
   }
 
   /**
-   * Deletes one version or all of them, and returns their numbers. Records stay readable after that soft delete. A second call with
-   * `permanent` also removes the schemas.
+   * Deletes one version or all of them, and returns their numbers. Records stay readable after that soft delete. A second call
+   * with `permanent` also removes the schemas.
    */
   async delete(subject: string, options: { version?: number | undefined; permanent?: boolean } = {}): Promise<number[]> {
     checkOptions('delete', options, { version: aCount, permanent: aBoolean });

@@ -8,7 +8,10 @@ import { type RegistryOptions, registryHttp } from './http.js';
 
 export * from './index.js';
 
-/** Returns a client of the schema registry, by default at the gateway that served this page. It takes the `auth` that `connect` takes. */
+/**
+ * Returns a client of the schema registry, by default at the gateway that served this page. It takes the `auth` that `connect`
+ * takes.
+ */
 export function schemaRegistry(addresses: GatewayAddresses = defaultGateway(), options: RegistryOptions = {}): SchemaRegistry {
   return new SchemaRegistry(registryHttp(addresses, options, browserSender('schemaRegistry', options)));
 }

@@ -15,7 +15,9 @@ export interface SchemaSerde<T> {
 
 /** A client of the schema registry. It holds nothing that needs closing. Type arguments declare types and do not check them. */
 export class SchemaRegistry extends RegistryApi {
-  /** Returns the texts of the schemas that a schema refers to, directly or not, by name. Each comes after those that it refers to. */
+  /**
+   * Returns the texts of the schemas that a schema refers to, directly or not, by name. Each comes after those that it refers to.
+   */
   async getReferences(schema: Schema): Promise<ReadonlyMap<string, string>> {
     return (await loadSource(this, schema)).references;
   }
@@ -33,8 +35,8 @@ export class SchemaRegistry extends RegistryApi {
   }
 
   /**
-   * Returns a serializer, and a deserializer with the same schema as its reader schema, as Streams needs them. All versions of the
-   * subject are fetched now, because a state store on disk may hold any of them.
+   * Returns a serializer, and a deserializer with the same schema as its reader schema, as Streams needs them. All versions of
+   * the subject are fetched now, because a state store on disk may hold any of them.
    */
   async serde<T = unknown>(options: SerdeOptions): Promise<SchemaSerde<T>> {
     const { longs, logicalTypes } = deserializerShape;

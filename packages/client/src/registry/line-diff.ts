@@ -12,7 +12,8 @@ const marked = (mark: DiffLine['mark'], lines: readonly string[]) => lines.map((
 /** Compares two texts by the longest common subsequence of their lines. */
 export function diffLines(before: readonly string[], after: readonly string[]): DiffLine[] {
   const shorter = Math.min(before.length, after.length);
-  let [head, tail] = [0, 0];
+  let head = 0;
+  let tail = 0;
   while (head < shorter && before[head] === after[head]) head++;
   while (head + tail < shorter && before.at(-1 - tail) === after.at(-1 - tail)) tail++;
   return [
@@ -26,7 +27,8 @@ function diffMiddle(before: readonly string[], after: readonly string[]): DiffLi
   if (before.length * after.length > pairsMax) return [...marked('-', before), ...marked('+', after)];
   const commonFrom = commonLengths(before, after);
   const lines: DiffLine[] = [];
-  let [row, column] = [0, 0];
+  let row = 0;
+  let column = 0;
   while (row < before.length && column < after.length) {
     if (before[row] === after[column]) {
       lines.push({ mark: ' ', text: before[row++] as string });

@@ -11,7 +11,10 @@ export interface SerializerOptions {
   /** The topic from which the subject's name is derived. */
   readonly topic?: string | undefined;
   readonly isKey?: boolean | undefined;
-  /** `topic` (the default) uses the subject TOPIC-key or TOPIC-value, `record` the record's full name, and `topic-record` TOPIC-NAME. */
+  /**
+   * `topic` (the default) uses the subject TOPIC-key or TOPIC-value, `record` the record's full name, and `topic-record`
+   * TOPIC-NAME.
+   */
   readonly subjectNameStrategy?: 'topic' | 'record' | 'topic-record' | undefined;
   /** Names the subject directly, in place of the three options above. */
   readonly subject?: string | undefined;
@@ -39,7 +42,10 @@ export const serializerShape: Shape<SerializerOptions> = {
   json: aBoolean,
 };
 
-/** Writes values with one registered schema. Null stays null, a tombstone. A value that does not fit throws an `InvalidArgumentError`. */
+/**
+ * Writes values with one registered schema. Null stays null, a tombstone. A value that does not fit throws an
+ * `InvalidArgumentError`.
+ */
 export interface SchemaSerializer<T> {
   (value: T): Uint8Array | null;
   readonly subject: string;

@@ -1,4 +1,5 @@
-// A node on free loopback ports whose process and directory cannot outlive this process. `startBroker` and `millrace tune` use it.
+// A node on free loopback ports whose process and directory cannot outlive this process. `startBroker` and `millrace tune` use
+// it.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -28,7 +29,8 @@ export interface TemporaryNode {
 /**
  * A shell runs the node, because a process that is killed with SIGKILL cannot clean up after itself. The shell's stdin is a pipe
  * from this process, which closes however this process ends. The shell then kills the node and deletes the directory. `$0` is the
- * directory, and `$@` the node's command line. The shell closes its own output, so that it cannot die of SIGPIPE before it is done.
+ * directory, and `$@` the node's command line. The shell closes its own output, so that it cannot die of SIGPIPE before it is
+ * done.
  */
 const supervisor = (otherDirectories: readonly string[]) => `
 exec 3<&0
@@ -50,7 +52,9 @@ const quoted = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
 const killedStatus = 137;
 const logLinesMax = 50;
 
-/** Starts `command` (the `millrace` command, with its interpreter if it needs one) in `directory`, which is deleted afterwards. */
+/**
+ * Starts `command` (the `millrace` command, with its interpreter if it needs one) in `directory`, which is deleted afterwards.
+ */
 export async function startTemporaryNode(
   command: readonly string[],
   directory: string,

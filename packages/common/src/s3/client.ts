@@ -116,8 +116,9 @@ export class S3Client {
   }
 
   /**
-   * Writes the object only if its ETag is `etag`, or, with undefined, only if it does not exist. Returns the new ETag, or undefined if
-   * the condition failed. An object that already has these bytes counts as written, because a lost response makes a retry fail the condition.
+   * Writes the object only if its ETag is `etag`, or, with undefined, only if it does not exist. Returns the new ETag, or
+   * undefined if the condition failed. An object that already has these bytes counts as written, because a lost response makes a
+   * retry fail the condition.
    */
   async putIf(
     key: string,

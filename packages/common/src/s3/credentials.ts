@@ -1,4 +1,5 @@
-// Finds S3 credentials in AWS's standard chain: environment, shared files and profiles, web identity, container and instance roles.
+// Finds S3 credentials in AWS's standard chain: environment, shared files and profiles, web identity, container and instance
+// roles.
 
 import { unlessAborted } from '../async.js';
 import { S3Error } from './errors.js';
@@ -31,7 +32,9 @@ export function credentialsIn(environment: Environment): S3Credentials | undefin
   return accessKeyId && secretAccessKey ? { accessKeyId, secretAccessKey, sessionToken: sessionToken || undefined } : undefined;
 }
 
-/** Caches what `lookUp` finds, and renews it in the background. While renewals fail, the old credentials serve until they expire. */
+/**
+ * Caches what `lookUp` finds, and renews it in the background. While renewals fail, the old credentials serve until they expire.
+ */
 export function renewing(lookUp: () => Promise<ExpiringCredentials>, nowMs: () => number = Date.now): CredentialSource {
   let current: ExpiringCredentials | undefined;
   let lookup: Promise<ExpiringCredentials> | undefined;

@@ -56,7 +56,8 @@ export function serverOf({ endpoint, region }: Omit<S3Address, 'url'>, environme
  * Completes an address from the usual AWS_* variables. Throws an S3Error if something is missing or invalid.
  *
  * The address may come from a user who must not obtain the credentials of this process. An endpoint that is not trusted therefore
- * never gets a session token or anything from the standard chain. A signature alone is harmless, because it is valid for one host.
+ * never gets a session token or anything from the standard chain. A signature alone is harmless, because it is valid for one
+ * host.
  */
 export function s3SettingsOf(address: S3Address, environment: Environment, access: S3Access = {}): S3Settings {
   const location = parseS3Url(address.url);

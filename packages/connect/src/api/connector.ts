@@ -14,8 +14,8 @@ export interface Access {
   /** Returns the absolute path with symbolic links resolved. Open that path. The file need not exist. */
   path(path: string): Promise<string>;
   /**
-   * Checks a host name or address before the connector connects to it. Pass the result to the socket as its `lookup` option, which
-   * checks the addresses that a name resolves to.
+   * Checks a host name or address before the connector connects to it. Pass the result to the socket as its `lookup` option,
+   * which checks the addresses that a name resolves to.
    */
   host(host: string, port?: number): LookupFunction;
   /** Checks an S3 bucket before the connector uses the worker's own AWS credentials for it. */
@@ -37,11 +37,14 @@ export interface TaskContext<Config> extends ConnectorContext<Config> {
   readonly taskId: number;
   readonly taskCount: number;
   /**
-   * Reports that the task is healthy although it moves no records: it has just found that there is nothing to read, or has finished a step of
-   * long work. A source that neither yields nor calls this for `stall.timeout.ms` is reported as stalled. `activity` appears in the task's status.
+   * Reports that the task is healthy although it moves no records: it has just found that there is nothing to read, or has
+   * finished a step of long work. A source that neither yields nor calls this for `stall.timeout.ms` is reported as stalled.
+   * `activity` appears in the task's status.
    */
   heartbeat(activity?: string): void;
-  /** Sets a value that appears in the task's status and as the metric `millrace_connect_task_NAME`. Use snake_case with a unit. */
+  /**
+   * Sets a value that appears in the task's status and as the metric `millrace_connect_task_NAME`. Use snake_case with a unit.
+   */
   gauge(name: string, value: number): void;
 }
 
@@ -59,8 +62,8 @@ export interface ConnectorDefinition<Declared extends Fields> {
   /** The most tasks that can share the work, whatever `tasks.max` says. The default is 1 for a source and no limit for a sink. */
   readonly maxTasks?: number;
   /**
-   * Identifies something that only one connector may use, such as a replication slot. If another connector of the group has the same
-   * `id`, the worker rejects the configuration with an error for `setting`.
+   * Identifies something that only one connector may use, such as a replication slot. If another connector of the group has the
+   * same `id`, the worker rejects the configuration with an error for `setting`.
    */
   exclusiveResource?(config: ConfigOf<Declared>): { readonly setting: string; readonly id: string };
   /** Checks settings against each other and against the external system. It runs once every setting is valid by itself. */

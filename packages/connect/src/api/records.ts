@@ -1,8 +1,8 @@
 // The records that connectors produce and receive.
 //
-// A key or value is a plain JavaScript value: null, a boolean, number, bigint, string, Uint8Array, array or object. It may come with a
-// schema, which converters for typed formats need. A number from JSON that is not an integer, and that a double would round, is
-// `RawJson` whose `toString` returns its text.
+// A key or value is a plain JavaScript value: null, a boolean, number, bigint, string, Uint8Array, array or object. It may come
+// with a schema, which converters for typed formats need. A number from JSON that is not an integer, and that a double would
+// round, is `RawJson` whose `toString` returns its text.
 
 export type Json = null | boolean | number | string | readonly Json[] | JsonObject;
 export type JsonObject = { readonly [name: string]: Json };
@@ -22,11 +22,11 @@ export type SchemaType =
   | 'struct';
 
 /**
- * A Kafka Connect schema, in the form that Kafka's JsonConverter writes. Converters and transforms cache their work by the identity of this
- * object, so create it once and reuse it.
+ * A Kafka Connect schema, in the form that Kafka's JsonConverter writes. Converters and transforms cache their work by the
+ * identity of this object, so create it once and reuse it.
  *
- * An `int64` is a number, or a bigint if a number cannot hold it exactly. `bytes` are a Uint8Array. A `map` with string keys is an object.
- * A value of a logical type, such as `org.apache.kafka.connect.data.Decimal`, has the form of its underlying type.
+ * An `int64` is a number, or a bigint if a number cannot hold it exactly. `bytes` are a Uint8Array. A `map` with string keys is
+ * an object. A value of a logical type, such as `org.apache.kafka.connect.data.Decimal`, has the form of its underlying type.
  */
 export interface Schema {
   readonly type: SchemaType;
@@ -59,8 +59,9 @@ export interface RawJson {
 export const rawJsonKey: unique symbol = Symbol.for('millrace.connect.rawJson');
 
 /**
- * Marks text or UTF-8 bytes as a whole key or value in JSON, with `bytes` fields in base64. The JSON converter passes it through. It is parsed
- * only if a transform or another converter needs the value. Bytes may be reused once the worker asks for the next batch.
+ * Marks text or UTF-8 bytes as a whole key or value in JSON, with `bytes` fields in base64. The JSON converter passes it through.
+ * It is parsed only if a transform or another converter needs the value. Bytes may be reused once the worker asks for the next
+ * batch.
  */
 export function rawJson(json: string | Uint8Array): RawJson {
   return { [rawJsonKey]: json };
@@ -88,7 +89,10 @@ export interface SourceRecord {
   /** Milliseconds since 1970. The default is the current time. */
   readonly timestamp?: number | undefined;
   readonly headers?: readonly Header[] | undefined;
-  /** Why a source could not read this record correctly. Unless a transform drops it, it is then a bad record: see `errors.tolerance`. */
+  /**
+   * Why a source could not read this record correctly. Unless a transform drops it, it is then a bad record: see
+   * `errors.tolerance`.
+   */
   readonly problem?: string | undefined;
 }
 
@@ -101,7 +105,9 @@ export interface PartitionOffset extends TopicPartition {
   readonly offset: number;
 }
 
-/** A record after conversion and transforms. Its key and value are never `RawJson`, except for a number that a double would round. */
+/**
+ * A record after conversion and transforms. Its key and value are never `RawJson`, except for a number that a double would round.
+ */
 export interface SinkRecord extends SourceRecord {
   readonly key: unknown;
   /** Where the record is stored. A transform may change `topic`, but never this. */

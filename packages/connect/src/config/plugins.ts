@@ -1,4 +1,5 @@
-// The connectors, converters, transforms and predicates of a worker. A configuration can only choose among them: it never loads code.
+// The connectors, converters, transforms and predicates of a worker. A configuration can only choose among them: it never loads
+// code.
 
 import { suggestion } from '@millrace/common/nearest';
 import type { SinkConnector } from '../api/sink.js';

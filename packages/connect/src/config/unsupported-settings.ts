@@ -1,4 +1,5 @@
-// Advice for settings that are common in configurations for Kafka Connect, Debezium and the JDBC and S3 sinks, and do not exist here.
+// Advice for settings that are common in configurations for Kafka Connect, Debezium and the JDBC and S3 sinks, and do not exist
+// here.
 
 import { suggestion } from '@millrace/common/nearest';
 

@@ -37,7 +37,9 @@ const settings = {
   'max.retries': field.integer('How often a request is repeated before the task fails and restarts.', { default: 5, min: 0 }),
 };
 
-/** The statuses that mean a bad record. Counting others, such as 401 and 404, would send every record to the dead-letter topic. */
+/**
+ * The statuses that mean a bad record. Counting others, such as 401 and 404, would send every record to the dead-letter topic.
+ */
 const badRecordStatuses = [400, 413, 422];
 const retryBackoff = { initialMs: 200, maxMs: 60_000 };
 const idleTimeoutMs = 5_000;

@@ -1,4 +1,5 @@
-// Manages connectors through the workers' topics, so that it needs only the cluster's address and login. It also runs in a browser.
+// Manages connectors through the workers' topics, so that it needs only the cluster's address and login. It also runs in a
+// browser.
 
 import {
   type Admin,

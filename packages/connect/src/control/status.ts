@@ -11,8 +11,8 @@ export const requestLifetimeMs = 30_000;
 export const topicsOf = connectTopicsOf;
 
 /**
- * Whether the topic is an internal topic of the Connect workers, such as their config topic. Connectors may neither read nor write
- * these topics, because they can contain passwords in plain text, and because their records control the workers.
+ * Whether the topic is an internal topic of the Connect workers, such as their config topic. Connectors may neither read nor
+ * write these topics, because they can contain passwords in plain text, and because their records control the workers.
  */
 export function isWorkerTopic(group: string, topic: string): boolean {
   return Object.values(topicsOf(group)).includes(topic);
@@ -131,8 +131,8 @@ export interface StatusRecords {
 }
 
 /**
- * Returns the status of each task. A report counts only while the worker that wrote it owns the task, because a dead worker's last
- * report would otherwise say RUNNING forever.
+ * Returns the status of each task. A report counts only while the worker that wrote it owns the task, because a dead worker's
+ * last report would otherwise say RUNNING forever.
  */
 export function taskStatusesOf(
   connector: ConnectorSummary,

@@ -31,7 +31,9 @@ export function evolveSchema(schema: Schema, latest: Schema, keepsRemovedFields:
   return { ...evolved, fields: [...fields.values()] };
 }
 
-/** Marks a schema as a removed field's placeholder. A collection is marked on its elements, because Protobuf annotates only those. */
+/**
+ * Marks a schema as a removed field's placeholder. A collection is marked on its elements, because Protobuf annotates only those.
+ */
 function asRemoved(schema: Schema): Schema {
   if (schema.items) return { ...schema, items: asRemoved(schema.items) };
   if (schema.values) return { ...schema, values: asRemoved(schema.values) };

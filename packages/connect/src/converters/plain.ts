@@ -53,7 +53,9 @@ const jsonOrStringConverter = defineConverter({
   create: (config) => (config['schemas.enable'] ? jsonWithSchemas() : { ...plainText, decode: decodeJsonOrText }),
 });
 
-/** Parses a JSON object, array or string, and takes anything else as text. Parsing numbers would make the keys 1.5 and 1.50 equal. */
+/**
+ * Parses a JSON object, array or string, and takes anything else as text. Parsing numbers would make the keys 1.5 and 1.50 equal.
+ */
 function decodeJsonOrText(bytes: Uint8Array): Data {
   assertNoSchemaId(bytes);
   const value = decodeText(bytes);

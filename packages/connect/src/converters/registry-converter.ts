@@ -86,7 +86,10 @@ export class RegistryConverter implements Converter {
   readonly #options: RegistryConverterOptions;
   readonly #deserialize: SchemaDeserializer<unknown>;
   readonly #textOf: (schema: Schema) => string;
-  /** The serializers, by the schema's text and then by topic. The key `undefined` is for writing with the subject's latest version. */
+  /**
+   * The serializers, by the schema's text and then by topic. The key `undefined` is for writing with the subject's latest
+   * version.
+   */
   readonly #serializers = new BoundedCache<string | undefined, BoundedCache<string, SchemaSerializer<unknown>>>();
   readonly #writerSchemas = new BoundedCache<SchemaId, WriterSchema>();
 
@@ -161,8 +164,8 @@ export class RegistryConverter implements Converter {
   }
 
   /**
-   * Fetches and caches the schema that a record was written with. If `prepare` fails, the registry is at fault and the task fails.
-   * If decoding then fails, the record is a bad record.
+   * Fetches and caches the schema that a record was written with. If `prepare` fails, the registry is at fault and the task
+   * fails. If decoding then fails, the record is a bad record.
    */
   async #addWriterSchema(id: SchemaId, record: ConsumerRecord): Promise<void> {
     const failTask = (error: unknown): never => {
@@ -182,7 +185,10 @@ export class RegistryConverter implements Converter {
     this.#writerSchemas.set(id, { type, schema: schema && type === 'PROTOBUF' ? withoutNullFlags(schema) : schema });
   }
 
-  /** Converts a registry's schema. Returns undefined if Connect cannot describe it, and its values are then passed on without a schema. */
+  /**
+   * Converts a registry's schema. Returns undefined if Connect cannot describe it, and its values are then passed on without a
+   * schema.
+   */
   async #connectSchemaOf(registered: RegisteredSchema): Promise<Schema | undefined> {
     const { registry, type, mapping } = this.#options;
     if (registered.type !== type) return undefined;

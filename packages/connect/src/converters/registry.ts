@@ -50,7 +50,8 @@ async function registryOf(
  * subject can be named after the record type, and the settings can give that type the name of any topic.
  */
 function limitedToOwner(registry: SchemaRegistry, permissions: OwnerPermissions): SchemaRegistry {
-  const [register, lookup] = [registry.register.bind(registry), registry.lookup.bind(registry)];
+  const register = registry.register.bind(registry);
+  const lookup = registry.lookup.bind(registry);
   registry.register = (subject, ...rest) =>
     permissions.require('registerSchema', [subject]).then(() => register(subject, ...rest));
   registry.lookup = (subject, ...rest) => permissions.require('readSubject', [subject]).then(() => lookup(subject, ...rest));

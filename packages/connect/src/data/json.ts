@@ -71,8 +71,9 @@ export function displayText(value: unknown): string {
 }
 
 /**
- * Restores what JSON has no type for in a freshly parsed value, in place: bytes, NaN and the infinities. Throws at invalid base64.
- * A float or a double becomes a number, unless `keepsDigits` is set. That is for JSON Schema, whose `number` has unlimited precision.
+ * Restores what JSON has no type for in a freshly parsed value, in place: bytes, NaN and the infinities. Throws at invalid
+ * base64. A float or a double becomes a number, unless `keepsDigits` is set. That is for JSON Schema, whose `number` has
+ * unlimited precision.
  */
 export function restoreTypes(value: unknown, schema: Schema | undefined, keepsDigits = false): unknown {
   if (schema === undefined || value === null) return value;

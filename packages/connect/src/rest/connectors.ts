@@ -29,7 +29,10 @@ function requireConnector(name: string, connector: StoredConnector | undefined):
   return connector;
 }
 
-/** Whether a caller may make the worker use a connector's stored secrets. On a secured cluster, only its owner and administrators may. */
+/**
+ * Whether a caller may make the worker use a connector's stored secrets. On a secured cluster, only its owner and administrators
+ * may.
+ */
 function mayUseSecretsOf(owner: Owner | undefined, caller: RouteRequest['caller']): boolean {
   return caller === undefined || caller.isAdministrator || caller.principal === owner?.principal;
 }
@@ -102,7 +105,9 @@ export class Connectors {
     return requireConnector(name, await this.find(name, signal));
   }
 
-  /** Validates and stores a configuration, provided that the stored one is still that of `expected`. The caller becomes the owner. */
+  /**
+   * Validates and stores a configuration, provided that the stored one is still that of `expected`. The caller becomes the owner.
+   */
   async save(
     request: RouteRequest,
     given: RawConfig,
@@ -152,8 +157,8 @@ export class Connectors {
   }
 
   /**
-   * Changes the offsets of a stopped source. They are written in a transaction of the configuration store, so they cannot commit after
-   * another request has resumed the connector.
+   * Changes the offsets of a stopped source. They are written in a transaction of the configuration store, so they cannot commit
+   * after another request has resumed the connector.
    */
   async changeSourceOffsets(connector: StoredConnector, change: OffsetChange, signal: AbortSignal): Promise<void> {
     const { configs, offsets } = this.#worker;
@@ -177,8 +182,8 @@ export class Connectors {
   }
 
   /**
-   * Deletes a source together with its state in the external system and its offsets, and returns the connector's report. Like a task,
-   * this runs with the owner's grants. If it fails, the connector remains, so the request can be repeated.
+   * Deletes a source together with its state in the external system and its offsets, and returns the connector's report. Like a
+   * task, this runs with the owner's grants. If it fails, the connector remains, so the request can be repeated.
    */
   async purge({ name, signal, caller, audit }: RouteRequest): Promise<string> {
     const stored = await this.get(name, signal);
@@ -205,7 +210,10 @@ export class Connectors {
     return secrets.redact(`${report ?? ''} The connector's offsets were deleted.`.trimStart());
   }
 
-  /** Removes a stopped connector. Its tasks must be fenced, because a new connector of this name would not know their transactional ids. */
+  /**
+   * Removes a stopped connector. Its tasks must be fenced, because a new connector of this name would not know their
+   * transactional ids.
+   */
   async #remove(name: string, signal: AbortSignal): Promise<void> {
     await this.#worker.configs.update(name, signal, (current) => {
       if (current !== undefined && (current.state !== 'STOPPED' || current.unfencedIds.length > 0)) throw changedMeanwhile(name);

@@ -148,7 +148,9 @@ async function isInside(path: string, roots: readonly string[]): Promise<boolean
   return isUnder(path, await Promise.all(roots.map(resolveLinks)));
 }
 
-/** Like realpath, also for a file that does not exist yet. A dangling link is rejected, because writing would create its target. */
+/**
+ * Like realpath, also for a file that does not exist yet. A dangling link is rejected, because writing would create its target.
+ */
 async function resolveLinks(path: string): Promise<string> {
   const absolute = resolve(path);
   try {

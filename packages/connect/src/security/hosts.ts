@@ -72,8 +72,8 @@ export function parseHostGrant(text: string): HostGrant {
 }
 
 /**
- * Throws what `deny` returns unless the host is granted. Otherwise returns a resolver that fails likewise if the name has an address
- * that it may not reach.
+ * Throws what `deny` returns unless the host is granted. Otherwise returns a resolver that fails likewise if the name has an
+ * address that it may not reach.
  */
 export function checkHost(
   all: readonly HostGrant[],

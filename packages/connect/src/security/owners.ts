@@ -1,6 +1,6 @@
 // On a secured cluster, a connector belongs to the principal that last saved its settings. The worker signs the settings together
-// with that principal's voucher, with a key that only the workers' own principal can get. A record that another client has written
-// to the configuration topic therefore has no owner, and does not run.
+// with that principal's voucher, with a key that only the workers' own principal can get. A record that another client has
+// written to the configuration topic therefore has no owner, and does not run.
 
 import { createHmac } from 'node:crypto';
 import type { ConnectCaller } from '@millrace/protocol/admin/connect';

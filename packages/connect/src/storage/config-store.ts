@@ -20,7 +20,10 @@ export interface StoredConnector extends Omit<ConnectorSummary, keyof Authors> {
   readonly ownership?: Ownership | undefined;
   /** The configuration as it was given. References to secrets are not resolved. */
   readonly rawConfig: RawConfig;
-  /** An external resource that no other connector may use, such as a replication slot. Its ID is hashed, because it may be made from secrets. */
+  /**
+   * An external resource that no other connector may use, such as a replication slot. Its ID is hashed, because it may be made
+   * from secrets.
+   */
   readonly exclusiveResource?: { readonly setting: string; readonly idHash: string } | undefined;
   /** The transactional ids of earlier generations that are not known to be fenced. */
   readonly unfencedIds: readonly string[];

@@ -4,7 +4,9 @@ import { randomBytes } from 'node:crypto';
 import type { ConnectorSummary, TaskPlacement } from '../control/status.js';
 import type { StoredConnector } from './config-store.js';
 
-/** Returns a source task's transactional id. It contains the generation, so fencing an earlier one never affects the current one. */
+/**
+ * Returns a source task's transactional id. It contains the generation, so fencing an earlier one never affects the current one.
+ */
 export function transactionalIdOf(group: string, { name, generation }: ConnectorSummary, taskId: number): string {
   return `${group}-${name}-${generation}-${taskId}`;
 }

@@ -6,7 +6,10 @@ const textLengthMax = 4_000;
 /** Derives a task's state from its progress. A task that has failed stays FAILED through its restarts until it makes progress. */
 export class TaskHealth {
   stallTimeoutMs = Number.POSITIVE_INFINITY;
-  /** Whether a source's latest records could not be encoded. The task then stays FAILED, even if it sends heartbeats after a restart. */
+  /**
+   * Whether a source's latest records could not be encoded. The task then stays FAILED, even if it sends heartbeats after a
+   * restart.
+   */
   hasFailedBatch = false;
   readonly #nowMs: () => number;
   readonly #onStateChange: () => void;

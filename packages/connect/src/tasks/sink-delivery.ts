@@ -13,7 +13,9 @@ import type { SinkWatchdog } from './sink-watchdog.js';
 
 const nullData: Data = { value: null };
 
-/** Converts and transforms a sink's records and hands them to its task. Bad records are dead-lettered with their original bytes. */
+/**
+ * Converts and transforms a sink's records and hands them to its task. Bad records are dead-lettered with their original bytes.
+ */
 export class SinkDelivery {
   readonly #attempt: Attempt<SinkConfig>;
   readonly #deadLetters: DeadLetters;

@@ -13,7 +13,9 @@ export interface Assignment extends TopicPartition {
   isOwned: boolean;
   /** The offset before which all records are durable in the external system. */
   writtenOffset?: number;
-  /** The offsets up to which the sink has buffered records. It is undefined while the sink buffers no records of this partition. */
+  /**
+   * The offsets up to which the sink has buffered records. It is undefined while the sink buffers no records of this partition.
+   */
   buffered?: BufferedOffsets | undefined;
   committedOffset?: number;
 }
@@ -21,7 +23,10 @@ export interface Assignment extends TopicPartition {
 interface BufferedOffsets {
   /** The `nextOffset` of the latest batch that the sink was given. */
   readonly deliveredOffset: number;
-  /** The offset up to which the task has read. It exceeds `deliveredOffset` only by offsets without records, such as transaction markers. */
+  /**
+   * The offset up to which the task has read. It exceeds `deliveredOffset` only by offsets without records, such as transaction
+   * markers.
+   */
   readonly readOffset: number;
 }
 
@@ -82,7 +87,10 @@ export class SinkInput {
     }
   }
 
-  /** Applies the offsets that a buffering sink has reported. They never move an offset back, or past the records that the sink was given. */
+  /**
+   * Applies the offsets that a buffering sink has reported. They never move an offset back, or past the records that the sink was
+   * given.
+   */
   markDurable(offsets: readonly PartitionOffset[], assignments: readonly Assignment[] = [...this.#assignments.values()]): void {
     const reported = new Map(offsets.map((each) => [partitionKey(each), each.offset]));
     for (const assignment of assignments) {
@@ -96,7 +104,10 @@ export class SinkInput {
     }
   }
 
-  /** Commits the written offsets to the group. A failure is only logged: the next commit covers it, or the records are delivered again. */
+  /**
+   * Commits the written offsets to the group. A failure is only logged: the next commit covers it, or the records are delivered
+   * again.
+   */
   async commit(assignments: readonly Assignment[] = [...this.#assignments.values()]): Promise<void> {
     const due = assignments.flatMap((assignment) => {
       const { writtenOffset: offset, committedOffset } = assignment;

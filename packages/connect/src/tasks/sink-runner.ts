@@ -67,7 +67,9 @@ export class SinkRunner implements TaskRunner {
     this.#delivery.destroy();
   }
 
-  /** Returns what the consumer subscribes to. A topic that does not exist yet becomes a pattern, so a sink can precede its source. */
+  /**
+   * Returns what the consumer subscribes to. A topic that does not exist yet becomes a pattern, so a sink can precede its source.
+   */
   async #subscription(): Promise<readonly (string | RegExp)[]> {
     const { worker, config, context, permissions } = this.#attempt;
     const { topics, 'topics.regex': regex } = config.sink;

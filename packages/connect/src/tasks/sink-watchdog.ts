@@ -36,7 +36,8 @@ export class SinkWatchdog {
     this.#calls.start(method);
     try {
       const result = await call();
-      // An overdue call may have returned only because its signal aborted, so it must move no offset. A late task must still be closed.
+      // An overdue call may have returned only because its signal aborted, so it must move no offset. A late task must still be
+      // closed.
       if (this.#calls.error !== undefined && method !== 'open') throw this.#calls.error;
       return result;
     } finally {

@@ -1,8 +1,8 @@
 // Runs a source task exactly once. Records and their offsets are committed in one transaction, and a task starts in this order:
 //
 // 1. It takes its transactional id. Earlier instances of the same task can no longer commit.
-// 2. It reads the configurations to their end, and stops unless its generation is the current one. Without this, a worker that was
-//    frozen before step 1 could take back an id that a later generation has fenced.
+// 2. It reads the configurations to their end, and stops unless its generation is the current one. Without this, a worker that
+//    was frozen before step 1 could take back an id that a later generation has fenced.
 // 3. It fences the earlier generations, whose tasks may have divided the work differently.
 // 4. It reads the offsets to their end. Nothing else can change those of its source partitions now.
 //

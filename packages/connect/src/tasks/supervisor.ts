@@ -143,7 +143,8 @@ export class TaskSupervisor {
     log: Logger,
   ): Omit<Attempt<ConnectorConfig>, 'fail' | 'restart'> {
     const { stored, taskId } = this;
-    const [worker, health] = [this.#worker, this.#health];
+    const worker = this.#worker;
+    const health = this.#health;
     const context = {
       name: stored.name,
       config: config.own,

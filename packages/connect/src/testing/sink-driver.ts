@@ -67,7 +67,10 @@ export class SinkTestDriver {
     return this.#committedOffset;
   }
 
-  /** Commits the consumer group's offset: the one that `preCommit` returns if the sink has that method, or else that of the last write. */
+  /**
+   * Commits the consumer group's offset: the one that `preCommit` returns if the sink has that method, or else that of the last
+   * write.
+   */
   async commit(): Promise<void> {
     const task = this.#task;
     if (task?.sink.preCommit !== undefined) this.#commitReported(await task.sink.preCommit(), task.nextOffset);
@@ -84,7 +87,9 @@ export class SinkTestDriver {
     task.nextOffset = await this.#assign(task.sink);
   }
 
-  /** Stops the task. As after a crash, the next `write` repeats the uncommitted records, unless the sink stores its own offsets. */
+  /**
+   * Stops the task. As after a crash, the next `write` repeats the uncommitted records, unless the sink stores its own offsets.
+   */
   async stop(): Promise<void> {
     const task = this.#task;
     this.#task = undefined;

@@ -1,6 +1,6 @@
-// JSON without a schema has the scales and units of a captured row in the header `__millrace.encodings`. A sink's transforms can rename
-// or convert those columns, after which the header would be wrong. Transforms do keep schemas up to date. So the header is turned into
-// schemas before the transforms, and is written again from the resulting schemas.
+// JSON without a schema has the scales and units of a captured row in the header `__millrace.encodings`. A sink's transforms can
+// rename or convert those columns, after which the header would be wrong. Transforms do keep schemas up to date. So the header is
+// turned into schemas before the transforms, and is written again from the resulting schemas.
 
 import type { Schema } from '../api/records.js';
 import type { Transform } from '../api/transform.js';
@@ -15,7 +15,10 @@ const typesByJsonType: Readonly<Record<string, Schema['type']>> = { boolean: 'bo
 
 const schemas = new BoundedCache<string, Schema>();
 
-/** Returns a schema for a key or value, given its encodings header. Values of the same shape share one, because work is cached by its identity. */
+/**
+ * Returns a schema for a key or value, given its encodings header. Values of the same shape share one, because work is cached by
+ * its identity.
+ */
 export function cachedSchemaOf(value: unknown, header: string): Schema | undefined {
   const id = header + shapeOf(value);
   if (!schemas.has(id)) schemas.set(id, inferSchema(value, parseEncodings(header)));
@@ -48,8 +51,8 @@ function shapeOf(value: unknown): string {
 }
 
 /**
- * Infers a Connect schema for JSON that arrived without one: a record key, a table row or a change event. `encodings` comes from the
- * `__millrace.encodings` header, and has the real schemas of the columns whose scale or time unit JSON does not show.
+ * Infers a Connect schema for JSON that arrived without one: a record key, a table row or a change event. `encodings` comes from
+ * the `__millrace.encodings` header, and has the real schemas of the columns whose scale or time unit JSON does not show.
  */
 function inferSchema(value: unknown, encodings: Encodings): Schema {
   if (!isStruct(value)) return { type: typesByJsonType[typeof value] ?? 'string', optional: true };

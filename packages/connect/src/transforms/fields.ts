@@ -109,14 +109,16 @@ const flatten = keyAndValueTransforms(
     const flatEntries = (struct: Struct, schema: Schema | undefined, prefix: string): [string, unknown][] => {
       const names = schema?.fields?.map((member) => member.field) ?? Object.keys(struct);
       return names.flatMap((name): [string, unknown][] => {
-        const [value, member] = [struct[name] ?? null, fieldOf(schema, name)];
+        const value = struct[name] ?? null;
+        const member = fieldOf(schema, name);
         const isNested = member === undefined ? isStruct(value) : member.type === 'struct';
         return isNested ? flatEntries(requireStruct(value ?? {}), member, prefix + name + delimiter) : [[prefix + name, value]];
       });
     };
     const flatFields = (fields: readonly SchemaField[], prefix: string, isParentOptional: boolean): SchemaField[] =>
       fields.flatMap((member) => {
-        const [name, optional] = [prefix + member.field, isParentOptional || member.optional === true];
+        const name = prefix + member.field;
+        const optional = isParentOptional || member.optional === true;
         return member.fields ? flatFields(member.fields, name + delimiter, optional) : [{ ...member, field: name, optional }];
       });
     return {

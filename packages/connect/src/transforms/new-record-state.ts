@@ -1,7 +1,8 @@
 // Debezium's ExtractNewRecordState: replaces a change event with the row that it describes.
 //
-// Debezium's version discards truncate events and all tombstones, so removed rows can stay alive in a copy. Here a truncate becomes
-// a row of nulls with `__op` = t. A tombstone is discarded only right after its delete event, because compaction can remove that event.
+// Debezium's version discards truncate events and all tombstones, so removed rows can stay alive in a copy. Here a truncate
+// becomes a row of nulls with `__op` = t. A tombstone is discarded only right after its delete event, because compaction can
+// remove that event.
 
 import { type ConfigOf, field } from '../api/config.js';
 import type { Logger } from '../api/connector.js';

@@ -7,7 +7,8 @@ import { regexField } from '../config/patterns.js';
 import { kafkaNames } from './data-transform.js';
 import { checkTimeFormat, formatTime } from './dates.js';
 
-const [topicPlaceholder, timePlaceholder] = [`\${topic}`, `\${timestamp}`];
+const topicPlaceholder = `\${topic}`;
+const timePlaceholder = `\${timestamp}`;
 
 /**
  * Caches the result for the last topic. Consecutive records usually have the same topic, so the regular expression rarely runs.

@@ -14,8 +14,8 @@ const foreverMs = 2 ** 31 - 1;
 
 /**
  * The connection to the node that served this page. After an interruption, the client and its consumers reconnect
- * automatically, if necessary to another node. HTTP requests follow it there. The client is replaced only if it closes permanently, as when a different cluster appears at the same
- * address. All views then start over.
+ * automatically, if necessary to another node. HTTP requests follow it there. The client is replaced only if it closes
+ * permanently, as when a different cluster appears at the same address. All views then start over.
  */
 export class GatewayConnection {
   readonly #client = signal<Client | undefined>(undefined);

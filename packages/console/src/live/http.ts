@@ -56,7 +56,10 @@ export function getPage(path: '/readyz' | '/metrics'): Promise<Response> {
 
 const denials = new Map<string, unknown>();
 
-/** Runs a request that is repeated. After a denial the node is not asked again until the page is reloaded, because it audits each one. */
+/**
+ * Runs a request that is repeated. After a denial the node is not asked again until the page is reloaded, because it audits each
+ * one.
+ */
 async function unlessDenied<T>(key: string, request: () => Promise<T>): Promise<T> {
   if (denials.has(key)) throw denials.get(key);
   try {

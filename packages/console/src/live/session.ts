@@ -80,8 +80,8 @@ export class Session {
 }
 
 /**
- * Loads the console of the node that the page has moved to, because the page's own node may be unable to serve a reload. The token
- * is not passed on. Returns false if the page has not moved.
+ * Loads the console of the node that the page has moved to, because the page's own node may be unable to serve a reload. The
+ * token is not passed on. Returns false if the page has not moved.
  */
 function openCurrentConsole(): boolean {
   const [origin] = gatewayOrigins();

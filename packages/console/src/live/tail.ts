@@ -53,7 +53,9 @@ export class Tail {
   readonly rows = new RowBuffer(rowLimits);
   readonly decoder = new RecordDecoder();
   readonly #client: Client;
-  /** The rows of a live view, including those that its query hides. A query that is being typed hides most of them for a moment. */
+  /**
+   * The rows of a live view, including those that its query hides. A query that is being typed hides most of them for a moment.
+   */
   readonly #liveRows = new RowBuffer(rowLimits);
   #sampler = new Sampler(sampling);
   readonly #reading = signal<ReadState>({ phase: { name: 'opening' }, isPaused: false });

@@ -36,8 +36,9 @@ export function csvLines(rows: readonly RecordRow[], decode: Decode): string[] {
 }
 
 /**
- * A spreadsheet runs a cell that starts with one of these characters as a formula, unless an apostrophe comes first. In some locales
- * it splits lines at semicolons or tabs and ignores the quotes, so the text after those and after a line break is guarded too.
+ * A spreadsheet runs a cell that starts with one of these characters as a formula, unless an apostrophe comes first. In some
+ * locales it splits lines at semicolons or tabs and ignores the quotes, so the text after those and after a line break is guarded
+ * too.
  */
 function csvCell(content: string): string {
   return `"${content.replace(/(^|[;\t\r\n])(?=[ "]*[=+\-@])/g, "$1'").replaceAll('"', '""')}"`;

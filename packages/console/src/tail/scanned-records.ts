@@ -14,7 +14,8 @@ export function nextRecord(batch: RawBatch): SourceRecord | undefined {
   if (scan === undefined) return undefined;
   const { offset, timestamp, headersCount } = scan;
   const field = (from: number, end: number) => (end === nullLength ? null : scan.bytes.subarray(from, end));
-  const [key, value] = [field(scan.keyFrom, scan.keyEnd), field(scan.valueFrom, scan.valueEnd)];
+  const key = field(scan.keyFrom, scan.keyEnd);
+  const value = field(scan.valueFrom, scan.valueEnd);
   const headers = readHeaders(scan, headersMax).map((header) => ({
     name: decoder.decode(header.name.subarray(0, nameSizeMax)),
     value: header.value,

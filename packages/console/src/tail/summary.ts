@@ -1,7 +1,9 @@
 import type { SearchPage } from '@millrace/client/admin';
 import { count, counted } from '../format/numbers.js';
 
-/** What the record list is doing. A search is `held` at a full page, and `incomplete` if it ended but could not read everything. */
+/**
+ * What the record list is doing. A search is `held` at a full page, and `incomplete` if it ended but could not read everything.
+ */
 export type Phase =
   | { readonly name: 'opening' | 'searching' | 'held' | 'cancelled' | 'done' | 'incomplete' | 'live' }
   | { readonly name: 'ended' | 'failed'; readonly why: string };

@@ -130,7 +130,8 @@ function focusMain(): void {
 
 /** Shows a warning only while the cluster has a problem. The cluster view and the overview show problems themselves. */
 function ClusterHealth() {
-  const [{ route }, { worst, text, kind }] = [useConsole(), useVerdict()];
+  const { route } = useConsole();
+  const { worst, text, kind } = useVerdict();
   if (worst === undefined || ['cluster', 'overview'].includes(route.value.view)) return null;
   return (
     <a class={`state ${kind}`} href="#/">

@@ -50,7 +50,8 @@ function parseChoice({ kind, texts }: Choice, nowMs: number): Partial<RecordsVie
     if (kind !== 'range')
       return { at: jump.from === 'end' ? 'live' : jump.from, fromMs: undefined, toMs: undefined, isHistory: false };
   }
-  const [fromMs, toMs] = [parseTimestamp(first, nowMs), parseTimestamp(second, nowMs)];
+  const fromMs = parseTimestamp(first, nowMs);
+  const toMs = parseTimestamp(second, nowMs);
   return (fromMs ?? -1) < (toMs ?? Number.POSITIVE_INFINITY)
     ? { at: 'beginning', fromMs, toMs }
     : 'The range must end after it starts.';

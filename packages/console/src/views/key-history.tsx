@@ -42,7 +42,8 @@ function Version({
 }) {
   const [before, after] = [previous, row].map((each) => each && tail.decoder.shown(each, 'value')?.json);
   const { lines, isCut } = useMemo(() => {
-    const [older, newer] = [previous ? linesOf(previous, before) : [], linesOf(row, after)];
+    const older = previous ? linesOf(previous, before) : [];
+    const newer = linesOf(row, after);
     const isCut = Math.max(older.length, newer.length) > linesMax || row.value.size > (row.value.bytes?.length ?? 0);
     const compared = diffLines((previous ? older : newer).slice(0, linesMax), newer.slice(0, linesMax));
     return { lines: previous ? nearChanges(compared) : compared, isCut };

@@ -66,7 +66,8 @@ export function Overview({ query = {} }: { readonly query: Query | undefined }) 
 
 /** Returns the request for the period, or an error message. */
 function periodOf(at: string, range: string): ReturnType<typeof periodAround> | string {
-  const [atMs, durationMs = 0] = [parseTimestamp(at, Date.now()), parseDuration(range)];
+  const atMs = parseTimestamp(at, Date.now());
+  const durationMs = parseDuration(range) ?? 0;
   if (at !== '' && atMs === undefined) return `"${at}" is not a time. Enter one such as 03:00, 2026-01-31 14:30 or 2h (ago).`;
   if (durationMs < 1000 || durationMs > historyDurationMaxMs) return `The period must be between 1s and 24h, not "${range}".`;
   return periodAround(atMs, durationMs);

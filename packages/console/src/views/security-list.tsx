@@ -67,7 +67,8 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
     doomed.value = item;
     app.open('delete');
   };
-  const [loaded, item] = [items.value, doomed.value];
+  const loaded = items.value;
+  const item = doomed.value;
   return (
     <section aria-labelledby="security-title">
       <div class="bar">

@@ -49,7 +49,8 @@ function Bars({ volume, view, onRange }: { readonly volume: TopicVolume } & Pick
   };
   const finishDrag = () => {
     if (drag.value === undefined) return;
-    const [left, right] = [Math.min(...drag.value), Math.max(...drag.value)];
+    const left = Math.min(...drag.value);
+    const right = Math.max(...drag.value);
     drag.value = undefined;
     if (right - left > counts.length / 400) onRange(timeAt(left), timeAt(right));
     else onRange(timeAt(Math.floor(left)), timeAt(Math.floor(left) + 1));

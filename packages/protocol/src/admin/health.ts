@@ -4,7 +4,9 @@ import type { HealthProblem } from './generated/api.js';
 
 export type { ClusterHealth, HealthProblem, NodeLoad } from './generated/api.js';
 
-/** Least serious first. A notice is expected for now, such as a node that has just been stopped, and leaves the verdict healthy. */
+/**
+ * Least serious first. A notice is expected for now, such as a node that has just been stopped, and leaves the verdict healthy.
+ */
 export const severities = ['notice', 'warning', 'critical'] as const;
 
 /** The verdict for each severity, and that of a node that is starting and cannot check the cluster yet. */

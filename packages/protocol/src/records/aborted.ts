@@ -9,8 +9,8 @@ interface Aborted {
 }
 
 /**
- * Empties the batches of aborted transactions in place. `aborted` is ordered by first offset. Returns the new size, or `undefined`
- * if the bytes are not whole batches.
+ * Empties the batches of aborted transactions in place. `aborted` is ordered by first offset. Returns the new size, or
+ * `undefined` if the bytes are not whole batches.
  */
 export function emptyAborted(bytes: Uint8Array, aborted: readonly Aborted[]): number | undefined {
   /** The producers that are inside an aborted transaction at the current batch. */

@@ -8,7 +8,8 @@ function headerTermsAt(scan: RecordScan): ReadonlySet<string> {
   const terms = new Set<string>();
   for (const header of headersAt(scan, recordHeadersMax)) {
     if (header.value === null || Math.max(header.name.length, header.value.length) > headerSizeMax) continue;
-    const [name, value] = [byteString(header.name), byteString(header.value)];
+    const name = byteString(header.name);
+    const value = byteString(header.value);
     terms.add(headerTerm(name, value));
     const slashAt = value.indexOf('/');
     if (slashAt >= 0) terms.add(headerTerm(name, value.slice(0, slashAt) as ByteString, true));

@@ -18,8 +18,8 @@ export interface SparseRecord {
 const recordOverheadMax = 20;
 
 /**
- * Encodes an uncompressed batch without a producer, whose last offset is `next - 1`. The records are in offset order, and the first
- * is less than 2^31 before `next`.
+ * Encodes an uncompressed batch without a producer, whose last offset is `next - 1`. The records are in offset order, and the
+ * first is less than 2^31 before `next`.
  */
 export function sparseBatch(records: readonly SparseRecord[], next: Offset, leaderEpoch: number, crc32c: Crc32c): Uint8Array {
   const { offset: base = next - 1, timestamp: firstTimestamp = noTimestamp } = records[0] ?? {};

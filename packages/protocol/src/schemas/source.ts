@@ -7,8 +7,8 @@ export interface SchemaSource {
 }
 
 /**
- * The registry parses strictly. Clients are lenient about whatever leaves the encoding clear, because a schema from another registry
- * has passed other checks, and a reader schema none.
+ * The registry parses strictly. Clients are lenient about whatever leaves the encoding clear, because a schema from another
+ * registry has passed other checks, and a reader schema none.
  */
 export type Strictness = 'strict' | 'lenient';
 

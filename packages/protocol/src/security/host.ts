@@ -27,7 +27,9 @@ export function networkOf(host: string): string {
   return [...head, ...zeros, ...tail].slice(0, 4).join(':');
 }
 
-/** An IPv4 address, or the /48 prefix of an IPv6 address. Anonymous clients take turns by site, because one home has 256 networks. */
+/**
+ * An IPv4 address, or the /48 prefix of an IPv6 address. Anonymous clients take turns by site, because one home has 256 networks.
+ */
 export function siteOf(host: string): string {
   return networkOf(host).split(':', 3).join(':');
 }

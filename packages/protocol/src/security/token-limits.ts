@@ -7,7 +7,10 @@ import { aclOperations, patternTypes, resourceTypes, wildcard } from './acl.js';
 import { type Principal, type ScopeEntry, scopeEntriesMax } from './principal.js';
 import { type VisitorLimits, visitorLimitNames } from './visitor.js';
 
-/** A topic's name allows all of its records. An object allows those with one of `keys`, or a key that starts with one of `keyPrefixes`. */
+/**
+ * A topic's name allows all of its records. An object allows those with one of `keys`, or a key that starts with one of
+ * `keyPrefixes`.
+ */
 export type TopicLimit = string | ({ readonly topic: string } & Pick<ScopeEntry, 'keys' | 'keyPrefixes'>);
 
 export type TokenLimits = Pick<Principal, 'subject' | 'scope'> & { readonly limits?: Partial<VisitorLimits> | undefined };
@@ -18,7 +21,10 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const subjectLengthMax = 255;
 
-/** Reads `tokenLimitFields`. A list that is present but undefined permits nothing, so that a bug in a backend cannot widen a token. */
+/**
+ * Reads `tokenLimitFields`. A list that is present but undefined permits nothing, so that a bug in a backend cannot widen a
+ * token.
+ */
 export function parseTokenLimits(fields: Fields): Result<TokenLimits, string> {
   const { subject, readTopics = [], writeTopics = [], scope = [], limits } = fields;
   const problem = ('subject' in fields ? subjectProblem(subject) : undefined) ?? limitsProblem(limits);
@@ -27,7 +33,8 @@ export function parseTokenLimits(fields: Fields): Result<TokenLimits, string> {
     return (subject ?? limits) === undefined
       ? ok({})
       : failed('a token with limits or a subject also needs readTopics, writeTopics or scope');
-  const [reads, writes] = [entriesFor('read', readTopics), entriesFor('write', writeTopics)];
+  const reads = entriesFor('read', readTopics);
+  const writes = entriesFor('write', writeTopics);
   if (!reads.ok) return reads;
   if (!writes.ok) return writes;
   const entries = parseScope(Array.isArray(scope) ? [...reads.value, ...writes.value, ...scope] : scope);
@@ -109,7 +116,9 @@ function isText(value: unknown): value is string {
   return typeof value === 'string' && !/\p{Cs}/u.test(value);
 }
 
-/** Describes the first field of an object that is not in `known`. Returns `undefined` if there is none, or the value is no object. */
+/**
+ * Describes the first field of an object that is not in `known`. Returns `undefined` if there is none, or the value is no object.
+ */
 export function unknownFieldProblem(value: unknown, known: readonly string[]): string | undefined {
   const name = isObject(value) ? Object.keys(value).find((each) => !known.includes(each)) : undefined;
   return name === undefined

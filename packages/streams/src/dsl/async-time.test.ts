@@ -2,7 +2,8 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type Stream, session, sliding, TestDriver, Topology, tumbling } from '../index.js';
 
-// Results of `mapAsync` overtake each other. Whatever depends on stream time or on the order of updates must give the same results as without it.
+// Results of `mapAsync` overtake each other. Whatever depends on stream time or on the order of updates must give the same
+// results as without it.
 
 type Numbers = Stream<string, number>;
 type Build = (delayed: Numbers, other: Numbers, topology: Topology) => { to(topic: string): void };

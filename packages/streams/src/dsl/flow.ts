@@ -34,7 +34,8 @@ export function sink(flow: Flow, topic: TopicName, kind: SinkSpec['kind'], { par
   const operator: Operator = (context) => {
     const name = topicNameOf(topic, context.applicationId);
     const write = (key: unknown, value: unknown, timestamp: number): void => {
-      const [keyBytes, valueBytes] = [toBytes(flow.key, key, name), toBytes(flow.value, value, name)];
+      const keyBytes = toBytes(flow.key, key, name);
+      const valueBytes = toBytes(flow.value, value, name);
       const parts = split !== undefined && !context.fits(name, keyBytes, valueBytes) ? split(value) : undefined;
       if (parts === undefined) context.emit(name, keyBytes, valueBytes, timestamp, partitionOf?.(value));
       else for (const part of parts) write(key, part, timestamp);

@@ -133,7 +133,8 @@ export class Stream<Key, Value> {
   }
 
   merge<Other>(other: Stream<Key, Other>): Stream<Key, Value | Other> {
-    const [first, second] = [this.#flow, other.#flow];
+    const first = this.#flow;
+    const second = other.#flow;
     const name = first.graph.name(undefined, `${first.lineage}-merge`);
     return new Stream({
       ...first,

@@ -10,7 +10,10 @@ import { defaultKeySerde, defaultValueSerde, erased, type Serde } from '../serde
 import { GlobalTable, Stream, type Table } from './stream.js';
 
 export interface TopologyOptions {
-  /** What happens to a record that cannot be deserialized, makes user code throw, or has a result that cannot be written. Default: `stop`. */
+  /**
+   * What happens to a record that cannot be deserialized, makes user code throw, or has a result that cannot be written. Default:
+   * `stop`.
+   */
   readonly onError?: ErrorPolicy;
   /** A separate policy for records that cannot be deserialized or have no valid timestamp. Default: `onError`. */
   readonly onDeserializationError?: ErrorPolicy;

@@ -81,7 +81,8 @@ function prepareInput({ nodes }: Graph, nameOf: (topic: TopicName) => string): P
 
 /**
  * Returns the source topics whose records can bypass a `mapAsync` and then use the same store as its results. An example is the
- * table in `stream.mapAsync().join(table)`: an update that overtook a call would change the row that the call's result is joined with.
+ * table in `stream.mapAsync().join(table)`: an update that overtook a call would change the row that the call's result is joined
+ * with.
  */
 function bypassingTopics(graph: Graph, mapAsync: Node): TopicName[] {
   const feedersOf = (node: Node) => [...inputsOf(node), ...(node.reads ? [node.reads] : [])];

@@ -12,8 +12,8 @@ const headerOf = (name: string, value: unknown) => ({
 });
 
 /**
- * Returns the input record with the headers that Kafka Streams adds to dead letters (KIP-1034). If the topic would reject that, the
- * value is left out, and then the key and the original headers too. The header `omitted` says so. The caller must still check
+ * Returns the input record with the headers that Kafka Streams adds to dead letters (KIP-1034). If the topic would reject that,
+ * the value is left out, and then the key and the original headers too. The header `omitted` says so. The caller must still check
  * the result, because the topic may reject even the smallest form.
  */
 function deadLetterOf(
@@ -232,7 +232,8 @@ export class TaskContext {
 
   #writeDeadLetter(topic: string, error: ProcessingError): void {
     const { host } = this;
-    const [limits, now] = [host.limits?.(topic), host.now()];
+    const limits = host.limits?.(topic);
+    const now = host.now();
     const record = deadLetterOf(this.input, error, limits, now);
     const problem = recordProblem(record, limits, now);
     if (problem !== undefined) {

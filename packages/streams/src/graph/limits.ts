@@ -68,7 +68,9 @@ export function recordProblem(record: OutputRecord, limits: TopicLimits | undefi
   );
 }
 
-/** Returns the error for a record that cannot be written. It quotes the key, because some results have no input record to name. */
+/**
+ * Returns the error for a record that cannot be written. It quotes the key, because some results have no input record to name.
+ */
 export function unwritable(topic: string, key: Uint8Array | null, problem: string): RangeError {
   const keyText = key === null ? '' : ` with the key ${JSON.stringify(Buffer.from(key.subarray(0, 100)).toString())}`;
   return new RangeError(`cannot write a record${keyText} to ${topic}: ${problem}`);

@@ -55,7 +55,8 @@ export function subscribe(join: ForeignKeyJoin): Operator {
         return null;
       }
     };
-    const [from, to] = [foreignKeyOf(old, false), foreignKeyOf(value, true)];
+    const from = foreignKeyOf(old, false);
+    const to = foreignKeyOf(value, true);
     const common = { key: leftKeys.encode(key), partition: context.host.partition, hash: hashOf(join, value) };
     const send = (foreignKey: unknown, isActive: boolean, respond: Subscription['respond']) =>
       forward(foreignKey, { ...common, isActive, respond } satisfies Subscription, timestamp);

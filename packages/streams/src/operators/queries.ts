@@ -3,12 +3,12 @@ import type { KeyCodec } from '../serde.js';
 import { afterNumbers, afterPrefix, decodeNumber, numberSize, scan, sized } from './store-layout.js';
 import { parseTimelineKey, type Slot } from './timeline.js';
 
-type Window = NonNullable<StoreRow['window']>;
+type TimeRange = NonNullable<StoreRow['window']>;
 
 /** The key format of a windowed store. Each store key starts with a number, which is a window's start or a timeline's segment. */
 interface WindowLayout {
   rangeOf(prefix: string, key: StoreKey): [StoreKey, StoreKey];
-  parse(storeKey: StoreKey): [StoreKey, Window];
+  parse(storeKey: StoreKey): [StoreKey, TimeRange];
 }
 
 const queryOptions = ['key', 'from', 'to', 'fromTime', 'toTime', 'limit'] satisfies (keyof StoreQuery)[] as string[];

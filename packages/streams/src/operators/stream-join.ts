@@ -61,7 +61,8 @@ class WindowedJoin {
       const records = new Timeline(context, store, this.#retentionMs);
       return { isLeft, keys, records, unmatched, beforeMs: isLeft ? beforeMs : afterMs, afterMs: isLeft ? afterMs : beforeMs };
     };
-    const [left, right] = [sideOf(stores[0], true), sideOf(stores[1], false)];
+    const left = sideOf(stores[0], true);
+    const right = sideOf(stores[1], false);
     this.#sides = [left, right];
     const { store } = context.open(stores[0]);
     this.#streamTime = new Counter(context, store, 'time');

@@ -81,7 +81,8 @@ export function tableJoin(name: string, kind: JoinKind, joiner: Joiner, left: Lo
         const other = getOther(key);
         if (other === undefined && (!standsAlone || (value == null && old == null))) return;
         const exists = value != null || (other !== undefined && otherStandsAlone);
-        const [own, others] = [value ?? null, other?.value ?? null];
+        const own = value ?? null;
+        const others = other?.value ?? null;
         const joined = exists
           ? mapNew(context, name, () => (isLeft ? joiner(own, others, key) : joiner(others, own, key)))
           : null;

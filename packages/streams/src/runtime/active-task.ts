@@ -130,8 +130,8 @@ export class ActiveTask {
   }
 
   /**
-   * A transaction usually times out before `maxPollIntervalMs`, which aborts a stuck call and starts it again. No single call would
-   * ever reach the limit, so these waits add up.
+   * A transaction usually times out before `maxPollIntervalMs`, which aborts a stuck call and starts it again. No single call
+   * would ever reach the limit, so these waits add up.
    */
   async #drain(): Promise<void> {
     const startedAt = performance.now();

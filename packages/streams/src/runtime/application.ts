@@ -64,8 +64,8 @@ export async function start(topology: Topology, options: ApplicationOptions): Pr
 /** One running instance of a topology. */
 export class Application {
   /**
-   * Resolves when the instance has stopped after `close`, and rejects if an error stopped it. Unless that rejection is handled, Node
-   * ends the process.
+   * Resolves when the instance has stopped after `close`, and rejects if an error stopped it. Unless that rejection is handled,
+   * Node ends the process.
    */
   readonly closed: Promise<void>;
   readonly #context: Context;

@@ -9,9 +9,14 @@ export interface ApplicationOptions {
   readonly guarantee?: 'at-least-once' | 'exactly-once';
   /** Default: 1 s, or 100 ms with `exactly-once`. */
   readonly commitIntervalMs?: number;
-  /** With `exactly-once`, the longest time between two commits, including waits for `mapAsync`. Default: the interval plus 30 s. */
+  /**
+   * With `exactly-once`, the longest time between two commits, including waits for `mapAsync`. Default: the interval plus 30 s.
+   */
   readonly transactionTimeoutMs?: number;
-  /** How long a call of `mapAsync` may take before the instance stops and its tasks move. Default: 5 min. `Infinity` turns this off. */
+  /**
+   * How long a call of `mapAsync` may take before the instance stops and its tasks move. Default: 5 min. `Infinity` turns this
+   * off.
+   */
   readonly maxPollIntervalMs?: number;
   /** Holds the local state. Instances may share it. Default: `./streams-state`. */
   readonly stateDirectory?: string;

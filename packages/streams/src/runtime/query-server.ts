@@ -83,7 +83,8 @@ export class QueryServer {
     if (!(Number(headers['content-length']) <= requestSizeMax)) return [413, `a query may have at most ${requestSizeMax} bytes`];
     const body = await buffer(incoming);
     const [time = '', signature = ''] = headers.authorization?.split(' ') ?? [];
-    const [given, expected] = [Buffer.from(signature), Buffer.from(signatureOf(this.#settings, time, body))];
+    const given = Buffer.from(signature);
+    const expected = Buffer.from(signatureOf(this.#settings, time, body));
     const isSigned = given.length === expected.length && timingSafeEqual(given, expected);
     if (!isSigned || !(Math.abs(Date.now() - Number(time)) <= clockSkewMsMax))
       return [

@@ -8,8 +8,8 @@ import { schemaIdsOf } from '../graph/limits.js';
 // - It checks timestamps a little later, and with its own clock.
 // - If the topic has a `compression.type`, it compresses the batch, which makes incompressible data larger.
 //
-// Each such rejection tightens the topic's limits. The instance then returns to its last commit, and this time the task's own check
-// fails, so the error policy gets the input record.
+// Each such rejection tightens the topic's limits. The instance then returns to its last commit, and this time the task's own
+// check fails, so the error policy gets the input record.
 
 /** How long the tightened limits last. A schema may have been registered meanwhile, or a clock corrected. */
 const lifetimeMs = 60_000;
@@ -42,8 +42,8 @@ export class Rejections {
   }
 
   /**
-   * Forgets the rejections if their time is up, and returns whether it did. Call it only after a commit, so that the instance makes
-   * progress before the same records can be rejected again.
+   * Forgets the rejections if their time is up, and returns whether it did. Call it only after a commit, so that the instance
+   * makes progress before the same records can be rejected again.
    */
   expire(now: number): boolean {
     if (this.#byTopic.size === 0 || now < this.#expiresAt) return false;

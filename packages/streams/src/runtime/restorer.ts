@@ -185,7 +185,8 @@ export class Restorer {
   }
 
   #reportProgress(total: number, elapsedMs: number): void {
-    const [name, remainingOffsets] = [this.#name, this.#remainingOffsets];
+    const name = this.#name;
+    const remainingOffsets = this.#remainingOffsets;
     if (remainingOffsets === 0) return;
     const restoredOffsets = total - remainingOffsets;
     const remainingMs = restoredOffsets > 0 ? Math.round((elapsedMs * remainingOffsets) / restoredOffsets) : undefined;

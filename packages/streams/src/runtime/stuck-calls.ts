@@ -1,5 +1,6 @@
-// Applies `maxPollIntervalMs` to the only user code that an instance awaits: `mapAsync`, and a deserializer's `prepare`. All other
-// callbacks are synchronous. If one of them never returns, the heartbeats stop too, and the group's session timeout moves the tasks.
+// Applies `maxPollIntervalMs` to the only user code that an instance awaits: `mapAsync`, and a deserializer's `prepare`. All
+// other callbacks are synchronous. If one of them never returns, the heartbeats stop too, and the group's session timeout moves
+// the tasks.
 
 import { type Prepare, prepareOnly } from '@millrace/client';
 import { unlessAborted } from '@millrace/common/async';

@@ -228,8 +228,8 @@ export class TaskRunner {
   }
 
   /**
-   * Discards the work since the last commit, and throws if the instance must stop. Returns whether a rejected batch has changed the
-   * limits of a topic, in which case the work can be repeated without a pause.
+   * Discards the work since the last commit, and throws if the instance must stop. Returns whether a rejected batch has changed
+   * the limits of a topic, in which case the work can be repeated without a pause.
    */
   async #rollBack(thrown: unknown): Promise<boolean> {
     const { metrics, settings, topics } = this.#context;
@@ -245,8 +245,8 @@ export class TaskRunner {
     this.#writtenEnds.clear();
     this.#outputSize = 0;
     const cause = rootCauseOf(error);
-    // With the new limits, the task rejects the record itself, and the error policy handles it. If the limits cannot be read right
-    // now, the broker rejects the batch again, and they are read then.
+    // With the new limits, the task rejects the record itself, and the error policy handles it. If the limits cannot be read
+    // right now, the broker rejects the batch again, and they are read then.
     const hasNewLimits =
       rejection !== undefined &&
       cause instanceof BatchRejectedError &&

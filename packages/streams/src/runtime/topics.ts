@@ -33,8 +33,8 @@ const taskCountOf = ({ sourceTopics }: Subtopology, counts: Counts) =>
   Math.max(...sourceTopics.map((topic) => counts.get(topic) ?? 0));
 
 /**
- * Returns the partition count of every source, repartition and changelog topic. `existing` has those of the topics in the cluster.
- * Throws if an input is missing or inputs are not co-partitioned.
+ * Returns the partition count of every source, repartition and changelog topic. `existing` has those of the topics in the
+ * cluster. Throws if an input is missing or inputs are not co-partitioned.
  */
 export function partitionCounts(plan: Plan, existing: Counts): Counts {
   const internal = new Set(plan.repartitionTopics.map(({ topic }) => topic));
@@ -126,7 +126,8 @@ export class Topics {
   }
 
   /**
-   * Updates the limits after the broker has rejected a batch. Returns whether any have changed, so that the work is worth repeating.
+   * Updates the limits after the broker has rejected a batch. Returns whether any have changed, so that the work is worth
+   * repeating.
    */
   async reviseLimits(rejection: BatchFailure): Promise<boolean> {
     const before = this.#configuredLimits;
@@ -198,7 +199,8 @@ export class Topics {
         `the internal topic ${topic} has ${details.partitions.length} partitions, but the topology needs ${count}; ${advice}`,
       );
     }
-    const [policy, wanted] = [configOf(details, 'cleanup.policy'), configs['cleanup.policy']];
+    const policy = configOf(details, 'cleanup.policy');
+    const wanted = configs['cleanup.policy'];
     if (policy !== wanted) {
       const advice = `run: millrace topic alter ${topic} --config cleanup.policy=${wanted}`;
       throw new TopologyError(`the internal topic ${topic} has cleanup.policy=${policy}, which can lose its records; ${advice}`);

@@ -4,7 +4,8 @@ import type { WatermarkedTopic } from '../contract.js';
 // slowest task. A watermark does: it is the stream time up to which the windows after that topic may close.
 //
 // Invariant: a record that is within the grace period in its own input partition never becomes late because of how tasks were
-// scheduled. A watermark W therefore applies at offset N of a repartition partition only if, for every task that writes the topic:
+// scheduled. A watermark W therefore applies at offset N of a repartition partition only if, for every task that writes the
+// topic:
 //
 //   1. Below N is all that the task wrote up to a record with a timestamp of at least W, or all that it wrote for the input
 //      that existed when a record with such a timestamp had already been seen. The second case covers idle tasks.

@@ -26,8 +26,8 @@ const loadSizeMax = 16 * 1024 * 1024;
 /**
  * A write-back cache of objects in front of a table. A key that changes many times between two commits is encoded once.
  *
- * While the whole store fits, the cache is complete, and reads never reach the table. Otherwise a miss reads the table, and a range
- * first writes the changes to it.
+ * While the whole store fits, the cache is complete, and reads never reach the table. Otherwise a miss reads the table, and a
+ * range first writes the changes to it.
  */
 export class CachedStore implements Store {
   /** An estimate of the cache's memory. */

@@ -81,7 +81,8 @@ export class StateDatabase {
 
   #beginWrite(): void {
     if (this.#endWrite !== undefined) return;
-    // The library ends the transaction when the callback's promise resolves. With a real promise, that would happen a little later.
+    // The library ends the transaction when the callback's promise resolves. With a real promise, that would happen a little
+    // later.
     const then = (end: (result: unknown) => void) => {
       this.#endWrite = end;
     };

@@ -8,9 +8,9 @@ import { StateDatabase } from './database.js';
 //   instance/                              the lock, the instance's id and the boot marker
 //   state/NAME/                            one LMDB environment for each task and each global table
 //
-// Commits are not synced, because the changelog is the durable copy. The page cache outlives a killed process, so the state is still
-// valid after one. After a crash of the machine it may be corrupt. The boot marker detects that: it is set while unsynced writes may
-// exist, and the state is discarded if it names an earlier boot.
+// Commits are not synced, because the changelog is the durable copy. The page cache outlives a killed process, so the state is
+// still valid after one. After a crash of the machine it may be corrupt. The boot marker detects that: it is set while unsynced
+// writes may exist, and the state is discarded if it names an earlier boot.
 
 const bootIdFile = '/proc/sys/kernel/random/boot_id';
 const currentBootId = () => (existsSync(bootIdFile) ? readFileSync(bootIdFile, 'utf8').trim() : undefined);

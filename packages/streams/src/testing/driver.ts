@@ -216,8 +216,8 @@ export class TestDriver {
   }
 
   /**
-   * Processes the queue, and then moves the watermarks. The queue keeps records in order through repartition topics, so a watermark
-   * is held back only by unfinished calls, and by records that wait in the queue for such a call.
+   * Processes the queue, and then moves the watermarks. The queue keeps records in order through repartition topics, so a
+   * watermark is held back only by unfinished calls, and by records that wait in the queue for such a call.
    */
   #run(): void {
     this.#processQueue();

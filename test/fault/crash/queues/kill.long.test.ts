@@ -152,7 +152,9 @@ test(`across ${killsCount} leader kills and an outage of the dead-letter topic, 
     workers.start({ gateways: cluster.nodeIds.map(cluster.gatewayOf), ssl: { ca: cluster.ca }, auth });
   await untilMoreAreRejected();
 
-  /** The dead-letter topic rejects writes because it lacks a replica. Meanwhile a leader with unwritten dead letters is killed. */
+  /**
+   * The dead-letter topic rejects writes because it lacks a replica. Meanwhile a leader with unwritten dead letters is killed.
+   */
   const outage = async () => {
     const partitions = await partitionsOf('dlq.jobs');
     const sharedReplica = cluster.nodeIds.find((nodeId) => partitions.every(({ replicas }) => replicas.includes(nodeId))) ?? -1;

@@ -1,4 +1,5 @@
-// Request servers and queue workers on a secured cluster, under steady load, with default settings and handlers of 1 ms to 40 s or more.
+// Request servers and queue workers on a secured cluster, under steady load, with default settings and handlers of 1 ms to 40 s
+// or more.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,5 +1,5 @@
-// One instance of the application that kill.long.test.ts kills. Its argument is the options, as JSON. It prints its events and its
-// status as JSON lines, and answers each line of standard input with the contents of the store `totals`.
+// One instance of the application that kill.long.test.ts kills. Its argument is the options, as JSON. It prints its events and
+// its status as JSON lines, and answers each line of standard input with the contents of the store `totals`.
 
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';

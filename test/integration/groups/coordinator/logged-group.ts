@@ -37,7 +37,9 @@ export class LoggedGroup {
   /** The group crashes when its log has this many records. */
   crashAtCount = Number.POSITIVE_INFINITY;
   crashesCount = 0;
-  /** The version of the topic metadata (`cluster.version`) when the group leader last assigned partitions in the classic protocol. */
+  /**
+   * The version of the topic metadata (`cluster.version`) when the group leader last assigned partitions in the classic protocol.
+   */
   assignedVersion: number | undefined;
   readonly #waiting = new Map<number, (response: GroupResponse) => void>();
   #lastRequestId = 0;

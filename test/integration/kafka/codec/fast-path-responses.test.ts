@@ -11,8 +11,8 @@ import { expect, test } from 'vitest';
 import { toWireBytes, versionsOf } from '../../../support/kafka/messages.js';
 import { randomValue } from '../../../support/kafka/random-values.js';
 
-// The fast path (native/src/protocol/kafka) must respond with the same bytes as this codec. A golden file holds random requests, the
-// result for each partition, and the expected response bytes. The tests of both languages read it. If it is missing, this
+// The fast path (native/src/protocol/kafka) must respond with the same bytes as this codec. A golden file holds random requests,
+// the result for each partition, and the expected response bytes. The tests of both languages read it. If it is missing, this
 // test generates it from new random values.
 
 interface ProduceResult {

@@ -20,7 +20,10 @@ const workerSource = `
   else parentPort.postMessage('watching');
 `;
 
-/** @param {string} end @param {(worker: Worker, bell: import('../../../../ts/native/generated/addon.js').BindingDoorbell) => unknown} then */
+/**
+ * @param {string} end
+ * @param {(worker: Worker, bell: import('../../../../ts/native/generated/addon.js').BindingDoorbell) => unknown} then
+ */
 async function worker(end, then = () => undefined) {
   const bell = createDoorbell();
   const source = new URL(`data:text/javascript,${encodeURIComponent(workerSource)}`);

@@ -35,7 +35,10 @@ export const nodeDrivesSet: Kind<NodeDrivesSet> = {
   decode(fields) {
     const nodeId = fields.u32();
     const drives = fields.list((): NodeDrive => {
-      const [id, path, code, shardsCount] = [fields.u32(), fields.text(), fields.u8(), fields.u16()];
+      const id = fields.u32();
+      const path = fields.text();
+      const code = fields.u8();
+      const shardsCount = fields.u16();
       const state = driveStates[code];
       if (state === undefined) throw new BadField(`unknown drive state ${code}`);
       return {
@@ -59,7 +62,8 @@ export interface ReplicaDriveChange extends ReplicaDrive {
 
 /**
  * Sets the drives of some replicas of a topic. Later changes to a partition keep them for the nodes that remain replicas.
- * Layout: topic ID (16 bytes) · count u32 · partition, node, drive and target u32 per replica. Without a target, the drive is repeated.
+ * Layout: topic ID (16 bytes) · count u32 · partition, node, drive and target u32 per replica. Without a target, the drive is
+ * repeated.
  */
 export interface ReplicaDrivesSet {
   readonly type: 'replica-drives-set';
@@ -77,7 +81,10 @@ export const replicaDrivesSet: Kind<ReplicaDrivesSet> = {
   decode(fields) {
     const topicId = decodeTopicId(fields);
     const changes = fields.list(() => {
-      const [partition, nodeId, drive, target] = [fields.u32(), fields.u32(), fields.u32(), fields.u32()];
+      const partition = fields.u32();
+      const nodeId = fields.u32();
+      const drive = fields.u32();
+      const target = fields.u32();
       return { partition, nodeId, drive, ...(target !== drive && { target }) };
     });
     return { type: 'replica-drives-set', topicId, changes };

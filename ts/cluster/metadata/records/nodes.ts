@@ -86,8 +86,8 @@ export const nodeRegistered: Kind<NodeRegistered> = {
 
 /**
  * The cluster's only node has started, with the start count from its superblock. It becomes the leader of every partition
- * that no other node has a replica of, under a new leader epoch (durability.md rule 15): the larger of the start count and the old epoch plus one.
- * Layout: node u32 · start count u64.
+ * that no other node has a replica of, under a new leader epoch (durability.md rule 15): the larger of the start count and the
+ * old epoch plus one. Layout: node u32 · start count u64.
  */
 export interface NodeStarted {
   readonly type: 'node-started';
@@ -138,7 +138,8 @@ export const nodeDiskChanged: Kind<NodeDiskChanged> = {
     fields.u32(nodeId).u8(Number(isFull));
   },
   decode(fields) {
-    const [nodeId, code] = [fields.u32(), fields.u8()];
+    const nodeId = fields.u32();
+    const code = fields.u8();
     if (code > 1) throw new BadField(`unknown disk state ${code}`);
     return { type: 'node-disk-changed', nodeId, isFull: code === 1 };
   },
@@ -159,7 +160,8 @@ export const nodeLinksSet: Kind<NodeLinksSet> = {
   },
   decode(fields) {
     const decodeLink = () => {
-      const [to, code] = [fields.u32(), fields.u8()];
+      const to = fields.u32();
+      const code = fields.u8();
       if (code > 1) throw new BadField(`unknown link state ${code}`);
       return { to, dropsLargePackets: code === 1 };
     };
@@ -186,7 +188,9 @@ export const nodeDepartureSet: Kind<NodeDepartureSet> = {
     fields.u32(nodeId).u8(departures.indexOf(departure)).u64(throttle);
   },
   decode(fields) {
-    const [nodeId, code, throttle] = [fields.u32(), fields.u8(), fields.safeU64()];
+    const nodeId = fields.u32();
+    const code = fields.u8();
+    const throttle = fields.safeU64();
     if (code >= departures.length) throw new BadField(`unknown kind of departure ${code}`);
     return { type: 'node-departure-set', nodeId, departure: departures[code], throttle: throttle || undefined };
   },

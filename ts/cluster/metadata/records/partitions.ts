@@ -140,7 +140,9 @@ export const partitionsReassigned: Kind<PartitionsReassigned> = {
   decode(fields) {
     const topicId = decodeTopicId(fields);
     const changes = fields.list(() => {
-      const [partition, state, reassignment] = [fields.varint(), decodeState(fields), decodeReassignment(fields)];
+      const partition = fields.varint();
+      const state = decodeState(fields);
+      const reassignment = decodeReassignment(fields);
       return { partition, state: { ...state, ...(reassignment && { reassignment }) } };
     });
     return { type: 'partitions-reassigned', topicId, changes };
@@ -150,7 +152,8 @@ export const partitionsReassigned: Kind<PartitionsReassigned> = {
 function decodeReassignment(fields: FieldReader): Reassignment | undefined {
   const original = decodeNodes(fields);
   if (original.length === 0) return undefined;
-  const [target, throttle] = [decodeNodes(fields), fields.varint()];
+  const target = decodeNodes(fields);
+  const throttle = fields.varint();
   return throttle === 0 ? { original, target } : { original, target, throttle };
 }
 
@@ -183,7 +186,8 @@ export const replicaShardsSet: Kind<ReplicaShardsSet> = {
     for (const [nodeId, shard] of entries) fields.u32(Number(nodeId)).u16(shard);
   },
   decode(fields) {
-    const [topicId, partition] = [decodeTopicId(fields), fields.u32()];
+    const topicId = decodeTopicId(fields);
+    const partition = fields.u32();
     const shards = Object.fromEntries(fields.list(() => [fields.u32(), fields.u16()] as const));
     return { type: 'replica-shards-set', topicId, partition, shards };
   },

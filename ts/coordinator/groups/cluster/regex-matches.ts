@@ -159,7 +159,9 @@ export class RegexMatches {
     return this.#matchesCount < 2 * this.#limits.matchesMax || countOf(entry) < smallCount;
   }
 
-  /** Tests at least one name, if it may. The compiled expression is not kept, because its cache of states can grow to megabytes. */
+  /**
+   * Tests at least one name, if it may. The compiled expression is not kept, because its cache of states can grow to megabytes.
+   */
   #testNames(entry: Entry, endMs: number): void {
     const hasWork = () => entry.next < this.#created.length && this.#canGrow(entry);
     if (!hasWork()) return;

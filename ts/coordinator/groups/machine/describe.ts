@@ -14,7 +14,8 @@ export function toListedGroup({ groupId, protocolType = '', state, stored: { mod
 }
 
 export function filterOf({ states, types }: ListRequest): (group: ListedGroup) => boolean {
-  const [hasState, hasType] = [matcherOf(states), matcherOf(types)];
+  const hasState = matcherOf(states);
+  const hasType = matcherOf(types);
   return ({ state, type }) => hasState(state) && hasType(type);
 }
 
@@ -23,7 +24,10 @@ function matcherOf(names: readonly string[]): (name: string) => boolean {
   return (name) => wanted.size === 0 || wanted.has(name.toLowerCase());
 }
 
-/** Describes a classic group, and any other as missing. The protocol and the members' metadata are included only when the group is stable. */
+/**
+ * Describes a classic group, and any other as missing. The protocol and the members' metadata are included only when the group is
+ * stable.
+ */
 export function describeGroup(group: Group): DescribedGroup {
   const { groupId, protocolType = '', state } = group;
   if (group.stored.modern !== undefined) return describeMissingGroup(groupId);

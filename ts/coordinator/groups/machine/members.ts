@@ -169,7 +169,8 @@ const offeredShare = 1 / 4;
  * protocol has a fixed overhead, even if it is empty.
  */
 export function metadataSize(protocols: readonly GroupProtocol[]): number {
-  let [largest, all] = [0, 0];
+  let largest = 0;
+  let all = 0;
   for (const { name, metadata } of protocols) {
     const size = name.length + metadata.length + 8;
     largest = Math.max(largest, size);

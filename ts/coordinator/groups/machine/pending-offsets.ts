@@ -12,8 +12,8 @@ const entrySize = 384;
 /**
  * A group's offsets in transactions that have no marker yet.
  *
- * A partition's offset is that of its last committed record in the log, in whatever order the markers are. Compaction keeps that same
- * record, so a replay gives the same result before and after it. Each partition's pending offsets are therefore kept in log
+ * A partition's offset is that of its last committed record in the log, in whatever order the markers are. Compaction keeps that
+ * same record, so a replay gives the same result before and after it. Each partition's pending offsets are therefore kept in log
  * order, and one that can no longer win is dropped at once.
  */
 export class PendingOffsets {

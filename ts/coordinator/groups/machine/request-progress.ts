@@ -1,4 +1,5 @@
-// Tracks the requests of a group of request servers one by one, so that a partition can move while some of its requests still run.
+// Tracks the requests of a group of request servers one by one, so that a partition can move while some of its requests still
+// run.
 //
 //   offsets │ … 17     │ 18           │ 19 … 93  │ 94           │ 95 96    │ 97 …
 //   state   │ finished │ running on A │ finished │ running on B │ finished │ not started
@@ -10,8 +11,8 @@
 //
 // Invariants:
 // 1. Every request below the committed offset is finished, so a consumer that ignores the metadata only repeats requests.
-// 2. A request below `next` is finished or listed, and only a report that it has finished removes it from the list. A commit that is
-//    lost, repeated or late can therefore repeat a request, but cannot skip one.
+// 2. A request below `next` is finished or listed, and only a report that it has finished removes it from the list. A commit that
+//    is lost, repeated or late can therefore repeat a request, but cannot skip one.
 // 3. Only the partition's owner moves `next`, or its previous owner until a successor has read it.
 // 4. The metadata fits in `offset.metadata.max.bytes`. If the list would not, `next` stays behind.
 
@@ -157,8 +158,8 @@ function update(before: Progress, report: ReportedProgress & { serverId: string;
 const headerGrowthMax = 80;
 
 /**
- * The metadata is "requests OFFSET NEXT EPOCH OWNER", followed by " SERVER:GAP,GAP,…" for each server. A gap is the distance from the
- * previous offset in base 36, and is empty for 1. OFFSET repeats the committed offset, because a tool may move that and keep
+ * The metadata is "requests OFFSET NEXT EPOCH OWNER", followed by " SERVER:GAP,GAP,…" for each server. A gap is the distance from
+ * the previous offset in base 36, and is empty for 1. OFFSET repeats the committed offset, because a tool may move that and keep
  * the metadata.
  */
 function encode({ next, ownerId, unfinished }: Progress): NextRequest & { readonly metadata: string } {

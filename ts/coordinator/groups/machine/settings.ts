@@ -23,7 +23,9 @@ export interface GroupSettings {
   readonly assignmentItemsMax: number;
   /** Sets the pause after an assignment. A step takes about a microsecond, so one group uses about a fifth of its thread. */
   readonly assignmentStepsPerMs: number;
-  /** `group.consumer.migration.policy`: which conversions between classic and consumer groups may happen while they have members. */
+  /**
+   * `group.consumer.migration.policy`: which conversions between classic and consumer groups may happen while they have members.
+   */
   readonly migrationPolicy: 'bidirectional' | 'upgrade' | 'downgrade' | 'disabled';
   /** Maximum total size of the members' metadata and assignments. They are stored as one record, which must fit in a batch. */
   readonly groupSizeMax: number;

@@ -149,7 +149,10 @@ export function step(
   else if (event.kind === 'marker') group.stored.endTransaction(event.producerId, event.isCommit);
   else if (event.kind === 'restored') restore(context);
   else if (group.stored.modern !== undefined) updateTarget(context, group.stored.modern);
-  if (membersCountOf(group) !== membersCount) [group.activeAtMs, group.hasLostMember] = [now.monotonicMs, isLoss(event)];
+  if (membersCountOf(group) !== membersCount) {
+    group.activeAtMs = now.monotonicMs;
+    group.hasLostMember = isLoss(event);
+  }
   const { modern } = group.stored;
   if (modern !== undefined && context.records.some(({ kind }) => kind === 'modern')) {
     endChangedPolls(context, modern);

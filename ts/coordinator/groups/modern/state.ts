@@ -256,8 +256,8 @@ export function textSize(texts: readonly string[]): number {
 }
 
 /**
- * The unfinished computation of a group's target assignment. For a large group the assignor runs in several steps, so that it does
- * not block the thread. It works on a copy of the members, which was taken when the computation began.
+ * The unfinished computation of a group's target assignment. For a large group the assignor runs in several steps, so that it
+ * does not block the thread. It works on a copy of the members, which was taken when the computation began.
  */
 export interface RunningAssignment {
   /**

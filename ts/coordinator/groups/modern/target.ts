@@ -27,7 +27,10 @@ export function adoptPartialTarget(context: StepContext, modern: ModernState): v
   context.recordModern(modern.type, { part: 'targetEpoch', value });
 }
 
-/** The pause between two parts of an assignment. A shorter pause after an assignment is skipped, so that ordinary groups never wait. */
+/**
+ * The pause between two parts of an assignment. A shorter pause after an assignment is skipped, so that ordinary groups never
+ * wait.
+ */
 const pauseMsMin = 20;
 
 /**
@@ -35,8 +38,8 @@ const pauseMsMin = 20;
  * is being resolved, because after a failover that would otherwise revoke all partitions of the matching topics. It also pauses
  * after a costly assignment, so that a thousand members that join at once share a few assignments.
  *
- * A large assignment continues in later ticks. If the group or the topics change meanwhile, its result is still stored, and another
- * assignment follows. Starting again instead could leave a group whose members keep changing without any assignment.
+ * A large assignment continues in later ticks. If the group or the topics change meanwhile, its result is still stored, and
+ * another assignment follows. Starting again instead could leave a group whose members keep changing without any assignment.
  */
 export function updateTarget(context: StepContext, modern: ModernState): void {
   const { group, now } = context;
@@ -190,7 +193,8 @@ const hashModulus = 2 ** 52;
 function hashOf(texts: readonly string[], seed: number): number {
   let sum = seed;
   for (const text of texts) {
-    let [low, high] = [0x811c9dc5, 0x9747b28c];
+    let low = 0x811c9dc5;
+    let high = 0x9747b28c;
     for (let index = 0; index < text.length; index++) {
       low = Math.imul(low ^ (low >>> 15) ^ text.charCodeAt(index), 0x85ebca6b);
       high = Math.imul(high ^ (high >>> 13) ^ text.charCodeAt(index), 0x5bd1e995);

@@ -56,7 +56,8 @@ function open(context: StepContext, request: Request<'openShareState'>): GroupRe
   const rejection = rejectionOfPartitions(context, [request]);
   if (rejection !== undefined) return failed(rejection);
   if (stored !== undefined && leaderEpoch < stored.leaderEpoch) return failed({ error: 'fenced-leader-epoch' });
-  const [stateEpoch, state] = [nextStateEpoch(context, stored), stored?.state];
+  const stateEpoch = nextStateEpoch(context, stored);
+  const state = stored?.state;
   store(context, request, { leaderEpoch, stateEpoch, version: 0, state });
   return ok({ stateEpoch, state });
 }

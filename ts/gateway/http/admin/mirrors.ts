@@ -41,8 +41,8 @@ function visibleStatus(access: Access, status: MirrorStatus): MirrorStatus {
 }
 
 /**
- * The service writes ACLs, quotas and schemas as a super user, for as long as the mirror exists. With any lesser creator, a source
- * under that creator's control could grant more than the creator has, or grant it again after it was revoked.
+ * The service writes ACLs, quotas and schemas as a super user, for as long as the mirror exists. With any lesser creator, a
+ * source under that creator's control could grant more than the creator has, or grant it again after it was revoked.
  */
 function checkSuperUser(access: Access): Failure | undefined {
   // Only super users may write to a service topic, whatever the ACLs say.

@@ -92,7 +92,8 @@ function parseParameters(
 ): Result<Fields, string> {
   const { properties = {} } = schema;
   if (isQueryStrict) {
-    const [known, names] = [Object.keys(properties), [...query.keys()]];
+    const known = Object.keys(properties);
+    const names = [...query.keys()];
     const unknown = names.find((name) => !known.includes(name));
     if (unknown !== undefined)
       return failed(`unknown parameter ${unknown.slice(0, 100)}; the parameters are ${known.join(', ')}`);

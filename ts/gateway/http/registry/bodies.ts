@@ -70,7 +70,8 @@ function annotationOf(field: string, value: unknown): Fields | undefined {
 }
 
 export function placementOf(fields: Fields): Pick<RegisterRequest, 'version' | 'imported'> {
-  const [id, version] = [numberIn(fields, 'id'), numberIn(fields, 'version')];
+  const id = numberIn(fields, 'id');
+  const version = numberIn(fields, 'version');
   if (id === undefined) return { version };
   const guid = fields['guid'] || undefined;
   if (guid !== undefined && !(isText(guid) && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(guid)))

@@ -74,7 +74,8 @@ export class RegistryParameters {
   }
 
   get range(): { readonly start: number; readonly end: number } {
-    const [start, limit] = [Math.max(this.#integer('offset'), 0), this.#integer('limit')];
+    const start = Math.max(this.#integer('offset'), 0);
+    const limit = this.#integer('limit');
     return { start, end: limit > 0 ? start + limit : Number.POSITIVE_INFINITY };
   }
 

@@ -89,7 +89,8 @@ export const registrySubjectRoutes = [
     query: ['permanent'],
     returns: integer,
     handle(call) {
-      const [key, permanent] = [call.parameters.versionKey, call.parameters.flag('permanent')];
+      const key = call.parameters.versionKey;
+      const permanent = call.parameters.flag('permanent');
       const pending = call.invoke('deleteVersion', key, permanent);
       return call.audited('delete-schema-version', { ...key, permanent }, pending, (version) => ({ version }));
     },

@@ -1,8 +1,9 @@
 // One request of a search: it merges the partitions by time until its page is full or its budget is spent.
 //
 // Each partition stays in offset order. A record's *merge time* is the largest timestamp up to it in its partition, which never
-// decreases, even if timestamps do. The search always works on the partition whose merge time is next: it returns that partition's
-// match if one is waiting, and otherwise reads on there. So a record is returned only once every partition has been read up to it.
+// decreases, even if timestamps do. The search always works on the partition whose merge time is next: it returns that
+// partition's match if one is waiting, and otherwise reads on there. So a record is returned only once every partition has been
+// read up to it.
 
 import { concatBytes } from '@millrace/common/bytes';
 import { firstIndex } from '@millrace/common/collections';
@@ -331,7 +332,9 @@ export class Search {
     lane.start = start;
   }
 
-  /** Finds the largest timestamp before a backward read, in case its first records were written late. Returns -1 if they were not. */
+  /**
+   * Finds the largest timestamp before a backward read, in case its first records were written late. Returns -1 if they were not.
+   */
   async #timeBefore({ partition, time }: Lane, { batches }: Read): Outcome<number> {
     const first = BatchHeader.parse(batches);
     if (!first.ok) return ok(-1);

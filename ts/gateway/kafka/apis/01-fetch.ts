@@ -94,8 +94,8 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
 });
 
 /**
- * Checks that this node still leads each partition whose result is OFFSET_OUT_OF_RANGE. If that cannot be confirmed, the result becomes
- * NOT_LEADER_OR_FOLLOWER, so that the consumer looks for the new leader instead of resetting its offset.
+ * Checks that this node still leads each partition whose result is OFFSET_OUT_OF_RANGE. If that cannot be confirmed, the result
+ * becomes NOT_LEADER_OR_FOLLOWER, so that the consumer looks for the new leader instead of resetting its offset.
  */
 function confirmOutOfRange(
   leaders: Leaders,

@@ -12,7 +12,8 @@ export interface Distinct<T> {
 }
 
 export function* distinct<T>(items: readonly T[], keyOf: (item: T) => string): Stepwise<Distinct<T>> {
-  const [byKey, duplicates] = [new Map<string, T>(), new Set<string>()];
+  const byKey = new Map<string, T>();
+  const duplicates = new Set<string>();
   for (const item of items) {
     const key = keyOf(item);
     if (byKey.has(key)) duplicates.add(key);

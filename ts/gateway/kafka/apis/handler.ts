@@ -61,8 +61,8 @@ type Respond<Response extends Fields> = (reply: Encodable<Response> | undefined,
  * called exactly once, possibly before this returns. The request's byte fields and records are valid only during the call. An
  * asynchronous handler must return its promise, so that a rejection is caught and closes the connection.
  *
- * A handler that loops over a request's lists is a generator (packages/common/src/stepwise.ts). The bytes then stay valid, and the connection's
- * next request waits, until the generator has returned.
+ * A handler that loops over a request's lists is a generator (packages/common/src/stepwise.ts). The bytes then stay valid, and
+ * the connection's next request waits, until the generator has returned.
  */
 type Handle<Request extends Fields, Response extends Fields> = (
   context: RequestContext,

@@ -37,10 +37,12 @@ export const alterReplicaLogDirsHandler = apiHandler(alterReplicaLogDirs, functi
   const moves = new Map<PartitionRoute, DriveMove>();
   /** Returns `undefined` if the controller decides. */
   const errorOf = (path: string, topic: string, partition: number) => {
-    const [drive, route] = [drives.find((each) => each.path === path), routeIn(view, topic, partition)];
+    const drive = drives.find((each) => each.path === path);
+    const route = routeIn(view, topic, partition);
     if (drive === undefined) return kafkaErrors.LOG_DIR_NOT_FOUND.code;
     if (route?.replicas.includes(nodeId) !== true) return kafkaErrors.REPLICA_NOT_AVAILABLE.code;
-    const [source, target] = [driveOfReplica(known, route), known?.drives?.find(({ id }) => id === drive.id)];
+    const source = driveOfReplica(known, route);
+    const target = known?.drives?.find(({ id }) => id === drive.id);
     if (source === undefined || target === undefined) return 0;
     if (isOffline(source) || (target !== source && !takesReplicas(target))) return kafkaErrors.KAFKA_STORAGE_ERROR.code;
     moves.set(route, { topic, partition, nodeId, path });
@@ -82,7 +84,8 @@ export const describeLogDirsHandler = apiHandler(
         const result = described[index];
         if (result?.ok !== true) continue;
         const { drive = drives[0]?.id ?? -1, target = -1 } = route.drives?.[routing.view.nodeId] ?? {};
-        const [current, future] = [byDrive.get(drive), byDrive.get(target)];
+        const current = byDrive.get(drive);
+        const future = byDrive.get(target);
         const { size, logStart, logEnd } = result.value;
         const entry = { partitionIndex: route.partition, partitionSize: size, offsetLag: 0, isFutureKey: false };
         if (current) appendTo(current, topic.name, entry);
@@ -108,7 +111,9 @@ interface Size {
   readonly isFutureKey: boolean;
 }
 
-/** Returns this node's replicas of the requested partitions, whether it leads or follows them. A drive that hangs is not asked. */
+/**
+ * Returns this node's replicas of the requested partitions, whether it leads or follows them. A drive that hangs is not asked.
+ */
 function* routedPartitions(
   routing: Routing,
   requested: RequestedTopics,
@@ -154,7 +159,8 @@ export const electLeadersHandler = apiHandler(electLeaders, function* (context, 
   if (kind === undefined)
     return yield* reject({ error: 'invalid-request', message: `Unknown election type ${request.electionType}.` });
   // Unknown partitions are rejected here, so that the size of the forwarded command does not depend on what a client makes up.
-  const [known, unknown] = [[] as Partition[], [] as LeaderElectionResult[]];
+  const known = [] as Partition[];
+  const unknown = [] as LeaderElectionResult[];
   yield* mapStepwise(partitions ?? [], ({ topic, partition }) =>
     routeIn(operations.routing.view, topic, partition) === undefined
       ? unknown.push({ topic, partition, failure: unknownPartition })

@@ -1,4 +1,5 @@
-// Code shared by ShareFetch and ShareAcknowledge: it reads the member and the acknowledgements, and builds responses by partition.
+// Code shared by ShareFetch and ShareAcknowledge: it reads the member and the acknowledgements, and builds responses by
+// partition.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

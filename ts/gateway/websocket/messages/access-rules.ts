@@ -1,5 +1,5 @@
-// The access rule of every WebSocket request. The table's type has a required field for each, and table.ts applies the rule before
-// it starts a handler. test/e2e/security/web-matrix.test.ts checks every row against a running node.
+// The access rule of every WebSocket request. The table's type has a required field for each, and table.ts applies the rule
+// before it starts a handler. test/e2e/security/web-matrix.test.ts checks every row against a running node.
 
 import { topicIdOf } from '@millrace/protocol/ids';
 import { type Action, actions } from '@millrace/protocol/security/actions';
@@ -88,8 +88,8 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
 };
 
 /**
- * The requests that are not administration (../../authorization/administration.ts). Streams and Connect are applications too. They
- * create and trim their own topics.
+ * The requests that are not administration (../../authorization/administration.ts). Streams and Connect are applications too.
+ * They create and trim their own topics.
  */
 export const applicationRequests: ReadonlySet<RequestName> = new Set<RequestName>([
   ...(['ping', 'refreshLogin'] as const),

@@ -31,7 +31,8 @@ function admit(operation: Operation, json: Uint8Array, context: RouteContext): R
     return failed({ error: 'limit-exceeded', message: `an admin request may have at most ${context.sizeMax} bytes` });
   const request = measureJson(json, Infinity).isTooDeep ? failed(tooDeep) : jsonObjectOf(json);
   if (!request.ok) return invalid(request.error);
-  const [parameters, body]: [Record<string, unknown>, Record<string, unknown>] = [{}, { ...request.value }];
+  const parameters: Record<string, unknown> = {};
+  const body: Record<string, unknown> = { ...request.value };
   for (const name of Object.keys(operation.parameters.properties).filter((each) => each in body)) {
     const value = body[name];
     // Handlers rely on what a URL guarantees: a parameter is short, and is valid Unicode.

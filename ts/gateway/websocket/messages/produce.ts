@@ -53,7 +53,10 @@ export const produce: MessageHandler<'produce'> = function* (context, requestId,
   });
 };
 
-/** Returns the allowed entries and the denial of each entry, checking each topic once. Later writes to the allowed topics may take the fast path. */
+/**
+ * Returns the allowed entries and the denial of each entry, checking each topic once. Later writes to the allowed topics may take
+ * the fast path.
+ */
 function authorize(
   { operations, grants }: MessageContext,
   access: Access,

@@ -67,7 +67,8 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
       ...(result.ok ? result.value : { error: wireError(result.error) }),
     }));
     const { shareRecordLockDurationMs: lockMs, deadLetterTopic } = view.groupConfigOf(groupId);
-    const [hasDeadLetterTopic, canPostpone] = [deadLetterTopic !== undefined, hasFeature(view, 'postponing a record')];
+    const hasDeadLetterTopic = deadLetterTopic !== undefined;
+    const canPostpone = hasFeature(view, 'postponing a record');
     context.respond(requestId, { acquire: { partitions, lockMs, hasDeadLetterTopic, canPostpone, needsHeartbeats } });
   });
 };
@@ -78,7 +79,8 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
     return context.fail(requestId, { error: 'limit-exceeded', message: `a request may contain at most ${rangesMax} ranges` });
   const partitions: PartitionAcknowledgements[] = [];
   for (const range of ranges) {
-    const [topicId, type] = [topicIdOf(range.topicId), acknowledgeTypes[range.type]];
+    const topicId = topicIdOf(range.topicId);
+    const type = acknowledgeTypes[range.type];
     if (topicId === undefined || type === undefined)
       return context.fail(requestId, {
         error: 'invalid-request',

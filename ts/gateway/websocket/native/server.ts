@@ -119,12 +119,14 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
       allowsZeroCopy: options.allowsZeroCopy,
       fastPath: this.#fastPath(),
       onLogin: ({ number, assembler }, isVisitor) => {
-        [assembler.messageSizeMax, assembler.isUntrusted] = [ports.messageSizeMax, false];
+        assembler.messageSizeMax = ports.messageSizeMax;
+        assembler.isUntrusted = false;
         this.#scheduleTick();
         return options.net.onLogin(number, isVisitor);
       },
       limitVisitor: ({ number, assembler }, sizeMax) => {
-        [assembler.messageSizeMax, assembler.isUntrusted] = [Math.min(sizeMax, ports.messageSizeMax), true];
+        assembler.messageSizeMax = Math.min(sizeMax, ports.messageSizeMax);
+        assembler.isUntrusted = true;
         options.net.limitVisitor(number, sizeMax);
       },
       addressOf: (number) => options.net.peer(number),

@@ -71,7 +71,9 @@ export class Appends {
     return 'accepted';
   }
 
-  /** Lets the blocked callers retry. If none is blocked again, the ring's space that was reserved for them goes to other threads. */
+  /**
+   * Lets the blocked callers retry. If none is blocked again, the ring's space that was reserved for them goes to other threads.
+   */
   retryBlocked(retry: () => void): void {
     const wasWaiting = this.#isWaitingForRing;
     this.#isWaitingForRing = false;

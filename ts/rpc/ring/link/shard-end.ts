@@ -74,7 +74,8 @@ const appendsPerReply = 64;
  * A shard's end of its link to one gateway.
  *
  * Runs on the shard's thread. The results of requests never wait, because the gateway reserves half of the ring for them
- * (`linkLimits`). Acknowledgements and failures queue for the other half. Notifications can find the ring full, which `tail` reports.
+ * (`linkLimits`). Acknowledgements and failures queue for the other half. Notifications can find the ring full, which `tail`
+ * reports.
  */
 export class ShardEnd {
   readonly #rings: ShardRings;

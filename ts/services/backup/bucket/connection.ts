@@ -49,7 +49,8 @@ export function connectBuckets(
       ...(own.endpoint !== settings.endpoint && { endpoint: own.endpoint }),
     },
     openTier({ url, region, endpoint = settings.endpoint }) {
-      // Anyone who can write to the bucket can put any endpoint in a manifest, so a manifest alone never makes us contact a server.
+      // Anyone who can write to the bucket can put any endpoint in a manifest, so a manifest alone never makes us contact a
+      // server.
       const isRequested = [settings.endpoint, address.tierEndpoint].some((each) => isSameEndpoint(each, endpoint));
       if (!isRequested && !isTrustedEndpoint({ endpoint, region }, process.env, access)) {
         const advice = `if that server is yours, repeat the command with --tier-endpoint ${endpoint}`;

@@ -10,7 +10,9 @@ import { readFile } from 'node:fs/promises';
 import { BackupError } from '../errors.js';
 
 const magic = Buffer.from('MRE1');
-const [keyIdSize, saltSize, tagSize] = [8, 20, 16];
+const keyIdSize = 8;
+const saltSize = 20;
+const tagSize = 16;
 const headerSize = magic.length + keyIdSize + saltSize;
 const nonce = Buffer.alloc(12);
 

@@ -49,7 +49,10 @@ async function deleteOwnHold(job: Job, id: string, tier: S3Address): Promise<voi
   else job.notify(`${bucket.urlOf(key)} is kept for the backup in ${hold.backupUrl}; delete it if that backup no longer exists`);
 }
 
-/** Names the backups' location in a hold. The server is left out if the tier bucket is on it too, so that it can change its address. */
+/**
+ * Names the backups' location in a hold. The server is left out if the tier bucket is on it too, so that it can change its
+ * address.
+ */
 function locationOf({ store, endpoint }: Job, tier: S3Address): string {
   return tier.endpoint === undefined ? store.urlOf('') : `${store.urlOf('')} on ${endpoint}`;
 }

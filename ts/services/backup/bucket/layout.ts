@@ -58,7 +58,8 @@ export class DataKeySet {
       // The copy keeps V8 from retaining the whole listing that the key was cut from.
       this.#blocks.set(Buffer.from(stem).toString(), blocks);
     }
-    const [index, bit] = [Math.floor(number / keysPerBlock), number % keysPerBlock];
+    const index = Math.floor(number / keysPerBlock);
+    const bit = number % keysPerBlock;
     const block = blocks.get(index) ?? new Uint8Array(keysPerBlock / 8);
     block[bit >> 3] = (block[bit >> 3] ?? 0) | (1 << (bit & 7));
     blocks.set(index, block);

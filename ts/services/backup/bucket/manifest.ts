@@ -149,7 +149,8 @@ export async function findManifests(job: Job, id: string | undefined): Promise<r
 
 /** Lists the backups, oldest first. A manifest that is damaged or has an unknown key becomes a problem instead. */
 export async function listBackups(job: Job): Promise<BackupList> {
-  const [backups, problems]: [BackupSummary[], string[]] = [[], []];
+  const backups: BackupSummary[] = [];
+  const problems: string[] = [];
   for (const { key } of await listFolders(job, 'manifests')) {
     try {
       backups.push(summaryOf(await readManifest(job, key)));

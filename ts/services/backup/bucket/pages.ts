@@ -1,7 +1,8 @@
 // Reads chunks, and the pages that list them.
 //
-// A page is a gzipped JSON array of up to 2048 chunks or tiered segments of one partition. It is stored like a chunk, never changes,
-// and is shared by later backups. A manifest therefore needs one entry for 16 GiB of records, and no job holds more than a few pages.
+// A page is a gzipped JSON array of up to 2048 chunks or tiered segments of one partition. It is stored like a chunk, never
+// changes, and is shared by later backups. A manifest therefore needs one entry for 16 GiB of records, and no job holds more than
+// a few pages.
 
 import { promisify } from 'node:util';
 import { crc32, gunzip, gzip } from 'node:zlib';

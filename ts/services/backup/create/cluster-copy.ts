@@ -45,7 +45,9 @@ const quickPassMs = 2000;
 /** A backup fails once this many passes in a row have lost a node. */
 const lostPassesMax = 60;
 const lostPassPauseMs = 1000;
-/** The tasks of a share take about this many bytes of JSON, because they travel on the connections that carry the metadata log. */
+/**
+ * The tasks of a share take about this many bytes of JSON, because they travel on the connections that carry the metadata log.
+ */
 const shareSizeTarget = 2 ** 19;
 const callMsMax = 30_000;
 const pageWritesMax = 8;
@@ -92,7 +94,8 @@ export class ClusterCopy {
       const { loss } = await this.#copyAll(await describeSourceTopics(cluster), undefined);
       if (loss === undefined) {
         if (performance.now() - startMs < quickPassMs) return;
-        [count, lostCount] = [count + 1, 0];
+        count = count + 1;
+        lostCount = 0;
         continue;
       }
       if (++lostCount === lostPassesMax) throw new BackupError(`${loss}; check \`millrace cluster status\` and that node's log`);
@@ -245,12 +248,14 @@ export class ClusterCopy {
 }
 
 function* splitIntoShares(assignments: readonly Assignment[]): Generator<readonly Assignment[]> {
-  let [start, size] = [0, 0];
+  let start = 0;
+  let size = 0;
   for (const [index, { task }] of assignments.entries()) {
     size += JSON.stringify(task).length;
     if (size < shareSizeTarget && index < assignments.length - 1) continue;
     yield assignments.slice(start, index + 1);
-    [start, size] = [index + 1, 0];
+    start = index + 1;
+    size = 0;
   }
 }
 

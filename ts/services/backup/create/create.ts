@@ -54,7 +54,7 @@ export async function createBackup(job: Job, cluster: ClusterClient, options: Cr
   }
 }
 
-interface Run {
+interface BackupRun {
   readonly job: Job;
   readonly id: string;
   readonly lease: Lease;
@@ -62,7 +62,7 @@ interface Run {
   readonly copy: ClusterCopy;
 }
 
-async function upload({ job, id, lease, tiered, copy }: Run): Promise<Manifest> {
+async function upload({ job, id, lease, tiered, copy }: BackupRun): Promise<Manifest> {
   let checkpointedSize = 0;
   const writeCheckpoint = async (signal: AbortSignal) => {
     const { uploadedSize } = copy;
@@ -86,7 +86,7 @@ async function upload({ job, id, lease, tiered, copy }: Run): Promise<Manifest> 
   }
 }
 
-async function publish({ job, id, lease }: Run, manifest: Manifest): Promise<void> {
+async function publish({ job, id, lease }: BackupRun, manifest: Manifest): Promise<void> {
   await lease.check(job.signal);
   await writeIndex(job, keys.manifest(id), manifest);
   await lease.check(job.signal).catch(async (error) => {

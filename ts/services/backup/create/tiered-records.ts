@@ -52,7 +52,9 @@ export class TieredRecords {
     return this.#extents.size > 0 ? this.#tier?.location : undefined;
   }
 
-  /** Chooses the tiered segments that the backup refers to, and keeps retention from deleting them. Call it before any copying. */
+  /**
+   * Chooses the tiered segments that the backup refers to, and keeps retention from deleting them. Call it before any copying.
+   */
   async hold(): Promise<void> {
     if (this.#tier === undefined) return;
     const { location, catalog } = this.#tier;

@@ -98,8 +98,8 @@ export class BackupReader {
   }
 
   /**
-   * Yields the leading tiered segments that are restored unchanged. With a point in time, those were uploaded well before it, so all
-   * their transactions were decided before it.
+   * Yields the leading tiered segments that are restored unchanged. With a point in time, those were uploaded well before it, so
+   * all their transactions were decided before it.
    */
   async *wholeSegments({ segmentPages = [], logStartOffset, endOffset }: PartitionBackup): AsyncGenerator<TieredSegment> {
     for (const page of segmentPages) {

@@ -1,5 +1,6 @@
-// Restores group offsets. The backup has the log of __consumer_offsets, which the same cut ends as every other log. It is replayed
-// as a coordinator would, and the result is committed, because topic IDs and the number of coordinators differ between clusters.
+// Restores group offsets. The backup has the log of __consumer_offsets, which the same cut ends as every other log. It is
+// replayed as a coordinator would, and the result is committed, because topic IDs and the number of coordinators differ between
+// clusters.
 
 import { slicesOf } from '@millrace/common/collections';
 import type { RestoredGroup, RestoredOffset } from '@millrace/protocol/admin/backup';

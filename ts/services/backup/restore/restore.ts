@@ -60,7 +60,9 @@ const entityKey = ({ user, clientId, ip }: QuotaEntity) => JSON.stringify({ user
 
 const target = { topic: schemasTopic, topicId: undefined, partition: 0 };
 
-/** Copies the registry's log, which keeps every schema's ID. A point in time does not apply, because unused schemas do no harm. */
+/**
+ * Copies the registry's log, which keeps every schema's ID. A point in time does not apply, because unused schemas do no harm.
+ */
 async function restoreSchemas(job: Job, cluster: ClusterClient, source: PartitionBackup): Promise<void> {
   const reader = new BackupReader(job, { excludedCommits: [] });
   const crcs = new Map<number, number>();

@@ -1,7 +1,7 @@
 // Copies a backup's tiered segments from their bucket straight to the tiered storage of the restoring cluster.
 //
-// The restored topic gets objects of its own, under its new topic ID. It therefore shares nothing with the original cluster or with
-// a backup, and neither side can delete what the other needs.
+// The restored topic gets objects of its own, under its new topic ID. It therefore shares nothing with the original cluster or
+// with a backup, and neither side can delete what the other needs.
 
 import { randomBytes } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -68,7 +68,8 @@ export class TierImport {
     const chunks = await readTieredChunks(source, segment);
     await forEachConcurrently(chunks.entries(), chunksInFlightMax, async ([index, { key: sourceKey, ...chunk }]) => {
       const bytes = await readChunk(source, { ...chunk, key: sourceKey }, { signal });
-      // A consumer that sees an epoch above the leader's would wait for that leader. The batch's own CRC does not cover its epoch.
+      // A consumer that sees an epoch above the leader's would wait for that leader. The batch's own CRC does not cover its
+      // epoch.
       for (const { at } of batchesOf(bytes)) bytes.writeInt32BE(leadership.leaderEpoch, at + layout.leaderEpoch);
       await bucket.put(chunkKeyOf(key, chunk), bytes, { signal });
       copied[index] = { ...chunk, crc32: crc32(bytes) };

@@ -1,4 +1,5 @@
-// Runs the backup engine inside a node: with the node's keys, credentials and tiered storage, and with the other nodes for the uploads.
+// Runs the backup engine inside a node: with the node's keys, credentials and tiered storage, and with the other nodes for the
+// uploads.
 
 import { setMaxListeners } from 'node:events';
 import { createAdminClient } from '@millrace/client/internal/admin/client';

@@ -86,7 +86,12 @@ export class Coordinator {
     if (state === 'running') this.#sync.startIfDue(syncIntervalMs);
     else if (state === 'draining') this.#sync.startIfDue(drainIntervalMs);
     else if (state === 'promoting') this.#promotion.startIfDue(0);
-    else [this.#problems, this.#settingsProblems, this.#settings, this.#result] = [[], [], undefined, undefined];
+    else {
+      this.#problems = [];
+      this.#settingsProblems = [];
+      this.#settings = undefined;
+      this.#result = undefined;
+    }
   }
 
   async #runRound(): Promise<void> {

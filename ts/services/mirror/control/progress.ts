@@ -1,5 +1,5 @@
-// How far each partition of a mirror is copied. The list of partitions comes from the source, so it includes those that the mirror
-// has yet to discover or create. Offsets are looked up at the leaders on both sides, so no figure is an old report.
+// How far each partition of a mirror is copied. The list of partitions comes from the source, so it includes those that the
+// mirror has yet to discover or create. Offsets are looked up at the leaders on both sides, so no figure is an old report.
 
 import { hash } from 'node:crypto';
 import { groupBy } from '@millrace/common/collections';
@@ -22,7 +22,9 @@ type LookedUp<T> = Result<T, string>;
 
 export const lookedUp = <T>(lookUp: Promise<T>): Promise<LookedUp<T>> => lookUp.then(ok, (error) => failed(messageOf(error)));
 
-/** Returns the source's partitions that the mirror should copy but has no copy of, and the topics whose partitions are unknown. */
+/**
+ * Returns the source's partitions that the mirror should copy but has no copy of, and the topics whose partitions are unknown.
+ */
 export function findPending({ mirror, store }: MirrorPorts, metadata: SourceMetadata) {
   const pending: TopicPartition[] = [];
   const unlisted: Finding[] = [];
@@ -88,7 +90,8 @@ export async function lookUpProgress(
   const all = [...copied, ...pending];
   const atSource = async (boundary: 'end' | 'stable') =>
     metadata.ok ? lookedUp(within(sourceOffsets(source, metadata.value, all, boundary))) : metadata;
-  // In this order, a copy is beyond the source's end only after a truncation, and the stable offset below it only in a transaction.
+  // In this order, a copy is beyond the source's end only after a truncation, and the stable offset below it only in a
+  // transaction.
   const positions = await lookedUp(within(positionsOf(ports, copied)));
   const ends = await atSource('end');
   const stables = ends.ok ? await atSource('stable') : ends;
@@ -97,7 +100,8 @@ export async function lookUpProgress(
   const partitions = all.map((each, index): MirroredPartition => {
     const { topic, partition } = each;
     const add = (reason: Finding['reason'], message: string) => findings.push({ reason, topic, partition, message });
-    const [end, stable] = [offsetIn(ends, each), offsetIn(stables, each)];
+    const end = offsetIn(ends, each);
+    const stable = offsetIn(stables, each);
     const sourceEnd = end.ok && stable.ok ? Math.max(end.value, stable.value) : undefined;
     if (end.ok && stable.ok && stable.value < end.value) add('transactions', `a transaction is open at offset ${stable.value}`);
     const target = copied[index];
@@ -170,7 +174,8 @@ export class ActivityWatch {
     const previous = this.#topics;
     this.#topics = new Map();
     for (const [topic, ofTopic] of groupBy(partitions, (each) => each.topic)) {
-      const [digest, seen] = [digestOfEnds(ofTopic), previous.get(topic)];
+      const digest = digestOfEnds(ofTopic);
+      const seen = previous.get(topic);
       this.#topics.set(topic, seen?.digest === digest ? seen : { digest, sinceMs: endMs, hasChanged: seen !== undefined });
     }
     const recent = [...this.#topics].filter(([, { sinceMs }]) => startMs - sinceMs < idleMsMin);

@@ -48,7 +48,9 @@ export async function finishPromotion(ports: MirrorPorts): Promise<void> {
   log.info({ mirror: mirror.name }, 'the mirror is promoted, and its topics are writable');
 }
 
-/** Returns what is needed to go back to the source: where each partition was cut over, and the group offsets that are valid there. */
+/**
+ * Returns what is needed to go back to the source: where each partition was cut over, and the group offsets that are valid there.
+ */
 export async function planFailback({ client, cluster, store }: NodePorts, mirror: Definition): Promise<MirrorFailback> {
   const invalid = (message: string) => errorForName('invalid-request', message);
   if (mirror.state !== 'promoted') throw invalid(`the mirror ${mirror.name} is not promoted, so its source still has everything`);

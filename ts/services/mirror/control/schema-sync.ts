@@ -129,7 +129,8 @@ export class SchemaSync {
 
   /** Registries lay out the same schema differently, so the registry here looks up the source's text in the local subject. */
   async #isSameSchema(source: SchemaVersion, local: SchemaVersion, equalPairs: Set<string>): Promise<boolean> {
-    const [theirs, ours] = [contentOf(source), JSON.stringify(contentOf(local))];
+    const theirs = contentOf(source);
+    const ours = JSON.stringify(contentOf(local));
     if (JSON.stringify(theirs) === ours) return true;
     const pair = hash('sha256', JSON.stringify([theirs, ours]));
     if (!this.#equalPairs.has(pair)) {

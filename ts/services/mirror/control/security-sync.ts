@@ -41,7 +41,8 @@ export async function compareAcls(ports: MirrorPorts, { sender }: SourceMetadata
   const all = await aclsAt(ports.source.connection(sender));
   if (all === undefined) return { findings: [], notes: ['the source has no authorizer, but its clients will need ACLs here'] };
 
-  const [sourceKeys, localKeys] = [new Set(all.map(aclKey)), new Set(local.map(aclKey))];
+  const sourceKeys = new Set(all.map(aclKey));
+  const localKeys = new Set(local.map(aclKey));
   const copiedKeys = ports.store.copiedSettings(ports.mirror, 'acls');
   const findings: Finding[] = [];
   const wanted = all.filter((acl) => {

@@ -35,7 +35,9 @@ export function mergeSettings(ports: MirrorPorts, table: SettingsTable): Require
   /** Settings that need no write, but whose stored value is outdated. */
   const outdated: SettingChange[] = [];
   for (const key of new Set([...source.keys(), ...copied.keys()])) {
-    const [theirs, ours, stored] = [source.get(key), local.get(key), copied.get(key)];
+    const theirs = source.get(key);
+    const ours = local.get(key);
+    const stored = copied.get(key);
     const finding = (text: string): Finding => {
       const { subject, message } = table.describe(key);
       return { reason: kind, subject, message: `${message} ${text}` };

@@ -56,7 +56,9 @@ export class TopicSync {
     return this.#ports.store.isActive(this.#ports.mirror);
   }
 
-  /** `found` is the topic at the source, `local` the topic here, and a `TopicCopy` the stored record that ties the two together. */
+  /**
+   * `found` is the topic at the source, `local` the topic here, and a `TopicCopy` the stored record that ties the two together.
+   */
   async #syncTopic(topic: string, found: SourceTopic, configs: SourceConfigs, metadata: SourceMetadata): Promise<void> {
     const { client, cluster, mirror, store } = this.#ports;
     const stored = store.copy(mirror.sourceClusterId, topic);

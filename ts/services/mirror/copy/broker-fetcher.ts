@@ -26,7 +26,9 @@ function requestOf({ copier, cursor, leaderEpoch }: Attachment) {
   return { topic, partition, topicId: copy.sourceTopicId, currentLeaderEpoch: leaderEpoch, fetchOffset: cursor.fetchOffset };
 }
 
-/** Fetches a mirror's partitions from one source broker. It ends with its connection, so a restarted broker is validated again. */
+/**
+ * Fetches a mirror's partitions from one source broker. It ends with its connection, so a restarted broker is validated again.
+ */
 export class BrokerFetcher {
   readonly #ports: MirrorPorts;
   readonly #connection: SourceConnection;

@@ -91,7 +91,9 @@ export class Cursor {
   /** Takes the response to a fetch at `fetchOffset`. Returns undefined while the comparison is outstanding. */
   accept(records: Uint8Array, highWatermark: number): Accepted | undefined {
     const from = this.#position.offset;
-    let [start, end, nextOffset] = [0, 0, from];
+    let start = 0;
+    let end = 0;
+    let nextOffset = from;
     let last: BatchHeader | undefined;
     let hasGaps = false;
     for (const { header, at } of wholeBatchesOf(records)) {

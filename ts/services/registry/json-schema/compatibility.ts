@@ -1,5 +1,5 @@
-// A reader's schema is compatible if it accepts every value that the writer's accepts. As in Confluent's registry, this is decided
-// keyword by keyword, the alternatives of a `oneOf` are assumed not to overlap, and a default satisfies `required`.
+// A reader's schema is compatible if it accepts every value that the writer's accepts. As in Confluent's registry, this is
+// decided keyword by keyword, the alternatives of a `oneOf` are assumed not to overlap, and a default satisfies `required`.
 
 import type { Budget } from '@millrace/protocol/schemas/source';
 import { ComparedPairs, type Incompatibility } from '../format.js';
@@ -71,7 +71,8 @@ export class JsonSchemaComparison implements ComparisonContext {
 
   compare(readerSchema: Schema, writerSchema: Schema, path: string): Found {
     this.budget.spend(2);
-    const [reader, written] = [resolved(readerSchema), resolved(writerSchema)];
+    const reader = resolved(readerSchema);
+    const written = resolved(writerSchema);
     if (reader === true || written === false) return [];
     if (reader === false) return [{ rule: 'TYPE_NARROWED', path, description: 'only the writer allows a value here' }];
     const writer = written === true ? unconstrained : written;

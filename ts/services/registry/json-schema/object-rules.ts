@@ -52,7 +52,8 @@ export class ObjectComparison {
   #property(name: string, hasNewPatterns: boolean): Found {
     const { examples, isLenient } = this.#context;
     const path = childPath(this.#path, name);
-    const [read, written] = [this.#reader.properties.get(name), this.#writer.properties.get(name)];
+    const read = this.#reader.properties.get(name);
+    const written = this.#writer.properties.get(name);
     const isOptional = !this.#writer.required.has(name);
     if (isLenient && isOptional && (read === undefined || written === undefined)) return [];
     // A pattern that both sides have is compared on its own, so an unchanged schema needs no matching.
@@ -91,7 +92,8 @@ export class ObjectComparison {
 
   /** A pattern that only the reader has may match names of the writer's patterns that the reader has dropped. */
   #patterns(): Found {
-    const [read, written] = [this.#reader.patternProperties, this.#writer.patternProperties];
+    const read = this.#reader.patternProperties;
+    const written = this.#writer.patternProperties;
     const dropped = [...written].filter(([pattern]) => !read.has(pattern)).map(([, schema]) => schema);
     const unmatched: Schema = { kind: 'anyOf', parts: [this.#writer.additionalProperties, ...dropped] };
     return [...new Set([...read.keys(), ...written.keys()])].flatMap((pattern) => {

@@ -48,7 +48,8 @@ export class ProtobufComparison {
   }
 
   run(): readonly Incompatibility[] {
-    const [read = '', written = ''] = [this.#reader.file.package, this.#writer.file.package];
+    const read = this.#reader.file.package ?? '';
+    const written = this.#writer.file.package ?? '';
     if (read !== written)
       return [
         { rule: 'PACKAGE_CHANGED', path: '', description: `the writer's package is "${written}", and the reader's "${read}"` },
@@ -56,7 +57,8 @@ export class ProtobufComparison {
     for (const { kind, node, fullName } of this.#writer.declarations)
       if (kind === 'Message' && !isMapEntry(node)) this.#typeNames.add(`.${fullName}`);
     for (const typeName of this.#typeNames) {
-      const [reader, writer] = [this.#reader.linker.message(typeName), this.#writer.linker.message(typeName)];
+      const reader = this.#reader.linker.message(typeName);
+      const writer = this.#writer.linker.message(typeName);
       if (reader !== undefined && writer !== undefined) this.#messages(reader, writer, typeName.slice(1));
       else this.#add('MESSAGE_REMOVED', typeName.slice(1), 'the reader lacks this message');
     }
@@ -65,16 +67,19 @@ export class ProtobufComparison {
 
   #messages(reader: Message, writer: Message, path: string): void {
     this.#budget.spend(8 * (reader.field.length + writer.field.length));
-    const [read, written] = [byNumber(reader), byNumber(writer)];
+    const read = byNumber(reader);
+    const written = byNumber(writer);
     for (const field of reader.field) {
-      const [old, fieldPath] = [written.get(field.number), `${path}.${field.name}`];
+      const old = written.get(field.number);
+      const fieldPath = `${path}.${field.name}`;
       if (field.label === labels.required && old?.label !== labels.required)
         this.#add('REQUIRED_FIELD_ADDED', fieldPath, `the reader requires field ${field.number}, but the writer may omit it`);
       if (old !== undefined) this.#fields(field, old, fieldPath);
     }
     const oneofs = new Set<string | undefined>(reader.oneofDecl.map(({ name }) => name));
     for (const field of writer.field) {
-      const [kept, fieldPath] = [read.get(field.number), `${path}.${field.name}`];
+      const kept = read.get(field.number);
+      const fieldPath = `${path}.${field.name}`;
       const oneof = oneofNameOf(writer, field);
       if (kept === undefined && field.label === labels.required)
         this.#add('REQUIRED_FIELD_REMOVED', fieldPath, `the reader lacks the required field ${field.number}`);
@@ -88,7 +93,8 @@ export class ProtobufComparison {
   #movesIntoOneofs(reader: Message, written: ReadonlyMap<number, Field>, path: string): void {
     const firstByOneof = new Map<string, Field>();
     for (const field of reader.field) {
-      const [oneof, old] = [oneofNameOf(reader, field), written.get(field.number)];
+      const oneof = oneofNameOf(reader, field);
+      const old = written.get(field.number);
       if (oneof === undefined || old === undefined) continue;
       const first = firstByOneof.get(oneof) ?? old;
       firstByOneof.set(oneof, first);
@@ -100,7 +106,8 @@ export class ProtobufComparison {
   }
 
   #fields(reader: Field, writer: Field, path: string): void {
-    const [read, written] = [encodingOf(reader), encodingOf(writer)];
+    const read = encodingOf(reader);
+    const written = encodingOf(writer);
     const change = `field ${reader.number} is written as ${typeOf(writer)} and read as ${typeOf(reader)}`;
     if (read !== written)
       this.#add([read, written].includes('message') ? 'FIELD_KIND_CHANGED' : 'FIELD_SCALAR_KIND_CHANGED', path, change);
@@ -111,7 +118,8 @@ export class ProtobufComparison {
 
   /** A map's entry type is named after its field, which may be renamed. */
   #messageFields(reader: Field, writer: Field, path: string, change: string): void {
-    const [read, written] = [this.#reader.linker.message(reader.typeName), this.#writer.linker.message(writer.typeName)];
+    const read = this.#reader.linker.message(reader.typeName);
+    const written = this.#writer.linker.message(writer.typeName);
     this.#budget.spend((read?.options?.length ?? 0) + (written?.options?.length ?? 0));
     if (read && written && isMapEntry(read) && isMapEntry(written))
       this.#budget.nested(() => this.#messages(read, written, path));

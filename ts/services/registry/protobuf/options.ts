@@ -126,7 +126,8 @@ class OptionCodec {
     const byNumber = new Map<number, Occurrences>();
     while (reader.pos < reader.len) {
       const tag = reader.uint32();
-      const [number, wireType] = [tag >>> 3, tag & 7];
+      const number = tag >>> 3;
+      const wireType = tag & 7;
       const occurrences = byNumber.get(number) ?? this.#fieldNumbered(number, typeName);
       if (occurrences === undefined) {
         reader.skipType(wireType);

@@ -1,5 +1,5 @@
-//! Compares responses with the bytes that the TypeScript codec writes. test/integration/kafka/codec/fast-path-responses.test.ts checks that the
-//! golden file is up to date.
+//! Compares responses with the bytes that the TypeScript codec writes. test/integration/kafka/codec/fast-path-responses.test.ts
+//! checks that the golden file is up to date.
 
 use super::json::{array, bytes, i64_of, lines};
 use crate::protocol::kafka::*;

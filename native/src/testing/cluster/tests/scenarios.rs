@@ -188,8 +188,8 @@ fn a_follower_whose_high_watermark_moves_during_a_sync_does_not_claim_the_unsync
     finish(world);
 }
 
-/// An unclean election has lost nothing. In a later epoch node 1 has deleted the only record. Node 2 has never learned the new log
-/// start, and node 3 has been refilled with an empty log that starts there.
+/// An unclean election has lost nothing. In a later epoch node 1 has deleted the only record. Node 2 has never learned the new
+/// log start, and node 3 has been refilled with an empty log that starts there.
 fn with_an_empty_replica(durability: Durability, may_rejoin: bool) -> World {
     let mut world = three_nodes(durability);
     world.lead_uncleanly(1);

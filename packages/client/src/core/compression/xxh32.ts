@@ -15,7 +15,10 @@ export function xxh32(bytes: Uint8Array): number {
   let at = 0;
   let hash = prime5;
   if (length >= 16) {
-    let [a, b, c, d] = [(prime1 + prime2) | 0, prime2 | 0, 0, -prime1 | 0];
+    let a = (prime1 + prime2) | 0;
+    let b = prime2 | 0;
+    let c = 0;
+    let d = -prime1 | 0;
     for (; at + 16 <= length; at += 16) {
       a = round(a, view.getInt32(at, true));
       b = round(b, view.getInt32(at + 4, true));

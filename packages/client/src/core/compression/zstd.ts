@@ -36,7 +36,8 @@ const zstd: Codec = {
 
 /**
  * Copies the frames with headers that declare no content size. The library would allocate what the first one declares. It also
- * rejects two things that a node's streaming decoder accepts: a false size before an empty last block, and an empty compressed block.
+ * rejects two things that a node's streaming decoder accepts: a false size before an empty last block, and an empty compressed
+ * block.
  */
 function withoutDeclaredSizes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   const frames = new Uint8Array(bytes);

@@ -71,7 +71,10 @@ export interface Listener {
   /** The client is about to drop the connection and reconnect. Requests are still sent, but get no response. */
   onReset?(): void;
   onLost?(): void;
-  /** The connection is still open, but a ping has gone unanswered or the node is isolated. Pushes may be missing since this monotonic time. */
+  /**
+   * The connection is still open, but a ping has gone unanswered or the node is isolated. Pushes may be missing since this
+   * monotonic time.
+   */
   onStall?(sinceMs: number): void;
   onPush?(push: Push): void;
   onEvent?(event: SubscriptionEvent): void;
@@ -104,8 +107,9 @@ const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'unexpec
 const tokenCodes: ReadonlySet<string> = new Set(['authentication-failed', 'session-ended', 'limit-exceeded']);
 
 /**
- * A connection to one node at a time. It reconnects automatically, to the next address if there are several. Each request ends with a response, a typed error or
- * `connection-lost`. This class never resends a request, because only the caller knows whether a retry is safe.
+ * A connection to one node at a time. It reconnects automatically, to the next address if there are several. Each request ends
+ * with a response, a typed error or `connection-lost`. This class never resends a request, because only the caller knows whether
+ * a retry is safe.
  */
 export class Connection {
   /** Set while the token provider fails or its tokens are rejected. */
@@ -171,7 +175,9 @@ export class Connection {
     return this.#limits;
   }
 
-  /** Whether the node knows the messages of request.proto and the heartbeats of queues. It stays true after the node's goodbye. */
+  /**
+   * Whether the node knows the messages of request.proto and the heartbeats of queues. It stays true after the node's goodbye.
+   */
   get hasServices(): boolean {
     return this.#welcome?.features.includes(servicesFeature) ?? false;
   }
@@ -477,8 +483,8 @@ export class Connection {
   }
 
   /**
-   * A token provider may have a better token next time. Fixed credentials fail once every address has rejected them, because one node
-   * may not know a new user yet.
+   * A token provider may have a better token next time. Fixed credentials fail once every address has rejected them, because one
+   * node may not know a new user yet.
    */
   #onLoginRejected(error: Error): void {
     if (this.#settings.credentials?.isRenewable) this.tokenError = Object.assign(error, { retriable: true });

@@ -8,10 +8,12 @@ import { closedNormally, type Dial, type MessageCodec } from './transport.js';
 //
 // Silence alone does not show that a node is frozen: a large message may be crossing a slow link, or the client's own event loop
 // may have been blocked. The client therefore probes the same node first. A node that is merely behind a slow link completes that
-// probe before any other node, which is probed a second later. If the probe is stuck behind the large message too, the client moves,
-// and the next node sends the same message. Each move from a new connection therefore doubles the wait, until the message gets through.
+// probe before any other node, which is probed a second later. If the probe is stuck behind the large message too, the client
+// moves, and the next node sends the same message. Each move from a new connection therefore doubles the wait, until the message
+// gets through.
 //
-// An isolated node is left only for one that is not isolated. When the whole cluster has no controller, clients stay where they are.
+// An isolated node is left only for one that is not isolated. When the whole cluster has no controller, clients stay where they
+// are.
 
 type NodeStatus = Pick<Welcome, 'isIsolated' | 'hasUnreachableLeader'> & { readonly paceMs?: number };
 

@@ -14,7 +14,9 @@ export interface StallPorts {
   onStall(sinceMs: number): void;
 }
 
-/** Detects a link that delivers nothing, or an isolated node, while the connection is still open, so that tables can become stale. */
+/**
+ * Detects a link that delivers nothing, or an isolated node, while the connection is still open, so that tables can become stale.
+ */
 export class StallWatch {
   readonly #ports: StallPorts;
   #lastMessageMs = 0;
@@ -62,9 +64,12 @@ export class StallWatch {
   }
 
   stop(): void {
-    [this.#isolatedSinceMs, this.isIsolated] = [undefined, false];
+    this.#isolatedSinceMs = undefined;
+    this.isIsolated = false;
     this.#cancelTimer?.();
-    [this.#cancelTimer, this.#pingMs, this.#needsPing] = [undefined, undefined, false];
+    this.#cancelTimer = undefined;
+    this.#pingMs = undefined;
+    this.#needsPing = false;
   }
 
   #schedule(): void {

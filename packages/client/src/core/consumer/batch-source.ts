@@ -40,8 +40,8 @@ export interface GroupHooks {
 }
 
 /**
- * Subscribes to topics, and turns what the node pushes into one sequence of batches, events and errors. Consumers and tables both read
- * through it. They move a partition's `delivered` position themselves, as they hand on a batch's records.
+ * Subscribes to topics, and turns what the node pushes into one sequence of batches, events and errors. Consumers and tables both
+ * read through it. They move a partition's `delivered` position themselves, as they hand on a batch's records.
  */
 export class BatchSource {
   readonly #context: Context;

@@ -104,7 +104,8 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /**
    * Asks the node to report how far it has read without finding a match, and to push without waiting for `intervalMs`. Otherwise
-   * positions may lag by 30 s. The node may not have seen the newest records yet, so repeat the call while you wait for an offset.
+   * positions may lag by 30 s. The node may not have seen the newest records yet, so repeat the call while you wait for an
+   * offset.
    */
   requestProgress(): void {
     for (const reader of this.#source.readers) reader.requestProgress();

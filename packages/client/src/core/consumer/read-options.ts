@@ -41,7 +41,9 @@ export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null
   extends Omit<FetchOptions<Key, Value>, 'offset' | 'minBytes' | 'maxWaitMs'> {
   /** Where the range starts. Default: `beginning`. */
   readonly from?: StartPosition | Position;
-  /** Exclusive end offset. Defaults to the high watermark when reading starts. A committed read also ends at an open transaction. */
+  /**
+   * Exclusive end offset. Defaults to the high watermark when reading starts. A committed read also ends at an open transaction.
+   */
   readonly endOffset?: number;
   /** Called if records in the range were deleted, or the log was truncated while reading. */
   readonly onEvent?: (event: ConsumerEvent) => void;

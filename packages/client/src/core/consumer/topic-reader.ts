@@ -39,7 +39,9 @@ export class TopicReader {
   /** The id of the active subscription in the current session. */
   #subscriptionId: number | undefined;
   #filter: EncodedFilter | undefined;
-  /** Whether the subscription's pushes are wanted: its response has arrived, and the filter and the history are still the same. */
+  /**
+   * Whether the subscription's pushes are wanted: its response has arrived, and the filter and the history are still the same.
+   */
   #isReceiving = false;
   /** Set while the active subscription is to latest values. */
   #latestCredit: LatestCredit | undefined;

@@ -2,14 +2,16 @@
  * Divides one subscription's credit among its parts, which are subscriptions on different connections.
  *
  * Credit that a server holds cannot be taken back, and a consumer returns credit only after it has read a quarter of its window.
- * With equal shares of the whole window, five parts would stall as soon as four were idle. The parts therefore hold at most half of
- * the window together, and the rest stays here to refill those that are active.
+ * With equal shares of the whole window, five parts would stall as soon as four were idle. The parts therefore hold at most half
+ * of the window together, and the rest stays here to refill those that are active.
  */
 export class CreditPool {
   /** The credit that each part's server has left. Negative after a batch that was larger than the credit. */
   readonly #held: number[];
   #unassigned = 0;
-  /** The most credit that was ever unused at once. A subscription that replaces another can start with a fraction of its window. */
+  /**
+   * The most credit that was ever unused at once. A subscription that replaces another can start with a fraction of its window.
+   */
   #window = 0;
   /** The part that is refilled first, so that none starves when credit is short. */
   #first = 0;

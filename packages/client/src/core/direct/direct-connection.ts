@@ -7,9 +7,9 @@ import type { Channel } from './split-subscription.js';
 import { SubscriptionRouter } from './subscription-router.js';
 
 /**
- * A connection that moves records to and from their partitions' leaders on further connections, which saves the hop between nodes.
- * Those connections are only an optimization. A partition uses this connection until its leader's is open, and again as soon as
- * that is lost. All other requests, and the state that listeners see, belong to this connection alone.
+ * A connection that moves records to and from their partitions' leaders on further connections, which saves the hop between
+ * nodes. Those connections are only an optimization. A partition uses this connection until its leader's is open, and again as
+ * soon as that is lost. All other requests, and the state that listeners see, belong to this connection alone.
  */
 export class DirectConnection extends Connection {
   readonly #leaders: Leaders;

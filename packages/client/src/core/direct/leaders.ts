@@ -19,8 +19,8 @@ const topicsMax = 10_000;
 const topicsPerRequestMax = 100;
 
 /**
- * Caches partition leaders and their addresses. Lookups start the refreshes, so an idle client sends no requests. An outdated entry
- * costs only a hop, because every node forwards to the current leader.
+ * Caches partition leaders and their addresses. Lookups start the refreshes, so an idle client sends no requests. An outdated
+ * entry costs only a hop, because every node forwards to the current leader.
  */
 export class Leaders {
   readonly #ports: LeadersPorts;

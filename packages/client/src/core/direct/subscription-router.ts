@@ -20,8 +20,8 @@ export interface RouterPorts extends Pick<Subscriber, 'onPush' | 'onEvent'> {
 const fallbackMs = 5_000;
 
 /**
- * Places subscriptions on the connections to their partitions' leaders. A partition never moves within a subscription. The consumer
- * replaces the subscription instead and resumes at its positions, as it does after a reconnect.
+ * Places subscriptions on the connections to their partitions' leaders. A partition never moves within a subscription. The
+ * consumer replaces the subscription instead and resumes at its positions, as it does after a reconnect.
  *
  * A subscription to latest values stays on the client's own connection, because its credit and lag are measured on one link.
  */

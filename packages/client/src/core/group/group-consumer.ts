@@ -163,8 +163,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /**
-   * Calls `eachMessage` for every record, and resolves when the consumer has closed. If a handler throws, the consumer commits what
-   * has finished before that record, leaves the group, and rejects with a `RecordError`.
+   * Calls `eachMessage` for every record, and resolves when the consumer has closed. If a handler throws, the consumer commits
+   * what has finished before that record, leaves the group, and rejects with a `RecordError`.
    */
   async run(options: RunOptions<Key, Value>): Promise<void> {
     checkOptions('run', options, runShape);
@@ -228,7 +228,9 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return this.#find(topic, partition)?.signal ?? AbortSignal.abort();
   }
 
-  /** The position after the last delivered record. Undefined for another member's partition, and while a seek is being resolved. */
+  /**
+   * The position after the last delivered record. Undefined for another member's partition, and while a seek is being resolved.
+   */
   position(topic: string, partition: number): Position | undefined {
     checkPartition('position', topic, partition);
     return this.#find(topic, partition)?.position;
@@ -249,7 +251,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     const ends = new Map<OwnedPartition, number>();
     await this.#offsets.resolve(this.#owned, 'end', (owned, offset) => ends.set(owned, offset));
     return this.#owned.flatMap((owned) => {
-      const [position, endOffset] = [owned.position?.offset, ends.get(owned)];
+      const position = owned.position?.offset;
+      const endOffset = ends.get(owned);
       if (position === undefined || endOffset === undefined) return [];
       return { ...nameOf(owned), position, endOffset, lag: Math.max(0, endOffset - position) };
     });
@@ -353,7 +356,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   async #admit({ partition, end }: DecodedBatch): Promise<void> {
-    const [ownership, owned] = [this.#membership.current, this.#reading.get(partition)];
+    const ownership = this.#membership.current;
+    const owned = this.#reading.get(partition);
     if (owned !== undefined && !ownership?.endIfRecreated(owned, end) && this.#settings.isAtMostOnce) {
       // Without the commit the batch cannot be delivered. A new member reads it again.
       await ownership?.committer

@@ -83,12 +83,17 @@ export class Member {
     this.end(new TimeoutError('timed-out', `the member of group '${this.#settings.group}' expired: ${cause} in time`, true));
   }
 
-  /** Sends a heartbeat if one is overdue. The node's reminder arrives late if handlers block the event loop, or the link is slow. */
+  /**
+   * Sends a heartbeat if one is overdue. The node's reminder arrives late if handlers block the event loop, or the link is slow.
+   */
   keepAlive(): void {
     if (this.hasJoined && this.#now() - this.#renewingAt > this.#leaseMs / 3) this.#heartbeat().catch(() => undefined);
   }
 
-  /** If no more than `fraction` of the lease is left, returns a promise that resolves once it is renewed or the membership has ended. */
+  /**
+   * If no more than `fraction` of the lease is left, returns a promise that resolves once it is renewed or the membership has
+   * ended.
+   */
   renewLeaseBelow(fraction: number): Promise<void> | undefined {
     if (this.hasEnded || (this.#leaseEnd ?? Number.POSITIVE_INFINITY) - this.#now() > fraction * this.#leaseMs) return undefined;
     this.#confirming ??= Promise.race([this.withRetries(() => this.#heartbeat()), this.ended])

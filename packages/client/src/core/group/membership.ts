@@ -103,5 +103,8 @@ export class Membership {
   }
 }
 
-/** A member ends with `closed` when it leaves because its node shuts down or a handler is stuck. If the client is closed, the next attempt fails. */
+/**
+ * A member ends with `closed` when it leaves because its node shuts down or a handler is stuck. If the client is closed, the next
+ * attempt fails.
+ */
 const isFinal = ({ retriable, code }: MillraceError) => !retriable && code !== 'unknown-member-id' && code !== 'closed';

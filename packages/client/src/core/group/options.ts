@@ -47,13 +47,13 @@ interface GroupOptions {
   /** How long a revoked partition waits for records that are being processed. Default: 30 s. */
   readonly rebalanceTimeoutMs?: number;
   /**
-   * The member loses its partitions if it is silent for this long, for example because it is frozen or blocks its event loop. From 3 s
-   * up to the default, which is the group's `consumer.session.timeout.ms` of 45 s.
+   * The member loses its partitions if it is silent for this long, for example because it is frozen or blocks its event loop.
+   * From 3 s up to the default, which is the group's `consumer.session.timeout.ms` of 45 s.
    */
   readonly sessionTimeoutMs?: number;
   /**
-   * How long one record or batch may be processed. After that, the consumer leaves the group until the handler returns or the loop
-   * continues. `Infinity` turns the limit off. Default: 5 minutes.
+   * How long one record or batch may be processed. After that, the consumer leaves the group until the handler returns or the
+   * loop continues. `Infinity` turns the limit off. Default: 5 minutes.
    */
   readonly maxPollIntervalMs?: number;
   /** Receives the added partitions. Their records wait until it has finished, so it can `seek`. */

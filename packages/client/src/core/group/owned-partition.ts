@@ -109,7 +109,8 @@ export class OwnedPartition {
   }
 
   prepareCommit(position: Position): Commit {
-    const [finished, deliveriesCount] = [this.finished, this.#deliveriesCount];
+    const finished = this.finished;
+    const deliveriesCount = this.#deliveriesCount;
     const confirm = () => {
       this.checkpoint = position;
       this.#finishedAtCommit = finished;
@@ -151,8 +152,8 @@ export class OwnedPartition {
   }
 
   /**
-   * Delivers nothing more. Queued records are dropped, except those before a record that has started: they must still be processed
-   * for the commit to pass that record.
+   * Delivers nothing more. Queued records are dropped, except those before a record that has started: they must still be
+   * processed for the commit to pass that record.
    */
   stop(): void {
     if (this.phase === 'stopping' || this.phase === 'released') return;

@@ -79,7 +79,10 @@ export class Ownership {
     cancel();
   }
 
-  /** Ends the membership, and returns true, if a batch is from a later topic of the same name. Its partition may be another member's. */
+  /**
+   * Ends the membership, and returns true, if a batch is from a later topic of the same name. Its partition may be another
+   * member's.
+   */
   endIfRecreated({ topic, topicId }: OwnedPartition, read: Position): boolean {
     if (read.topicId !== topicId) this.member.end(errorForName('stale-topic-id', `topic '${topic}' was recreated`));
     return read.topicId !== topicId;

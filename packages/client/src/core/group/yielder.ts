@@ -4,8 +4,8 @@ import type { Context } from '../context.js';
 const intervalMs = 100;
 
 /**
- * Lets the event loop run now and then. Buffered records are delivered in microtasks, so an application that never waits for I/O would
- * keep heartbeats and revocations from being received.
+ * Lets the event loop run now and then. Buffered records are delivered in microtasks, so an application that never waits for I/O
+ * would keep heartbeats and revocations from being received.
  */
 export class Yielder {
   readonly #context: Context;

@@ -62,7 +62,9 @@ export class ProduceDispatcher {
   readonly #onSettled: (queue: PartitionQueue, settled: readonly Settled<OpenBatch>[]) => void;
   readonly #onUnknownTopic: (topic: string) => void;
   readonly #transaction: TransactionScope | undefined;
-  /** Partitions that have unsettled batches. All of a partition's in-flight batches use one connection, which keeps their order. */
+  /**
+   * Partitions that have unsettled batches. All of a partition's in-flight batches use one connection, which keeps their order.
+   */
   readonly #active = new Map<PartitionQueue, Destination>();
   readonly #destinations = new Map<Connection, Destination>();
   #sharedIdentity: Promise<ProducerIdentity> | undefined;
@@ -179,7 +181,9 @@ export class ProduceDispatcher {
     return { sent, size, notBefore };
   }
 
-  /** Files a partition under its connection. To change connections, it sends nothing until its in-flight batches have responses. */
+  /**
+   * Files a partition under its connection. To change connections, it sends nothing until its in-flight batches have responses.
+   */
   #updateMembership(queue: PartitionQueue): void {
     const { isEmpty, waitingCount, inFlightCount } = queue.sender;
     const current = this.#active.get(queue);

@@ -80,7 +80,10 @@ export class OpenBatch implements SentBatch {
     return found && { topic, key: found.key, value: found.value, headers: decodeHeaders(found) };
   }
 
-  /** Moves the records of the closed batch to others, with their waiters and deadline. `move` appends one, and returns its new batch. */
+  /**
+   * Moves the records of the closed batch to others, with their waiters and deadline. `move` appends one, and returns its new
+   * batch.
+   */
   moveRecords(move: (record: BatchRecord) => OpenBatch): void {
     const waiters = this.#waiters.reverse();
     for (const [index, record] of this.#records().entries()) {

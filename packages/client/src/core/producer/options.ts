@@ -52,7 +52,9 @@ export interface ProducerOptions<Key = Bytes, Value = Bytes> extends ProducerCal
   readonly idempotent?: boolean;
   /** The codec that compresses each batch. Default: `none`. */
   readonly compression?: CompressionName;
-  /** Chooses the partition for records without one. Default: the key's murmur2 hash, or sticky partitioning if there is no key. */
+  /**
+   * Chooses the partition for records without one. Default: the key's murmur2 hash, or sticky partitioning if there is no key.
+   */
   readonly partitioner?: Partitioner;
   readonly keySerializer?: Serializer<Key>;
   readonly valueSerializer?: Serializer<Value>;

@@ -18,7 +18,10 @@ export type Outcome =
 /** What an error code implies about whether the batch was stored. Whether to retry comes from the server's retry hint. */
 type StorageEffect = 'stored' | 'not-stored' | 'maybe-stored' | 'sequence-gap' | 'unknown-producer';
 
-/** The errors after which nothing was stored. As a type, the list adds nothing to a page, and a new error must still be classified. */
+/**
+ * The errors after which nothing was stored. As a type, the list adds nothing to a page, and a new error must still be
+ * classified.
+ */
 type NotStored =
   | 'malformed'
   | 'unsupported-version'

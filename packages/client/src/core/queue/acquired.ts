@@ -16,7 +16,8 @@ export async function readAcquired(
   prepare: (records: StoredRecords) => Promise<void>,
 ): Promise<AcquiredRecords> {
   const { ranges } = acquired;
-  const [from, limit] = [ranges[0]?.first ?? 0, (ranges.at(-1)?.last ?? 0) + 1];
+  const from = ranges[0]?.first ?? 0;
+  const limit = (ranges.at(-1)?.last ?? 0) + 1;
   const stored: BatchRecord[] = [];
   for (let rest = acquired.batches; rest.length > 0; ) {
     const header = parseBatchHeader(rest, acquired);

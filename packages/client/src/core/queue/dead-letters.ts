@@ -24,7 +24,9 @@ const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 export function parseDeadLetter(record: ConsumerRecord, groupId: string): DeadLetter | undefined {
   const field = (name: string) =>
     textDecoder.decode(record.headers.find((header) => header.name === headerPrefix + name)?.value ?? undefined);
-  const [topic, partition, offset] = [field('topic'), field('partition'), field('offset')];
+  const topic = field('topic');
+  const partition = field('partition');
+  const offset = field('offset');
   if (field('group') !== groupId || !/^\d{1,9}$/.test(partition) || !/^\d{1,15}$/.test(offset)) return undefined;
   const source = { topic, partition: Number(partition), offset: Number(offset) };
   return { record, source, deliveryCount: field('delivery.count'), reason: field('message'), error: field('exception') };
@@ -59,7 +61,8 @@ export async function* resendDeadLetters(
     const { key, value } = content.value;
     const isOriginal = content.value !== letter.record;
     const own = content.value.headers.filter(({ name }) => isOriginal || !name.startsWith(headerPrefix));
-    const [headers, hasHeaders] = [own.map(({ name, value: bytes }) => [name, bytes] as const), isOriginal || own.length > 0];
+    const headers = own.map(({ name, value: bytes }) => [name, bytes] as const);
+    const hasHeaders = isOriginal || own.length > 0;
     const { topic, partition } = letter.source;
     try {
       const stored = options.isDryRun ? undefined : await producer.send({ topic, partition, key, value, headers });

@@ -21,8 +21,8 @@ const beatsPerSession = 5;
 const expired = () => errorForName('invalid-record-state', 'it has expired, or the partition has a new leader');
 
 /**
- * Tracks the records that a queue holds, and sends its heartbeats. A heartbeat keeps the membership and the locks from ending after
- * the session timeout, and its response shows which locks are lost.
+ * Tracks the records that a queue holds, and sends its heartbeats. A heartbeat keeps the membership and the locks from ending
+ * after the session timeout, and its response shows which locks are lost.
  */
 export class HeldRecords {
   readonly all = new Set<Held>();

@@ -21,7 +21,9 @@ export interface QueueOptions<Key, Value> {
   /** The id of the share group. */
   readonly group: string;
   readonly topics: readonly string[];
-  /** The group's start position in a partition that it has never read. Default: its `share.auto.offset.reset`, which is the end. */
+  /**
+   * The group's start position in a partition that it has never read. Default: its `share.auto.offset.reset`, which is the end.
+   */
   readonly from?: 'beginning' | 'end' | { readonly time: number | Date };
   /** How many records to acquire at once. Their locks run while they wait to be processed. Default: 1. */
   readonly prefetch?: number;
@@ -31,8 +33,9 @@ export interface QueueOptions<Key, Value> {
    */
   readonly retryDelayMs?: number;
   /**
-   * The topic that gets the records that are rejected, reach the delivery limit or cannot be deserialized. Its name must start with
-   * `dlq.`. It is created if necessary, and stays the dead-letter topic of the whole group. Without one, such records are skipped.
+   * The topic that gets the records that are rejected, reach the delivery limit or cannot be deserialized. Its name must start
+   * with `dlq.`. It is created if necessary, and stays the dead-letter topic of the whole group. Without one, such records are
+   * skipped.
    */
   readonly deadLetterTopic?: string;
   /**
@@ -40,13 +43,17 @@ export interface QueueOptions<Key, Value> {
    * `Infinity` turns both limits off. Default: 5 minutes.
    */
   readonly maxPollIntervalMs?: number;
-  /** Other workers get its records if this one is silent for this long, for example because it blocks its event loop. Default: 4 s. */
+  /**
+   * Other workers get its records if this one is silent for this long, for example because it blocks its event loop. Default: 4
+   * s.
+   */
   readonly sessionTimeoutMs?: number;
   readonly keyDeserializer?: Deserializer<Key>;
   readonly valueDeserializer?: Deserializer<Value>;
   /**
    * Receives the errors of `eachMessage`, deserializers, partitions and acknowledgements, and the queue continues. An error about
-   * one record is a `RecordError`. Without `onError`, a record that cannot be read or processed makes `run` reject, or the loop throw.
+   * one record is a `RecordError`. Without `onError`, a record that cannot be read or processed makes `run` reject, or the loop
+   * throw.
    */
   readonly onError?: (error: unknown) => void;
   /** Aborting closes the queue without an error. */
@@ -54,8 +61,8 @@ export interface QueueOptions<Key, Value> {
 }
 
 /**
- * A record that is locked for this member. Each method resolves once the cluster has stored the outcome. If it rejects, the record
- * may be delivered again. Only the first of `acknowledge`, `release` and `reject` has an effect.
+ * A record that is locked for this member. Each method resolves once the cluster has stored the outcome. If it rejects, the
+ * record may be delivered again. Only the first of `acknowledge`, `release` and `reject` has an effect.
  */
 export interface QueueRecord<Key = Uint8Array | null, Value = Uint8Array | null> extends ConsumerRecord<Key, Value> {
   /** 1 for the first delivery. */
@@ -63,8 +70,8 @@ export interface QueueRecord<Key = Uint8Array | null, Value = Uint8Array | null>
   /** The record is done. */
   acknowledge(): Promise<void>;
   /**
-   * Makes the record available again, at once or after `delayMs`, which may be up to a day. The cluster stores the delay. A record
-   * that has reached the group's delivery limit goes to the dead-letter topic instead, or is skipped.
+   * Makes the record available again, at once or after `delayMs`, which may be up to a day. The cluster stores the delay. A
+   * record that has reached the group's delivery limit goes to the dead-letter topic instead, or is skipped.
    */
   release(options?: ReleaseOptions): Promise<void>;
   /** The record cannot be processed. It goes to the group's dead-letter topic, with `error`, or is skipped. */

@@ -124,8 +124,8 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /**
-   * Resolves once this member is in the group. Records that are produced from then on are not skipped by a start at the end. Rejects
-   * if a topic has not appeared after 15 s.
+   * Resolves once this member is in the group. Records that are produced from then on are not skipped by a start at the end.
+   * Rejects if a topic has not appeared after 15 s.
    */
   async ready(): Promise<void> {
     await this.#topicCheck.done;
@@ -145,8 +145,8 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /**
-   * Calls `eachMessage` for every record, and resolves when the queue has closed. If a record fails and there is no `onError`, or if
-   * the queue cannot be read at all, it closes the queue and rejects with the error.
+   * Calls `eachMessage` for every record, and resolves when the queue has closed. If a record fails and there is no `onError`, or
+   * if the queue cannot be read at all, it closes the queue and rejects with the error.
    */
   async run(options: QueueRunOptions<Key, Value>): Promise<void> {
     checkOptions('run', options, runShape);
@@ -313,7 +313,8 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /**
    * Records that cannot be read stay locked, so that their deliveries are not used up in an instant. A lasting error is thrown
-   * unless there is an `onError`. A codec that cannot be loaded is always thrown, because every record would reach its delivery limit.
+   * unless there is an `onError`. A codec that cannot be loaded is always thrown, because every record would reach its delivery
+   * limit.
    */
   async #buffer(acquired: AcquiredPartition, unread: Held, terms: Terms): Promise<void> {
     const { lock, lockedUntil } = unread;

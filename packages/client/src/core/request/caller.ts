@@ -54,9 +54,9 @@ const callsMax = 10_000;
 /**
  * Sends a client's requests and matches the replies to them.
  *
- * A correlation id is "CALLER/REQUEST", with two random parts. The client has one subscription per reply topic, for the records whose
- * correlation id starts with its own part. The second part is not a counter, because anyone who can read one reply could then
- * predict the next id, and have the server reply to it.
+ * A correlation id is "CALLER/REQUEST", with two random parts. The client has one subscription per reply topic, for the records
+ * whose correlation id starts with its own part. The second part is not a counter, because anyone who can read one reply could
+ * then predict the next id, and have the server reply to it.
  */
 export class Caller {
   readonly #context: Context;

@@ -33,14 +33,17 @@ export interface DispatcherHost {
   onFailed(error: unknown): void;
 }
 
-/** After a crash, the requests that finished in this time run again. It is below the heartbeat interval, so commits replace heartbeats. */
+/**
+ * After a crash, the requests that finished in this time run again. It is below the heartbeat interval, so commits replace
+ * heartbeats.
+ */
 const commitIntervalMs = 850;
 /** No further request starts while the running ones take this many bytes. */
 const runningSizeMax = 128 << 20;
 
 /**
- * Reads a server's share of the requests and starts them. A running request does not hold its partition: that moves at once, and the
- * request finishes here. The next owner runs it only if this server falls silent.
+ * Reads a server's share of the requests and starts them. A running request does not hold its partition: that moves at once, and
+ * the request finishes here. The next owner runs it only if this server falls silent.
  */
 export class Dispatcher {
   readonly #context: Context;
@@ -166,7 +169,8 @@ export class Dispatcher {
 
   /** A server that was frozen finds requests in its socket that others have answered since. */
   async #admit({ partition, end }: DecodedBatch): Promise<void> {
-    const [ownership, owned] = [this.#membership.current, this.#progress.partitions.get(partition.partition)?.owned];
+    const ownership = this.#membership.current;
+    const owned = this.#progress.partitions.get(partition.partition)?.owned;
     if (owned?.reader === partition) ownership?.endIfRecreated(owned, end);
     for (let wait = ownership?.member.renewLeaseBelow(0); wait; wait = ownership?.member.renewLeaseBelow(0)) await wait;
   }
@@ -208,8 +212,9 @@ export class Dispatcher {
   }
 
   /**
-   * Lets the commit pass requests whose deadline is over, which no server would start again. Another handler must have ended in time
-   * since their start. So a server whose handlers all hang still looks stuck, and `concurrency: 1` keeps its order in a handover.
+   * Lets the commit pass requests whose deadline is over, which no server would start again. Another handler must have ended in
+   * time since their start. So a server whose handlers all hang still looks stuck, and `concurrency: 1` keeps its order in a
+   * handover.
    */
   #giveUpOverdue(): void {
     for (const [running, [progress, handledCount]] of this.#running) {

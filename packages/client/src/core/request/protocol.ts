@@ -1,5 +1,5 @@
-// What callers and servers agree on. Requests and replies are ordinary records with Spring Kafka's headers, and a reply has the key
-// of its request.
+// What callers and servers agree on. Requests and replies are ordinary records with Spring Kafka's headers, and a reply has the
+// key of its request.
 
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { type Context, withRetries } from '../context.js';
@@ -32,8 +32,8 @@ export function headerText(record: ConsumerRecord, name: string): string | undef
 }
 
 /**
- * Deserializes one record and passes it to `use`, synchronously if the deserializers allow that. Unlike a consumer, it prepares each
- * record separately, so that a bad schema id fails only that one.
+ * Deserializes one record and passes it to `use`, synchronously if the deserializers allow that. Unlike a consumer, it prepares
+ * each record separately, so that a bad schema id fails only that one.
  */
 export async function decode<T>(
   record: ConsumerRecord,

@@ -29,7 +29,10 @@ export interface ServeOptions<Key, Value, Reply> {
   readonly replyTopics?: readonly string[];
   /** The deadline of a request that has none, such as one from Spring, counted from its timestamp. Default: 30 s. */
   readonly defaultTimeoutMs?: number;
-  /** A request fails if its handler has not returned after this long, and no longer counts towards `concurrency`. Default: 5 minutes. */
+  /**
+   * A request fails if its handler has not returned after this long, and no longer counts towards `concurrency`. Default: 5
+   * minutes.
+   */
   readonly handlerTimeoutMs?: number;
   /** Other servers take over if this one is silent for this long, for example because it blocks its event loop. Default: 4 s. */
   readonly sessionTimeoutMs?: number;
@@ -48,8 +51,8 @@ export interface ServeOptions<Key, Value, Reply> {
 }
 
 /**
- * Returns the reply's value. What it throws reaches the caller as a `RequestFailedError`. `signal` aborts at the request's deadline,
- * after `handlerTimeoutMs`, and when the request is left to another server.
+ * Returns the reply's value. What it throws reaches the caller as a `RequestFailedError`. `signal` aborts at the request's
+ * deadline, after `handlerTimeoutMs`, and when the request is left to another server.
  */
 export type RequestHandler<Key, Value, Reply> = (
   request: ConsumerRecord<Key, Value>,

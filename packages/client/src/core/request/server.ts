@@ -114,7 +114,8 @@ export class RequestServer {
   }
 
   /**
-   * Hands the partitions to the other servers at once, and resolves when the running handlers have replied. Do not await it in a handler.
+   * Hands the partitions to the other servers at once, and resolves when the running handlers have replied. Do not await it in a
+   * handler.
    */
   async close(options: CloseOptions = {}): Promise<void> {
     this.#drain.limit(options);
@@ -181,8 +182,8 @@ export class RequestServer {
   };
 
   /**
-   * Runs the handler, and stops waiting for it after `handlerTimeoutMs` or when the request is abandoned. The deadline does not end the
-   * wait, because a caller could then exceed `concurrency` with short deadlines.
+   * Runs the handler, and stops waiting for it after `handlerTimeoutMs` or when the request is abandoned. The deadline does not
+   * end the wait, because a caller could then exceed `concurrency` with short deadlines.
    */
   #handle(request: ConsumerRecord, controller: AbortController, running: RunningRequest): Promise<unknown> {
     const context = lazySignal(controller);
@@ -206,8 +207,8 @@ export class RequestServer {
   }
 
   /**
-   * A caller chooses everything in its request, and the server may write to more places than the caller may. So the reply goes only
-   * to a configured topic, and only under the request's key, which the node has checked against the caller's token.
+   * A caller chooses everything in its request, and the server may write to more places than the caller may. So the reply goes
+   * only to a configured topic, and only under the request's key, which the node has checked against the caller's token.
    */
   #returnAddress(request: ConsumerRecord): ReturnAddress | RecordError {
     const skipped = (why: string, hint = '') =>
@@ -254,7 +255,8 @@ export class RequestServer {
       this.#context.clock.after(logIntervalMs, () => {
         if (this.#unloggedCount > 0)
           warn(new Error(`${this.#unloggedCount} more errors in the last second; set onError to receive each one`));
-        [this.#isLogPaused, this.#unloggedCount] = [false, 0];
+        this.#isLogPaused = false;
+        this.#unloggedCount = 0;
       });
     }
   };

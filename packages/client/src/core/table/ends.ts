@@ -12,8 +12,8 @@ export interface TopicEnds {
 }
 
 /**
- * Looks up the ends of topics for a client's tables. Thousands of them may ask at once, after a reconnect or a stall, so each topic
- * has one lookup in flight. That one could miss a write made before a later call, so later calls share the next one.
+ * Looks up the ends of topics for a client's tables. Thousands of them may ask at once, after a reconnect or a stall, so each
+ * topic has one lookup in flight. That one could miss a write made before a later call, so later calls share the next one.
  */
 export class EndLookups {
   readonly #context: Context;

@@ -50,8 +50,8 @@ export interface ScanListener {
 
 const retryMs = 500;
 /**
- * On an unbroken connection, a shorter `delete.retention.ms` counts as this much. A table would otherwise poll and rebuild without
- * pause.
+ * On an unbroken connection, a shorter `delete.retention.ms` counts as this much. A table would otherwise poll and rebuild
+ * without pause.
  */
 const connectedRetentionMsMin = 5_000;
 const checkIntervalMsMax = 600_000;
@@ -163,7 +163,8 @@ export class TopicScan {
     // Calls in the same task share a check.
     await Promise.resolve();
     while (!this.#isClosed && this.#pending === undefined) {
-      const [restartsCount, startedMs] = [this.#restartsCount, context.clock.wallMs()];
+      const restartsCount = this.#restartsCount;
+      const startedMs = context.clock.wallMs();
       const startedMonotonicMs = context.clock.monotonicMs();
       this.#needsAnotherCheck = false;
       this.#listener.onCheckStarted?.();

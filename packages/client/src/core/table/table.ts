@@ -20,8 +20,8 @@ export interface TableEvents<Key, Value> {
   readonly change: TableChange<Key, Value>;
   readonly status: TableStatus;
   /**
-   * A `RecordError` if a deserializer threw and its record was left out. Any other error means that the table is now closed. Without
-   * a listener, a `RecordError` is logged, and any other rejects the pending `ready` calls or is an uncaught exception.
+   * A `RecordError` if a deserializer threw and its record was left out. Any other error means that the table is now closed.
+   * Without a listener, a `RecordError` is logged, and any other rejects the pending `ready` calls or is an uncaught exception.
    */
   readonly error: unknown;
 }
@@ -50,8 +50,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   /** The entries of a scan that has not caught up yet. */
   #building: Entries<Key, Value> | undefined;
   /**
-   * Recent tombstones, each with the number of the check during which it arrived. An older record of the key may still arrive from
-   * another partition, until a later check has completed.
+   * Recent tombstones, each with the number of the check during which it arrived. An older record of the key may still arrive
+   * from another partition, until a later check has completed.
    */
   readonly #tombstones = new Map<Key, TableEntry<Value> & { readonly checkNumber: number }>();
   #checkNumber = 0;
@@ -94,8 +94,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   /**
-   * About how far the contents are behind the topic, not counting `intervalMs` and the link's own latency. It is 0 while the table
-   * is loading or closed, and if the topic is quiet.
+   * About how far the contents are behind the topic, not counting `intervalMs` and the link's own latency. It is 0 while the
+   * table is loading or closed, and if the topic is quiet.
    */
   get lagMs(): number {
     if (this.#status === 'loading' || this.#status === 'closed') return 0;
@@ -128,8 +128,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   /**
-   * Resolves once the table reflects every record that was readable when this was called. Call it again after a write to read that
-   * write. It waits for as long as the cluster or a partition is unavailable.
+   * Resolves once the table reflects every record that was readable when this was called. Call it again after a write to read
+   * that write. It waits for as long as the cluster or a partition is unavailable.
    */
   ready(): Promise<void> {
     if (this.#status === 'closed') return Promise.reject(this.#closeError);
@@ -138,8 +138,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   /**
-   * Changes which keys the table holds. It keeps its contents and is `stale` until it has loaded the new selection, and then reports
-   * the rows that came, changed and left. Await `ready()` for that moment. An equal filter has no effect.
+   * Changes which keys the table holds. It keeps its contents and is `stale` until it has loaded the new selection, and then
+   * reports the rows that came, changed and left. Await `ready()` for that moment. An equal filter has no effect.
    */
   setFilter(filter: KeyFilter | undefined): void {
     const encoded = encodeKeyFilter('setFilter', filter);
@@ -259,7 +259,9 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       this.#fail(invalidArgument(`table: no record of topic '${this.topic}' has a key`, `; read it with a consumer instead`));
       return;
     }
-    const [before, built, scan] = [this.#entries, this.#building, this.#scan];
+    const before = this.#entries;
+    const built = this.#building;
+    const scan = this.#scan;
     this.#interruptedMs = undefined;
     const waiters = this.#waiters.splice(0, this.#coveredCount);
     for (const [key, { checkNumber }] of this.#tombstones) if (checkNumber < this.#checkNumber) this.#tombstones.delete(key);

@@ -84,7 +84,9 @@ export class CoordinatorSession implements TransactionScope {
     });
   }
 
-  /** Throws a `TransactionAbortedError`, a `ProducerFencedError` or a `TransactionOutcomeUnknownError` unless it has committed. */
+  /**
+   * Throws a `TransactionAbortedError`, a `ProducerFencedError` or a `TransactionOutcomeUnknownError` unless it has committed.
+   */
   async commit(): Promise<void> {
     let attemptsCount = 0;
     try {
@@ -93,7 +95,8 @@ export class CoordinatorSession implements TransactionScope {
       const error = toMillraceError(thrown);
       this.#unconfirmed = 'commit';
       if (!isGone(error)) throw outcomeUnknown(error);
-      // While the producer still holds the id, the coordinator accepts a repeated commit. So if it can recover, it did not commit.
+      // While the producer still holds the id, the coordinator accepts a repeated commit. So if it can recover, it did not
+      // commit.
       await this.#init(this.#settings.deliveryTimeoutMs).catch((failure: unknown) => {
         // An earlier attempt may have committed before another producer took over.
         if (attemptsCount > 1) throw outcomeUnknown(toMillraceError(failure));

@@ -16,7 +16,10 @@ export function transactionAborted(cause: unknown): TransactionAbortedError {
   );
 }
 
-/** Errors that are final for a batch, but do not affect the next transaction. A producer that really is fenced learns it when it aborts. */
+/**
+ * Errors that are final for a batch, but do not affect the next transaction. A producer that really is fenced learns it when it
+ * aborts.
+ */
 const transientInTransaction: readonly ErrorCode[] = [
   'delivery-uncertain',
   'out-of-order-sequence',

@@ -16,7 +16,9 @@ interface MemberOffsets {
 
 const aMember = rule('a consumer with a group', (value) => value instanceof GroupConsumer);
 
-/** An open transaction, as passed to the callback of `producer.transaction`. It cannot be used after the callback has finished. */
+/**
+ * An open transaction, as passed to the callback of `producer.transaction`. It cannot be used after the callback has finished.
+ */
 export interface Transaction<Key = Bytes, Value = Bytes> {
   /**
    * Sends a record and resolves when it is stored, though not yet committed. It need not be awaited: the commit waits for all

@@ -34,7 +34,9 @@ export class TransactionalProducer<Key = Bytes, Value = Bytes> {
     this.#onClosed = onClosed;
   }
 
-  /** Fences earlier producers with this id and aborts their open transaction. `transaction` and `resumeToken` call it themselves. */
+  /**
+   * Fences earlier producers with this id and aborts their open transaction. `transaction` and `resumeToken` call it themselves.
+   */
   async initTransactions(): Promise<void> {
     this.#throwIfClosed();
     await this.#session.prepare();

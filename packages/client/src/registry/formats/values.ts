@@ -8,9 +8,14 @@ import type { Long } from './binary.js';
 export interface ValueOptions {
   /** The type of 64-bit integers. With `number`, one beyond 2^53 is an error and is never rounded. Default: `bigint`. */
   readonly longs?: 'bigint' | 'number' | undefined;
-  /** Uses values that JSON can hold. Longs are numbers, or strings beyond 2^53. Bytes (in base64), NaN and infinities are strings. */
+  /**
+   * Uses values that JSON can hold. Longs are numbers, or strings beyond 2^53. Bytes (in base64), NaN and infinities are strings.
+   */
   readonly json?: boolean | undefined;
-  /** Whether Avro's decimals, dates, times, timestamps and UUIDs are read as strings, and not as their underlying types. Default: true. */
+  /**
+   * Whether Avro's decimals, dates, times, timestamps and UUIDs are read as strings, and not as their underlying types. Default:
+   * true.
+   */
   readonly logicalTypes?: boolean | undefined;
 }
 

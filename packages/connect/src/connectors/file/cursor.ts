@@ -56,8 +56,8 @@ export class Cursor {
   }
 
   /**
-   * Whether `file` is a copy of these contents that ends before the cursor. With copytruncate, that happens if the cursor has read
-   * lines that were written between the copying and the truncation.
+   * Whether `file` is a copy of these contents that ends before the cursor. With copytruncate, that happens if the cursor has
+   * read lines that were written between the copying and the truncation.
    */
   async matchesShorterCopy(file: OpenFile): Promise<boolean> {
     return (await file.stat()).size < this.offset.position && (await this.#matchesHead(file));

@@ -8,7 +8,9 @@ export const newlineByte = 0x0a;
 const carriageReturn = 0x0d;
 const lineCountMax = 8_192;
 
-/** Splits off whole lines, and returns how many bytes they took. With `isFinal`, the rest counts as a line even without a newline. */
+/**
+ * Splits off whole lines, and returns how many bytes they took. With `isFinal`, the rest counts as a line even without a newline.
+ */
 export function splitLines(
   chunk: Buffer,
   lineSizeMax: number,

@@ -1,8 +1,8 @@
 // Decides which file each cursor continues in, and which files are new. It changes nothing.
 //
 // The order of the steps matters for copytruncate. A copy is compared with its original first, and the cursor with the original
-// afterwards. If the truncation came before the first comparison, the second sees it too, and the cursor moves to the copy. In the
-// other order, a truncation between the two would leave the cursor on the original and make the copy look like a new file.
+// afterwards. If the truncation came before the first comparison, the second sees it too, and the cursor moves to the copy. In
+// the other order, a truncation between the two would leave the cursor on the original and make the copy look like a new file.
 
 import { Cursor } from './cursor.js';
 import { isRotated, type ListedFile } from './listing.js';
@@ -19,7 +19,9 @@ const isSameLog = (cursor: Cursor, candidate: Candidate) => candidate.logName ==
 /** Matches the file that the cursor was reading, even if that file has been renamed. */
 const isSameFile: Rule = (cursor, candidate) => candidate.inode === cursor.offset.inode && cursor.matches(candidate.file);
 
-/** Matches a copy of the cursor's file. Under the log's own name more bytes must match, because a new log may repeat a few lines. */
+/**
+ * Matches a copy of the cursor's file. Under the log's own name more bytes must match, because a new log may repeat a few lines.
+ */
 const isCopy: Rule = (cursor, candidate) =>
   isSameLog(cursor, candidate) && (isRotated(candidate) || cursor.offset.position >= tailSize) && cursor.matches(candidate.file);
 

@@ -1,6 +1,8 @@
-// Prepares captured changes for files, from which a query can then rebuild the table (docs/connect/s3.md). Each row gets two columns:
+// Prepares captured changes for files, from which a query can then rebuild the table (docs/connect/s3.md). Each row gets two
+// columns:
 //
-// - `__offset` orders the changes. Their LSNs do not: a snapshot has one LSN, and a transaction that commits after it can have lower ones.
+// - `__offset` orders the changes. Their LSNs do not: a snapshot has one LSN, and a transaction that commits after it can have
+//   lower ones.
 // - `__unchanged` names the large columns that an update left out. They are null instead of holding Debezium's placeholder.
 
 import type { Schema, SchemaField, SinkRecord } from '../../api/records.js';
@@ -32,7 +34,10 @@ function isCaptured(record: SinkRecord, value: Struct): boolean {
   );
 }
 
-/** Throws if the files could not give a correct copy of a captured table. That fails the task, because no single record is to blame. */
+/**
+ * Throws if the files could not give a correct copy of a captured table. That fails the task, because no single record is to
+ * blame.
+ */
 export function requireUsableChange(record: SinkRecord, config: S3SinkConfig, partitionCount: number): void {
   const { topic } = record.origin;
   if (partitionCount > 1 && headerOf(record, truncateHeader) !== undefined)

@@ -1,8 +1,8 @@
-// The commit protocol of the S3 sink. It puts each record in exactly one file, even if tasks crash or freeze. Overwriting files by name
-// would not do that, because files are rolled by time and so end at other offsets when a task repeats its work.
+// The commit protocol of the S3 sink. It puts each record in exactly one file, even if tasks crash or freeze. Overwriting files
+// by name would not do that, because files are rolled by time and so end at other offsets when a task repeats its work.
 //
-// Each topic partition has a *commit object* in the bucket. It is a line of JSON with the partition's next offset, followed by the
-// contents of the files that may not have been published yet. Files are written in three steps:
+// Each topic partition has a *commit object* in the bucket. It is a line of JSON with the partition's next offset, followed by
+// the contents of the files that may not have been published yet. Files are written in three steps:
 //
 //   1. Commit: replace the commit object with one that holds the new offset and the files.
 //   2. Publish: upload each file under its own key.

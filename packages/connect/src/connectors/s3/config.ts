@@ -80,7 +80,10 @@ export const settings = {
 
 export type S3SinkConfig = ConfigOf<typeof settings>;
 
-/** Returns a client for `topics.dir`. Throws if the endpoint is invalid, or if it or the worker's credentials have not been granted. */
+/**
+ * Returns a client for `topics.dir`. Throws if the endpoint is invalid, or if it or the worker's credentials have not been
+ * granted.
+ */
 export function openBucket({ config, access }: ConnectorContext<S3SinkConfig>, options: S3Options = {}): S3Client {
   const address = {
     url: `s3://${config['s3.bucket.name']}/${config['topics.dir']}`,

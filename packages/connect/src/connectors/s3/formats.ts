@@ -51,9 +51,15 @@ interface Encoder {
   finish(): void;
 }
 
-/** The memory that a file's rows may use before they are encoded, as one row group in Parquet. It limits how long encoding blocks the thread. */
+/**
+ * The memory that a file's rows may use before they are encoded, as one row group in Parquet. It limits how long encoding blocks
+ * the thread.
+ */
 const pendingSizeMax = 8 * 2 ** 20;
-/** The bytes that each open file counts for even if it is empty, so that the limits on buffered bytes also limit the number of files. */
+/**
+ * The bytes that each open file counts for even if it is empty, so that the limits on buffered bytes also limit the number of
+ * files.
+ */
 const fileOverhead = 16 * 1024;
 const parquetCodecs = { snappy: 'SNAPPY', gzip: 'GZIP', none: 'UNCOMPRESSED' } as const;
 const parquetExtensions = { snappy: '.snappy.parquet', gzip: '.gz.parquet', none: '.parquet' };
@@ -110,7 +116,8 @@ function memorySizeOf(value: unknown): number {
 
 /** Converts the records of one partition to rows. */
 export class RowFormatter {
-  // The schemas of the previous record. A null key or value has no schema and uses these, so that a tombstone needs no file of its own.
+  // The schemas of the previous record. A null key or value has no schema and uses these, so that a tombstone needs no file of
+  // its own.
   #keySchema = absent;
   #valueSchema = absent;
 

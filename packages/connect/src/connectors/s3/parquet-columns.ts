@@ -1,5 +1,5 @@
-// Maps a Connect schema to Parquet columns, and checks values against it. Every column is nullable, so that files stay compatible when
-// a field becomes optional.
+// Maps a Connect schema to Parquet columns, and checks values against it. Every column is nullable, so that files stay compatible
+// when a field becomes optional.
 
 import type { SchemaElement } from 'hyparquet-writer';
 import type { Schema, SchemaField } from '../../api/records.js';
@@ -27,8 +27,8 @@ const variableScale = 20;
 const elementCountMax = 4_000;
 const depthMax = 100;
 /**
- * The most column entries, or slots, that the arrays and maps of one record may need. Parquet stores an entry in every nested column
- * for each element, even a null one, so a small record could otherwise need gigabytes.
+ * The most column entries, or slots, that the arrays and maps of one record may need. Parquet stores an entry in every nested
+ * column for each element, even a null one, so a small record could otherwise need gigabytes.
  */
 const slotCountMax = 2_000_000;
 
@@ -213,8 +213,8 @@ export class ParquetColumns {
 }
 
 /**
- * Returns the Parquet type and the value converter for a scalar schema. A schema without a Parquet equivalent becomes a string column
- * that holds JSON text. Parquet's own JSON type is not used, because hyparquet-writer rounds large integers in it.
+ * Returns the Parquet type and the value converter for a scalar schema. A schema without a Parquet equivalent becomes a string
+ * column that holds JSON text. Parquet's own JSON type is not used, because hyparquet-writer rounds large integers in it.
  */
 function scalarOf(schema: Schema): readonly [ElementType, Convert] {
   if (isDecimal(schema)) return decimalOf(schema);
@@ -236,8 +236,8 @@ function annotationOf({ kind, unit = 'MILLIS', isAdjustedToUTC }: TimeType): Ele
 }
 
 /**
- * Returns the Parquet type and the converter for a decimal. It is a string only if its scale exceeds what query engines support. All files
- * have the same scale for a decimal whose own scale varies, because an engine that combines different scales may round.
+ * Returns the Parquet type and the converter for a decimal. It is a string only if its scale exceeds what query engines support.
+ * All files have the same scale for a decimal whose own scale varies, because an engine that combines different scales may round.
  */
 function decimalOf(schema: Schema): readonly [ElementType, Convert] {
   const declaredScale = schema.name === logical.decimal ? Number(schema.parameters?.['scale']) : variableScale;

@@ -1,4 +1,5 @@
-// Builds the S3 key of a record's file: TOPIC/FIELD=VALUE/TIME/TOPIC+PARTITION+OFFSET.EXTENSION. The offset is that of the file's first record.
+// Builds the S3 key of a record's file: TOPIC/FIELD=VALUE/TIME/TOPIC+PARTITION+OFFSET.EXTENSION. The offset is that of the file's
+// first record.
 
 import type { PartitionOffset, SinkRecord } from '../../api/records.js';
 import { type Data, fieldOf, isNumeric, isStruct, typeNameOf } from '../../data/values.js';
@@ -33,8 +34,9 @@ export function directoryOf(record: SinkRecord, config: PathSettings): string {
 }
 
 /**
- * Returns a function that throws if one of a row's columns has the name of a NAME=VALUE directory, ignoring case. Query engines would
- * show the directory's value in place of the column's. A partition field's own column is allowed, because it has the same value.
+ * Returns a function that throws if one of a row's columns has the name of a NAME=VALUE directory, ignoring case. Query engines
+ * would show the directory's value in place of the column's. A partition field's own column is allowed, because it has the same
+ * value.
  */
 export function hiddenColumnCheck(config: PathSettings): (columns: readonly string[]) => void {
   const timeDirectories = timeDirectory(0, config['path.format']).split('/');
@@ -50,7 +52,10 @@ export function hiddenColumnCheck(config: PathSettings): (columns: readonly stri
   };
 }
 
-/** Returns a file's S3 object key. Throws if S3 might reject the key, because a file that cannot be uploaded would block its partition. */
+/**
+ * Returns a file's S3 object key. Throws if S3 might reject the key, because a file that cannot be uploaded would block its
+ * partition.
+ */
 export function objectKey(directory: string, { topic, partition, offset }: PartitionOffset, extension: string): string {
   const key = `${directory}/${topic}+${partition}+${String(offset).padStart(10, '0')}${extension}`;
   if (key.length > nameLengthMax && (key.length > keyLengthMax || key.split('/').some((name) => name.length > nameLengthMax)))
@@ -58,14 +63,19 @@ export function objectKey(directory: string, { topic, partition, offset }: Parti
   return key;
 }
 
-/** Formats a time with `path.format`. That setting spells the year as YYYY, as in Confluent's sink, but `formatTime` expects yyyy. */
+/**
+ * Formats a time with `path.format`. That setting spells the year as YYYY, as in Confluent's sink, but `formatTime` expects yyyy.
+ */
 export function timeDirectory(timeMs: number, format: string): string {
   if (!(timeMs >= Date.parse('0000-01-01') && timeMs < year10000Ms))
     throw new Error(`its time, ${timeMs} ms since 1970, is not in the years 0 to 9999`);
   return formatTime(timeMs, format.replaceAll('YYYY', 'yyyy'));
 }
 
-/** Returns the field at a dotted path in the record's value. Its value is null if the field or one of its parents is null or missing. */
+/**
+ * Returns the field at a dotted path in the record's value. Its value is null if the field or one of its parents is null or
+ * missing.
+ */
 function fieldAt(record: SinkRecord, path: string): Data {
   let { value, valueSchema: schema } = record;
   for (const name of path.split('.')) {
@@ -91,7 +101,10 @@ function directoryValue(record: SinkRecord, path: string): string {
   return encodeURIComponent(String(value));
 }
 
-/** Returns the time for `path.format` in milliseconds. A tombstone or a deleted row without that field uses the record's timestamp. */
+/**
+ * Returns the time for `path.format` in milliseconds. A tombstone or a deleted row without that field uses the record's
+ * timestamp.
+ */
 function timeOf(record: SinkRecord, path: string | undefined): number {
   if (path === undefined || record.value === null || (isDeletedRow(record.value) && fieldAt(record, path).value === null)) {
     if (record.timestamp === undefined) throw new Error('it has no timestamp; set timestamp.field, or an empty path.format');

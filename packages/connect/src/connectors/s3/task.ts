@@ -1,4 +1,5 @@
-// Buffers each partition's records as files in memory, and commits them together when they are large or old enough (see commits.ts).
+// Buffers each partition's records as files in memory, and commits them together when they are large or old enough (see
+// commits.ts).
 
 import type { S3Client } from '@millrace/common/s3/client';
 import { partitionKey } from '@millrace/protocol/ids';
@@ -48,7 +49,9 @@ class Buffered {
 interface OwnedPartition extends TopicPartition {
   readonly commits: CommitObject;
   readonly formatter: RowFormatter;
-  /** The position that the next commit will store. It follows the buffered records, and any that were skipped or dead-lettered. */
+  /**
+   * The position that the next commit will store. It follows the buffered records, and any that were skipped or dead-lettered.
+   */
   position: Position | undefined;
   buffered: Buffered | undefined;
 }
@@ -106,7 +109,8 @@ export class S3SinkTask implements SinkTask {
       if (size >= config['flush.bytes'] || recordCount === config['flush.size']) await this.#flush(owned);
       while (this.#size >= config['buffer.bytes']) await this.#flush(this.#largest());
     }
-    // The offset can move without a record, as past a transaction marker. An empty buffer makes `preCommit` commit it on schedule.
+    // The offset can move without a record, as past a transaction marker. An empty buffer makes `preCommit` commit it on
+    // schedule.
     if (owned.position?.nextOffset !== nextOffset) owned.buffered ??= new Buffered();
     owned.position = { topicId, nextOffset };
   }
@@ -128,7 +132,9 @@ export class S3SinkTask implements SinkTask {
     this.#bucket.close();
   }
 
-  /** Buffers or rejects a record. Every check happens here, because a record cannot be rejected after its batch has been written. */
+  /**
+   * Buffers or rejects a record. Every check happens here, because a record cannot be rejected after its batch has been written.
+   */
   #add({ formatter }: OwnedPartition, buffered: Buffered, record: SinkRecord): Promise<void> | undefined {
     const { config, reject } = this.#context;
     if (record.value === null && config.content === 'value') {

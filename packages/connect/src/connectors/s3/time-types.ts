@@ -1,4 +1,5 @@
-// The date, time and timestamp types of Kafka Connect, Debezium and Avro. Each value is an integer count of days or of fractions of a second.
+// The date, time and timestamp types of Kafka Connect, Debezium and Avro. Each value is an integer count of days or of fractions
+// of a second.
 
 import type { Schema } from '../../api/records.js';
 import { avroOnlyTypes } from '../../converters/avro-mapping.js';
@@ -62,8 +63,8 @@ export function timeTypeOf(schema: Schema | undefined): TimeType | undefined {
 }
 
 /**
- * Returns the count to store in a Parquet column. Throws if it is out of range, because DuckDB fails every query of a column that holds
- * such a count. PostgreSQL's infinities become the largest integer and its negative, which DuckDB reads as infinite.
+ * Returns the count to store in a Parquet column. Throws if it is out of range, because DuckDB fails every query of a column that
+ * holds such a count. PostgreSQL's infinities become the largest integer and its negative, which DuckDB reads as infinite.
  */
 export function storedCount(count: number | bigint, timeType: TimeType): number | bigint {
   const { kind, type, unit = 'MILLIS', infinities } = timeType;
@@ -78,7 +79,10 @@ export function storedCount(count: number | bigint, timeType: TimeType): number 
   return count;
 }
 
-/** Converts Debezium's ZonedTimestamp, which is ISO 8601 text, to the count of microseconds to store. Throws if that would change it. */
+/**
+ * Converts Debezium's ZonedTimestamp, which is ISO 8601 text, to the count of microseconds to store. Throws if that would change
+ * it.
+ */
 export function zonedTimestampToMicros(text: string): bigint {
   if (text === 'infinity' || text === '-infinity') return text === 'infinity' ? int64Max : -int64Max;
   const [, sign, year = '', rest, fraction = '', zone] =

@@ -70,7 +70,8 @@ const groupConfig = is.named('GroupConfigStatus', {
 
 const parameters = { group: is.nonEmptyString('Group id') };
 const groupId = is.object({ groupId: is.string() });
-const [notFound, hasMembers] = ['The group does not exist', 'The group has members. Nothing is changed'];
+const notFound = 'The group does not exist';
+const hasMembers = 'The group has members. Nothing is changed';
 
 export const groupOperations: is.AdminOperations = {
   listGroups: {

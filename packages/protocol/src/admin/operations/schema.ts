@@ -47,8 +47,8 @@ export interface AdminOperation {
   /** Served, like a public route, also while the node serves no clients. It must change nothing and show no records. */
   readonly isStatus?: true;
   /**
-   * Served on every listener. Other routes are administration (ts/gateway/authorization/administration.ts). `websocket` leaves the
-   * REST route out. It marks what Streams and Connect need to manage their own topics, groups and transactions.
+   * Served on every listener. Other routes are administration (ts/gateway/authorization/administration.ts). `websocket` leaves
+   * the REST route out. It marks what Streams and Connect need to manage their own topics, groups and transactions.
    */
   readonly isForApplications?: true | 'websocket';
   /**

@@ -92,7 +92,9 @@ const wellKnownTypes = {
   wrappers: wrappers.map((name) => messageOf(`${name}Value`, `${name.toLowerCase()} value`)).join(' '),
 };
 
-/** What clients need to encode values. They do without descriptor.proto, which is large and nearly always imported for options. */
+/**
+ * What clients need to encode values. They do without descriptor.proto, which is large and nearly always imported for options.
+ */
 export const clientProtoFiles: ReadonlyMap<string, string> = new Map([
   ...protoFilesOf('google.protobuf', wellKnownTypes),
   ...protoFilesOf('confluent', { meta: messageOf('Meta', 'string doc, map<string,string> params, repeated string tags') }),

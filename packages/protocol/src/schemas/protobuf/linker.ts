@@ -70,7 +70,9 @@ export class Linker {
   readonly #extensions = new Map<string, Declared>();
   readonly #visible = new Map<File, ReadonlySet<File>>();
 
-  /** `texts` has the files that can be imported. A lenient linker skips any other, and only collects declarations for `typeOf`. */
+  /**
+   * `texts` has the files that can be imported. A lenient linker skips any other, and only collects declarations for `typeOf`.
+   */
   constructor(texts: ReadonlyMap<string, string>, strictness: Strictness, budget: Budget) {
     this.#texts = texts;
     this.#strictness = strictness;

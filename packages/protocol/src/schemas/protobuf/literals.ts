@@ -3,7 +3,8 @@ import { latin1Bytes, latin1Of } from '@millrace/common/bytes';
 const escapes: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' };
 const escapeSequence = /\\([0-7]{1,3}|[xX][\da-fA-F]{1,2}|u[\da-fA-F]{4}|U00(?:0[\da-fA-F]|10)[\da-fA-F]{4}|.)/g;
 
-const [encoder, decoder] = [new TextEncoder(), new TextDecoder('utf-8', { ignoreBOM: true })];
+const encoder = new TextEncoder();
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 export const textOf = (bytes: Uint8Array) => decoder.decode(bytes);
 /** One character for each byte of the text's UTF-8. */
 const byteString = (text: string) => (/[^ -~]/.test(text) ? latin1Of(encoder.encode(text)) : text);

@@ -39,7 +39,9 @@ export interface MessageType<S> extends Declaration {
   readonly byNumber: Map<number, MessageField<S>>;
 }
 
-/** A message of the schema's own file. Its indexes are its position in the text among the file's messages, then the nested ones. */
+/**
+ * A message of the schema's own file. Its indexes are its position in the text among the file's messages, then the nested ones.
+ */
 export interface DeclaredMessage<S> {
   readonly indexes: readonly number[];
   /** Confluent's JavaScript serializer, unlike its Python one, does not count the entries of maps as nested messages. */

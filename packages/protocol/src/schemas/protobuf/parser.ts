@@ -58,7 +58,8 @@ class ProtoParser {
   }
 
   file(): File {
-    const [tokens, file] = [this.#tokens, this.#file];
+    const tokens = this.#tokens;
+    const file = this.#file;
     if (tokens.accept('syntax') || tokens.accept('edition')) this.#syntax();
     this.#statements(file, '', () => {
       if (tokens.accept('package')) file.package = this.#ended(tokens.name());

@@ -27,7 +27,11 @@ const topics = {
   large: ensureTopic('large', 1, { segmentSizeMax: 1 << 20 }),
 };
 
-/** @param {string} name @param {number} partitions @param {import('../../../../../ts/model/config/topic-settings.js').TopicSettings} settings */
+/**
+ * @param {string} name
+ * @param {number} partitions
+ * @param {import('../../../../../ts/model/config/topic-settings.js').TopicSettings} settings
+ */
 function ensureTopic(name, partitions, settings) {
   const config = { ...common, ...settings };
   return { ...must(directory.ensureTopic(name, partitions, config)), config };
@@ -69,7 +73,10 @@ function partition(name, index) {
   return { store, shard, handle };
 }
 
-/** @param {import('../../../../../ts/native/log.js').LogStore} store @param {import('../../../../../ts/native/log.js').NewPartition} wanted */
+/**
+ * @param {import('../../../../../ts/native/log.js').LogStore} store
+ * @param {import('../../../../../ts/native/log.js').NewPartition} wanted
+ */
 function create(store, wanted) {
   const [handle] = must(store.createPartitions(0, [wanted]));
   outstandingCount += 1;
@@ -89,7 +96,10 @@ function append({ store, shard, handle }, bytes) {
   waitForAll();
 }
 
-/** @param {ReturnType<typeof partition>} target @param {import('../../../../../ts/native/log.js').PartitionOperation} operation */
+/**
+ * @param {ReturnType<typeof partition>} target
+ * @param {import('../../../../../ts/native/log.js').PartitionOperation} operation
+ */
 function operate({ store, shard, handle }, operation, to = 0) {
   store.startOperation(handle, shard, operation, to);
   outstandingCount += 1;

@@ -91,7 +91,8 @@ export class Resolver {
       branches.find((each) => isSameType(writer, each)) ??
       branches.find((each) => isPromotable(writer, each));
     if (branch === undefined) throw new Error(`${nameOf(writer)} cannot be read as ${branches.map(nameOf).join(' or ')}`);
-    const [name, read] = [nameOf(branch), this.#build(writer, branch)];
+    const name = nameOf(branch);
+    const read = this.#build(writer, branch);
     return isWrapped(union) && branch.kind !== 'null' ? (input) => ({ [name]: read(input) }) : read;
   }
 
@@ -120,7 +121,8 @@ export class Resolver {
   #defaultStep(field: AvroField): FieldStep {
     const { name, type } = field;
     if (!field.attributes.has('default')) throw new Error(`the reader's field '${name}' was not written and has no default`);
-    const [bytes, read] = [encodedDefault(field), this.resolve(type, type)];
+    const bytes = encodedDefault(field);
+    const read = this.resolve(type, type);
     return { name, read: (input) => read(new ByteReader(bytes, input)), isKept: true };
   }
 }

@@ -65,7 +65,8 @@ export class AvroWriter {
   }
 
   write(type: AvroType, given: unknown): unknown {
-    const [out, options] = [this.#out, this.#options];
+    const out = this.#out;
+    const options = this.#options;
     const value = toUnderlying(type, given, options);
     switch (type.kind) {
       case 'null':

@@ -22,7 +22,8 @@ export class MessageReader {
     input.enter(message.fields.size);
     while (groupNumber !== undefined || input.position < input.end) {
       const tag = Number(input.varint());
-      const [number, wireType] = [Math.floor(tag / 8), tag % 8];
+      const number = Math.floor(tag / 8);
+      const wireType = tag % 8;
       if (number === 0) throw new Error('a field has the number 0');
       if (number === groupNumber && wireType === wireTypes.groupEnd) break;
       const field = message.byNumber.get(number);

@@ -7,7 +7,9 @@ import { scalarOf } from './scalars.js';
 
 const indexesMax = 100;
 
-/** A payload starts with its message's indexes as zigzag varints, after their count. The usual `[0]` is shortened to a count of 0. */
+/**
+ * A payload starts with its message's indexes as zigzag varints, after their count. The usual `[0]` is shortened to a count of 0.
+ */
 export const protobuf: Format = {
   encoder(source, options) {
     const { indexes, message } = findMessage(parseMessages(source, scalarOf), options.messageName);

@@ -85,8 +85,8 @@ export function isCaptured({ isEnvelope, encodings, rowSchema }: SinkEvent): boo
 }
 
 /**
- * Returns the error for a record that does not fit its table. A plain record is a bad record. A captured row fails the task instead,
- * because all later rows would have the same problem and be dead-lettered too.
+ * Returns the error for a record that does not fit its table. A plain record is a bad record. A captured row fails the task
+ * instead, because all later rows would have the same problem and be dead-lettered too.
  */
 export function mismatchError(event: SinkEvent, message: string): Error {
   return isCaptured(event) ? new Error(message) : new BadRecordError(message);

@@ -87,7 +87,8 @@ const isWritable = (target: Target, name: string) => target.columns.get(name)?.i
 
 function deletionOf(event: SinkEvent, target: Target): Operation {
   const { before = {}, record } = event;
-  // The row's schema or encodings describe `before`. They may not describe the record's key, which a transform can have converted.
+  // The row's schema or encodings describe `before`. They may not describe the record's key, which a transform can have
+  // converted.
   const isKeyInRow = isStruct(record.key) && target.key.every((name) => Object.hasOwn(before, name));
   const key = isKeyInRow ? before : (record.key ?? before);
   if (target.key.length > 0) return { kind: 'delete', target, values: keyValuesOf(event, key, target) };
@@ -122,7 +123,10 @@ function valuesOf(event: SinkEvent, target: Target, fields: Struct, names: reado
 /** The schema assumed for a source column whose JSON value needs no scale or unit to be interpreted. */
 const literalSchema: Schema = { type: 'string' };
 
-/** Returns the schema by which a value is interpreted. It is undefined for a plain record's value, which is in PostgreSQL's syntax. */
+/**
+ * Returns the schema by which a value is interpreted. It is undefined for a plain record's value, which is in PostgreSQL's
+ * syntax.
+ */
 function schemaOf(event: SinkEvent, target: Target, { name, assumedSchema }: TargetColumn, value: unknown): Schema | undefined {
   const { record, rowSchema, encodings } = event;
   const isWholeKey = name === target.key[0] && record.key !== null && !isStruct(record.key) && value === record.key;

@@ -17,7 +17,9 @@ export async function define(database: Database, statement: string): Promise<voi
   await database.execute(`SELECT pg_advisory_xact_lock(hashtext('millrace connect')); ${statement}`);
 }
 
-/** Whether PostgreSQL takes a name unchanged. It truncates a longer one, so that two names could mean the same table or column. */
+/**
+ * Whether PostgreSQL takes a name unchanged. It truncates a longer one, so that two names could mean the same table or column.
+ */
 const isValidName = (name: string) => name !== '' && !name.includes('\0') && Buffer.byteLength(name) <= nameSizeMax;
 
 /** Finds the table of each record, and creates tables and columns if the settings allow it. */
@@ -50,7 +52,9 @@ export class Targets {
     }
   }
 
-  /** Returns a text that changes with every ALTER TABLE: the IDs of the transactions that last changed the table and each column. */
+  /**
+   * Returns a text that changes with every ALTER TABLE: the IDs of the transactions that last changed the table and each column.
+   */
   async #versionOf(topic: string): Promise<string | null> {
     const sql = `
       SELECT string_agg(c.xmin || '/' || a.xmin, ',' ORDER BY attnum) AS version

@@ -61,7 +61,9 @@ function exceedsScale(text: string, scale: number): boolean {
 const isJson = (type: ColumnType) => type.name === 'json' || type.name === 'jsonb';
 
 const temporalTypes = new Set(['date', 'time', 'timetz', 'timestamp', 'timestamptz', 'interval']);
-/** The longest declared length to which a bit string is padded with zeros. Debezium declares 2^31 - 1 for an unlimited `varbit`. */
+/**
+ * The longest declared length to which a bit string is padded with zeros. Debezium declares 2^31 - 1 for an unlimited `varbit`.
+ */
 const paddedBitsMax = 65_536;
 
 /** The error for a value that may be valid, but that the sink could write only by guessing its unit or by losing part of it. */

@@ -1,5 +1,6 @@
 // Decides whether a topic has everything that is in its table. The WAL has no DDL, so the offsets remember which table each name
-// referred to, and that is compared with the catalog and with the stream. A table that was created, recreated or renamed gets a snapshot.
+// referred to, and that is compared with the catalog and with the stream. A table that was created, recreated or renamed gets a
+// snapshot.
 
 import type { ConnectorContext } from '../../../api/connector.js';
 import { displayName, type TableName } from '../catalog.js';
@@ -77,8 +78,8 @@ export class CapturedTables {
   }
 
   /**
-   * Takes note of a table as the stream describes it before a change. This also finds a rename that was undone before the next check
-   * of the catalog. Returns the columns that were null in all existing rows when they were added.
+   * Takes note of a table as the stream describes it before a change. This also finds a rename that was undone before the next
+   * check of the catalog. Returns the columns that were null in all existing rows when they were added.
    */
   async observe(table: IdentifiedTable): Promise<readonly string[]> {
     const progress = this.#progress;
@@ -100,8 +101,8 @@ export class CapturedTables {
   }
 
   /**
-   * A rewrite of the table erases the catalog's evidence of a dropped default, so a new column qualifies only if the files are unchanged.
-   * A column that is excluded stops qualifying for good, because it can get values that no event carries.
+   * A rewrite of the table erases the catalog's evidence of a dropped default, so a new column qualifies only if the files are
+   * unchanged. A column that is excluded stops qualifying for good, because it can get values that no event carries.
    */
   #updateNullColumns(table: TableName, known: CapturedTable, { files, lastColumn, plainColumns }: Storage): string[] {
     const columns = plainColumns.filter(

@@ -81,8 +81,8 @@ export class ChangeReader {
   }
 
   /**
-   * Builds a table's format from a Relation message, which describes the table as it was at the change. The catalog may be newer, so
-   * it supplies only what the message lacks, such as NOT NULL.
+   * Builds a table's format from a Relation message, which describes the table as it was at the change. The catalog may be newer,
+   * so it supplies only what the message lacks, such as NOT NULL.
    */
   async #formatOf(relation: Relation): Promise<TableFormat | null> {
     await waitUntilVisible(this.#database, this.#transaction.id, this.#context.signal);

@@ -1,4 +1,5 @@
-// The connector's offsets: one for the position in the WAL, one for each name of a captured table, and one for each table whose snapshot is not complete.
+// The connector's offsets: one for the position in the WAL, one for each name of a captured table, and one for each table whose
+// snapshot is not complete.
 
 import type { JsonObject } from '../../../api/records.js';
 import type { SourceBatch, SourceContext, SourceOffset } from '../../../api/source.js';
@@ -17,7 +18,9 @@ export type TableProgress = {
   readonly replacesRows?: boolean;
 };
 
-/** The table that a name, and so a topic, last referred to. It is kept after a DROP TABLE, because the topic still has the rows. */
+/**
+ * The table that a name, and so a topic, last referred to. It is kept after a DROP TABLE, because the topic still has the rows.
+ */
 export type CapturedTable = {
   readonly oid: number;
   /** Whether the topic has received every change of the table since its snapshot was scheduled. */

@@ -25,8 +25,8 @@ export interface ListedTable extends TableName {
 const generatedColumnsVersion = 18;
 
 // Column lists and row filters exist since PostgreSQL 15, so they are read through to_jsonb.
-// New partitions inherit a primary key but no other replica identity, so a partitioned table needs a primary key before the connector
-// publishes it. For a table that is already published, only its current partitions matter.
+// New partitions inherit a primary key but no other replica identity, so a partitioned table needs a primary key before the
+// connector publishes it. For a table that is already published, only its current partitions matter.
 const tablesQuery = `
   SELECT c.oid, n.nspname AS schema, c.relname AS name, greatest(c.reltuples, 0) AS "estimatedRows",
     ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid) AS ancestors,
@@ -155,8 +155,8 @@ export function findUnwritableTables(plan: PublicationPlan): string[] {
 }
 
 /**
- * Returns why the connector must not change the publication's options or drop it, or undefined if it may. PostgreSQL does not record
- * which slots read a publication, so any other logical slot in the database may depend on it.
+ * Returns why the connector must not change the publication's options or drop it, or undefined if it may. PostgreSQL does not
+ * record which slots read a publication, so any other logical slot in the database may depend on it.
  */
 async function whyNotExclusive(database: Database, config: SourceConfig): Promise<string | undefined> {
   if (config['publication.autocreate.mode'] === 'disabled') return 'publication.autocreate.mode is disabled';

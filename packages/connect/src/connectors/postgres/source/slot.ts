@@ -66,7 +66,9 @@ export function waitingFor(step: string, [oldest]: readonly OpenTransaction[]): 
   return `${step}, which waits for open transactions${oldest === undefined ? '' : `; the oldest ${owner}`}`;
 }
 
-/** Waits until the transactions that are open now have ended. What they wrote to a table before it was published is never sent. */
+/**
+ * Waits until the transactions that are open now have ended. What they wrote to a table before it was published is never sent.
+ */
 export async function waitForEarlierWrites(database: Database, { signal, starting }: SourceContext<SourceConfig>): Promise<void> {
   let open = await openTransactions(database);
   const ids = new Set(open.map(({ id }) => id));
@@ -77,7 +79,10 @@ export async function waitForEarlierWrites(database: Database, { signal, startin
   }
 }
 
-/** Waits until other sessions see a transaction's effects. Its commit reaches the stream earlier, by a whole round trip with a synchronous standby. */
+/**
+ * Waits until other sessions see a transaction's effects. Its commit reaches the stream earlier, by a whole round trip with a
+ * synchronous standby.
+ */
 export async function waitUntilVisible(database: Database, transactionId: number | null, signal: AbortSignal): Promise<void> {
   while ((await openTransactions(database)).some(({ id }) => Number(id) === transactionId))
     await setTimeout(releasePollMs, undefined, { signal });
@@ -131,8 +136,8 @@ export class Slot {
   }
 
   /**
-   * Prepares a replication connection for streaming. It throws unless the server's WAL contains everything that has been read, and
-   * then records the server's timeline. The failover flag is set here, so that a slot that already exists gets it too.
+   * Prepares a replication connection for streaming. It throws unless the server's WAL contains everything that has been read,
+   * and then records the server's timeline. The failover flag is set here, so that a slot that already exists gets it too.
    */
   async prepare(connection: Database, progress: Progress): Promise<void> {
     const history = await readHistory(connection);

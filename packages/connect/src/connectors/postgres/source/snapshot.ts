@@ -60,8 +60,9 @@ async function beginAtKnownLsn(database: Database, context: ConnectorContext<Sou
 }
 
 /**
- * Locks a table against TRUNCATE and ALTER TABLE, because a rewritten table looks empty to older snapshots. Other writes continue.
- * Throws if it was rewritten before the lock, which shows as a difference between pg_class in the snapshot and the current file.
+ * Locks a table against TRUNCATE and ALTER TABLE, because a rewritten table looks empty to older snapshots. Other writes
+ * continue. Throws if it was rewritten before the lock, which shows as a difference between pg_class in the snapshot and the
+ * current file.
  */
 async function lock(database: Database, table: ListedTable): Promise<void> {
   await database.execute(`LOCK TABLE ${sqlName(table)} IN ACCESS SHARE MODE`);

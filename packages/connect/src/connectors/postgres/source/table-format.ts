@@ -130,12 +130,18 @@ export class TableFormat {
     return this.#keyFields.some(({ index }) => before[index] !== after[index]);
   }
 
-  /** Adds the values that the key cannot express to `unconverted`. They are never tolerated, because a replacement could be another row's key. */
+  /**
+   * Adds the values that the key cannot express to `unconverted`. They are never tolerated, because a replacement could be
+   * another row's key.
+   */
   keyJson(row: Row, unconverted: Unconverted): string {
     return this.#json(this.#keyFields, row, unconverted);
   }
 
-  /** Returns a row as JSON. A value that does not fit is added to `unconverted`, or only logged if that is undefined or the mode is `warn`. */
+  /**
+   * Returns a row as JSON. A value that does not fit is added to `unconverted`, or only logged if that is undefined or the mode
+   * is `warn`.
+   */
   rowJson(row: Row | undefined, unconverted: Unconverted | undefined): string {
     const isTolerant = this.#context.config['event.converting.failure.handling.mode'] === 'warn';
     return row === undefined ? 'null' : this.#json(this.#valueFields, row, isTolerant ? undefined : unconverted);

@@ -5,7 +5,8 @@
 // 2. Only a position that the worker has committed is confirmed to PostgreSQL, even when no captured table changes.
 // 3. The slot is therefore never ahead of the stored position. If it is, or if it is gone, the task fails.
 // 4. The server's WAL contains everything up to the position. If a failover has lost some of it, the task fails.
-// 5. The task is RUNNING only while it streams with no snapshot pending. Each later change to a captured table gets its own event.
+// 5. The task is RUNNING only while it streams with no snapshot pending. Each later change to a captured table gets its own
+//    event.
 
 import { setMaxListeners } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
@@ -94,8 +95,8 @@ const lockNotAvailable = '55P03';
 
 /**
  * Checks the catalog for the effects of migrations. It notices when the tables to capture have changed. It also reports selected
- * tables that cannot be captured, and published tables on which the application's UPDATE and DELETE now fail. The task keeps running
- * in both cases, because its events are still correct.
+ * tables that cannot be captured, and published tables on which the application's UPDATE and DELETE now fail. The task keeps
+ * running in both cases, because its events are still correct.
  */
 class PublicationMonitor {
   /** Whether a check has found that the captured tables need an update. The task resets it. */
@@ -277,8 +278,8 @@ class CaptureTask {
   }
 
   /**
-   * Streams from the current position and advances it, until `endLsn` or until `shouldStop` returns true. Yields an empty list now
-   * and then if only the position has moved.
+   * Streams from the current position and advances it, until `endLsn` or until `shouldStop` returns true. Yields an empty list
+   * now and then if only the position has moved.
    */
   async *#changesUntil(endLsn: number, activity: string, shouldStop = () => false): AsyncGenerator<Change[]> {
     const progress = this.#progress;

@@ -1,5 +1,6 @@
-// Promoting a standby starts a new timeline of the WAL. It shares its LSNs with the old timeline only up to the promotion: after that,
-// the same LSN means different changes on each. PostgreSQL does not check which timeline a logical client's position belongs to.
+// Promoting a standby starts a new timeline of the WAL. It shares its LSNs with the old timeline only up to the promotion: after
+// that, the same LSN means different changes on each. PostgreSQL does not check which timeline a logical client's position
+// belongs to.
 
 import type { Database } from '../database.js';
 import { formatLsn, parseLsn } from './pgoutput.js';
@@ -31,7 +32,9 @@ export async function readHistory(connection: Database): Promise<History> {
   return { earlier, current: { id, startLsn } };
 }
 
-/** Returns why the history lacks some of the WAL that was read from `timeline` up to `position`, or undefined if it has all of it. */
+/**
+ * Returns why the history lacks some of the WAL that was read from `timeline` up to `position`, or undefined if it has all of it.
+ */
 export function findDivergence({ earlier, current }: History, timeline: Timeline, position: Position): string | undefined {
   const isSame = ({ id, startLsn }: Timeline) => id === timeline.id && startLsn === timeline.startLsn;
   if (isSame(current)) return undefined;

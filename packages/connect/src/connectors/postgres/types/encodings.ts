@@ -68,8 +68,8 @@ export function encodingsHeaderOf({ keySchema = noFields, valueSchema = noFields
 }
 
 /**
- * Returns the header for a record of the source. An empty header tells a sink that the record is a captured row. It is therefore left
- * out if a transform has replaced the row with something else, such as an outbox event.
+ * Returns the header for a record of the source. An empty header tells a sink that the record is a captured row. It is therefore
+ * left out if a transform has replaced the row with something else, such as an outbox event.
  */
 export function sourceHeaderOf(record: SourceRecord): Header | undefined {
   const { value, valueSchema } = record;

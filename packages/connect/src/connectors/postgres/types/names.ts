@@ -23,12 +23,15 @@ export const logical = {
   connectTimestamp: 'org.apache.kafka.connect.data.Timestamp',
 } as const;
 
-/** An update of a row's primary key becomes a delete event and a create event. These headers give each the other event's key, as JSON. */
+/**
+ * An update of a row's primary key becomes a delete event and a create event. These headers give each the other event's key, as
+ * JSON.
+ */
 export const keyHeaders = { newKey: '__debezium.newkey', oldKey: '__debezium.oldkey' } as const;
 
 /**
- * A parameter of a captured row's schema. It is a JSON array of the columns that were added during the capture and were then null in all rows.
- * The WAL lacks the values that ADD COLUMN gives to existing rows, so a sink can add only these columns by itself.
+ * A parameter of a captured row's schema. It is a JSON array of the columns that were added during the capture and were then null
+ * in all rows. The WAL lacks the values that ADD COLUMN gives to existing rows, so a sink can add only these columns by itself.
  */
 export const nullColumnsParameter = 'millrace.initially.null.columns';
 

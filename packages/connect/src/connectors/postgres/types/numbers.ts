@@ -18,7 +18,9 @@ export const isFiniteNumber = (text: string): boolean => !text.endsWith('N') && 
 
 export const moneyScale = 2;
 
-/** After subtracting 4 from a numeric's modifier, the upper 16 bits hold the precision and the lowest 11 bits the signed scale. */
+/**
+ * After subtracting 4 from a numeric's modifier, the upper 16 bits hold the precision and the lowest 11 bits the signed scale.
+ */
 export const numericPrecisionOf = (modifier: number): number => (modifier - 4) >> 16;
 export const numericScaleOf = (modifier: number): number => ((modifier - 4) << 21) >> 21;
 
@@ -53,7 +55,10 @@ export function bytesToDecimal(bytes: Buffer, scale: number): string {
 
 export const isDecimal = (schema: Schema): boolean => schema.name === logical.decimal || schema.name === logical.variableDecimal;
 
-/** Returns the digits of a decimal. Its scale is in the schema, or else in the value, which is then Debezium's VariableScaleDecimal. */
+/**
+ * Returns the digits of a decimal. Its scale is in the schema, or else in the value, which is then Debezium's
+ * VariableScaleDecimal.
+ */
 export function decimalText(value: unknown, schema: Schema | undefined): string {
   const { value: bytes, scale } =
     schema?.name === logical.decimal ? { value, scale: schema.parameters?.['scale'] } : requireStruct(value);
