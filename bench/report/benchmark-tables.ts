@@ -132,7 +132,7 @@ const serviceTables: readonly Table[] = [
   {
     title: 'A paused follower, against JetStream',
     description:
-      'The slowest record from send to arrival, in ms, while a follower is stopped with SIGSTOP for 1 s. The clients are connected to the leader. The follower is neither Millrace’s controller nor the server of JetStream’s consumer.',
+      'The slowest record from send to arrival, in ms, while a follower is stopped with SIGSTOP for 1 s. Millrace has replica.stall.time.max.ms=100; by default its records wait for the whole pause. The clients are connected to the leader. The follower is neither Millrace’s controller nor the server of JetStream’s consumer.',
     columns: { Slowest: 'ours_max_ms', 'JetStream: slowest': 'jetstream_max_ms' },
     rows: { 'send-to-arrival/200 fsync leader paused': '200 records/s' },
   },

@@ -19,7 +19,7 @@ const sections: Readonly<Record<string, readonly Row[]>> = {
     ['Synced delivery, 1,000 records/s: p50', 'send-to-arrival/1000 fsync follower', 'p50_ratio'],
     ['Unsynced delivery, 200 records/s: p99', 'send-to-arrival/200 buffered follower', 'p99_ratio'],
     ['Request and reply (NATS stores neither): p99', 'request-reply/1 in flight on 3 nodes', 'p99_ratio'],
-    ['Delivery while a follower pauses: p99', 'send-to-arrival/200 fsync leader paused', 'ours_p99_ms', 'jetstream_p99_ms'],
+    ['A follower pauses, with early ISR drop: p99', 'send-to-arrival/200 fsync leader paused', 'ours_p99_ms', 'jetstream_p99_ms'],
   ],
 };
 

@@ -3,7 +3,8 @@
 //
 // The producer and the subscriber each have a connection to the same node: the leader, or a follower, as a browser or a service
 // behind a load balancer would. Cases with the same durability and security share their clusters, and each has its own topic.
-// In each run of a `paused` case, a follower that is not the controller is stopped for 1 s.
+// In each run of a `paused` case, a follower that is not the controller is stopped for 1 s. That case has clusters of
+// its own, because it sets `replica.stall.time.max.ms`.
 // ```
 // node dist/bench/scenarios/send-to-arrival.js --directory DIR --case "1000 fsync follower,200 fsync leader" --cache DIR
 // [--quick]
@@ -26,7 +27,8 @@ function parseCase(name: string) {
   const [rate, durability, entry, option] = name.split(' ') as [string, Durability, 'leader' | 'follower', string?];
   const isSecured = option === 'secured';
   const [isCompacted, isFiltered] = [isSecured || option === 'compacted', isSecured || option === 'filter'];
-  const warmUpCase = `1000 ${durability} follower${isSecured ? ' secured' : ''}`;
+  const isPaused = option === 'paused';
+  const warmUpCase = isPaused ? name : `1000 ${durability} follower${isSecured ? ' secured' : ''}`;
   const topic = `latency-${name.replaceAll(' ', '-')}`;
   return {
     rate: Number(rate),
@@ -35,7 +37,7 @@ function parseCase(name: string) {
     isSecured,
     isCompacted,
     isFiltered,
-    isPaused: option === 'paused',
+    isPaused,
     warmUpCase,
     topic,
   };
@@ -98,9 +100,10 @@ async function createUser({ admin }: sdk.Client, { ca, password }: SecuredCluste
   return { ssl: { ca }, auth: { username: 'service', password } };
 }
 
-async function startOurs(directory: string, { isSecured }: Case): Promise<System> {
+async function startOurs(directory: string, { isSecured, isPaused }: Case): Promise<System> {
   const secured = isSecured ? await SecuredCluster.start(directory, { v8: [], broker: ['--log-level=warn'] }) : undefined;
-  const cluster = secured?.processes ?? (await startMillraceCluster(directory));
+  const options = isPaused ? ['--replica-stall-time-max-ms', '100'] : [];
+  const cluster = secured?.processes ?? (await startMillraceCluster(directory, ...options));
   const client = await (secured?.connect('admin') ?? sdk.connect(addressOf(cluster, 1)));
   return systemOf('ours', cluster, secured && (await createUser(client, secured)), {
     async ensureTopic({ topic, durability, isCompacted }) {

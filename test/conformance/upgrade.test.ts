@@ -103,12 +103,7 @@ async function restart(nodeId: number, release: Release, ending: 'stopped' | 'wi
   if (ending === 'wiped') rmSync(cluster.dataOf(nodeId), { recursive: true });
   await start(nodeId, release);
   await untilHealthy(nodeId);
-  // Under load, a follower that stalls leaves the ISR at any time, and cannot be elected until it has returned.
-  const { status, stderr } = await vi.waitUntil(async () => {
-    const election = await cliAt(nodeId).run(['cluster', 'elect-leaders', '--json']);
-    return !election.stdout.includes('preferred-leader-not-available') && election;
-  }, patience);
-  expect(status, stderr).toBe(0);
+  await cliAt(nodeId).out(['cluster', 'elect-leaders']);
   await load.progress();
 }
 

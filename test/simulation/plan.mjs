@@ -139,6 +139,7 @@ export function planOf(seed) {
       'fast-path': random.chance(0.75),
       'follower-reads': random.chance(0.75),
       'replica-lag-time-max-ms': random.pick([2000, 5000]),
+      'replica-stall-time-max-ms': random.pick([0, 0, 100]),
       'leader-imbalance-check-interval-seconds': random.pick([5, 300]),
       'offsets-topic-num-partitions': random.between(1, 2),
       'transaction-state-log-num-partitions': random.between(1, 2),

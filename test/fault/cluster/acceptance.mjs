@@ -175,23 +175,8 @@ class Operator {
       nodes.start(nodeId);
     }
     await this.#run('cluster status --wait');
-    await this.#scene.waitFor(() => this.#electLeaders());
+    await this.#run('cluster elect-leaders');
     await this.#awaitAlerts();
-  }
-
-  /**
-   * Returns the command's output if a preferred leader is not in sync. Under load, a follower that stalls leaves the ISR at any
-   * time.
-   */
-  async #electLeaders() {
-    try {
-      await this.#run('cluster elect-leaders --json');
-      return undefined;
-    } catch (error) {
-      const { stdout = '' } = /** @type {{ stdout?: string }} */ (error);
-      if (stdout.includes('preferred-leader-not-available')) return stdout;
-      throw error;
-    }
   }
 
   /**

@@ -26,8 +26,6 @@ beforeEach(async () => {
   await client.admin.createTopic('t', { partitions: partitionsCount });
   load = new SdkLoad(client, 't', partitionsCount);
   await load.progress();
-  // On a busy machine, a follower can stall for `replica.stall.time.max.ms` and leave the ISR for a few seconds.
-  await expect.poll(partitionsOfNode3, patience).toEqual({ led: 2, inSync: partitionsCount });
 });
 
 afterEach(async () => {
@@ -46,6 +44,7 @@ async function partitionsOfNode3(): Promise<{ readonly led: number; readonly inS
 }
 
 test('when one disk fails under load, the other nodes take over and no write fails', async () => {
+  expect(await partitionsOfNode3()).toEqual({ led: 2, inSync: partitionsCount });
   disk.fail();
   await expect.poll(partitionsOfNode3, patience).toEqual({ led: 0, inSync: 0 });
   await load.progress();

@@ -57,13 +57,11 @@ describe.for(['ext4', 'xfs'] as const)('on %s', { timeout: 300_000 }, (filesyste
 
     await client.admin.createTopic('later', { partitions: 2 });
     await Promise.all([0, 1].map((partition) => client.producer().send({ topic: 'later', partition, value: 'x' })));
-    expect(await cluster.summaryOf(3)).toEqual(['failed 3', 'online 5']);
-    await expect.poll(() => cluster.inSyncCount(3, 'later'), patience).toBe(2);
+    expect([await cluster.inSyncCount(3, 'later'), await cluster.summaryOf(3)]).toEqual([2, ['failed 3', 'online 5']]);
 
     await cluster.restart(3);
     // A drive that the node could not open is listed last.
-    expect(await states()).toEqual(['online', 'failed']);
-    await expect.poll(inSync, patience).toEqual(kept);
+    expect([await states(), await inSync()]).toEqual([['online', 'failed'], kept]);
     await cluster.restart(3, () => disks[0].replaceWithEmpty(), 'SIGTERM');
     await expect.poll(inSync, patience).toHaveLength(6);
     expect(await states()).toEqual(['online', 'online']);
@@ -129,8 +127,7 @@ describe.for(['ext4', 'xfs'] as const)('on %s', { timeout: 300_000 }, (filesyste
       await load.progress();
       await client.admin.createTopic('later', { partitions: 2 });
       await Promise.all([0, 1].map((partition) => client.producer().send({ topic: 'later', partition, value: 'x' })));
-      expect(await cluster.summaryOf(3)).toEqual([`${state} 3`, 'online 5']);
-      await expect.poll(() => cluster.inSyncCount(3, 'later'), patience).toBe(2);
+      expect([await cluster.inSyncCount(3, 'later'), await cluster.summaryOf(3)]).toEqual([2, [`${state} 3`, 'online 5']]);
       await expect.poll(isReady, patience).toBe(true);
       await end(disks[0]);
       await expect.poll(inSync, patience).toHaveLength(6);

@@ -145,9 +145,9 @@ test.for([
   const leadership = async () => {
     const { controllerId, quorum } = await observer.admin.describeCluster();
     const { partitions } = await observer.admin.describeTopic('t');
-    // A stall may shrink the ISR for a moment.
+    // A stall that is longer than replica.lag.time.max.ms may shrink the ISR for a moment.
     const leaders = partitions.map(({ leaderId, leaderEpoch }) => ({ leaderId, leaderEpoch }));
-    return { controllerId, quorumEpoch: quorum?.epoch, leaders };
+    return { controllerId, quorumEpoch: quorum?.epoch, partitions: stallMs < 5000 ? partitions : leaders };
   };
   const before = await leadership();
   expect(before.quorumEpoch).toBeDefined();

@@ -26,9 +26,9 @@ export const failureTimeoutSettings = {
   },
   'replica.stall.time.max.ms': {
     ...timeout,
-    default: 100,
+    default: 0,
     min: 0,
-    help: 'How long a follower may make no progress while another is ahead, before it leaves the in-sync replicas. A majority of the replicas and min.insync.replicas always stay. 0 turns this off.',
+    help: 'How long a follower may make no progress while another is ahead, before it leaves the in-sync replicas. A majority of the replicas and min.insync.replicas always stay. 0 turns this off. A low value shortens the pauses of producers, but partitions are more often offline after a power cut.',
   },
   'disk.stall.timeout.ms': {
     ...timeout,
