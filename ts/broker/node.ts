@@ -662,10 +662,7 @@ export class Node {
     if (this.#logDedup.isNew(topic, error)) this.#log.warn({ failure }, `${feature} are unavailable: could not create ${topic}`);
   }
 
-  /**
-   * Shuts down gracefully: hands over leaderships, completes requests in flight, tells clients when to reconnect, writes a
-   * checkpoint and releases the data directory.
-   */
+  /** Hands over leaderships, completes requests in flight, disconnects clients, checkpoints and releases the data. */
   async stop(reason: string): Promise<readonly string[]> {
     this.#tls.clients?.stop();
     this.#tls.peers?.stop();

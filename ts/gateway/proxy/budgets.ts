@@ -4,7 +4,7 @@
 import type { ClusterView } from '../../model/ports.js';
 import type { CallLimits } from '../partitions/call-queue.js';
 import type { GatewaySettings } from '../settings.js';
-import { readSizeMax, type ProxyLimits } from './protocol.js';
+import { type ProxyLimits, readSizeMax } from './protocol.js';
 
 export type ProxySettings = Pick<GatewaySettings, 'waitingSizeMax' | 'waitingCallsMax' | 'unsentSizeMax' | 'limits'>;
 

@@ -8,7 +8,7 @@ import { ShardCalls } from '../partitions/shard-calls.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import { Channel, type ChannelPorts, heartbeatMs, idleMsMax } from './channel.js';
 import { type Forwarding, LeaderLink } from './leader-link.js';
-import { type Header, headerSizeMax, isToGateway, type ToLeader, type ProxyLimits } from './protocol.js';
+import { type Header, headerSizeMax, isToGateway, type ProxyLimits, type ToLeader } from './protocol.js';
 import { RemoteShard } from './remote-shard.js';
 
 export interface LeaderConnectionPorts extends ChannelPorts {

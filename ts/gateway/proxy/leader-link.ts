@@ -6,7 +6,7 @@ import type { PeerShard } from '../../native/replication.js';
 import { leaderWaitMs } from '../partitions/leader-waits.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import { type FastPathSockets, resultOf } from '../sockets/fast-path-results.js';
-import type { AppendFields, Target, ProxyLimits } from './protocol.js';
+import type { AppendFields, ProxyLimits, Target } from './protocol.js';
 
 /** What a thread with a fast path needs to forward batches on its replication links. */
 export interface Forwarding extends Pick<FastPathSockets, 'failureOf' | 'dialLink'> {

@@ -32,12 +32,12 @@ import {
   isResultOf,
   type KeyReadHeader,
   type Method,
+  type ProxyLimits,
   type ReadHeader,
   readSizeMax,
   type Target,
   type ToGateway,
   type ToLeader,
-  type ProxyLimits,
 } from './protocol.js';
 import { joinFetched } from './share-calls.js';
 

@@ -11,7 +11,7 @@ import type { RoutedPartition } from '../partitions/routing.js';
 import type { Tails } from '../partitions/tails.js';
 import { Channel, type ChannelPorts, idleMsMax } from './channel.js';
 import { appendForwarded, forOtherNode, type LeaderPorts, whenLeading } from './leader-calls.js';
-import { type Call, type Header, headerSizeMax, isToLeader, type ToGateway, type ProxyLimits } from './protocol.js';
+import { type Call, type Header, headerSizeMax, isToLeader, type ProxyLimits, type ToGateway } from './protocol.js';
 import { readHeaderOf, ServedWatches } from './served-watches.js';
 import { splitFetched } from './share-calls.js';
 

@@ -173,7 +173,7 @@ export class QueueMember {
       last = response.value;
       void this.#follow(last);
       // If the heartbeat did not show the change that the poll reported, another poll would return at once, in a busy loop.
-      const isFalseAlarm = polled?.ok === true && polled.value.isChanged && last.memberEpoch === memberEpoch;
+      const isFalseAlarm: boolean = polled?.ok === true && polled.value.isChanged && last.memberEpoch === memberEpoch;
       isSettled = !isFalseAlarm;
     }
   }
