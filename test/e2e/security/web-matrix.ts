@@ -95,13 +95,13 @@ export function testWebMatrix(options: readonly string[]): void {
 
   test('an anonymous client, a user and a super user with a narrow token are denied what they have no permission for', async () => {
     const before = await state();
-    const unrelated = aclOf('group', 'unrelated', 'read', { principal: 'User:*' });
+    const unrelated = ['User:*', 'User:ANONYMOUS'].map((principal) => aclOf('group', 'unrelated', 'read', { principal }));
     const types = ['topic', 'group', 'transactional-id', 'cluster'] as const;
     // These apply to another user, and to Alice from another host.
     const others = [{ principal: 'User:bob' }, { host: '192.0.2.1' }].flatMap((other) =>
       types.map((type) => aclOf(type, type === 'cluster' ? 'kafka-cluster' : '*', 'all', other)),
     );
-    await setAcls(admin, [unrelated, ...others]);
+    await setAcls(admin, [...unrelated, ...others]);
     const scope = [{ resourceType: 'group', patternType: 'literal', resourceName: 'unrelated', operation: 'read' }];
     const senders = [alice, await senderWith(), await senderWith(await tokenFor(node.url, adminToken, { scope }))];
     for (const each of cases) {

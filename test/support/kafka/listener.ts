@@ -1,5 +1,5 @@
 import { parseAddress } from '@millrace/common/quantities';
-import { anonymous } from '@millrace/protocol/security/principal';
+import { kafkaAnonymous } from '@millrace/protocol/security/principal';
 import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
 import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
@@ -78,7 +78,7 @@ export class SecuredListener {
     options: Readonly<Record<string, string>> = {},
   ): Promise<SecuredListener> {
     const harness = await KafkaHarness.open(data, { shards: '1', kafka: '127.0.0.1:0', ...options });
-    const requester = { principal: anonymous('127.0.0.1'), protocol: 'kafka', request: 'test' } as const;
+    const requester = { principal: kafkaAnonymous('127.0.0.1'), protocol: 'kafka', request: 'test' } as const;
     for (const [name, password] of Object.entries(passwords)) {
       const created = await harness.operations.users.create(requester, name, password);
       if (!created.ok) throw new Error(created.error.error);

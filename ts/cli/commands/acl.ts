@@ -40,9 +40,10 @@ export const aclCreate = defineCommand({
     return withClient(options, terminal, async ({ admin }) => {
       const acls = await admin.createAcls(requested);
       terminal.out(options.json ? `${JSON.stringify(acls)}\n` : `${aclTable(acls)}created ${counted(acls.length, 'ACL')}\n`);
-      // The ACLs exist now, so a failure to list the users must not fail the command.
-      const userNames = (await admin.listUsers().catch(() => undefined))?.map(({ name }) => name);
-      for (const warning of aclWarnings(acls, userNames, prefixOption)) terminal.error(`millrace: warning: ${warning}\n`);
+      // The ACLs exist now, so a failure to list the users or the nodes must not fail the command.
+      const users = await admin.listUsers().catch(() => undefined);
+      const nodes = (await admin.describeCluster().catch(() => undefined))?.nodes;
+      for (const warning of aclWarnings(acls, { users, nodes }, prefixOption)) terminal.error(`millrace: warning: ${warning}\n`);
       return 'done';
     });
   },

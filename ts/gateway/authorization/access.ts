@@ -34,9 +34,10 @@ export class Access {
    */
   get memberPrincipal(): Principal | undefined {
     if (!this.isEnforced) return undefined;
-    const { name, host, scope } = this.requester.principal;
+    const { name, host, scope, isKafkaAnonymous } = this.requester.principal;
     const ofTopics = scope?.filter(({ resourceType }) => resourceType === 'topic');
-    return { name, host, scope: ofTopics?.map(({ keys: _keys, keyPrefixes: _prefixes, ...entry }) => entry) };
+    const withoutKeys = ofTopics?.map(({ keys: _keys, keyPrefixes: _prefixes, ...entry }) => entry);
+    return { name, host, scope: withoutKeys, ...(isKafkaAnonymous && { isKafkaAnonymous }) };
   }
 
   /** The principal's name if it is a super user. See `Authorizer.isSuperUser`. */

@@ -65,9 +65,9 @@ export class AclAuthorizer implements Authorizer {
     const known = this.#views.get(principal);
     if (known !== undefined) return known;
     // A user's clients on different hosts share one view, unless an ACL tells them apart.
-    const { name, scope } = principal;
+    const { name, scope, isKafkaAnonymous } = principal;
     const host = this.policy.index.namesHost('topic', principal.host) ? principal.host : '';
-    const shared = { name, host, scope };
+    const shared = { name, host, scope, isKafkaAnonymous };
     const view: TopicView = {
       // A digest, because a scope can take many kilobytes.
       key: hash('sha256', JSON.stringify(shared), 'base64'),

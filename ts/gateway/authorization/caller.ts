@@ -2,7 +2,7 @@
 //
 //   1. Credentials that the client sent: a password or a token.
 //   2. The client's TLS certificate.
-//   3. `User:ANONYMOUS`, if the ACLs allow it anything at all. Otherwise the client is told to log in.
+//   3. `User:ANONYMOUS`, if a rule that names it allows it anything. Otherwise the client is told to log in.
 //
 // The users and ACLs may be out of date, so callers first ask `node.clientRejection()` whether the node serves the request at
 // all.

@@ -10,6 +10,9 @@
 //   7. A user wants `create-tokens` on the cluster: allowed, so that any backend can give tokens to its visitors.
 //   8. Otherwise: denied.
 //
+// Rule 6, and rule 5 with an ACL for `User:*`, leave out the gateway's anonymous clients. The gateway has no listener that requires
+// a login, so those rules would open the records of all users to anyone who can reach it. An ACL that denies still covers them.
+//
 // An action with an alternative is allowed if either is. All functions here are pure.
 
 import { mirrorIdPrefix, mirrorPositionsTopic } from '@millrace/protocol/admin/mirror';
@@ -92,18 +95,23 @@ function byAcls(
 
 function onResource(policy: AccessPolicy, principal: Principal, operation: Operation, type: ResourceType, name: string): Verdict {
   const patterns = policy.index.patternsOf(type, name);
-  if (patterns.length === 0) return policy.allowsEveryoneWithoutAcl ? unprotected : notAllowed;
+  const needsOwnAcl = isGatewayAnonymous(principal);
+  if (patterns.length === 0) return policy.allowsEveryoneWithoutAcl && !needsOwnAcl ? unprotected : notAllowed;
   let allowing: Acl | undefined;
   for (const byPrincipal of patterns) {
     for (const entries of [byPrincipal.get(principal.name), byPrincipal.get(wildcardPrincipal)]) {
       for (const entry of entries ?? []) {
         if (!applies(entry, principal, operation)) continue;
         if (entry.acl.permission === 'deny') return { isAllowed: false, reason: 'denying-acl', acl: entry.acl };
-        allowing ??= entry.acl;
+        if (!needsOwnAcl || entry.acl.principal === anonymousName) allowing ??= entry.acl;
       }
     }
   }
   return allowing === undefined ? notAllowed : { isAllowed: true, reason: 'allowing-acl', acl: allowing };
+}
+
+function isGatewayAnonymous({ name, isKafkaAnonymous }: Principal): boolean {
+  return name === anonymousName && isKafkaAnonymous !== true;
 }
 
 function applies({ acl, host }: IndexedAcl, principal: Principal, operation: Operation): boolean {
@@ -139,7 +147,9 @@ export function explain(policy: AccessPolicy, principal: Principal, action: Acti
   const { operation, resourceType, resourceName } = action;
   const resource = resourceName === undefined ? `any ${resourceType}` : `${resourceType} ${resourceName}`;
   const outcome = `${principal.name} from ${principal.host} ${verdict.isAllowed ? 'has' : 'lacks'} ${operation} on ${resource}`;
-  return { ...verdict, message: `${outcome}, because ${reasonOf(verdict)}.` };
+  const isKafkaOnly = verdict.isAllowed && !evaluate(policy, { ...principal, isKafkaAnonymous: false }, action).isAllowed;
+  const limit = isKafkaOnly ? ` That holds only on Kafka listeners; the gateway needs an ACL for ${anonymousName}.` : '';
+  return { ...verdict, message: `${outcome}, because ${reasonOf(verdict)}.${limit}` };
 }
 
 function reasonOf({ reason, acl }: Verdict): string {

@@ -1,4 +1,4 @@
-import { anonymous, hasSameLimits, type Principal } from '@millrace/protocol/security/principal';
+import { hasSameLimits, kafkaAnonymous, type Principal } from '@millrace/protocol/security/principal';
 import type { ClientTransport, KafkaProtocol } from '../../model/config/listeners.js';
 import type { SystemClock } from '../../model/ports.js';
 import type { Authenticator, Login } from '../../model/security/login.js';
@@ -37,7 +37,7 @@ export function usesSasl(protocol: KafkaProtocol): boolean {
 
 /** The identity of every connection to a PLAINTEXT listener. */
 export function anonymousIdentity(host: string): Identity {
-  return { principal: anonymous(host), clientId: undefined, open: () => undefined, close: () => undefined };
+  return { principal: kafkaAnonymous(host), clientId: undefined, open: () => undefined, close: () => undefined };
 }
 
 /**
@@ -67,7 +67,7 @@ export class SecuredIdentity implements Identity {
     if (this.sasl !== undefined) {
       const reason = `the client did not log in within ${settings.timeoutMs} ms`;
       this.#cancel = clock.after(settings.timeoutMs, () => this.#end('login-timeout', reason));
-    } else if (certificate === undefined) this.#setPrincipal(anonymous(host));
+    } else if (certificate === undefined) this.#setPrincipal(kafkaAnonymous(host));
     else {
       const login = authenticator.certificate({ protocol: 'kafka', host }, certificate);
       if (login.ok) this.#onLogin(login.value);

@@ -1,5 +1,5 @@
 import type { Failure } from '@millrace/protocol/errors';
-import { anonymous, type Principal } from '@millrace/protocol/security/principal';
+import { kafkaAnonymous, type Principal } from '@millrace/protocol/security/principal';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { type DecodedRequest, inRequest, RequestQueue, type RequestSource } from '../requests/queue.js';
 import { type RequestScheduler, senderOf } from '../requests/scheduler.js';
@@ -69,7 +69,7 @@ export class KafkaConnection implements RequestSource {
   }
 
   get principal(): Principal {
-    return this.context.identity.principal ?? anonymous(this.context.clientHost);
+    return this.context.identity.principal ?? kafkaAnonymous(this.context.clientHost);
   }
 
   get meter(): ClientMeter | undefined {

@@ -6,7 +6,7 @@ import { defaultMessageLimits, Reader } from '@millrace/protocol/kafka/reader';
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { saslAuthenticate, saslHandshake } from '@millrace/protocol/kafka/schema/login';
 import { type Encoded, Writer } from '@millrace/protocol/kafka/writer';
-import { anonymous } from '@millrace/protocol/security/principal';
+import { kafkaAnonymous } from '@millrace/protocol/security/principal';
 import { Access } from '../authorization/access.js';
 import { tooManyConnections } from '../quotas/connection-quota.js';
 import { clientName } from '../requests/client-name.js';
@@ -92,7 +92,7 @@ export function dispatch(
     reply({ encoded: rejectApiVersions(correlationId), sent: noop });
     return undefined;
   }
-  const caller = principal ?? anonymous(context.clientHost);
+  const caller = principal ?? kafkaAnonymous(context.clientHost);
   throttle?.onRequest(key, reader.bytes.length);
   function* encode(value: Encodable<Fields>): Generator<void, Encoded | CodecError> {
     const writer = new Writer();

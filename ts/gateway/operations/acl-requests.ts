@@ -14,6 +14,8 @@ import {
 } from '@millrace/protocol/security/acl';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import { canonicalHost } from '@millrace/protocol/security/host';
+import { anonymousName, listenersWithoutLogin } from '@millrace/protocol/security/principal';
+import type { ClusterNode } from '../../model/cluster.js';
 import { aclProblem } from '../../model/security/acl-table.js';
 import type { Access } from '../authorization/access.js';
 import type { Acls } from './acls.js';
@@ -48,12 +50,19 @@ export async function deleteAcls(acls: Acls, access: Access, filter: AclFilter):
   return deleted.ok ? ok(deleted.value.flat()) : deleted;
 }
 
-export function explainAccess(acls: Acls, access: Access, question: AccessQuestion): Result<Explanation, Failure> {
+/** `User:ANONYMOUS` is judged as a Kafka client, which has more permissions, if some listener of `nodes` lets one in. */
+export function explainAccess(
+  acls: Acls,
+  access: Access,
+  question: AccessQuestion,
+  nodes: readonly ClusterNode[],
+): Result<Explanation, Failure> {
   const { principal, host = access.requester.principal.host } = question;
   if (typeof principal !== 'string' || !principal.includes(':'))
     return invalid('the principal is invalid; use the form User:NAME');
   if (canonicalHost(host) === undefined) return invalid('the host is invalid; use an IP address');
-  return acls.explain(access, { name: principal, host }, actionOf(question));
+  const isKafkaAnonymous = principal === anonymousName && listenersWithoutLogin(nodes).length > 0;
+  return acls.explain(access, { name: principal, host, isKafkaAnonymous }, actionOf(question));
 }
 
 /** Where every request that needs a permission accepts another one instead, so does the explanation. */

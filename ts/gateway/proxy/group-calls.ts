@@ -54,6 +54,7 @@ const heartbeat = typed<GroupOperations['consumerHeartbeat']['request']>({
       name: text,
       host: text,
       scope: optional(refine(unchecked, (value) => parseScope(value).ok)),
+      isKafkaAnonymous: optional(boolean),
       subject: unchecked,
       visitor: unchecked,
       tokenId: unchecked,

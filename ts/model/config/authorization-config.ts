@@ -16,7 +16,7 @@ export const authorizationSettings = {
   'allow.everyone.if.no.acl.found': {
     kind: 'flag',
     default: false,
-    help: 'Allow every principal, including User:ANONYMOUS, to do everything with a resource that no ACL applies to. This includes the cluster, and with it changing ACLs.',
+    help: 'Allow every user, and anonymous clients of Kafka listeners, to do everything with a resource that no ACL applies to. This includes the cluster, and with it changing ACLs. It never covers anonymous clients of the gateway.',
   },
   'security.turn.off': {
     kind: 'flag',

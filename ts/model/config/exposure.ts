@@ -27,5 +27,6 @@ function weaknessOf({ protocol }: ListenerAddress, config: BrokerConfig): string
   if (!usesTls(protocol)) return 'it does not use TLS';
   if (protocol === 'SASL_SSL' || clientAuthOf(config, protocol) === 'required') return undefined;
   if (parseSuperUsers(config['super.users']).includes('User:ANONYMOUS')) return 'its anonymous clients are super users';
-  return config['allow.everyone.if.no.acl.found'] ? 'allow.everyone.if.no.acl.found applies to its anonymous clients' : undefined;
+  const isOpen = protocol === 'SSL' && config['allow.everyone.if.no.acl.found'];
+  return isOpen ? 'allow.everyone.if.no.acl.found applies to its anonymous clients' : undefined;
 }

@@ -414,7 +414,10 @@ export interface BindingFastPath {
   recordFetchResponse(connection: number, sessionId: number, revision: number, reports: BorrowedArray): ReadonlyArray<number>
   /** Allows batches on this thread's link to a shard of another node. Returns the link, or null if there is none. */
   openForwarding(leader: PeerShard, window: AppendWindow, batchSizeMax: number): number | null
-  /** Forwards a batch, and lets the fast path forward the target's later ones. Returns false if the batch must wait for an event. */
+  /**
+   * Forwards a batch, and lets the fast path forward the target's later ones. Returns false if the batch must wait for an
+   * event.
+   */
   forward(link: number, requestId: number, target: AppendTarget, context: string, batch: Uint8Array): boolean
   /** Keeps the fast path from forwarding more batches to these targets. */
   removeRemoteRoutes(link: number, targets: ReadonlyArray<AppendTarget>): void
@@ -675,8 +678,8 @@ export interface BindingRingReader {
 /** The producer of a ring. The caller keeps the ring's memory alive. */
 export interface BindingRingWriter {
   /**
-   * Publishes a slot with the payload, after `prefix` as a little-endian u64. Returns whether the caller must wake the consumer, or
-   * the reason why the claim has failed.
+   * Publishes a slot with the payload, after `prefix` as a little-endian u64. Returns whether the caller must wake the
+   * consumer, or the reason why the claim has failed.
    */
   put(target: number, flags: number, requestId: number, payload: Uint8Array, prefix?: number | undefined | null): boolean | 'would-block' | 'too-large' | 'closed'
   stopWaiting(): void
@@ -1451,8 +1454,8 @@ export interface PartitionState {
   readonly topic: string
   readonly index: number
   /**
-   * The epoch under which this node leads the partition. Before `becomeLeader`, the largest epoch that may have written to it, or
-   * -1 if none.
+   * The epoch under which this node leads the partition. Before `becomeLeader`, the largest epoch that may have written to it,
+   * or -1 if none.
    */
   readonly leaderEpoch: number
   /** The leader epoch of the last batch, or -1 if there is none. */

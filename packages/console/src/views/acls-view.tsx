@@ -53,8 +53,8 @@ async function createUnlessUseless(acl: Acl): Promise<void> {
 
 async function warningsAbout(acl: Acl): Promise<readonly string[]> {
   const users = await poll('listUsers').catch(() => undefined);
-  const userNames = users?.map(({ name }) => name);
-  return aclWarnings([acl], userNames, prefixOption);
+  const cluster = await poll('describeCluster').catch(() => undefined);
+  return aclWarnings([acl], { users, nodes: cluster?.nodes }, prefixOption);
 }
 
 function sentenceOf({ permission, principal, operation, resourceType, patternType, resourceName, host }: Acl): string {
@@ -82,7 +82,7 @@ function AclFields() {
   return (
     <>
       <div class="pair">
-        <Field label="Principal" hint="User:* includes anonymous clients.">
+        <Field label="Principal" hint="User:* is every user, and anonymous Kafka clients.">
           <input type="text" name="principal" placeholder="User:alice" autocomplete="off" spellcheck={false} required />
         </Field>
         <Field label="Host" hint="An IP address, or * for all.">

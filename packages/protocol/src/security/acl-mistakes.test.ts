@@ -30,5 +30,18 @@ test.each<[Partial<Acl>, readonly RegExp[]]>([
 ])('an ACL with %o can match, and gets the warnings %s once', (fields, warnings) => {
   const given = { ...acl, ...fields };
   expect(whyAclNeverMatches(given, 'a prefix')).toBeUndefined();
-  expect(aclWarnings([given, given], ['shipping'], 'a prefix')).toEqual(warnings.map((each) => expect.stringMatching(each)));
+  expect(aclWarnings([given, given], { users: [{ name: 'shipping' }], nodes: [{ kafka: ['a:9092'] }] }, 'a prefix')).toEqual(
+    warnings.map((each) => expect.stringMatching(each)),
+  );
+});
+
+test.each<[readonly string[] | undefined, readonly RegExp[]]>([
+  [['SASL_SSL://a:1', 'SASL_PLAINTEXT://a:2'], []],
+  [['SASL_SSL://a:1', 'a:2'], [/includes clients without a login on the Kafka listener a:2;/]],
+  [['SSL://a:1'], [/SSL:..a:1, unless it requires a client certificate/]],
+  [undefined, [/without SASL, if there is one/]],
+])('with the Kafka listeners %j, an ACL that allows User:* gets the warnings %s', (kafka, warnings) => {
+  const forAll: Acl = { ...acl, principal: 'User:*', permission: 'allow' };
+  const given = aclWarnings([forAll], { users: [], nodes: kafka && [{ kafka }] }, 'a prefix');
+  expect(given).toEqual(warnings.map((each) => expect.stringMatching(each)));
 });

@@ -3,7 +3,7 @@
 
 import { suggestion } from '@millrace/common/nearest';
 import { type Acl, wildcard, wildcardPrincipal } from './acl.js';
-import { anonymousName } from './principal.js';
+import { anonymousName, listenersWithoutLogin } from './principal.js';
 
 const userPrefix = 'User:';
 
@@ -23,15 +23,19 @@ export function whyAclNeverMatches(acl: Acl, prefixOption: string): string | und
   return `no topic can match "${acl.resourceName}": ${starAdvice(acl, prefixOption)}`;
 }
 
-/** Returns warnings about ACLs that can match, but may be mistyped. `userNames` is `undefined` if the users are not known. */
-export function aclWarnings(
-  acls: readonly Acl[],
-  userNames: readonly string[] | undefined,
-  prefixOption: string,
-): readonly string[] {
+/** What the warnings need to know about the cluster. A part is `undefined` if it could not be read. */
+export interface AclSurroundings {
+  readonly users: readonly { readonly name: string }[] | undefined;
+  readonly nodes: readonly { readonly kafka: readonly string[] }[] | undefined;
+}
+
+/** Returns warnings about ACLs that can match, but may be mistyped or wider than intended. */
+export function aclWarnings(acls: readonly Acl[], { users, nodes }: AclSurroundings, prefixOption: string): readonly string[] {
+  const userNames = users?.map(({ name }) => name);
   const warnings = acls.flatMap((acl) => [
     ...(hasPlainStar(acl) ? [`"${acl.resourceName}" matches only names that contain a *: ${starAdvice(acl, prefixOption)}`] : []),
     ...(userNames === undefined ? [] : unknownUserWarnings(acl.principal, userNames)),
+    ...(acl.principal === wildcardPrincipal && acl.permission === 'allow' ? anonymousWarnings(nodes) : []),
   ]);
   return [...new Set(warnings)];
 }
@@ -45,6 +49,14 @@ function starAdvice({ resourceName }: Acl, prefixOption: string): string {
   const rule = '* is a wildcard only as a whole literal name';
   const prefix = resourceName.slice(0, resourceName.indexOf(wildcard));
   return prefix === '' ? rule : `${rule}; for names that start with "${prefix}", use "${prefix}" and ${prefixOption}`;
+}
+
+function anonymousWarnings(nodes: AclSurroundings['nodes']): readonly string[] {
+  const [listener] = nodes === undefined ? ['without SASL, if there is one'] : listenersWithoutLogin(nodes);
+  if (listener === undefined) return [];
+  const exception = listener.startsWith('SSL:') ? ', unless it requires a client certificate' : '';
+  const advice = `use SASL on every Kafka listener, or name the principals`;
+  return [`${wildcardPrincipal} includes clients without a login on the Kafka listener ${listener}${exception}; ${advice}`];
 }
 
 function unknownUserWarnings(principal: string, userNames: readonly string[]): readonly string[] {

@@ -36,7 +36,7 @@ export const clusterResourceName = 'kafka-cluster';
 /** As a literal resource name it matches every resource of the type, and as a host every address. */
 export const wildcard = '*';
 
-/** Matches every principal, including `User:ANONYMOUS`. */
+/** Matches every principal. On the gateway, an ACL that allows something to it leaves out `User:ANONYMOUS`. */
 export const wildcardPrincipal = 'User:*';
 
 export interface ResourcePattern {

@@ -39,6 +39,11 @@ export interface Principal {
   readonly tokenId?: string | undefined;
   /** Set exactly for a visitor. It has the limits that the token sets; the others are those of `defaultVisitorLimits`. */
   readonly visitor?: Partial<VisitorLimits> | undefined;
+  /**
+   * Set for a client without a login on a Kafka listener. As in Kafka, the rules for everyone then cover it. Any other anonymous
+   * client needs a rule that names it, so a copy of the principal that omits this field can only lose permissions.
+   */
+  readonly isKafkaAnonymous?: boolean | undefined;
 }
 
 /** Whether a connection may replace one principal with the other, given that their names are equal. */
@@ -53,9 +58,19 @@ export const nodePrincipalName = 'Node:services';
 
 export const anonymousName = 'User:ANONYMOUS';
 
-/** The principal of a client that has not authenticated. */
+/** The principal of a gateway's client that has not logged in. */
 export function anonymous(host: string): Principal {
   return { name: anonymousName, host };
+}
+
+/** The principal of a Kafka listener's client that has not logged in. */
+export function kafkaAnonymous(host: string): Principal {
+  return { name: anonymousName, host, isKafkaAnonymous: true };
+}
+
+/** The advertised Kafka listeners without SASL. They accept anonymous clients, unless they require a client certificate. */
+export function listenersWithoutLogin(nodes: readonly { readonly kafka: readonly string[] }[]): readonly string[] {
+  return nodes.flatMap(({ kafka }) => kafka.filter((listener) => !listener.startsWith('SASL_')));
 }
 
 /** Splits the value of `super.users`. The separator is a semicolon, because certificate subjects contain commas. */

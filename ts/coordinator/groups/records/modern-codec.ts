@@ -1,5 +1,17 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import { bytes, type Fields, int8, int32, int64, list, rows, string, struct, topicId } from '@millrace/protocol/kafka/field';
+import {
+  boolean,
+  bytes,
+  type Fields,
+  int8,
+  int32,
+  int64,
+  list,
+  rows,
+  string,
+  struct,
+  topicId,
+} from '@millrace/protocol/kafka/field';
 import type { Principal } from '@millrace/protocol/security/principal';
 import { parseScope } from '@millrace/protocol/security/token-limits';
 import type { ModernGroupType } from '../../../model/groups/group-members.js';
@@ -57,7 +69,10 @@ const consumerMemberValue = valueCodec('consumer group member', {
     .nullable()
     .default(null)
     .tagged(0),
-  principal: struct({ name: string, host: string, scope: scopeEntries.nullable() }).nullable().default(null).tagged(principalTag),
+  principal: struct({ name: string, host: string, scope: scopeEntries.nullable(), isKafkaAnonymous: boolean })
+    .nullable()
+    .default(null)
+    .tagged(principalTag),
   ...ownTimeout,
 });
 
@@ -97,7 +112,7 @@ function encodeValue({ type, part, value }: ModernRecord): Uint8Array | undefine
 
 function encodeMember(type: ModernGroupType, member: MemberMetadata): Uint8Array {
   const { instanceId = null, rackId = null, regex = null, assignor = null, classic = null, sessionTimeoutMs = 0 } = member;
-  const principal = member.principal === undefined ? null : { ...member.principal, scope: member.principal.scope ?? null };
+  const principal = member.principal === undefined ? null : toStoredPrincipal(member.principal);
   const fields = { ...member, instanceId, rackId, regex, principal, assignor, classic, sessionTimeoutMs };
   return type === 'share' ? shareMemberValue.encode(0, fields) : consumerMemberValue.encode(0, fields);
 }
@@ -158,9 +173,13 @@ function decodeMember(type: ModernGroupType, value: Uint8Array): MemberMetadata 
   };
 }
 
+function toStoredPrincipal({ name, host, scope, isKafkaAnonymous = false }: Principal) {
+  return { name, host, scope: scope ?? null, isKafkaAnonymous };
+}
+
 /** A scope that this release does not understand permits nothing. */
-function toPrincipal({ name, host, scope }: Omit<Principal, 'scope'> & { readonly scope: unknown }): Principal {
-  if (scope === null) return { name, host, scope: undefined };
+function toPrincipal({ name, host, scope, isKafkaAnonymous }: Omit<Principal, 'scope'> & { readonly scope: unknown }): Principal {
+  if (scope === null) return { name, host, scope: undefined, ...(isKafkaAnonymous && { isKafkaAnonymous }) };
   const entries = parseScope(scope);
   return { name, host, scope: entries.ok ? entries.value : [] };
 }

@@ -43,7 +43,8 @@ export const securityHandlers = {
     mapped(createAcls(operations.acls, access, acls as readonly NewAcl[]), (created) => ({ acls: created })),
   deleteAcls: (filter, { operations, access }) =>
     mapped(deleteAcls(operations.acls, access, filter as AclFilter), (acls) => ({ acls })),
-  explainAccess: (question, { operations, access }) => explainAccess(operations.acls, access, question),
+  explainAccess: (question, { operations, access }) =>
+    explainAccess(operations.acls, access, question, operations.routing.view.nodes),
 
   listQuotas: (_, { operations, access }) => mapped(operations.quotas.listWithDefaults(access), (quotas) => ({ quotas })),
   async setQuotas(change, { operations, access }) {
