@@ -29,7 +29,6 @@ import { metadataVersions } from '#ts/model/cluster';
 import { brokerSettings, describeSettings } from '#ts/model/config/broker-config';
 import { GroupConfigTable } from '#ts/model/config/group-config';
 import { exitCodes } from '#ts/model/exit-codes';
-import { metadataFeatures } from '#ts/model/metadata-features';
 import { handshakeSchemas, peerVersions } from '#ts/rpc/peer/hello';
 import { metricSets } from './generators.js';
 import { compilerOptions, entryPoints } from './release/library-package.js';
@@ -83,11 +82,7 @@ function metadata(add: Add): void {
   const recordVersions = goldenRecords('metadata-records.txt').map(([type]) => metadataVersionOf({ type } as MetadataRecord));
   for (const version of range(metadataVersions.min, metadataVersions.max)) {
     const countIn = (versions: readonly number[]) => versions.filter((each) => String(each) === version).length;
-    add(
-      `metadata version ${version}`,
-      `records=${countIn(recordVersions)}`,
-      `features=${countIn(Object.values(metadataFeatures))}`,
-    );
+    add(`metadata version ${version}`, `records=${countIn(recordVersions)}`);
   }
 }
 

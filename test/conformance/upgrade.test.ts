@@ -178,7 +178,7 @@ describe('an upgrade under load', { timeout: 600_000 }, () => {
   test('the last upgrade raises the metadata version, and Kafka consumers still read from followers', async () => {
     const [last = 0] = nodesOf('previous');
     await restart(last, 'current');
-    expect(await versions(last)).toMatchObject({ metadataVersion: metadataVersions.max, unavailableFeatures: [] });
+    expect(await versions(last)).toMatchObject({ metadataVersion: metadataVersions.max });
     await administer('upgraded');
     const fetched = async () =>
       totalOf(

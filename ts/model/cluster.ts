@@ -7,7 +7,7 @@ import type { NodeDrive } from './drives.js';
 /** The node ID that means "no node", for a partition without a leader or a cluster without a known controller. */
 export const noNode = 0;
 
-/** The versions of the metadata records that this release can read and write. See metadata-features.ts. */
+/** The versions of the metadata records that this release can read and write. */
 export const metadataVersions = { min: 1, max: 11 } as const;
 
 /** The replication factor of a new topic that has no other. With two replicas, either node's failure would stop writes. */

@@ -2,8 +2,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { type IssuedToken, parseTokenLimits } from '@millrace/protocol/security/token-limits';
 import type { ClusterCommands } from '../cluster/node/admin-commands.js';
-import { checkFeature } from '../model/metadata-features.js';
-import type { ClusterView, SystemClock } from '../model/ports.js';
+import type { SystemClock } from '../model/ports.js';
 import type { AuditLog, Requester } from '../model/security/audit.js';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { Login, TokenRequest } from '../model/security/login.js';
@@ -24,7 +23,6 @@ type IssuerSettings = Pick<LoginSettings, 'tokenLifetimeMsMax' | 'requestSizeMax
 export interface TokenIssuerPorts {
   readonly tokens: Tokens;
   readonly sessions: Sessions;
-  readonly cluster: { readonly view: Pick<ClusterView, 'metadataVersion'> };
   readonly commands: Pick<ClusterCommands, 'createTokenKey'>;
   readonly clock: SystemClock;
   readonly audit: AuditLog;
@@ -63,7 +61,7 @@ export class TokenIssuer {
     login: Login,
     { lifetimeMs = lifetimeMsDefault, subject, scope, limits: given, allowKafka }: TokenRequest,
   ): Promise<Result<IssuedToken, Failure>> {
-    const { tokens, sessions, commands, clock, cluster } = this.#ports;
+    const { tokens, sessions, commands, clock } = this.#ports;
     const { scope: ownScope, expiresAtMs = Number.POSITIVE_INFINITY } = login.principal;
     if (ownScope !== undefined)
       return failed({ error: 'cluster-authorization-failed', message: 'a token with a scope cannot issue tokens' });
@@ -78,8 +76,6 @@ export class TokenIssuer {
     if (!limits.ok) return invalidRequest(limits.error);
     const problem = keyLimitsProblem(limits.value.scope ?? []);
     if (problem !== undefined) return invalidRequest(problem);
-    const unsupported = hasSubjectOrKeys(limits.value) ? checkFeature(cluster.view, 'a token with a subject or keys') : undefined;
-    if (unsupported !== undefined) return failed(unsupported);
     // JWTs count whole seconds.
     const requestedEnd = Math.ceil((clock.rawWallMs() + Math.min(lifetimeMs, this.#settings.tokenLifetimeMsMax)) / 1000);
     const end = Math.min(requestedEnd, Math.floor(expiresAtMs / 1000));

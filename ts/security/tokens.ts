@@ -2,12 +2,9 @@
 // other:
 //
 //   header typ      algorithm    key                        claims
-//   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope), kafka, visitor, rev
-//   millrace2+jwt   HS256        the same                   the same, with keys in limits, and holder (the subject)
+//   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope),
+//                                                           holder (the subject), kafka, visitor, rev
 //   anything else   public key   the provider's key set     iss, aud, exp, and the claims with the name and the limits
-//
-// An older release would ignore a token's subject and keys. Such tokens therefore have the second type, which that release
-// rejects.
 //
 // A visitor's token also has `fid`, the user's first ID, so that it outlasts a change of the password.
 //
@@ -28,7 +25,6 @@ import {
   unknownFieldProblem,
 } from '@millrace/protocol/security/token-limits';
 import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
-import { hasFeature } from '../model/metadata-features.js';
 import type { ClusterView, SystemClock } from '../model/ports.js';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { Login, TokenRequest } from '../model/security/login.js';
@@ -40,8 +36,7 @@ import type { KeySet } from './key-set.js';
 import { type Attempt, invalid, queueIsFull, unavailable } from './rejection.js';
 import type { ProviderSettings } from './settings.js';
 
-const own = { typ: 'millrace+jwt', secondTyp: 'millrace2+jwt', alg: 'HS256' } as const;
-const isOwn = (typ: unknown) => typ === own.typ || typ === own.secondTyp;
+const own = { typ: 'millrace+jwt', alg: 'HS256' } as const;
 const providerAlgorithms = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA', 'Ed25519'];
 const tokenLengthMax = 64 * 1024;
 /** The latest time that a `Date` can hold. */
@@ -83,7 +78,7 @@ function withTokenId(login: Login, token: string): Login {
 }
 
 export interface TokensPorts {
-  readonly cluster: { readonly view: Pick<ClusterView, 'clusterId' | 'security' | 'metadataVersion'> };
+  readonly cluster: { readonly view: Pick<ClusterView, 'clusterId' | 'security'> };
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
   readonly provider: (ProviderSettings & { readonly keys: KeySet }) | undefined;
 }
@@ -101,7 +96,7 @@ export class Tokens {
   async verify(host: string, token: string): Promise<Attempt<Login>> {
     const header = headerOf(token);
     if (header === undefined) return malformed;
-    const login = await (isOwn(header.typ) ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header));
+    const login = await (header.typ === own.typ ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header));
     return login.ok ? ok(withTokenId(login.value, token)) : login;
   }
 
@@ -117,7 +112,7 @@ export class Tokens {
     const rev = latestRevocationMs(view.security.tables, [revocationKey(), revocationKey(principal.name, subject ?? '')]);
     const stored = user && findUser(view.security.tables, user.name);
     const isVisitor = visitorOf({ subject, scope, limits }, allowKafka === true) !== undefined;
-    const outlastsPassword = isVisitor && stored?.id === user?.id && hasFeature(view, "revoking an issuer's tokens");
+    const outlastsPassword = isVisitor && stored?.id === user?.id;
     const { SignJWT } = await import('jose');
     const sub = principal.name.slice('User:'.length);
     const iat = Math.floor(this.#ports.clock.rawWallMs() / 1000);
@@ -135,7 +130,7 @@ export class Tokens {
       rev,
       kafka: allowKafka || undefined,
     })
-      .setProtectedHeader({ typ: hasSubjectOrKeys({ subject, scope }) ? own.secondTyp : own.typ, alg: own.alg })
+      .setProtectedHeader(own)
       .sign(key);
   }
 
@@ -283,7 +278,7 @@ function headerOf(token: string): JWSHeaderParameters | undefined {
   if (header === undefined) return undefined;
   // Only these fields are kept, because a login may wait for the provider's keys.
   const { typ, alg, kid } = header;
-  return { ...(isOwn(typ) && { typ }), ...(typeof alg === 'string' && { alg }), ...(typeof kid === 'string' && { kid }) };
+  return { ...(typ === own.typ && { typ }), ...(typeof alg === 'string' && { alg }), ...(typeof kid === 'string' && { kid }) };
 }
 
 const wrongClaim = (claim: string | undefined) => invalid(`the token's ${claim} claim is missing or not accepted`);

@@ -38,7 +38,7 @@ afterAll(() => node.kill('SIGKILL'));
 
 test('describes the cluster and the node, and changes the log level', async () => {
   expect(await admin.describeCluster()).toMatchObject({ controllerId: 1, nodes: [{ nodeId: 1, state: 'active' }] });
-  expect(await admin.describeVersions()).toMatchObject({ unavailableFeatures: [] });
+  expect(await admin.describeVersions()).toMatchObject({ metadataVersion: expect.any(Number) });
   expect(await admin.describeUsage()).toMatchObject({ nodes: [{ nodeId: 1 }] });
   await admin.setLogLevel({ level: 'warn' });
   expect(await admin.describeNode()).toMatchObject({ nodeId: 1, logLevel: 'warn' });

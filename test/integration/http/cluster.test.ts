@@ -5,6 +5,7 @@ import { offset } from '@millrace/protocol/offset';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { clusterMetrics } from '../../../ts/broker/health/cluster-metrics.js';
 import type { ClusterNode } from '../../../ts/model/cluster.js';
+import { metadataVersions } from '../../../ts/model/cluster.js';
 import type { ClusterView, PartitionRoute } from '../../../ts/model/ports.js';
 import { TestGateway } from '../../support/gateway/test-gateway.js';
 
@@ -165,11 +166,12 @@ test("a partition's replication state is in the metrics of its leader only, and 
   expect(metricsOf(3)).toMatchObject({ millrace_replicas: '3', millrace_in_sync_replicas: '0' });
 });
 
-test('the versions show which node holds the metadata version back, and the features that wait for it', async () => {
+test('the versions show which node holds the metadata version back', async () => {
   const nodes = view.nodes.map((node) => (node.nodeId === 3 ? { ...node, metadataVersions: { min: 1, max: 2 } } : node));
   view = { ...view, nodes, metadataVersion: 2 };
-  const { unavailableFeatures, ...versions } = (await get('/cluster/versions')) as { unavailableFeatures: readonly string[] };
-  expect(versions).toMatchObject({ metadataVersion: 2, nodes: [3, 3, 2].map((metadataVersionMax) => ({ metadataVersionMax })) });
-  expect(unavailableFeatures).toContain('reassigning partitions');
-  expect(unavailableFeatures).not.toContain('security');
+  expect(await get('/cluster/versions')).toMatchObject({
+    metadataVersion: 2,
+    releaseMetadataVersion: metadataVersions.max,
+    nodes: [3, 3, 2].map((metadataVersionMax) => ({ metadataVersionMax })),
+  });
 });

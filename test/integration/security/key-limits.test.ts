@@ -4,7 +4,6 @@ import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { actions } from '@millrace/protocol/security/actions';
 import { parseTokenLimits } from '@millrace/protocol/security/token-limits';
-import { decodeProtectedHeader } from 'jose';
 import { expect, test, vi } from 'vitest';
 import { auditRecord } from '../../../ts/gateway/audit/audit-record.js';
 import { Access } from '../../../ts/gateway/authorization/access.js';
@@ -117,17 +116,6 @@ test('a token that is too large to log in with is not issued', async () => {
   expect(await issue(fixture, withKeys(50, 100))).toMatchObject({
     error: { message: expect.stringContaining('at most 6144') },
   });
-});
-
-test('tokens with a subject or keys have a type that older nodes reject, and wait for the upgrade to finish', async () => {
-  const fixture = await LoginFixture.withAlice();
-  const typeOf = async (fields: Record<string, unknown>) =>
-    decodeProtectedHeader(valueIn(await issue(fixture, fields)).token).typ;
-  const newer = [{ subject: 'ann', readTopics: [] }, { readTopics: [{ topic: 'orders', keys: [] }] }];
-  for (const fields of newer) expect(await typeOf(fields)).toBe('millrace2+jwt');
-  fixture.view.metadataVersion = 5;
-  for (const fields of newer) expect(errorIn(await issue(fixture, fields))).toBe('unsupported-version');
-  expect(await typeOf({ readTopics: ['orders'] })).toBe('millrace+jwt');
 });
 
 test('a revocation ends the earlier tokens of its subject and none of the later ones, whatever the clocks say', async () => {

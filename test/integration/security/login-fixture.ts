@@ -31,8 +31,8 @@ const fresh = () => ({ userId: random(), tokenKey: random(), decoyKey: random() 
 /** One thread's login operations over the real commands and reducer, with a manual clock. Failures are not delayed. */
 export class LoginFixture {
   readonly clock = new ManualClock();
-  readonly view = { clusterId: 'cluster', security: new SecurityReplica(), metadataVersion: 11 };
-  image: Image = { ...emptyImage, metadataVersion: 11 };
+  readonly view = { clusterId: 'cluster', security: new SecurityReplica() };
+  image: Image = emptyImage;
   readonly audited: AuditEvent[] = [];
   readonly logged: object[] = [];
   readonly counted: string[] = [];

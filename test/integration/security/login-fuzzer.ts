@@ -93,7 +93,7 @@ async function converse(fixture: LoginFixture, steps: readonly Step[], proofs: r
   );
   const context = {
     identity,
-    operations: { authorizer: { isEnforced: false }, routing: { view: { ...view, metadataVersion: 2 } } },
+    operations: { authorizer: { isEnforced: false }, routing: { view } },
   } as unknown as ConnectionContext;
   let outcome: string | undefined;
   identity.open();

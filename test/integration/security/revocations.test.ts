@@ -3,7 +3,7 @@ import type { TokenRequest } from '../../../ts/model/security/login.js';
 import { type RevocationPath, revocationKey, revocationsMax } from '../../../ts/model/security/revocations.js';
 import { SecurityReplica, securityChanges } from '../../../ts/model/security/tables.js';
 import { Sessions } from '../../../ts/security/sessions.js';
-import { admin, client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
+import { admin, client, LoginFixture, origin, valueIn } from './login-fixture.js';
 
 /** Issues a token and opens a session with it. `state` tells whether the session is open, and whether the token can log in. */
 async function visit({ authenticator }: LoginFixture, request: string | TokenRequest, user = 'alice') {
@@ -88,21 +88,6 @@ test('revoking one subject again displaces nothing, and revocations are deleted 
   fixture.clock.advance(100_000_000);
   for (const subject of ['ann', 'bob']) valueIn(await revoke(fixture, subject));
   expect(fixture.image.security.revocations.size).toBeLessThan(revocationsMax - 150);
-});
-
-test('cutoffs and the revocation of an issuer wait until every node can enforce them', async () => {
-  const fixture = await LoginFixture.withAlice();
-  const setVersion = (metadataVersion: number) => {
-    fixture.image = { ...fixture.image, metadataVersion };
-    fixture.view.metadataVersion = metadataVersion;
-  };
-  setVersion(10);
-  const [ann, honest] = [await visit(fixture, 'ann'), await visit(fixture, 'honest')];
-  fill(fixture);
-  for (const subject of ['ann', null]) expect(errorIn(await revoke(fixture, subject))).toBe('unsupported-version');
-  setVersion(11);
-  valueIn(await revoke(fixture, 'ann'));
-  expect(await statesOf(ann, honest)).toEqual(['ended, rejected', 'open, rejected']);
 });
 
 test("a new password ends no visitor's token, whereas revoking or recreating the issuer ends all", async () => {

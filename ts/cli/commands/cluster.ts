@@ -127,17 +127,14 @@ export const clusterVersions = defineCommand({
     }),
 });
 
-function versionsPage({ metadataVersion, nodes, unavailableFeatures }: ClusterVersions): string {
+function versionsPage({ metadataVersion, releaseMetadataVersion, nodes }: ClusterVersions): string {
   const rows = nodes.map(({ nodeId, version, metadataVersionMax }) => [nodeId, version, metadataVersionMax]);
   const page = `${columns(['node', 'release', 'highest metadata version'], rows)}\nthe cluster uses metadata version ${metadataVersion}\n`;
-  if (unavailableFeatures.length === 0) return page;
+  if (metadataVersion >= releaseMetadataVersion) return page;
   const behind = nodes
     .filter(({ metadataVersionMax }) => metadataVersionMax <= metadataVersion)
     .map(({ nodeId }) => `node ${nodeId}`);
-  return (
-    `${page}to raise it, start the new release without --metadata-version-max on ${behind.join(', ')}\n` +
-    `not available until then: ${unavailableFeatures.join(', ')}\n`
-  );
+  return `${page}to raise it, start the new release without --metadata-version-max on ${behind.join(', ')}\n`;
 }
 
 const uncleanWarning =

@@ -1,5 +1,4 @@
 import type { BalanceCounts, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
-import { hasFeature } from '../../model/metadata-features.js';
 import { restoredLeadersMax, restoreLeaders } from '../commands/elect-leaders.js';
 import { replicasOn } from '../commands/place.js';
 import { startRebalance } from '../commands/rebalance.js';
@@ -119,7 +118,7 @@ function hasPreferredLeaders({ topics }: Image): boolean {
 
 /** A rebalance starts by itself only while nothing else is going on, such as a rolling restart or an operator's reassignment. */
 function isSettled(image: Image): boolean {
-  if (image.rebalance !== undefined || !hasFeature(image, 'reassigning partitions')) return false;
+  if (image.rebalance !== undefined) return false;
   const isAtRest = ({ nodeId, state, departure }: NodeImage) =>
     departure === undefined ? state === 'active' : replicasOn(image, nodeId) === 0;
   return [...image.nodes.values()].every(isAtRest) && reassignmentsOf(image).length === 0;

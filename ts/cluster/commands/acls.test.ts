@@ -41,13 +41,12 @@ test('ACLs are stored once, kept in snapshots, and deleted by filter without cha
   expect(securityChanges(before.security, cluster.image.security)).toEqual([{ table: 'acls', key: aclKey(a), value: undefined }]);
 });
 
-test('an invalid ACL, an invalid filter or an old metadata version changes nothing', () => {
+test('an invalid ACL or an invalid filter changes nothing', () => {
   const image = imageWith([a]);
   expect(createAcls(image, { acls: [b, aclOn('')] })).toMatchObject({ error: { error: 'invalid-request' } });
   expect(deleteAcls(image, { filters: [{}, { operation: 'x' as 'all' }] })).toMatchObject({
     error: { error: 'invalid-request' },
   });
-  expect(createAcls({ ...image, metadataVersion: 1 }, { acls: [b] })).toMatchObject({ error: { error: 'unsupported-version' } });
 });
 
 test('the number of ACLs, their total size and the size of a deletion are limited', () => {

@@ -1,7 +1,6 @@
 import { groupBy } from '@millrace/common/collections';
 import { failed, ok } from '@millrace/common/result';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
-import { checkFeature } from '../../model/metadata-features.js';
 import {
   aclFilterProblem,
   aclKey,
@@ -31,8 +30,6 @@ export const aclCommands = {
 
 /** Creates all of the ACLs or none. Creating one that exists is not an error. */
 export function createAcls(image: Image, { acls }: { readonly acls: readonly Acl[] }): Decision<undefined> {
-  const failure = checkFeature(image, 'security');
-  if (failure !== undefined) return failed(failure);
   const problem = acls.map(aclProblem).find((each) => each !== undefined) ?? changeSizeProblem(acls);
   if (problem !== undefined) return invalid(problem);
   const table = image.security.acls;

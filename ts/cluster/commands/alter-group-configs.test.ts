@@ -40,14 +40,6 @@ test.each([
   });
 });
 
-test('no config is written until every node can read it', () => {
-  const cluster = new TestCluster(2, () => ({ metadataVersions: { min: 1, max: 1 } }));
-  cluster.start(1);
-  expect(alter(cluster.image, { set: earliest })).toMatchObject({ error: { error: 'unsupported-version' } });
-  cluster.start(2);
-  expect(alter(cluster.image, { set: earliest }).ok).toBe(true);
-});
-
 test('at the limit of configured groups, only those groups can be changed', () => {
   const groupConfigs = new Map(Array.from({ length: 10_000 }, (_, index) => [`g${index}`, earliest]));
   const image = { ...new TestCluster(1).image, groupConfigs };

@@ -7,7 +7,6 @@ import {
   groupConfigsConflict,
 } from '../../model/config/group-config.js';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
-import { checkFeature } from '../../model/metadata-features.js';
 import { text, typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import { configChange, once } from './command.js';
@@ -25,12 +24,10 @@ export const groupConfigCommands = {
 };
 
 export function alterGroupConfigs(
-  { groupConfigs, metadataVersion }: Image,
+  { groupConfigs }: Image,
   { groupId, ...change }: ConfigChange & { readonly groupId: string },
   settings: GroupConfigSettings,
 ): Decision<undefined> {
-  const unsupported = checkFeature({ metadataVersion }, 'setting group configs');
-  if (unsupported !== undefined) return failed(unsupported);
   if (groupId === '' || groupId.length > groupIdLengthMax) {
     const message = `a group with configs needs an ID of 1 to ${groupIdLengthMax} characters, not ${groupId.length}`;
     return failed({ error: 'invalid-request', message });
@@ -39,9 +36,6 @@ export function alterGroupConfigs(
   const changed = changedConfigs(before ?? {}, change, settings);
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
-  const hasDeadLetters = Object.keys(configs).some((name) => name.startsWith('errors.deadletterqueue.'));
-  const tooNew = hasDeadLetters ? checkFeature({ metadataVersion }, 'a dead-letter topic') : undefined;
-  if (tooNew !== undefined) return failed(tooNew);
   if (areSameValues(configs, before ?? {})) return ok({ records: [], response: undefined });
   if (before === undefined && groupConfigs.size >= configuredGroupsMax) {
     const message = `${configuredGroupsMax} groups already have configs, which is the limit; delete those of unused groups`;

@@ -67,17 +67,6 @@ test.each<[number, Partial<NodeConfigChange>, string]>([
   expect(alter(new TestCluster(1), nodeId, change)).toMatch(new RegExp(`^invalid-config: .*${message}`));
 });
 
-test("while a node runs the previous release, only one node's throttles and topic defaults can change", () => {
-  const cluster = new TestCluster(2, () => ({ metadataVersions: { min: 1, max: 7 } }));
-  const throttle = { 'leader.replication.throttled.rate': '5' };
-  expect([alter(cluster, 1, { set: throttle }), alter(cluster, allNodes, { set: { 'log.retention.ms': '5' } })]).toEqual([
-    undefined,
-    undefined,
-  ]);
-  expect(alter(cluster, 1, { set: { 'log-level': 'debug' } })).toContain('needs metadata version 8');
-  expect(alter(cluster, allNodes, { set: throttle })).toContain('needs metadata version 8');
-});
-
 const securedCluster = () =>
   new TestCluster(2, () => ({ security: { superUsers: ['User:admin'], allowsEveryoneWithoutAcl: false } }));
 const superUsers = (names: string, superUser?: string) => ({ set: { 'super.users': names }, superUser });

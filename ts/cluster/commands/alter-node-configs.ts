@@ -6,15 +6,12 @@ import { parseSuperUsers } from '@millrace/protocol/security/principal';
 import {
   allNodes,
   checkNodeConfig,
-  dynamicConfigs,
   type NodeConfigs,
   nodeConfigNameOf,
-  nodeConfigNames,
   notDynamicMessage,
 } from '../../model/config/node-configs.js';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { topicDefaultRow } from '../../model/config/topic-defaults.js';
-import { checkFeature } from '../../model/metadata-features.js';
 import { policyOf } from '../../model/security/node-policies.js';
 import { boolean, optional, text, typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
@@ -69,11 +66,8 @@ export function alterNodeConfigs(
   const configs = changed.value;
   if (nodeId !== allNodes && !image.nodes.has(nodeId)) return invalid(`Node ${nodeId} is not registered.`);
   if (areSameValues(configs, before)) return ok({ records: [], response: undefined });
-  const hasOnlyThrottles = nodeConfigNames.every((name) => !(name in configs) || dynamicConfigs[name].row !== undefined);
-  const feature = nodeId !== allNodes && hasOnlyThrottles ? 'reassigning partitions' : 'changing settings at run time';
   const failure =
-    checkFeature(image, feature) ??
-    (configs['super.users'] === before['super.users'] ? undefined : checkSuperUserChange(image, nodeId, configs, change));
+    configs['super.users'] === before['super.users'] ? undefined : checkSuperUserChange(image, nodeId, configs, change);
   return failure === undefined
     ? ok({ records: [{ type: 'node-configs-set', nodeId, configs }], response: undefined })
     : failed(failure);

@@ -22,7 +22,7 @@ import { areSameValues, type ClusterDefaults, clientTopicOfName, type Decision, 
 import { PartitionChanges } from './partition-changes.js';
 import { placePartitions } from './place.js';
 import { checkTiering } from './tiering-rules.js';
-import { checkConfigsSize, checkTopicFeatures } from './topic-features.js';
+import { checkConfigsSize, checkEpochsLeft } from './topic-limits.js';
 
 export interface AlterTopic extends ConfigChange {
   readonly name: string;
@@ -84,7 +84,7 @@ export function changeConfigs(
   const configs = changed.value;
   if (areSameValues(configs, current)) return ok({ records: [], response: { topicId } });
   const unsupported =
-    checkTopicFeatures(image, { ...topic, configs }) ??
+    checkEpochsLeft({ ...topic, configs }) ??
     checkTiering(image, current, configs, node) ??
     checkConfigsSize(image, current, configs);
   if (unsupported !== undefined) return failed(unsupported);

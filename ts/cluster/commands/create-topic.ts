@@ -7,14 +7,13 @@ import { topicNameError } from '@millrace/protocol/topic-name';
 import { automaticReplicationFactor } from '../../model/cluster.js';
 import type { Assignments } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
-import { checkFeature } from '../../model/metadata-features.js';
 import { array, number, object, optional, record, text, topicId, typed } from '../../rpc/schema.js';
 import { collisionKey, type Image } from '../metadata/image.js';
 import { repeatable } from './command.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { placePartitions } from './place.js';
 import { checkTiering } from './tiering-rules.js';
-import { checkConfigsSize, checkTopicFeatures } from './topic-features.js';
+import { checkConfigsSize, checkEpochsLeft } from './topic-limits.js';
 
 export interface CreateTopic {
   readonly name: string;
@@ -116,9 +115,7 @@ function decideCreateTopic(
   const conflict = topicConfigsConflict(configs.value, image.topicDefaults);
   if (conflict !== undefined) return failed({ error: 'invalid-config', message: conflict });
   const unsupported =
-    checkTopicFeatures(image, topic) ??
-    checkTiering(image, {}, configs.value, defaults) ??
-    checkConfigsSize(image, {}, configs.value);
+    checkEpochsLeft(topic) ?? checkTiering(image, {}, configs.value, defaults) ?? checkConfigsSize(image, {}, configs.value);
   if (unsupported !== undefined) return failed(unsupported);
   if (image.topics.has(topicId) || image.deleted.has(topicId))
     return failed({ error: 'internal', message: `topic ID ${topicId} is already in use` });
@@ -150,6 +147,5 @@ function createServiceTopic(
   defaults: ClusterDefaults,
 ): Decision<{ readonly topicId: TopicId }> {
   if (!isServiceTopic(request.name)) return failed({ error: 'invalid-topic', message: `${request.name} is not a service topic` });
-  const unsupported = checkFeature(image, 'importing batches');
-  return unsupported ? failed(unsupported) : createInternalTopic(image, { ...request, partitions: 1, configs }, defaults);
+  return createInternalTopic(image, { ...request, partitions: 1, configs }, defaults);
 }

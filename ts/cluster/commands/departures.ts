@@ -8,7 +8,6 @@ import type { Departure } from '@millrace/protocol/admin/cluster-status';
 import { removingReplicas, targetReplicas } from '@millrace/protocol/admin/reassignment';
 import type { Failure } from '@millrace/protocol/errors';
 import { type DepartureRequest, noNode } from '../../model/cluster.js';
-import { checkFeature } from '../../model/metadata-features.js';
 import { count, number, oneOf, optional, typed } from '../../rpc/schema.js';
 import { manualBalancing } from '../balance/settings.js';
 import { type Image, type NodeImage, type PartitionImage, stayingNodes, type TopicImage } from '../metadata/image.js';
@@ -35,8 +34,6 @@ export const departureCommands = {
 /** Starts or undoes a node's departure. Repeating a request changes nothing, except for its throttle. */
 export function setDeparture(image: Image, request: DepartureRequest, limits: Limits): Decision<undefined> {
   const { nodeId } = request;
-  const unsupported = checkFeature(image, 'draining or removing a node');
-  if (unsupported !== undefined) return failed(unsupported);
   const node = image.nodes.get(nodeId);
   if (node === undefined) {
     const isRemoved = image.removedNodes.has(nodeId);

@@ -116,10 +116,7 @@ test('a replica loses its target when its drive is removed during a drain', () =
   ]);
 });
 
-test('a node cannot register several drives while another runs an older release, nor forget that it has several', () => {
-  const older = new TestCluster(2, () => ({ metadataVersions: { min: 1, max: 7 } }));
-  const upgraded = { ...nextStart(older.image, 1), ...withDrives(drive(1), drive(2)) };
-  expect(registerNode(older.image, upgraded)).toMatchObject({ error: { error: 'unsupported-version' } });
+test('a node cannot forget that it has several drives', () => {
   const { image } = setUp(1).cluster;
   expect(registerNode(image, nextStart(image, 1))).toMatchObject({
     error: { message: expect.stringContaining('drives.json is gone') },

@@ -90,13 +90,6 @@ describe('fencing', () => {
     expect(cluster.state).toMatchObject({ isr: [2, 3], elr: [] });
   });
 
-  test('in a cluster with a node of the previous release, a large enough ISR clears the ELR at once', () => {
-    const cluster = new TestCluster(3, () => ({ metadataVersions: { min: 1, max: 4 } }));
-    cluster.create('t');
-    cluster.fence(3);
-    expect(cluster.partitions('t')).toMatchObject([{ elr: [] }]);
-  });
-
   test('requests from an earlier run of a node change nothing', () => {
     const cluster = new OnePartition();
     const old = cluster.run(1);

@@ -4,7 +4,6 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { ReplicaShard } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
 import { driveOfReplica, shardsOfDrive } from '../../model/drives.js';
-import { checkFeature } from '../../model/metadata-features.js';
 import type { ShardMove } from '../../model/shard-moves.js';
 import { array, count, object, text, typed } from '../../rpc/schema.js';
 import { homeShard, replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
@@ -21,8 +20,6 @@ export const shardMoveCommands = { moveToShards: once(object({ moves: array(shar
 
 /** Records all of the moves or none. Internal topics stay where they are, because their coordinators share their shards. */
 export function moveToShards(image: Image, { moves }: { readonly moves: readonly ShardMove[] }): Decision<undefined> {
-  const unsupported = checkFeature(image, 'reassigning partitions');
-  if (unsupported !== undefined) return failed(unsupported);
   const changes = new PartitionChanges(image);
   const moved = new Map<string, ReplicaShardsSet>();
   for (const move of moves) {

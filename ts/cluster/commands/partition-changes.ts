@@ -1,6 +1,5 @@
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { allowsUncleanElection, minInSyncReplicasOf } from '@millrace/protocol/topic-config';
-import { hasFeature } from '../../model/metadata-features.js';
 import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';
 import { shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
@@ -95,9 +94,8 @@ export class PartitionChanges {
   }
 
   /**
-   * Applies a topic's new configs to its partitions. A lower min.insync.replicas lets a leader of an older release commit, so
-   * it must clear the ELR in the same entry. Enabling unclean elections brings offline partitions back. A change of read.only
-   * takes effect with a new leader epoch.
+   * Applies a topic's new configs to its partitions. Enabling unclean elections brings offline partitions back. A change
+   * of read.only takes effect with a new leader epoch.
    */
   reconsider(topic: TopicImage): void {
     for (const [partition, { isr, replicas, leaderEpoch }] of topic.partitions.entries()) {
@@ -129,7 +127,6 @@ export class PartitionChanges {
     const draft = new PartitionDraft(before, {
       minInSyncReplicas: minInSyncReplicasOf(configs, topicDefaults),
       allowsUncleanElection: allowsUncleanElection(configs, topicDefaults),
-      leadersWaitForCandidates: hasFeature(this.#image, 'keeping idle replicas eligible'),
       isReadOnly: isReadOnlyTopic(topic),
       stateOf: (nodeId) => nodes.get(nodeId)?.state,
       isLeaving: (nodeId) => nodes.get(nodeId)?.departure !== undefined,

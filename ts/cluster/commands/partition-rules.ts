@@ -36,8 +36,6 @@ export interface PartitionContext {
   readonly minInSyncReplicas: number;
   readonly allowsUncleanElection: boolean;
   readonly isReadOnly: boolean;
-  /** False while a node of an older release may lead, which commits as soon as its ISR is large enough. */
-  readonly leadersWaitForCandidates: boolean;
   stateOf(nodeId: number): NodeState | undefined;
   /** Whether the node is being drained or removed. It then leads only while no other in-sync replica can. */
   isLeaving(nodeId: number): boolean;
@@ -235,9 +233,7 @@ export class PartitionDraft {
     }
     const target = next.reassignment?.target;
     if (target !== undefined && next.leader !== noNode && this.#obstacleTo(target) === undefined) this.#endReassignment(target);
-    const { minInSyncReplicas, leadersWaitForCandidates } = this.#context;
-    const mayCommit =
-      next.isr.length >= requiredIsrCount(next, minInSyncReplicas) && (this.#hasLeaderProposed || !leadersWaitForCandidates);
+    const mayCommit = this.#hasLeaderProposed && next.isr.length >= requiredIsrCount(next, this.#context.minInSyncReplicas);
     if (mayCommit && next.elr.length + next.lastKnownElr.length > 0) {
       next.elr = [];
       next.lastKnownElr = [];

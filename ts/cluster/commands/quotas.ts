@@ -1,6 +1,5 @@
 import { failed, ok } from '@millrace/common/result';
 import { type QuotaChange, quotaChangeProblem, quotaKey, quotaLimits } from '@millrace/protocol/security/quotas';
-import { checkFeature } from '../../model/metadata-features.js';
 import { anyObject, array, object } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import { once } from './command.js';
@@ -18,8 +17,6 @@ export const quotaCommands = { alterQuotas: once(object({ changes: array<QuotaCh
 
 /** Applies all of the changes, in order, or none. An entity is deleted with its last quota. */
 function alterQuotas(image: Image, { changes }: { readonly changes: readonly QuotaChange[] }): Decision<undefined> {
-  const failure = checkFeature(image, 'security');
-  if (failure !== undefined) return failed(failure);
   const problem =
     changes.length > changesMax
       ? `a request may change the quotas of at most ${changesMax} entities`

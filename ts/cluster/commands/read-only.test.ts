@@ -27,13 +27,3 @@ test('a topic that has no read-only epochs left stays writable', () => {
   for (let change = 0; change < 2 * 255; change++) cluster.commit(alter(cluster, 'read.only', change % 2 === 0));
   expect(alter(cluster, 'read.only', true)).toMatchObject({ error: { error: 'invalid-config' } });
 });
-
-test.each(['read.only', 'confluent.value.schema.validation'])(
-  '%s cannot be set while an older node would ignore it',
-  (config) => {
-    const cluster = new TestCluster(2, () => ({ metadataVersions: { min: 1, max: 3 } }));
-    expect(() => cluster.create('t', { configs: { [config]: 'true' } })).toThrow('needs metadata version 4');
-    cluster.create('t');
-    expect(alter(cluster, config, true)).toMatchObject({ error: { error: 'unsupported-version' } });
-  },
-);

@@ -100,13 +100,11 @@ test.each<[readonly number[], string]>([
   expect(state()).not.toHaveProperty('reassignment');
 });
 
-test('an offline partition, a full node, a fixed replication factor and an old metadata version are refused', () => {
+test('an offline partition, a full node and a fixed replication factor are refused', () => {
   const { cluster, reassign } = setUp([1]);
   cluster.create('other', { assignments: [[2]] });
   expect(reassign([2], {}, { ...testDefaults, partitionsMax: 1 })?.message).toContain('partitions-max');
   expect(reassign([1, 2], { allowsReplicationFactorChange: false })?.error).toBe('invalid-replication-factor');
   cluster.fence(1);
   expect(reassign([2])?.message).toContain('no leader to copy from');
-  const old = reassignPartitions({ ...cluster.image, metadataVersion: 2 }, { partitions: [] }, testDefaults);
-  expect(old).toMatchObject({ error: { error: 'unsupported-version' } });
 });

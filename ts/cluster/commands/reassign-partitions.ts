@@ -9,7 +9,6 @@ import {
 } from '@millrace/protocol/admin/reassignment';
 import type { Failure } from '@millrace/protocol/errors';
 import { noNode } from '../../model/cluster.js';
-import { checkFeature } from '../../model/metadata-features.js';
 import { array, boolean, number, optional, text, typed } from '../../rpc/schema.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { once } from './command.js';
@@ -38,7 +37,7 @@ export function reassignPartitions(
   request: ReassignmentRequest,
   { partitionsMax }: Pick<ClusterDefaults, 'partitionsMax'>,
 ): Decision<readonly ReassignmentResult[]> {
-  const invalid = checkFeature(image, 'reassigning partitions') ?? throttleError(request.throttle);
+  const invalid = throttleError(request.throttle);
   if (invalid !== undefined) return failed(invalid);
   const reassigner = new Reassigner(image, request, partitionsMax);
   const response = request.partitions.map((target): ReassignmentResult => {

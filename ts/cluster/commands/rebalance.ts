@@ -2,7 +2,6 @@
 
 import { failed, ok } from '@millrace/common/result';
 import { movesPerNodeLimit, type RebalanceLimits } from '@millrace/protocol/admin/rebalance';
-import { checkFeature } from '../../model/metadata-features.js';
 import { number, object, optional, typed } from '../../rpc/schema.js';
 import { manualBalancing } from '../balance/settings.js';
 import type { Image } from '../metadata/image.js';
@@ -20,8 +19,6 @@ export const rebalanceCommands = {
 
 /** Starts a rebalance, or changes the limits of the running one. */
 export function startRebalance(image: Image, request: Partial<RebalanceLimits>, defaults: RebalanceLimits): Decision<undefined> {
-  const unsupported = checkFeature(image, 'reassigning partitions');
-  if (unsupported !== undefined) return failed(unsupported);
   const current = image.rebalance ?? defaults;
   const { throttle = current.throttle, movesPerNodeMax = current.movesPerNodeMax } = request;
   const error = 'invalid-request';

@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { emptyImage } from '../metadata/image.js';
-import { encodeRecords, metadataVersionOf } from '../metadata/records/record.js';
-import { snapshotRecords } from '../metadata/snapshot.js';
+import { encodeRecords } from '../metadata/records/record.js';
 import { nextStart, TestCluster } from './cluster.fixture.js';
 import { type NodeRegistration, registerNode } from './register-node.js';
 import { alterTopicDefaults } from './topic-defaults.js';
@@ -50,14 +49,6 @@ test('a rolling upgrade raises the metadata version only after the last node, an
   expect(register(1, 1)).toMatchObject({
     error: { error: 'unsupported-version', message: expect.stringMatching(/metadata version 2.*upgrade this node/) },
   });
-});
-
-test('until the last node is upgraded, a snapshot has only records that the previous release reads', () => {
-  const cluster = new TestCluster(3, () => ({ metadataVersions: { min: 1, max: 2 } }));
-  for (const nodeId of [1, 2]) cluster.start(nodeId);
-  cluster.create('t', { partitions: 3 });
-  cluster.fence(3);
-  expect(snapshotRecords(cluster.image).filter((record) => metadataVersionOf(record) > 2)).toEqual([]);
 });
 
 test('restarting a single node with 10,000 partitions writes a few hundred bytes', () => {

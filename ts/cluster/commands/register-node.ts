@@ -5,7 +5,6 @@ import type { ClusterNode } from '../../model/cluster.js';
 import { nodeIdMax } from '../../model/config/broker-config.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/config/topic-defaults.js';
 import type { DriveReport } from '../../model/drives.js';
-import { checkFeature, hasFeature } from '../../model/metadata-features.js';
 import { encodeNodePolicy, type NodePolicy } from '../../model/security/node-policies.js';
 import { versionRange } from '../../rpc/peer/hello.js';
 import { array, boolean, count, oneOf, optional, record, text, typed, unchecked, union } from '../../rpc/schema.js';
@@ -80,10 +79,8 @@ export function registerNode(image: Image, registration: NodeRegistration): Deci
   if (rejection !== undefined) return failed(rejection);
 
   const nodes = new Map(image.nodes).set(node.nodeId, node);
-  const raised = raiseMetadataVersion({ ...image, nodes });
-  const metadataVersion = raised[0]?.version ?? image.metadataVersion;
   const kept = previous !== undefined && isSameDisk(previous, registration) ? previous : undefined;
-  const driveRejection = checkDrives(metadataVersion, kept, registration);
+  const driveRejection = checkDrives(kept, registration);
   if (driveRejection !== undefined) return failed(driveRejection);
   const drives = registration.drives && registerDrives(image, node.nodeId, kept, registration.drives);
   const { dynamicSettings } = image;
@@ -94,16 +91,16 @@ export function registerNode(image: Image, registration: NodeRegistration): Deci
     ...(image.clusterId === undefined ? [{ type: 'cluster-named', clusterId: registration.freshClusterId } as const] : []),
     ...endPreviousRun({ ...image, nodes, topicDefaults }, previous, registration, hasNewDefaults, drives?.isOnOfflineDrive),
     { type: 'node-registered', node },
-    ...raised,
+    ...raiseMetadataVersion({ ...image, nodes }),
     ...(drives?.records ?? []),
     ...(hasNewDefaults ? [{ type: 'topic-defaults-set', staticSettings, dynamicSettings } as const] : []),
     ...reconcileSettings(image, topicDefaults),
-    ...recordPolicy({ ...image, metadataVersion }, registration),
+    ...recordPolicy(image, registration),
   ];
   return ok({ records, response: { brokerEpoch: node.brokerEpoch } });
 }
 
-function checkDrives(metadataVersion: number, previous: NodeImage | undefined, node: NodeRegistration): Failure | undefined {
+function checkDrives(previous: NodeImage | undefined, node: NodeRegistration): Failure | undefined {
   const { nodeId, drives, shardsCount } = node;
   const invalid = (why: string) => ({ error: 'invalid-request', message: `cannot register node ${nodeId}: ${why}` }) as const;
   if (drives === undefined)
@@ -111,11 +108,11 @@ function checkDrives(metadataVersion: number, previous: NodeImage | undefined, n
       previous?.drives && invalid('it has had several drives, but its file drives.json is gone; list its other drives in --data')
     );
   if (drives.reduce((sum, drive) => sum + drive.shardsCount, 0) !== shardsCount) return invalid('its drives lack some shards');
-  return checkFeature({ metadataVersion }, 'a node with several drives');
+  return undefined;
 }
 
 function recordPolicy(image: Image, { nodeId, security }: NodeRegistration): readonly MetadataRecord[] {
-  if (security === undefined || !hasFeature(image, 'security')) return [];
+  if (security === undefined) return [];
   const value = security === 'off' ? undefined : encodeNodePolicy(security);
   return image.security.nodes.get(String(nodeId)) === value ? [] : [securityEntry('nodes', String(nodeId), value)];
 }

@@ -2,7 +2,6 @@
 // that has just verified its whole log.
 
 import { failed, ok } from '@millrace/common/result';
-import { checkFeature } from '../../model/metadata-features.js';
 import { count, object, partitionName, type TypeOf } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import { nodeRun, once } from './command.js';
@@ -29,8 +28,6 @@ export function discardDamaged(image: Image, request: RepairReplica): Decision<u
 }
 
 function decide(image: Image, request: RepairReplica, edit: (draft: PartitionDraft) => boolean): Decision<undefined> {
-  const unsupported = checkFeature(image, 'repairing a replica');
-  if (unsupported !== undefined) return failed(unsupported);
   const changes = new PartitionChanges(image);
   let isAllowed = false;
   if (nodeOfRun(image, request) !== undefined && changes.stateOf(request)?.replicas.includes(request.nodeId))

@@ -8,7 +8,6 @@ import {
   targetReplicas,
 } from '@millrace/protocol/admin/reassignment';
 import { noNode } from '../../model/cluster.js';
-import { hasFeature } from '../../model/metadata-features.js';
 import { number, optional, text, typed } from '../../rpc/schema.js';
 import { internalReplication, type MinimumReplication } from '../controller/settings.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
@@ -82,9 +81,7 @@ export function growTopics(
 
 export function needsGrowth(image: Image, name: string, factor: number): boolean {
   return (
-    image.byName.get(name)?.partitions.some((state) => mayGrow(state, factor)) === true &&
-    hasFeature(image, 'reassigning partitions') &&
-    availableNodes(image).length >= factor
+    image.byName.get(name)?.partitions.some((state) => mayGrow(state, factor)) === true && availableNodes(image).length >= factor
   );
 }
 

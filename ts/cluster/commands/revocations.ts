@@ -1,7 +1,6 @@
 // Adds to the table that model/security/revocations.ts describes, and keeps it bounded. Only a full table is read as a whole.
 
-import { failed, ok } from '@millrace/common/result';
-import { checkFeature } from '../../model/metadata-features.js';
+import { ok } from '@millrace/common/result';
 import {
   findRevocation,
   latestRevocationMs,
@@ -25,8 +24,6 @@ const deletion = (key: string) => securityEntry('revocations', key, undefined);
 
 /** Revokes the tokens that a subject or an issuer has now. */
 export function revokeSubject(image: Image, { name, subject, atMs: wallMs, untilMs }: SubjectRevocation): Decision<undefined> {
-  const failure = checkFeature(image, 'a token with a subject or keys');
-  if (failure !== undefined) return failed(failure);
   const { security } = image;
   const keys = [...security.revocations.keys()];
   const key = subject === '' ? revocationKey(name) : revocationKey(name, subject);
@@ -34,16 +31,11 @@ export function revokeSubject(image: Image, { name, subject, atMs: wallMs, until
   // The keys are in order of insertion, so the first ones usually expire first.
   const expired = (isFull ? keys : keys.slice(0, deletionsMax)).filter((each) => findRevocation(security, each).untilMs < wallMs);
   const records: MetadataRecord[] = expired.slice(0, deletionsMax).map(deletion);
-  const unsupported = checkFeature(image, 'revoking more than 10,000 subjects');
-  if (isFull && expired.length === 0) {
-    if (unsupported !== undefined) return failed(unsupported);
-    records.push(...replaceOldest(security));
-  }
-  const earlierKeys = security.revocations.has(latestKey) ? [latestKey] : keys;
-  const atMs = Math.max(wallMs, latestRevocationMs(security, unsupported === undefined ? earlierKeys : [key]) + 1);
+  if (isFull && expired.length === 0) records.push(...replaceOldest(security));
+  const atMs = Math.max(wallMs, latestRevocationMs(security, [latestKey]) + 1);
   // A token without a subject stays valid if token.max.lifetime.ms is lowered, so its end is not known.
   records.push(raised(security, key, [{ atMs, wallMs, untilMs: subject === '' ? forever : untilMs }]));
-  if (unsupported === undefined) records.push(raised(security, latestKey, [{ atMs, wallMs, untilMs: forever }]));
+  records.push(raised(security, latestKey, [{ atMs, wallMs, untilMs: forever }]));
   return ok({ records, response: undefined });
 }
 

@@ -1,7 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
 import { effectiveConfig, listOf, type TopicConfigs, type TopicDefaults } from '@millrace/protocol/topic-config';
 import { isTiered } from '../../model/config/topic-settings.js';
-import { checkFeature } from '../../model/metadata-features.js';
 import type { Image } from '../metadata/image.js';
 import type { ClusterDefaults } from './decision.js';
 
@@ -24,11 +23,7 @@ export function checkTiering(
   const defaults = image.topicDefaults;
   if (listOf(effectiveConfig(after, 'cleanup.policy', defaults)).includes('compact'))
     return invalid('Remote log storage is unsupported for compacted topics: remote.storage.enable needs cleanup.policy=delete.');
-  return (
-    checkLocalLimit(after, 'retention.ms', defaults) ??
-    checkLocalLimit(after, 'retention.bytes', defaults) ??
-    checkFeature(image, 'tiered storage')
-  );
+  return checkLocalLimit(after, 'retention.ms', defaults) ?? checkLocalLimit(after, 'retention.bytes', defaults);
 }
 
 function checkLocalLimit(configs: TopicConfigs, key: 'retention.ms' | 'retention.bytes', defaults: TopicDefaults) {

@@ -1,7 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { scramMechanisms } from '@millrace/protocol/security/credentials';
-import { checkFeature } from '../../model/metadata-features.js';
 import type { SubjectRevocation } from '../../model/security/revocations.js';
 import {
   encodeUser,
@@ -59,7 +58,7 @@ export function alterUsers(
   image: Image,
   { changes, fresh }: { readonly changes: readonly UserChange[]; readonly fresh: FreshValues },
 ): Decision<readonly Result<void, Failure>[]> {
-  const failure = checkFeature(image, 'security') ?? countFailure(changes.length);
+  const failure = countFailure(changes.length);
   if (failure !== undefined) return failed(failure);
   const changed = new Map<string, User | undefined>();
   let count = image.security.users.size;
@@ -110,7 +109,7 @@ export function storeInitialUsers(
   { users, fresh }: { readonly users: readonly InitialUser[]; readonly fresh: FreshValues },
 ): Decision<undefined> {
   const invalid = users.map(({ name, credentials }) => userFailure(name, credentials)).find(Boolean);
-  const failure = checkFeature(image, 'security') ?? countFailure(users.length) ?? invalid;
+  const failure = countFailure(users.length) ?? invalid;
   if (failure !== undefined) return failed(failure);
   const { users: stored, secrets } = image.security;
   const records = users
@@ -130,8 +129,6 @@ export function createTokenKey(
   image: Image,
   { replacesExisting, fresh }: { readonly replacesExisting: boolean; readonly fresh: FreshValues },
 ): Decision<undefined> {
-  const failure = checkFeature(image, 'security');
-  if (failure !== undefined) return failed(failure);
   const isKept = !replacesExisting && image.security.secrets.has(secretNames.tokenKey);
   const records = isKept ? [] : [securityEntry('secrets', secretNames.tokenKey, fresh.tokenKey)];
   // The voucher key takes its value from `decoyKey`, because nodes of every release send that random value and this command does

@@ -2,7 +2,6 @@ import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PendingElection, QuorumDescription } from '../../model/cluster.js';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { Failure as LogFailure } from '../../native/failure.js';
 import type { Decision, NodeRun } from '../commands/decision.js';
 import { refusal } from '../commands/departures.js';
@@ -11,7 +10,7 @@ import { fenceNodes } from '../commands/node-state.js';
 import { isOffsetsTopicOutdated, upgradeOffsetsTopic } from '../commands/upgrade-offsets-topic.js';
 import type { Image } from '../metadata/image.js';
 import type { ControlLinks } from '../quorum/links.js';
-import { newestMemberOf, nextMemberChange, nextMemberOf, nodeOf } from '../quorum/members.js';
+import { newestMemberOf, nextMemberOf, nodeOf } from '../quorum/members.js';
 import { tickMs } from '../quorum/network.js';
 import { duplicateNodeId, type RunIdentity, removedNode } from '../quorum/run-identity.js';
 import { chooseVoters } from '../quorum/voter-choice.js';
@@ -144,9 +143,7 @@ export class Controller {
 
   #changeMembers(): void {
     const state = this.#quorumState;
-    const change = hasFeature(this.#ports.replica.image, 'changing the voters')
-      ? nextVoterChange(state)
-      : nextMemberChange(state.members, state.commitIndex, state.quorumOf);
+    const change = nextVoterChange(state);
     if (change === undefined) {
       this.#spreadVoters(state);
       return;

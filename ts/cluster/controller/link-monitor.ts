@@ -1,5 +1,4 @@
 import type { FailingLink } from '../../model/cluster.js';
-import { hasFeature } from '../../model/metadata-features.js';
 import { array, boolean, count, object, typed } from '../../rpc/schema.js';
 import { setFailingLinks } from '../commands/node-state.js';
 import type { Image } from '../metadata/image.js';
@@ -41,7 +40,7 @@ export class LinkMonitor {
 
   tick(): void {
     const { replica, links } = this.#ports;
-    if (!replica.raft.isActiveLeader || !hasFeature(replica.image, 'avoiding failing links')) {
+    if (!replica.raft.isActiveLeader) {
       this.#history = undefined;
       this.#round = undefined;
     } else if (links.ticks % Math.ceil(links.silentTicksMax / 3) === 0) {

@@ -1,8 +1,6 @@
 import { failed, ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { expect, test } from 'vitest';
-import { metadataVersions } from '../../model/cluster.js';
-import { metadataFeatures } from '../../model/metadata-features.js';
 import { TestCluster } from '../commands/cluster.fixture.js';
 import { decodeRecords, type MetadataRecord } from '../metadata/records/record.js';
 import { type Command, CommandQueue } from './queue.js';
@@ -48,10 +46,6 @@ test('a record that a node of the cluster could not read is never written, which
   });
   expect(submit(2, [sinceVersion2])).toEqual({ isWritten: true, failures: [] });
   expect(submit(1, [{ type: 'metadata-version-set', version: 2 }, sinceVersion2]).isWritten).toBe(true);
-});
-
-test('every feature is available at the highest metadata version of this release', () => {
-  expect(Math.max(...Object.values(metadataFeatures))).toBe(metadataVersions.max);
 });
 
 const writing =

@@ -3,7 +3,6 @@ import { concatBytes } from '@millrace/common/bytes';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import { checkMetadataVersion } from '../../model/metadata-features.js';
 import type { Decision } from '../commands/decision.js';
 import { placeOnDrives } from '../commands/drive-placement.js';
 import type { Image } from '../metadata/image.js';
@@ -147,9 +146,12 @@ function encodeAndApply(draft: Draft, records: readonly MetadataRecord[]): Uint8
 function checkReadable({ metadataVersion }: Image, records: readonly MetadataRecord[]): Failure | undefined {
   let version = Math.max(metadataVersion, 1);
   for (const record of records) {
-    if (record.type === 'metadata-version-set') version = record.version;
+    if (record.type === 'metadata-version-set') version = Math.max(version, record.version);
     const needed = metadataVersionOf(record);
-    if (needed > version) return checkMetadataVersion({ metadataVersion }, needed, `the change "${record.type}"`);
+    if (needed > version) {
+      const message = `the change "${record.type}" needs metadata version ${needed}, but the cluster uses ${metadataVersion}; upgrade every node (see \`millrace cluster versions\`)`;
+      return { error: 'unsupported-version', message };
+    }
   }
   return undefined;
 }

@@ -1,6 +1,5 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName } from '@millrace/protocol/ids';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';
 import type { ControlLinks } from '../quorum/links.js';
@@ -28,8 +27,7 @@ export class DamagedReplicas {
 
   /** Sends a request to another node's `onRepairRequest`. Resolves with `undefined` if that node cannot be reached. */
   ask(nodeId: number, body: unknown): Promise<unknown> {
-    const { links, replica } = this.#ports;
-    const link = hasFeature(replica.image, 'repairing a replica') ? links.toNode(nodeId) : undefined;
+    const link = this.#ports.links.toNode(nodeId);
     return new Promise((resolve) => {
       if (link?.request(repairCall, body, resolve) !== true) resolve(undefined);
     });

@@ -1,7 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionName } from '@millrace/protocol/ids';
 import type { DriveReport } from '../../model/drives.js';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { IsrProposal } from '../../model/replication.js';
 import type { NodeRegistration } from '../commands/register-node.js';
 import type { ControllerClient } from '../controller/client.js';
@@ -71,7 +70,7 @@ export class Registration {
     if (client.controller !== 0 && !replica.raft.state.isLeader) this.#onTransferred?.();
     if (this.#isRequesting || this.#isStopping || client.controller === 0) return;
     const { node, drives = [] } = this;
-    const isFull = this.failedReplicas.isDiskFull && hasFeature(replica.image, 'keeping full replicas in sync');
+    const isFull = this.failedReplicas.isDiskFull;
     if (node === undefined) this.#register();
     else if (node.state === 'fenced') client.call('unfenceNode', runOf(node), this.#beginRequest());
     // This comes first, so that of two nodes whose disks fill together, the later one knows of the earlier.

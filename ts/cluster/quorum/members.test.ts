@@ -26,9 +26,9 @@ test('a wiped voter is removed once its successor has caught up, so that no node
   expect(nextMemberChange([...three.slice(0, 2), learner(id(3, 2))], 10, quorum)).toEqual({ kind: 'promote', member: id(3, 2) });
 });
 
-test('a wiped voter whose successor has no --quorum is removed only after the successor votes', () => {
+test('a wiped voter whose successor has no --quorum is removed too, once the successor has caught up', () => {
   expect(nextMemberChange([...three, learner(id(3, 2), 0)], 10, quorumOf([]))).toBeUndefined();
-  expect(nextMemberChange([...three, learner(id(3, 2))], 10, quorumOf([]))).toEqual({ kind: 'promote', member: id(3, 2) });
+  expect(nextMemberChange([...three, learner(id(3, 2))], 10, quorumOf([]))).toEqual({ kind: 'remove', member: id(3, 1) });
   expect(nextMemberChange([...three, voter(id(3, 2))], 10, quorumOf([]))).toEqual({ kind: 'remove', member: id(3, 1) });
 });
 

@@ -42,8 +42,8 @@ export interface MemberChange {
  * voter in two steps. Each follows from the members and their settings alone, so a new controller resumes them.
  *
  * The former voter is removed first. In the other order the node has two of four votes for a while, and if it lost its new
- * disk too, the other two nodes would never form a majority again. Only a node whose `--quorum` does not name it is promoted
- * first, because nothing else would then show that it should vote, unless the cluster fills vacant seats (voters.ts).
+ * disk too, the other two nodes would never form a majority again. If the node's `--quorum` does not name it,
+ * voters.ts then fills the vacant seat.
  *
  * `quorumOf` returns the node IDs in a connected member's `--quorum` setting, or `undefined` if it is not connected.
  */
@@ -51,7 +51,6 @@ export function nextMemberChange(
   members: readonly ConsensusMember[],
   commitIndex: number,
   quorumOf: (member: number) => readonly number[] | undefined,
-  fillsVacancies = false,
 ): MemberChange | undefined {
   const hasSuccessor = ({ member, isVoter }: ConsensusMember) =>
     member < newestMemberOf(members, nodeOf(member)) &&
@@ -64,10 +63,9 @@ export function nextMemberChange(
     const quorum = quorumOf(member);
     if (isVoter || quorum === undefined || logEnd < commitIndex) continue;
     const former = voting.find((other) => nodeOf(other.member) === nodeOf(member));
+    if (former !== undefined) return { kind: 'remove', member: former.member };
     // A node whose setting names other voters than the cluster has was started with a wrong setting.
     const isWanted = [nodeOf(member), ...voters].every((nodeId) => quorum.includes(nodeId));
-    if (former !== undefined)
-      return isWanted || fillsVacancies ? { kind: 'remove', member: former.member } : { kind: 'promote', member };
     if (isWanted && voters.length < votersMax) return { kind: 'promote', member };
   }
   return undefined;

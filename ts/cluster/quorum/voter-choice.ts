@@ -1,7 +1,6 @@
 // An operator's choice of the voters, or of their number. This file checks and records it, and voters.ts carries it out.
 
 import { failed, ok } from '@millrace/common/result';
-import { checkFeature } from '../../model/metadata-features.js';
 import { array, boolean, count, object, optional, type TypeOf } from '../../rpc/schema.js';
 import type { Decision } from '../commands/decision.js';
 import type { VoterChoice } from '../metadata/image.js';
@@ -12,8 +11,6 @@ export const voterRequest = object({ count: optional(count), nodeIds: optional(a
 
 /** Responds with the future voters. */
 export function chooseVoters(state: QuorumState, request: TypeOf<typeof voterRequest>): Decision<readonly number[]> {
-  const unsupported = checkFeature(state.image, 'choosing the voters');
-  if (unsupported !== undefined) return failed(unsupported);
   const nodeIds = request.nodeIds?.toSorted((a, b) => a - b) ?? [];
   const choice = { count: request.count ?? nodeIds.length, nodeIds };
   const reason =

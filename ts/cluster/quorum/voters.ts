@@ -8,7 +8,6 @@
 // operator records a choice (voter-choice.ts), and so does the controller when it can spread the voters over more racks.
 
 import type { VoterStatus } from '@millrace/protocol/admin/cluster-status';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { ConsensusMember } from '../../native/raft.js';
 import type { Image, NodeImage, VoterChoice } from '../metadata/image.js';
 import { type MemberChange, newestMemberOf, nextMemberChange, nodeOf, votersMax } from './members.js';
@@ -18,7 +17,7 @@ const votersDefault = 3;
 export interface QuorumState {
   readonly members: readonly ConsensusMember[];
   readonly commitIndex: number;
-  readonly image: Pick<Image, 'nodes' | 'removedNodes' | 'recovery' | 'voterChoice' | 'metadataVersion'>;
+  readonly image: Pick<Image, 'nodes' | 'removedNodes' | 'recovery' | 'voterChoice'>;
   /** The controller's member ID. */
   readonly controller: number;
   /** The node IDs in a member's `--quorum` setting, or `undefined` if it is not connected. The controller itself is. */
@@ -34,7 +33,7 @@ export function nextVoterChange(state: QuorumState): MemberChange | undefined {
     const quorum = nodes.get(nodeOf(member))?.departure === undefined ? state.quorumOf(member) : undefined;
     return quorum && voterChoice ? [] : quorum;
   };
-  const requested = nextMemberChange(state.members, state.commitIndex, quorumOf, true);
+  const requested = nextMemberChange(state.members, state.commitIndex, quorumOf);
   if (requested !== undefined) return requested;
   if (voterChoice !== undefined) return changeTowards(state, targetVoters(state, voterChoice));
   const promoted = promotion(state);
@@ -95,7 +94,7 @@ function changeTowards(state: QuorumState, target: readonly ConsensusMember[]): 
 
 /** The choice to record in a cluster that has none, if its voters are complete and could be spread over the racks better. */
 export function rackSpreadingChoice(state: QuorumState): VoterChoice | undefined {
-  if (state.image.voterChoice !== undefined || !hasFeature(state.image, 'choosing the voters')) return undefined;
+  if (state.image.voterChoice !== undefined) return undefined;
   const choice = { count: wantedCountOf(state), nodeIds: [] };
   const voters = votersOf(state);
   if (voters.length !== choice.count || !voters.every((voter) => isAvailable(state, voter))) return undefined;

@@ -19,7 +19,6 @@ import { BatchHeader } from '@millrace/protocol/records/header';
 import type { Principal } from '@millrace/protocol/security/principal';
 import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { ClusterView, RecordProcessor, SystemClock, TopicRoute, VisitorRefusal, VisitorRules } from '../../model/ports.js';
 import { secretNames } from '../../model/security/users.js';
 import type { ConnectionGrants } from '../sockets/fast-path-grants.js';
@@ -27,7 +26,7 @@ import type { Access } from './access.js';
 
 interface Ports {
   readonly commands: Pick<ClusterCommands, 'allocateProducer' | 'createTokenKey'>;
-  readonly routing: { readonly view: Pick<ClusterView, 'security' | 'metadataVersion'> };
+  readonly routing: { readonly view: Pick<ClusterView, 'security'> };
   readonly produce: { readonly recordWork: RecordProcessor; readonly clock: SystemClock };
 }
 
@@ -55,14 +54,6 @@ function signedId(secret: string, { name, subject, tokenId, scope }: Principal, 
   return 2 ** 52 + (sign(secret, `producers of ${owner}`) >>> 8) * 2 ** 28 + (id % 2 ** 28);
 }
 
-/**
- * The only layout that nodes before metadata version 11 accept. Such IDs stay valid, because their producers outlive an upgrade.
- */
-function legacyId(secret: string, { name, subject, scope }: Principal, id: number): number {
-  const low = id % 2 ** 32;
-  return 2 ** 52 + (sign(secret, `producer ${low} ${JSON.stringify([name, subject ?? scope])}`) >>> 12) * 2 ** 32 + low;
-}
-
 /** The owner of the IDs that are allocated on the Kafka port. */
 export const kafkaOwnerOf = (principal: Principal): Principal => ({ ...principal, tokenId: undefined });
 
@@ -74,8 +65,7 @@ export async function allocateProducerFor(ports: Ports, principal: Principal): R
   if (created?.ok === false) return created;
   const secret = secretOf(ports);
   if (secret === undefined) return failed(secretIsMissing);
-  const idOf = hasFeature(ports.routing.view, "limiting each visitor's producer IDs") ? signedId : legacyId;
-  return ok({ ...allocated.value, producerId: idOf(secret, principal, allocated.value.producerId) });
+  return ok({ ...allocated.value, producerId: signedId(secret, principal, allocated.value.producerId) });
 }
 
 /** Returns the batch to store in place of a visitor's. */
@@ -155,14 +145,11 @@ function failureOf(
 function checkProducer(ports: Ports, { requester }: Access, header: BatchHeader): Failure | undefined {
   if (!header.hasProducer || (header.isTransactional && header.producerId <= Number.MAX_SAFE_INTEGER)) return undefined;
   const secret = secretOf(ports);
-  // An ID from an older node is unsigned. Its producer must ask for a new one, which also creates the key.
+  // An unsigned ID is never the visitor's. Its producer must ask for a new one, which also creates the key.
   if (secret === undefined) return header.producerId < 2 ** 52 ? foreignProducer : secretIsMissing;
   const { principal } = requester;
   const id = Number(header.producerId);
-  const isOwn =
-    id === signedId(secret, principal, id) ||
-    id === signedId(secret, kafkaOwnerOf(principal), id) ||
-    id === legacyId(secret, principal, id);
+  const isOwn = id === signedId(secret, principal, id) || id === signedId(secret, kafkaOwnerOf(principal), id);
   return isOwn ? undefined : foreignProducer;
 }
 

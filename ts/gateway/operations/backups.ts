@@ -1,10 +1,9 @@
 // What a backup reads and a restore writes beyond the admin API. The caller must have checked that the client is a super user.
 
-import { failed, ok } from '@millrace/common/result';
+import { ok } from '@millrace/common/result';
 import type { ExportedMetadata, ExportedUser, RestoredGroup } from '@millrace/protocol/admin/backup';
 import { partitionKey } from '@millrace/protocol/ids';
 import { effectiveConfig } from '@millrace/protocol/topic-config';
-import { checkFeature } from '../../model/metadata-features.js';
 import { hasDevelopmentLogin } from '../../security/initial-users.js';
 import type { Access } from '../authorization/access.js';
 import { groupConfigsOf, type Outcome, progressOf } from './group-admin.js';
@@ -14,9 +13,6 @@ import { listAll } from './transaction-admin.js';
 
 /** Names the transactions whose commit is decided but lacks markers. Fails unless every coordinator responds. */
 export async function listPendingCommits(operations: Operations): Outcome<{ readonly commits: readonly string[] }> {
-  // An older node does not put the time of the decision into its markers.
-  const unsupported = checkFeature(operations.routing.view, 'making backups');
-  if (unsupported !== undefined) return failed(unsupported);
   const listed = await listAll(operations, { states: ['PrepareCommit'] });
   if (!listed.ok) return listed;
   return ok({ commits: listed.value.map((each) => `${each.producerId}/${each.producerEpoch}/${each.startedMs}`) });

@@ -15,7 +15,6 @@ import type { ConfigChange } from '../../model/config/topic-changes.js';
 import type { ForwardedOperation } from '../../model/groups/group-calls.js';
 import type { GroupOverview } from '../../model/groups/group-members.js';
 import type { GroupOperations } from '../../model/groups/group-requests.js';
-import { checkFeature } from '../../model/metadata-features.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { visibleGroups } from '../authorization/web-rules.js';
@@ -80,8 +79,6 @@ export async function listTopicGroups(
   const route = ports.routing.topic(topic);
   if (route === undefined) return failed({ error: 'unknown-topic' });
   if (partition !== undefined && partition >= route.partitions.length) return failed({ error: 'unknown-partition' });
-  const unsupported = checkFeature(ports.routing.view, "listing a topic's groups");
-  if (unsupported !== undefined) return failed(unsupported);
   const listed = await visibleGroups(access, () => listGroups(ports, topic));
   if (!listed.ok) return listed;
   const visible = listed.value.filter(({ groupId }) => access.allows(actions.describeGroup(groupId)));

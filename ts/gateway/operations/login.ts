@@ -20,7 +20,6 @@ export function loginOperations(
     users: new Users(settings, {
       clock: ports.clock,
       security: cluster.view.security,
-      cluster,
       commands,
       hashing,
       audit,

@@ -1,7 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { isIsolated } from '../../model/cluster-health.js';
-import { checkFeature } from '../../model/metadata-features.js';
 import type { Routing } from '../partitions/routing.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import { onWholeGroup } from '../requests/queue.js';
@@ -29,8 +28,6 @@ export class RequestServers {
 
   async find(topic: string): Promise<Result<{ readonly hasTopic: boolean; readonly hasServer: boolean }, Failure>> {
     const { view } = this.#routing;
-    const unsupported = checkFeature(view, 'tracking servers and workers');
-    if (unsupported !== undefined) return failed(unsupported);
     if (isIsolated(view)) return failed({ error: 'coordinator-not-available', message: 'the node is cut off from the cluster' });
     if (view.topic(topic) === undefined) return ok({ hasTopic: false, hasServer: false });
     const found = await (this.#searches.get(topic) ?? onWholeGroup(() => this.#searches.get(topic) ?? this.#search(topic)));

@@ -5,8 +5,7 @@ import { scramMechanisms, type UserDescription } from '@millrace/protocol/securi
 import { networkOf } from '@millrace/protocol/security/host';
 import { subjectProblem } from '@millrace/protocol/security/token-limits';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
-import { checkFeature } from '../../model/metadata-features.js';
-import type { ClusterView, SystemClock } from '../../model/ports.js';
+import type { SystemClock } from '../../model/ports.js';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import {
@@ -23,7 +22,6 @@ import type { LoginSettings } from '../../security/settings.js';
 
 export interface UsersPorts {
   readonly security: SecurityView;
-  readonly cluster: { readonly view: Pick<ClusterView, 'metadataVersion'> };
   readonly commands: Pick<ClusterCommands, 'alterUsers' | 'createTokenKey' | 'revokeSubject'>;
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
   /** The thread's queue for PBKDF2. */
@@ -102,9 +100,6 @@ export class Users {
 
   /** Ends the tokens that the principal `name` has issued so far, and their sessions: those of a subject, or with `null` all. */
   async revokeSubject(requester: Requester, name: string, subject: string | null): Promise<Done> {
-    // An older controller would store an empty subject, and revoke nothing.
-    const unsupported = checkFeature(this.#ports.cluster.view, "revoking an issuer's tokens");
-    if (subject === null && unsupported !== undefined) return failed(unsupported);
     const message =
       (subject === null ? undefined : subjectProblem(subject)) ??
       principalNameError(name.slice('User:'.length), certificateNameLengthMax);

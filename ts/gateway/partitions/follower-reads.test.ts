@@ -14,7 +14,7 @@ const always = () => true;
 
 function setUp(fields: Partial<ClusterView> = {}, isEnabled = true) {
   const topic = { name: 't', partitions: [routeOf()] };
-  const base = { nodeId: 1, nodes, controllerId: 1, deadNodes: [], metadataVersion: 3 };
+  const base = { nodeId: 1, nodes, controllerId: 1, deadNodes: [] };
   const view = { ...base, topic: () => topic as unknown as TopicRoute, ...fields };
   const routing = new Routing({ view } as unknown as ClusterWatch, [{} as ShardCalls]);
   const reads = new FollowerReads(routing, isEnabled, { redirected: () => undefined, fetched: () => undefined });
@@ -32,7 +32,6 @@ test("the in-sync followers in a consumer's rack share its partitions, and other
 test.for<[string, Partial<ClusterView>, boolean]>([
   ['the followers are dead', { deadNodes: [2, 3] }, true],
   ['there is no controller', { controllerId: noNode }, true],
-  ['a node runs the previous release', { metadataVersion: 2 }, true],
   ['follower reads are off', {}, false],
 ])('a leader keeps its consumers if %s', ([, fields, isEnabled]) => {
   expect(setUp(fields, isEnabled).reads.preferredReplica(routeOf(), 'b', always)).toBeUndefined();

@@ -1,6 +1,5 @@
 import type { ClusterNode } from '../../model/cluster.js';
 import { isIsolated } from '../../model/cluster-health.js';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { ClusterView, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { RoutedPartition, Routing } from './routing.js';
 
@@ -81,8 +80,8 @@ export class FollowerReads {
   /** On a leader: the follower for a Kafka consumer in this rack. Several in one rack share the partitions. */
   preferredReplica(route: PartitionRoute, rack: string, isReachable: (nodeId: number) => boolean): number | undefined {
     const { view } = this.#routing;
-    // A follower would not serve the fetch if it runs an earlier release, or if there is no controller.
-    if (rack === '' || !hasFeature(view, 'reading from followers') || isIsolated(view)) return undefined;
+    // A follower would not serve the fetch if there is no controller.
+    if (rack === '' || isIsolated(view)) return undefined;
     const isRunning = ({ nodeId, state }: ClusterNode) => state === 'active' && !view.deadNodes.includes(nodeId);
     const near = this.followersOf(route).filter((node) => node.rack === rack && isRunning(node) && isReachable(node.nodeId));
     return near[route.partition % near.length]?.nodeId;

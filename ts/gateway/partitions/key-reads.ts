@@ -1,7 +1,6 @@
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { KeyQuery, KeyRead } from '../../model/ports.js';
 import { runningQueue } from '../requests/queue.js';
 import type { RoutedPartition, Routing } from './routing.js';
@@ -24,7 +23,7 @@ export class KeyReads {
     const { view } = this.#routing;
     const { topicId } = route;
     const setting = view.topicById(topicId)?.keyIndex;
-    if (setting === undefined && !this.#marking.has(topicId) && hasFeature(view, 'a key index on every replica')) {
+    if (setting === undefined && !this.#marking.has(topicId)) {
       this.#marking.add(topicId);
       // After a failure, the next read tries again.
       void this.#markReadByKey({ topicId }).then(() => this.#marking.delete(topicId));

@@ -2,7 +2,6 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { ClusterNode } from '../../model/cluster.js';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { type RemoteRouting, remoteShard } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -97,11 +96,7 @@ export class ProxyClient implements RemoteRouting {
     if (node === undefined) return undefined;
     const moved = shards?.[leader] ?? node.shardsCount;
     const shard = moved < node.shardsCount ? moved : this.#ports.shardOf(topicId, partition, node.shardsCount);
-    const servesAnyShard = hasFeature(this.#ports.cluster.view, 'forwarding through any data thread');
-    const connection = this.#connectionTo(
-      node,
-      servesAnyShard ? servingThread(this.#ports.gateway, shard, node.shardsCount) : shard,
-    );
+    const connection = this.#connectionTo(node, servingThread(this.#ports.gateway, shard, node.shardsCount));
     const handle = ++this.#lastHandle;
     connection.port.addTarget(handle, { topicId, partition, leaderEpoch });
     const remote = {

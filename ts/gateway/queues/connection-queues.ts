@@ -1,7 +1,6 @@
 import { failed } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { SharedPartition, ShareMember } from '../../model/groups/share-records.js';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { Members } from '../members/members.js';
 import { SilenceWatch } from '../requests/silence-watch.js';
 import {
@@ -37,12 +36,7 @@ export class ConnectionQueues {
     this.#members.set(memberId, member);
     this.#all.count += 1;
     if (sessionTimeoutMs !== undefined) {
-      const onExpired = () =>
-        void this.#remove(
-          memberId,
-          member,
-          hasFeature(this.#ports.routing.view, 'tracking servers and workers') ? 'lapse' : 'keep',
-        );
+      const onExpired = () => void this.#remove(memberId, member, 'lapse');
       this.#sessions.set(
         memberId,
         new SilenceWatch(this.#all.ports.deadlines, sessionTimeoutMs, onExpired, () => this.#onHeartbeatDue(memberId)),

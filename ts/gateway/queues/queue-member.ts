@@ -11,7 +11,6 @@ import {
 } from '../../model/groups/group-members.js';
 import type { GroupOperations, GroupResponse } from '../../model/groups/group-requests.js';
 import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
-import { hasFeature } from '../../model/metadata-features.js';
 import { groupFailure } from '../operations/group-routing.js';
 import type { Operations } from '../operations/operations.js';
 import type { Start } from '../partitions/start.js';
@@ -109,9 +108,7 @@ export class QueueMember {
     if (this.#hasEnded) return failed(notQueueMember);
     if (this.#fetch !== undefined)
       return failed({ error: 'invalid-request', message: 'the member is already waiting for records' });
-    const sessionTimeoutMs = hasFeature(this.#ports.routing.view, 'tracking servers and workers')
-      ? this.#heartbeat.sessionTimeoutMs
-      : undefined;
+    const { sessionTimeoutMs } = this.#heartbeat;
     this.lastAcquired = [];
     const fetch = {
       ...this.#member,
@@ -163,7 +160,9 @@ export class QueueMember {
     while (!this.#hasEnded) {
       const { memberEpoch } = last;
       const waitMs = memberTiming(last, this.#heartbeat.sessionTimeoutMs).heartbeatIntervalMs;
-      const polled = isSettled ? await this.#call('awaitChange', { ...this.#member, memberEpoch, waitMs }) : undefined;
+      const polled: GroupResponse<'awaitChange'> | undefined = isSettled
+        ? await this.#call('awaitChange', { ...this.#member, memberEpoch, waitMs })
+        : undefined;
       if (polled?.ok !== true) await this.#pause();
       if (this.#hasEnded) return;
       const response = await this.#call('shareHeartbeat', { ...this.#heartbeat, memberEpoch });

@@ -9,7 +9,6 @@
 //
 // A full table replaces old revocations with a cutoff, which has the time of the latest of them. A token from before a cutoff may
 // have been revoked, so it cannot log in. Open sessions stay, because they were checked against each revocation when it was made.
-// Before metadata version 11, the table has only the first kind of key.
 
 import type { SecurityTables } from './tables.js';
 

@@ -3,16 +3,14 @@
 
 import { randomUUID } from 'node:crypto';
 import { errorForName } from '@millrace/client/internal/core/errors';
-import {
-  copiesSettings,
-  type MirrorChange,
-  type MirrorFailback,
-  type MirrorService,
-  type MirrorStatus,
-  type MirrorSummary,
-  type NewMirror,
+import type {
+  MirrorChange,
+  MirrorFailback,
+  MirrorService,
+  MirrorStatus,
+  MirrorSummary,
+  NewMirror,
 } from '@millrace/protocol/admin/mirror';
-import { checkFeature } from '../../model/metadata-features.js';
 import type { ServiceContext, StartService } from '../service.js';
 import { checkNewMirror, checkRegistry, clusterIdOf, invalidRequest, stateAfter } from './control/definitions.js';
 import { planFailback } from './control/promotion.js';
@@ -59,8 +57,6 @@ class Mirrors implements MirrorService {
 
   async create(request: NewMirror): Promise<MirrorSummary> {
     const { clock, cluster, store } = this.#ports;
-    const unsupported = checkFeature(cluster.view, copiesSettings(request) ? 'mirroring ACLs, quotas or schemas' : 'mirroring');
-    if (unsupported !== undefined) throw errorForName(unsupported.error, unsupported.message);
     checkNewMirror(request);
     if (request.acls && !this.#context.config['security.enable'])
       throw invalidRequest('ACLs cannot be copied while security is off here; start every node with --security-enable');

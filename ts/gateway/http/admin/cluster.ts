@@ -1,10 +1,9 @@
 import { ok } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
-import type { DepartureRequest } from '../../../model/cluster.js';
+import { type DepartureRequest, metadataVersions } from '../../../model/cluster.js';
 import { driveProblems, isIsolated, linkProblems } from '../../../model/cluster-health.js';
 import { withGatewaysFor } from '../../../model/config/listeners.js';
 import { describeDrive } from '../../../model/drives.js';
-import { clusterVersions } from '../../../model/metadata-features.js';
 import { ofVisibleTopics, visibleCluster, visibleDamage } from '../../authorization/web-rules.js';
 import { electLeaders } from '../../operations/elect-leaders.js';
 import { describeCluster } from '../../operations/metadata.js';
@@ -35,7 +34,14 @@ export const clusterHandlers = {
     };
     return ok({ ...cluster, nodes: withGatewaysFor(transport, cluster.nodes), clocks: operations.node.clocks(), ...extras });
   },
-  describeVersions: (_, { operations }) => ok(clusterVersions(operations.routing.view)),
+  describeVersions(_, { operations }) {
+    const { metadataVersion, nodes } = operations.routing.view;
+    return ok({
+      metadataVersion,
+      releaseMetadataVersion: metadataVersions.max,
+      nodes: nodes.map(({ nodeId, version, metadataVersions: { max } }) => ({ nodeId, version, metadataVersionMax: max })),
+    });
+  },
   describeUsage: (_, { operations }) => mapped(operations.commands.describeUsage(), (nodes) => ({ nodes })),
   describeNode(_, { operations: { node, routing, counts }, transport }) {
     const { clusterId, nodeId, nodes } = routing.view;

@@ -8,7 +8,6 @@ import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { decodeMarker } from '@millrace/protocol/records/marker';
 import { actions } from '@millrace/protocol/security/actions';
-import { checkFeature } from '../../../model/metadata-features.js';
 import type { KnownProducer } from '../../../model/ports.js';
 import { askCoordinator, listTopicGroups, type Outcome } from '../../operations/group-admin.js';
 import { listAll } from '../../operations/transaction-admin.js';
@@ -175,8 +174,8 @@ async function skipRecord(request: AdminRequest<'skipRecord'>, context: AdminCon
 export const followingHandlers = {
   locateRecord,
   skipRecord(request, context) {
-    const { access, operations } = context;
-    const refusal = access.check(actions.consume(request.topic)) ?? checkFeature(operations.routing.view, 'skipping a record');
+    const { access } = context;
+    const refusal = access.check(actions.consume(request.topic));
     return refusal === undefined ? audited(access, 'skip-record', request, skipRecord(request, context)) : failed(refusal);
   },
   listTopicGroups: ({ topic, partition }, { operations, access }) => listTopicGroups(operations, access, topic, partition),

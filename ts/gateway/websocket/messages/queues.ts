@@ -7,7 +7,6 @@ import {
   type SharedPartition,
   type ShareMember,
 } from '../../../model/groups/share-records.js';
-import { checkFeature, hasFeature } from '../../../model/metadata-features.js';
 import { memberProblem } from '../../operations/share-checks.js';
 import { ensureDeadLetterTopic } from '../../queues/dead-letter-topic.js';
 import { clientHostOf } from './group-members.js';
@@ -68,8 +67,7 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
     }));
     const { shareRecordLockDurationMs: lockMs, deadLetterTopic } = view.groupConfigOf(groupId);
     const hasDeadLetterTopic = deadLetterTopic !== undefined;
-    const canPostpone = hasFeature(view, 'postponing a record');
-    context.respond(requestId, { acquire: { partitions, lockMs, hasDeadLetterTopic, canPostpone, needsHeartbeats } });
+    context.respond(requestId, { acquire: { partitions, lockMs, hasDeadLetterTopic, canPostpone: true, needsHeartbeats } });
   });
 };
 
@@ -100,10 +98,8 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
 };
 
 export const queueHeartbeat: MessageHandler<'queueHeartbeat'> = (context, requestId, { groupId, memberId, partitions }) => {
-  const { shares, routing } = context.operations;
+  const { shares } = context.operations;
   const unreceived = context.queues.heartbeat({ groupId, memberId });
-  const unsupported = checkFeature(routing.view, 'tracking servers and workers');
-  if (unsupported !== undefined) return context.fail(requestId, unsupported);
   if (partitions.length > shareLimits.recordsMax)
     return context.fail(requestId, {
       error: 'limit-exceeded',

@@ -1,14 +1,11 @@
 import { topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { progressProblem } from '../../../model/groups/request-progress.js';
-import { checkFeature } from '../../../model/metadata-features.js';
 import { groupFailure } from '../../operations/group-routing.js';
 import type { MessageHandler } from './handler.js';
 
 export const commitProgress: MessageHandler<'commitProgress'> = (context, requestId, body) => {
-  const { routing, groupRouting, clock } = context.operations;
-  const unsupported = checkFeature(routing.view, 'tracking servers and workers');
-  if (unsupported !== undefined) return context.fail(requestId, unsupported);
+  const { groupRouting, clock } = context.operations;
   const { groupId, memberId, serverId, timeoutMs, topic } = body;
   const topicId = topicIdOf(body.topicId);
   if (topicId === undefined) return context.fail(requestId, { error: 'invalid-request', message: 'a topic id has 16 bytes' });

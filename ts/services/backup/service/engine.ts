@@ -8,7 +8,6 @@ import { sendWith } from '@millrace/client/internal/http/client';
 import { S3Error, s3ErrorKinds } from '@millrace/common/s3/errors';
 import type { S3Access } from '@millrace/common/s3/settings';
 import type { BackupBucket, BackupList, BackupRequests } from '@millrace/protocol/admin/backup';
-import { hasFeature } from '../../../model/metadata-features.js';
 import type { ServiceContext } from '../../service.js';
 import type { BackupCatalog } from '../../tiering/backup-catalog.js';
 import { backupSettingsOf, connectBuckets } from '../bucket/connection.js';
@@ -45,11 +44,6 @@ export class NodeEngine implements ShareService {
     );
   }
 
-  /** Whether all nodes run a release that takes shares, and whose tiered storage respects holds. */
-  get isShared(): boolean {
-    return hasFeature(this.#context.cluster.view, 'sharing a backup among the nodes');
-  }
-
   /** Rejects a location that is invalid, or that this node's credentials must not be used for. */
   check(bucket: BackupBucket): void {
     try {
@@ -63,7 +57,7 @@ export class NodeEngine implements ShareService {
   create(request: BackupRequests['create'], control: JobControl): Promise<JobResults> {
     const { url, endpoint, region, credentials, full: isFull, maxBytesPerSecond, keep } = request;
     return this.#connect(request, control, async (job, cluster, ownTier) => {
-      const tier = request.copyTiered || !this.isShared ? undefined : ownTier;
+      const tier = request.copyTiered ? undefined : ownTier;
       const sharesOn = (nodeId: number) => this.#sharesOn(nodeId, { url, endpoint, region, credentials });
       const manifest = await createBackup(job, cluster, { isFull, maxBytesPerSecond, tier, sharesOn });
       const backup = summaryOf(manifest);
@@ -110,7 +104,7 @@ export class NodeEngine implements ShareService {
   reportShare: ShareService['reportShare'] = (request) => this.#shares.report(request);
 
   #sharesOn(nodeId: number, bucket: BackupBucket): ShareApi {
-    const isLocal = nodeId === this.#context.cluster.view.nodeId || !this.isShared;
+    const isLocal = nodeId === this.#context.cluster.view.nodeId;
     const node = isLocal ? this : this.#context.serviceOn<ShareService>(nodeId, 'backup');
     return { start: (share, limit) => node.startShare(bucket, share, limit), report: (request) => node.reportShare(request) };
   }

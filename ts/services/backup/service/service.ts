@@ -146,7 +146,7 @@ class Backups implements BackupService, ShareService {
   get #leaderId(): number {
     const { view } = this.#context.cluster;
     const leader = view.topic(backupsTopic)?.partitions[0]?.leader;
-    return this.#engine.isShared && view.nodes.some(({ nodeId }) => nodeId === leader) ? (leader as number) : view.nodeId;
+    return view.nodes.some(({ nodeId }) => nodeId === leader) ? (leader as number) : view.nodeId;
   }
 
   #on(nodeId: number): Backups {
@@ -157,7 +157,7 @@ class Backups implements BackupService, ShareService {
   #ownerOf(jobId: string): Backups {
     const { view } = this.#context.cluster;
     const owner = view.nodes.find(({ nodeId }) => nodeId === nodeOfJob(jobId));
-    const isReachable = owner !== undefined && owner.state !== 'fenced' && this.#engine.isShared;
+    const isReachable = owner !== undefined && owner.state !== 'fenced';
     if (owner?.nodeId === view.nodeId || isReachable) return this.#on(nodeOfJob(jobId));
     throw unknownJob();
   }

@@ -142,8 +142,8 @@ export interface ClusterVersions {
     readonly version: string;
     readonly metadataVersionMax: number;
   }>;
-  /** Features of the responding node's release that need a higher version. */
-  readonly unavailableFeatures: ReadonlyArray<string>;
+  /** The highest that the responding node's release has. */
+  readonly releaseMetadataVersion: number;
 }
 
 export interface NodeUsage {

@@ -211,7 +211,7 @@ export const clusterOperations: is.AdminOperations = {
     response: is.named('ClusterVersions', {
       metadataVersion: is.integer('The highest that all nodes accept'),
       nodes: is.array(is.object({ nodeId: is.integer(), version: is.string(), metadataVersionMax: is.integer() })),
-      unavailableFeatures: is.array(is.string(), "Features of the responding node's release that need a higher version"),
+      releaseMetadataVersion: is.integer("The highest that the responding node's release has"),
     }),
   },
   describeUsage: {
