@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Budget } from '@millrace/protocol/schemas/source';
+import { SchemaBudget } from '@millrace/protocol/schemas/source';
 import protobufjs from 'protobufjs';
 import { expect, test } from 'vitest';
 import { protobuf, serializeProtobuf } from '../../ts/services/registry/protobuf/protobuf.js';
@@ -37,7 +37,7 @@ test.each(['../fixtures/registry', '../../proto'])("the files in %s equal protoc
   expect(compiled.size).toBeGreaterThan(2);
   for (const [name, descriptor] of compiled) {
     const text = canonical(protobuf, texts[name] ?? '', texts);
-    const serialized = serializeProtobuf(sourceWith(text, texts), new Budget());
+    const serialized = serializeProtobuf(sourceWith(text, texts), new SchemaBudget());
     expect(canonical(protobuf, descriptor, texts), name).toBe(text);
     expect(canonical(protobuf, serialized, texts), name).toBe(text);
     expect(structureOf(serialized), name).toEqual(structureOf(descriptor));

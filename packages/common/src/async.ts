@@ -22,6 +22,24 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | unde
   });
 }
 
+/**
+ * Returns a function that runs `work`, one run at a time. Calls share the next run that has not begun yet, so each gets a result that
+ * is no older than the call.
+ */
+export function coalesced<T>(work: () => Promise<T>): () => Promise<T> {
+  let last: Promise<unknown> = Promise.resolve();
+  let next: Promise<T> | undefined;
+  const start = () => {
+    next = undefined;
+    return work();
+  };
+  return () => {
+    next ??= last.then(start, start);
+    last = next;
+    return next;
+  };
+}
+
 export interface Backoff {
   readonly initialMs: number;
   readonly maxMs: number;

@@ -8,14 +8,3 @@ export async function settlesWithin(work: Promise<unknown>, ms: number): Promise
   timer.abort();
   return hasSettled === true;
 }
-
-/** Runs asynchronous functions one at a time, in the order of the calls. */
-export class Mutex {
-  #last: Promise<unknown> = Promise.resolve();
-
-  run<T>(work: () => T | Promise<T>): Promise<T> {
-    const result = this.#last.then(work);
-    this.#last = result.catch(() => undefined);
-    return result;
-  }
-}

@@ -1,4 +1,5 @@
 import { assert } from '@millrace/common/assert';
+import { Semaphore } from '@millrace/common/semaphore';
 import { offset } from '@millrace/protocol/offset';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { expect, test } from 'vitest';
@@ -9,7 +10,6 @@ import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import type { Batches, HeldRead, LargerBatch, ReadResult } from '../../../ts/model/ports.js';
 import { runCleaning } from '../../../ts/native/cleaning.js';
 import { crc32c } from '../../../ts/native/codec.js';
-import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { append, request, settings, startLink } from '../../support/shard-link.js';
 
@@ -54,7 +54,7 @@ async function dirtyLog(fileDeleteDelayMs: number) {
     return result.value.batches;
   };
   const routed = { route: { handle }, calls: new ShardCalls(port, { sizeMax: 1 << 20, countMax: 10 }) } as RoutedPartition;
-  const fetch = new Fetch({ memory: new MemoryBudget(1 << 20) } as FetchPorts);
+  const fetch = new Fetch({ memory: new Semaphore(1 << 20) } as FetchPorts);
   const reread = (batches: Batches) =>
     new Promise<Buffer | undefined>((resolve) => fetch.reread(routed, batches, (bytes) => resolve(bytes && Buffer.from(bytes))));
   const readInPlace = (from: number) => request<ReadResult>((done) => port.read(handle, offset(from), 1 << 20, done, true));

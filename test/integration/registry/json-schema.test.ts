@@ -1,4 +1,4 @@
-import { Budget } from '@millrace/protocol/schemas/source';
+import { SchemaBudget } from '@millrace/protocol/schemas/source';
 import { Ajv } from 'ajv';
 import { expect, test } from 'vitest';
 import { jsonSchema } from '../../../ts/services/registry/json-schema/json-schema.js';
@@ -53,7 +53,7 @@ test.each(['types.json#/$defs/a~1b', 'https://example.com/t#anchor', 't#anchor']
   ($ref) => {
     const types = { $id: 'https://example.com/t', $defs: { 'a/b': { ...string, $anchor: 'anchor' } } };
     const reader = sourceWith({ $id: 'https://example.com/main', $ref }, { 'types.json': types });
-    expect(jsonSchema.compare(reader, sourceWith(integer), new Budget())).toMatchObject([
+    expect(jsonSchema.compare(reader, sourceWith(integer), new SchemaBudget())).toMatchObject([
       { description: 'integer cannot be read as string' },
     ]);
   },
@@ -99,7 +99,7 @@ test('on random pairs, a validator finds no value that disproves a compatible ve
     const [reader, writer] = similarPair(seed, randomSchema);
     const label = JSON.stringify({ reader, writer });
     const breaks = (value: unknown) => ajv.validate(writer, value) && !ajv.validate(reader, value);
-    const found = jsonSchema.compare(sourceWith(reader), sourceWith(writer), new Budget());
+    const found = jsonSchema.compare(sourceWith(reader), sourceWith(writer), new SchemaBudget());
     const examples = found.flatMap(({ example }) => example ?? []);
     if (found.length === 0) expect(values.find(breaks), label).toBeUndefined();
     expect(

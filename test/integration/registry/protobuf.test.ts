@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { Budget, InvalidSchemaError } from '@millrace/protocol/schemas/source';
+import { InvalidSchemaError, SchemaBudget } from '@millrace/protocol/schemas/source';
 import { expect, test } from 'vitest';
 import { mutated, SeededRandom } from '../../../tools/fuzz/mutations.js';
 import { builtInFiles } from '../../../ts/services/registry/protobuf/built-in.js';
@@ -7,7 +7,7 @@ import { protobuf, serializeProtobuf } from '../../../ts/services/registry/proto
 import { brokenRules, canonical, sourceWith } from '../../support/registry/formats.js';
 
 const message = (body: string) => `message M { ${body} } message N {} enum E { Z = 0; }`;
-const serialized = (text: string) => serializeProtobuf(sourceWith(text), new Budget());
+const serialized = (text: string) => serializeProtobuf(sourceWith(text), new SchemaBudget());
 
 test.each([
   ['int32 a = 1;', 'E renamed = 1; string b = 2;', ''],
@@ -32,7 +32,7 @@ test.each([
 test('a changed package, and a changed field of an imported message, are incompatible', () => {
   expect(brokenRules(protobuf, 'package a;', 'package b;')).toBe('PACKAGE_CHANGED');
   const using = (type: string) => sourceWith('import "m"; message Outer { M m = 1; }', { m: message(`${type} a = 1;`) });
-  expect(protobuf.compare(using('int32'), using('string'), new Budget())).toMatchObject([{ path: 'M.a' }]);
+  expect(protobuf.compare(using('int32'), using('string'), new SchemaBudget())).toMatchObject([{ path: 'M.a' }]);
 });
 
 test('comments, relative names and the spelling of options make no difference, and neither does sending a descriptor', () => {
@@ -45,7 +45,7 @@ test('comments, relative names and the spelling of options make no difference, a
 
 test('normalizing sorts fields, but keeps the index of every message', () => {
   const source = sourceWith('message Z { map<bool, Z> m = 2; message B {} map<bool, Z> a = 1; } message A {}');
-  const { normalized } = protobuf.canonicalize(source, new Budget());
+  const { normalized } = protobuf.canonicalize(source, new SchemaBudget());
   expect(normalized).toMatch(/message Z.*message MEntry.*message B.*map<bool, .Z> a = 1.*m = 2.*message A /s);
 });
 

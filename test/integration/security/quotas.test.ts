@@ -1,9 +1,9 @@
+import { Semaphore } from '@millrace/common/semaphore';
 import { type QuotaValues, quotaKey } from '@millrace/protocol/security/quotas';
 import { expect, test } from 'vitest';
 import { KafkaThrottle } from '../../../ts/gateway/kafka/throttle.js';
 import { ConnectionQuota } from '../../../ts/gateway/quotas/connection-quota.js';
 import { QuotaEnforcer } from '../../../ts/gateway/quotas/quota-enforcer.js';
-import { Budget } from '../../../ts/gateway/websocket/message-assembler.js';
 import { MessageThrottle } from '../../../ts/gateway/websocket/throttle.js';
 import { SecurityReplica } from '../../../ts/model/security/tables.js';
 import { createSharedTable } from '../../../ts/rpc/ring/shared-table.js';
@@ -40,7 +40,7 @@ function newNode(values: QuotaValues) {
     const setMuted = (isMuted: boolean) => void Object.assign(socket, { isMuted });
     return { ...connection, socket, throttle: new KafkaThrottle(connection.quota, { clock, count, setMuted }) };
   };
-  const budget = new Budget(1 << 20);
+  const budget = new Semaphore(1 << 20);
   const webSocket = () => {
     const events: (number | 'writable')[] = [];
     const ports = {
@@ -167,7 +167,7 @@ test('WebSocket produces start in the order of their arrival at the rate of the 
     clock.advance(ms);
     return [...one.events.splice(0), ...other.events.splice(0)];
   });
-  expect([started, budget.size]).toEqual([[[], [2], [3], [4]], 0]);
+  expect([started, budget.freeSize]).toEqual([[[], [2], [3], [4]], 1 << 20]);
 });
 
 test('held WebSocket messages stay within their budget, and a closed connection releases its own', () => {
@@ -180,7 +180,7 @@ test('held WebSocket messages stay within their budget, and a closed connection 
   ]);
   throttle.close();
   clock.advance(10_000);
-  expect([events, budget.size]).toEqual([[], 0]);
+  expect([events, budget.freeSize]).toEqual([[], 1 << 20]);
 });
 
 test('pushes pause until the debt is paid', () => {

@@ -1,4 +1,5 @@
 import type { Result } from '@millrace/common/result';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import { expect, test } from 'vitest';
@@ -10,7 +11,6 @@ import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import { Tails } from '../../../ts/gateway/partitions/tails.js';
 import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import type { ReadResult, SubmitStatus } from '../../../ts/model/ports.js';
-import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { keyReads } from '../../support/gateway/cursor-options.js';
 import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
@@ -42,7 +42,7 @@ test('a timestamp lookup with no match returns an offset before any concurrent a
   expect(results).toMatchObject([{ ok: true, value: { offsets: [{ result: { ok: true, value: { offset: 3 } } }] } }]);
 });
 
-function portsOf(memory: MemoryBudget) {
+function portsOf(memory: Semaphore) {
   return {
     tails: new Tails(),
     deadlines: new Deadlines(new ManualClock()),
@@ -69,7 +69,7 @@ class LateReads extends MemoryShard {
 test('a waiting fetch counts data appended during its read', () => {
   const shard = new LateReads();
   const { leaders, store, partition } = harness(shard);
-  const fetch = new Fetch(portsOf(new MemoryBudget(1000)));
+  const fetch = new Fetch(portsOf(new Semaphore(1000)));
   const results: Result<Fetched, Failure>[] = [];
   const where = { topic: 't', partition: 0, offset: 0 as Offset, topicId: undefined, leaderEpoch: undefined };
   const completeRead = () => {
@@ -95,7 +95,7 @@ test('a waiting fetch counts data appended during its read', () => {
 
 test('a WebSocket fetch is served while Kafka clients hold all fetch memory, also when an append wakes it', () => {
   const { shard, leaders, store, partition } = harness();
-  const memory = new MemoryBudget(1000);
+  const memory = new Semaphore(1000);
   memory.reserve(1000, () => undefined);
   const operations = { leaders, keyReads, fetch: new Fetch(portsOf(memory)) };
   const results: Result<Fetched, Failure>[] = [];

@@ -1,4 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { Offset } from '@millrace/protocol/offset';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -7,7 +8,6 @@ import type { FetchResult } from '../../../ts/gateway/operations/fetch-types.js'
 import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import { Tails } from '../../../ts/gateway/partitions/tails.js';
 import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
-import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { routedTopic } from './routed-topic.js';
 
@@ -17,7 +17,7 @@ const memorySize = 1000;
 class Harness {
   readonly shard = new MemoryShard();
   readonly tails = new Tails();
-  readonly memory = new MemoryBudget(memorySize);
+  readonly memory = new Semaphore(memorySize);
   readonly calls = new ShardCalls(this.shard, { sizeMax: 1 << 20, countMax: 100 });
   readonly results: FetchResult[] = [];
   isBorrowed = false;
@@ -575,7 +575,7 @@ test('serves a borrowed fetch from the tail, and reads if the tail is too large,
 
 test('responses shrink as slow consumers hold more of the fetch memory, so that later fetches need not wait', () => {
   const harness = new Harness();
-  const [memory, sizeMax] = [new MemoryBudget(32 << 20), 8 << 20];
+  const [memory, sizeMax] = [new Semaphore(32 << 20), 8 << 20];
   const fetch = new Fetch({ ...harness.fetch.ports, memory, sizeMax });
   const entries = [{ routed: harness.routed(0), offset: 0 as Offset, sizeMax }];
   for (let count = 0; count < 10; count++) fetch.start({ entries, sizeMax, sizeMin: 1, waitMs: 0 }, () => undefined);

@@ -1,4 +1,5 @@
 import { failed, ok } from '@millrace/common/result';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import * as fc from 'fast-check';
@@ -22,10 +23,8 @@ import { SendBudget } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
 import { Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Connection, type Socket } from '../../../ts/gateway/websocket/connection.js';
-import { Budget } from '../../../ts/gateway/websocket/message-assembler.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
 import { noServices } from '../../../ts/model/services.js';
-import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { adminMessage } from '../../support/gateway/admin-message.js';
 import { quietAuthorization } from '../../support/gateway/authorization.js';
 import { cursorOptions, keyReads } from '../../support/gateway/cursor-options.js';
@@ -113,7 +112,7 @@ class Harness implements Socket {
     this.fetch = new Fetch({
       tails: this.tails,
       deadlines,
-      memory: new MemoryBudget(1 << 20),
+      memory: new Semaphore(1 << 20),
       sizeMax: 1 << 20,
       waitingMax: 3,
     });
@@ -133,7 +132,7 @@ class Harness implements Socket {
     );
     this.connection = new Connection(this, {
       routePortsFor: () => ({ operations: this.connection.operations, sizeMax: 1 << 20 }) as never,
-      heldMessages: new Budget(0),
+      heldMessages: new Semaphore(0),
       scheduler: quietScheduler({ cluster, clock }),
       operations: {
         keyReads,

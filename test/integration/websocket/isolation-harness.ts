@@ -1,4 +1,5 @@
 import { concatBytes } from '@millrace/common/bytes';
+import { Semaphore } from '@millrace/common/semaphore';
 import { type Isolation, offset } from '@millrace/protocol/offset';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { fetchPartition } from '../../../ts/gateway/operations/partition-fetch.js';
@@ -11,7 +12,6 @@ import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import { type Frame, frameOf } from '../../../ts/gateway/sockets/frame.js';
 import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
-import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { cursorOptions, keyReads } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
@@ -127,7 +127,7 @@ export class IsolationHarness {
     const budget = { sizeMax: 1 << 24, roundSizeMax: 1 << 16, stallMsMin: 1000, unreadSizeMax: 1000 };
     this.sendBudget = new SendBudget(budget, clock, deadlines);
     const { leaders, tails, sendBudget } = this;
-    const memory = new MemoryBudget(1 << 20);
+    const memory = new Semaphore(1 << 20);
     this.fetch = new Fetch({ tails, deadlines, memory, sizeMax: frameSizeMax, waitingMax: 100 });
     this.subscriptions = new Subscriptions({
       ...cursorOptions({ pushSizeMax: frameSizeMax }),

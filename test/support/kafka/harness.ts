@@ -1,4 +1,5 @@
 import { failed, ok } from '@millrace/common/result';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { DriveState } from '@millrace/protocol/admin/cluster-status';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Api } from '@millrace/protocol/kafka/api';
@@ -45,7 +46,6 @@ import type { ShareHost } from '../../../ts/model/groups/share-records.js';
 import type { ClusterWatch, SystemClock } from '../../../ts/model/ports.js';
 import { noServices } from '../../../ts/model/services.js';
 import { watchDoorbell } from '../../../ts/native/wakeup.js';
-import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
 import { quietAuthorization } from '../gateway/authorization.js';
 import { keyReads } from '../gateway/cursor-options.js';
@@ -210,7 +210,7 @@ export class KafkaHarness implements Peer {
       fetch: new Fetch({
         tails,
         deadlines,
-        memory: new MemoryBudget(8 << 20),
+        memory: new Semaphore(8 << 20),
         sizeMax: 1 << 20,
         waitingMax: 10,
       }),

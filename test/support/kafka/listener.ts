@@ -1,4 +1,5 @@
 import { parseAddress } from '@millrace/common/quantities';
+import { Semaphore } from '@millrace/common/semaphore';
 import { kafkaAnonymous } from '@millrace/protocol/security/principal';
 import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
 import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
@@ -6,7 +7,6 @@ import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
 import { KafkaServer as Server } from '../../../ts/gateway/kafka/server.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
-import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { quietScheduler } from '../gateway/quiet-scheduler.js';
 import { KafkaHarness } from './harness.js';
 
@@ -61,7 +61,7 @@ export class SecuredListener {
       cluster: watch,
       listeners: [{ protocol: 'SASL_PLAINTEXT', advertised: advertisedAddress }],
       login: settings.login,
-      fetchMemory: new MemoryBudget(8 << 20),
+      fetchMemory: new Semaphore(8 << 20),
       stallMsMin,
       clock,
       log: { debug: none, info: ({ reason }) => this.reasons.push(String(reason)) },

@@ -1,4 +1,4 @@
-import { Budget, type SchemaSource } from '@millrace/protocol/schemas/source';
+import { SchemaBudget, type SchemaSource } from '@millrace/protocol/schemas/source';
 import type { Format } from '../../../ts/services/registry/format.js';
 
 /** A schema's text, or a value whose JSON is the text. */
@@ -13,11 +13,11 @@ export function sourceWith(schema: Given, dependencies: Readonly<Record<string, 
 }
 
 export function canonical(format: Format, schema: Given, dependencies?: Readonly<Record<string, Given>>): string {
-  return format.canonicalize(sourceWith(schema, dependencies), new Budget()).text;
+  return format.canonicalize(sourceWith(schema, dependencies), new SchemaBudget()).text;
 }
 
 /** The rules that are broken, each followed by its field. Empty if the reader can read the writer's data. */
 export function brokenRules(format: Format, reader: Given, writer: Given, isLenient = false): string {
-  const found = format.compare(sourceWith(reader), sourceWith(writer), new Budget(), isLenient);
+  const found = format.compare(sourceWith(reader), sourceWith(writer), new SchemaBudget(), isLenient);
   return found.map(({ rule, path }) => `${rule} ${path}`.trim()).join(', ');
 }

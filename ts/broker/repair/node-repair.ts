@@ -1,4 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { NodeScrubStatus, ScrubStatus } from '@millrace/protocol/admin/scrub';
 import type { PartitionName } from '@millrace/protocol/ids';
@@ -11,7 +12,6 @@ import { type CallSchemas, matches } from '../../rpc/schema.js';
 import { type Suspect, unavailable } from '../../shard/repair.js';
 import type { NodeStorage } from '../log-directory.js';
 import { DroppedFiles } from './dropped-files.js';
-import { Limiter } from './limiter.js';
 import { copyCall, peerRequest, statusCall, verifyCall } from './peer-requests.js';
 import { type OtherReplicas, Repairer } from './repairer.js';
 import { checksOf, type RunStep } from './replica-checks.js';
@@ -45,7 +45,7 @@ export class NodeRepair {
   readonly #dropped: DroppedFiles;
   readonly #scrubber: Scrubber;
   readonly #repairer: Repairer;
-  readonly #verifications = new Limiter(2);
+  readonly #verifications = new Semaphore(2);
   /** Suspects that came before `start`, when the node may not know its replicas yet. */
   #early: Suspect[] | undefined;
   #isStopped = false;

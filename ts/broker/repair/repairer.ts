@@ -7,11 +7,11 @@
 // Nothing is deleted in any other case, so a sole replica, or one of several damaged ones, keeps every record that it has.
 
 import type { Clock } from '@millrace/common/clock';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import type { SegmentDamage } from '../../native/repair.js';
 import type { Suspect } from '../../shard/repair.js';
-import { Limiter } from './limiter.js';
 import { checkSizeMax, type RunStep, segmentOf } from './replica-checks.js';
 
 /** The other replicas of a partition that has a replica on this node. */
@@ -62,8 +62,8 @@ export class Repairer {
   readonly #ports: RepairerPorts;
   readonly #repairs = new Map<string, Repair>();
   /** Replacements wait for another node to read a whole log, so they must not hold up repairs in place. */
-  readonly #inPlace = new Limiter(2);
-  readonly #replacing = new Limiter(4);
+  readonly #inPlace = new Semaphore(2);
+  readonly #replacing = new Semaphore(4);
   readonly #timers = new Set<() => void>();
   #isStopped = false;
 

@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '@millrace/common/clock';
+import { Semaphore } from '@millrace/common/semaphore';
 import { encodeMarker, type TransactionMarker } from '@millrace/protocol/records/marker';
 import { crc32c } from '../../native/codec.js';
 import { selectByKey } from '../../native/key-index.js';
@@ -11,7 +12,6 @@ import { GatewayEnd } from '../../rpc/ring/link/gateway-end.js';
 import { HotMemory } from '../../rpc/ring/link/hot-memory.js';
 import { type GatewayPort, LargeBatches, type LinkPort, type ShardLinkPort } from '../../rpc/ring/link/large-batches.js';
 import { RingViews, ringBytes, ringWords } from '../../rpc/ring/memory.js';
-import { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import { RingReader } from '../../rpc/ring/reader.js';
 import type { Doorbell } from '../../rpc/ring/wakeup.js';
 import { RingWriter } from '../../rpc/ring/writer.js';
@@ -60,7 +60,7 @@ export interface GatewayLinkOptions {
 
 /** Opens a gateway's ends of its shard links, indexed by shard, and adds them to this thread's loop. */
 export function openGatewayLinks(wiring: GatewayWiring, options: GatewayLinkOptions): readonly GatewayEnd[] {
-  const reads = new MemoryBudget(options.largeReadSizeMax);
+  const reads = new Semaphore(options.largeReadSizeMax);
   const ends = wiring.links.map((link) => gatewayEnd(wiring, link, options, reads));
   for (const end of ends) options.loop.add(end, [end]);
   return ends;
@@ -70,7 +70,7 @@ function gatewayEnd(
   wiring: GatewayWiring,
   { memory, port, doorbell }: LinkEndWiring,
   options: GatewayLinkOptions,
-  reads: MemoryBudget,
+  reads: Semaphore,
 ): GatewayEnd {
   const { loop, largeSizeMax } = options;
   const doorbellOf = (id: number): Doorbell => (id === options.doorbell ? loop.ownDoorbell : openDoorbell(id));

@@ -1,8 +1,8 @@
 import type { Clock } from '@millrace/common/clock';
+import type { Stepwise } from '@millrace/common/stepwise';
 import type { RebalancePreview } from '@millrace/protocol/admin/rebalance';
 import type { Image } from '../metadata/image.js';
 import { type PlanGoal, planCluster } from './cluster-plan.js';
-import type { Steps } from './layout.js';
 import type { UsageCollector } from './usage-collector.js';
 
 /** The cluster thread also sends Raft's heartbeats, so it plans for this long at a time. */
@@ -44,7 +44,7 @@ export class BackgroundPlanner {
     this.#usage.collect('all', (reports) => this.#continue(planCluster(this.#image(), reports, this.#goal), waiting));
   }
 
-  #continue(steps: Steps<RebalancePreview>, waiting: readonly OnPlan[]): void {
+  #continue(steps: Stepwise<RebalancePreview>, waiting: readonly OnPlan[]): void {
     if (this.#isStopped) return;
     const endMs = this.#clock.monotonicMs() + sliceMs;
     let step = steps.next();

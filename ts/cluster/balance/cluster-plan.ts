@@ -1,18 +1,19 @@
 // Plans a rebalance of the running cluster, from its metadata and the nodes' usage reports.
 
+import type { Stepwise } from '@millrace/common/stepwise';
 import { targetReplicas } from '@millrace/protocol/admin/reassignment';
 import type { RebalancePreview } from '@millrace/protocol/admin/rebalance';
 import { noNode } from '../../model/cluster.js';
 import { leavingNodes } from '../commands/departures.js';
 import type { Image, NodeImage } from '../metadata/image.js';
-import type { PartitionDescription, Steps } from './layout.js';
+import type { PartitionDescription } from './layout.js';
 import { planningSteps } from './planner.js';
 import type { UsageReport, UsageReports } from './usage-collector.js';
 
 /** A plan to `drain` moves only the replicas of leaving nodes, which a plan to `balance` leaves alone. */
 export type PlanGoal = 'balance' | 'drain';
 
-export function* planCluster(image: Image, reports: UsageReports, goal: PlanGoal = 'balance'): Steps<RebalancePreview> {
+export function* planCluster(image: Image, reports: UsageReports, goal: PlanGoal = 'balance'): Stepwise<RebalancePreview> {
   const partitions = yield* describePartitions(image, reports, goal);
   const options = goal === 'drain' ? { nodesToEmpty: leavingNodes(image).map(({ nodeId }) => nodeId), isEmptyingOnly: true } : {};
   const excluded = new Map<number, string>();
@@ -47,7 +48,11 @@ function reasonToExclude({ state, departure }: NodeImage, report: UsageReport | 
 }
 
 /** An offline partition is pinned. For balancing, so is one that is being reassigned, or whose size no replica has reported. */
-function* describePartitions({ topics }: Image, reports: UsageReports, goal: PlanGoal): Steps<readonly PartitionDescription[]> {
+function* describePartitions(
+  { topics }: Image,
+  reports: UsageReports,
+  goal: PlanGoal,
+): Stepwise<readonly PartitionDescription[]> {
   const sizes = new Map([...topics.keys()].map((topicId) => [topicId as string, new Map<number, number>()]));
   for (const report of reports.values()) {
     for (const [topicId, pairs] of Object.entries(report.sizes)) {

@@ -3,14 +3,15 @@
 // A node can hand a leadership only to another replica of that partition. If all of those lead enough already, a chain helps: A
 // hands one to B, and B another to C. When no chain leads to a node with two fewer, no better distribution exists.
 
+import type { Stepwise } from '@millrace/common/stepwise';
 import { cheapest } from '../commands/tally.js';
-import { type LayoutNode, type LayoutPartition, preferLeader, type Steps } from './layout.js';
+import { type LayoutNode, type LayoutPartition, preferLeader } from './layout.js';
 
 /** How many partitions are compared for one that the plan changes anyway. */
 const choicesMax = 16;
 
 /** Changes only the given partitions. */
-export function* evenOutLeaders(targets: readonly LayoutNode[], partitions: readonly LayoutPartition[]): Steps {
+export function* evenOutLeaders(targets: readonly LayoutNode[], partitions: readonly LayoutPartition[]): Stepwise {
   const handovers = new Handovers();
   const ordered = [...partitions.filter(({ isChanged }) => isChanged), ...partitions.filter(({ isChanged }) => !isChanged)];
   for (const [index, partition] of ordered.entries()) {

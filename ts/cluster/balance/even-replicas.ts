@@ -4,8 +4,9 @@
 // or keeps it and lowers the sum of the squared sizes, so the search ends. It ends only after a whole pass has found nothing,
 // so a second plan for the result is empty.
 
+import type { Stepwise } from '@millrace/common/stepwise';
 import { cheapest } from '../commands/tally.js';
-import { type Layout, type LayoutNode, type LayoutPartition, moveReplica, replicasInRack, type Steps } from './layout.js';
+import { type Layout, type LayoutNode, type LayoutPartition, moveReplica, replicasInRack } from './layout.js';
 
 /** Two nodes are even if their bytes differ by at most this share of the mean, or by at most `sizeGapMin`. */
 const sizeTolerance = 0.1;
@@ -17,7 +18,7 @@ const copyRatioMax = 5;
 /** How many partitions of a suitable size are compared for the one that spreads its topic best. */
 const choicesMax = 16;
 
-export function* evenOutReplicas({ targets }: Layout): Steps {
+export function* evenOutReplicas({ targets }: Layout): Stepwise {
   const meanSize = targets.reduce((sum, { size }) => sum + size, 0) / targets.length;
   const sizeGap = Math.max(sizeGapMin, sizeTolerance * meanSize);
   for (let hasMoved = true; hasMoved; ) {
@@ -29,7 +30,12 @@ export function* evenOutReplicas({ targets }: Layout): Steps {
 type Step = (finder: ReplicaFinder, heavy: LayoutNode, light: LayoutNode) => boolean;
 
 /** Repeats a step from the heaviest node that allows it to the lightest, while their loads differ by more than `gap`. */
-function* levelPass(nodes: readonly LayoutNode[], loadOf: (node: LayoutNode) => number, gap: number, step: Step): Steps<boolean> {
+function* levelPass(
+  nodes: readonly LayoutNode[],
+  loadOf: (node: LayoutNode) => number,
+  gap: number,
+  step: Step,
+): Stepwise<boolean> {
   const finder = new ReplicaFinder();
   const ordered = [...nodes];
   const done = new Set<LayoutNode>();

@@ -1,6 +1,7 @@
 // The planner's working copy of the cluster: which node holds which replicas, with the totals that it evens out.
 
 import { firstIndex } from '@millrace/common/collections';
+import type { Stepwise } from '@millrace/common/stepwise';
 
 export interface NodeDescription {
   readonly nodeId: number;
@@ -24,9 +25,6 @@ export interface ClusterDescription {
   readonly nodes: readonly NodeDescription[];
   readonly partitions: readonly PartitionDescription[];
 }
-
-/** Work that can be paused after each step. */
-export type Steps<T = void> = Generator<undefined, T>;
 
 export class LayoutNode {
   readonly nodeId: number;
@@ -84,7 +82,7 @@ export interface Layout {
   readonly movable: readonly LayoutPartition[];
 }
 
-export function* layoutOf(cluster: ClusterDescription, nodesToEmpty: readonly number[]): Steps<Layout> {
+export function* layoutOf(cluster: ClusterDescription, nodesToEmpty: readonly number[]): Stepwise<Layout> {
   const nodes = new Map<number, LayoutNode>();
   for (const { nodeId, rack, isAvailable } of cluster.nodes.toSorted((a, b) => a.nodeId - b.nodeId))
     nodes.set(nodeId, new LayoutNode(nodeId, rack, isAvailable && !nodesToEmpty.includes(nodeId)));

@@ -3,10 +3,11 @@
 // The goals, in order of priority: empty the given nodes, spread each partition over racks, and then even out the nodes' replica
 // counts, bytes and preferred leaders. A later goal never undoes an earlier one.
 
+import type { Stepwise } from '@millrace/common/stepwise';
 import type { NodeShare, PlannedMove, RebalancePlan, StuckPartition } from '@millrace/protocol/admin/rebalance';
 import { evenOutLeaders } from './even-leaders.js';
 import { evenOutReplicas } from './even-replicas.js';
-import { type ClusterDescription, type LayoutNode, type LayoutPartition, layoutOf, type Steps } from './layout.js';
+import { type ClusterDescription, type LayoutNode, type LayoutPartition, layoutOf } from './layout.js';
 import { emptyNodes, spreadOverRacks } from './required-moves.js';
 
 export interface PlanOptions {
@@ -16,7 +17,7 @@ export interface PlanOptions {
 }
 
 /** Plans in short steps, so that a large cluster does not block the caller's thread. */
-export function* planningSteps(cluster: ClusterDescription, options: PlanOptions = {}): Steps<RebalancePlan> {
+export function* planningSteps(cluster: ClusterDescription, options: PlanOptions = {}): Stepwise<RebalancePlan> {
   const { nodesToEmpty = [], isEmptyingOnly = false } = options;
   const layout = yield* layoutOf(cluster, nodesToEmpty);
   const racks = new Map(cluster.nodes.map(({ nodeId, rack }) => [nodeId, rack]));

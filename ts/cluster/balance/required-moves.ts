@@ -1,10 +1,11 @@
 // The moves that a plan makes whatever the loads are: off the nodes to empty, and out of racks with too many replicas.
 
+import type { Stepwise } from '@millrace/common/stepwise';
 import { cheapest } from '../commands/tally.js';
-import { type Layout, type LayoutNode, type LayoutPartition, moveReplica, replicasInRack, type Steps } from './layout.js';
+import { type Layout, type LayoutNode, type LayoutPartition, moveReplica, replicasInRack } from './layout.js';
 
 /** Large partitions go first, so that the small ones can even out the bytes. */
-export function* emptyNodes(layout: Layout, nodeIds: readonly number[]): Steps {
+export function* emptyNodes(layout: Layout, nodeIds: readonly number[]): Stepwise {
   const nodes = new Set(nodeIds.map((nodeId) => layout.nodes.get(nodeId)));
   const partitions = new Set([...nodes].flatMap((node) => node?.movable ?? []));
   for (const partition of [...partitions].sort((a, b) => b.rank - a.rank)) {
@@ -17,7 +18,7 @@ export function* emptyNodes(layout: Layout, nodeIds: readonly number[]): Steps {
 }
 
 /** Moves replicas that share a rack to racks with fewer replicas of their partition. */
-export function* spreadOverRacks(layout: Layout): Steps {
+export function* spreadOverRacks(layout: Layout): Stepwise {
   const racks = [...new Set(layout.targets.map(({ rack }) => rack))].map((rack) => {
     return { rack, nodes: layout.targets.filter((node) => node.rack === rack) };
   });

@@ -8,6 +8,7 @@
 //   3. It asks the voters for their epochs. A later controller needs a majority of them, so if a majority knows no later epoch,
 //      nothing beyond that index had been committed when the sync began.
 
+import { coalesced } from '@millrace/common/async';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { QuorumDescription } from '../../model/cluster.js';
@@ -22,17 +23,7 @@ const votersWaitMs = 2000;
 
 /** Returns a `syncMetadata` whose callers share the next sync while one is running. */
 export function sharedMetadataSync(ports: Ports): () => Promise<Result<undefined, Failure>> {
-  let last: Promise<unknown> = Promise.resolve();
-  let next: Promise<Result<undefined, Failure>> | undefined;
-  const start = () => {
-    next = undefined;
-    return syncMetadata(ports);
-  };
-  return () => {
-    next ??= last.then(start, start);
-    last = next;
-    return next;
-  };
+  return coalesced(() => syncMetadata(ports));
 }
 
 /** Resolves once this node's gateways have been sent every change that was committed before the call. */

@@ -1,6 +1,7 @@
 import { stackOfContained } from '@millrace/common/assert';
 import { createMetricsBuffer, type MetricsBuffer } from '@millrace/common/metrics/buffer';
 import type { MetricsRegistry } from '@millrace/common/metrics/registry';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { GroupCoordinator } from '../../model/groups/group-ports.js';
 import type { ShareHost } from '../../model/groups/share-records.js';
@@ -18,7 +19,6 @@ import type {
 import type { AuditLog } from '../../model/security/audit.js';
 import type { ServiceCaller } from '../../model/services.js';
 import type { TransactionCoordinator } from '../../model/transactions.js';
-import { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { RecordViews, StaticFiles } from '../http/ports.js';
 import type { HttpLibrary } from '../http/uws-server.js';
 import type { KafkaSockets } from '../kafka/server.js';
@@ -75,7 +75,7 @@ export interface GatewayContext {
   readonly metrics: GatewayMetrics;
   readonly deadlines: Deadlines;
   /** Memory budget for Kafka fetch data, held from the read until the socket accepts it. */
-  readonly fetchMemory: MemoryBudget;
+  readonly fetchMemory: Semaphore;
   /** Reports an exception in work that belongs to no client connection. */
   readonly onException: (fields: object, error: unknown) => void;
 }
@@ -91,7 +91,7 @@ export function createContext(settings: GatewaySettings, ports: GatewayPorts): G
     );
     metrics.exceptions.add();
   };
-  const fetchMemory = new MemoryBudget(settings.fetchMemoryMax);
+  const fetchMemory = new Semaphore(settings.fetchMemoryMax);
   return { settings, ports, metrics, deadlines: new Deadlines(ports.clock), fetchMemory, onException };
 }
 

@@ -1,4 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import { networkOf } from '@millrace/protocol/security/host';
 import type { ClientTransport } from '../../model/config/listeners.js';
@@ -13,7 +14,6 @@ import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import { Connection, type ConnectionPorts, type Socket } from '../websocket/connection.js';
 import { acceptInProcess } from '../websocket/in-process.js';
 import type { UpgradeRejection, WebSocketListenerPorts } from '../websocket/listener.js';
-import { Budget } from '../websocket/message-assembler.js';
 import { NativeWebSocketServer } from '../websocket/native/server.js';
 import { ResponseBatcher } from '../websocket/response-batcher.js';
 import type { ServerContext } from './servers.js';
@@ -43,7 +43,7 @@ export class WebClients {
       scheduler,
       grants: fastPath?.grants,
       allowanceOf: (number) => fastPath?.allowanceOf({ protocol: 'websocket', number }),
-      heldMessages: new Budget(settings.waitingSizeMax),
+      heldMessages: new Semaphore(settings.waitingSizeMax),
       subscriptions,
       members: new Members(
         { groupRouting: operations.groupRouting, deadlines, clock },

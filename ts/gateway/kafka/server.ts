@@ -1,10 +1,10 @@
 import { assert } from '@millrace/common/assert';
 import type { Address } from '@millrace/common/quantities';
+import type { Semaphore } from '@millrace/common/semaphore';
 import { type ClientTransport, type KafkaProtocol, usesTls } from '../../model/config/listeners.js';
 import type { ClusterWatch, ConnectionUsage, DebugLog, SystemClock } from '../../model/ports.js';
 import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
-import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { LoginSettings } from '../../security/settings.js';
 import { isUntrusted } from '../authorization/caller.js';
 import { VisibleAssignment } from '../authorization/visible-assignment.js';
@@ -74,7 +74,7 @@ export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
   readonly oversizeMemoryMax: number;
   readonly requestMemoryMax: number;
   /** Memory budget for fetched batches that are waiting to be sent. */
-  readonly fetchMemory: MemoryBudget;
+  readonly fetchMemory: Semaphore;
   /** A connection must be stalled for at least this long before it may be closed to free memory. */
   readonly stallMsMin: number;
   readonly clock: SystemClock;

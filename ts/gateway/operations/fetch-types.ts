@@ -1,8 +1,8 @@
 import type { Result } from '@millrace/common/result';
+import type { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { HeldRead } from '../../model/ports.js';
-import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import type { Tails } from '../partitions/tails.js';
 import type { Deadlines } from '../requests/deadlines.js';
@@ -49,7 +49,7 @@ export interface FetchResult {
 export interface FetchPorts {
   readonly tails: Tails;
   readonly deadlines: Deadlines;
-  readonly memory: MemoryBudget;
+  readonly memory: Semaphore;
   /**
    * Maximum bytes per response, regardless of the request's limit, so that several responses fit in the memory budget at
    * once.

@@ -10,7 +10,7 @@ export interface QuotaCounts {
   rejected(quota: QuotaName): void;
 }
 
-export interface Throttle {
+export interface QuotaDelay {
   /** The quota with the largest debt. */
   readonly quota: RateQuota;
   readonly delayMs: number;
@@ -54,7 +54,7 @@ export class ClientMeter {
   }
 
   /** Returns how long the client must wait before another request, which moves the bytes of `bytes` if that is given. */
-  throttle(bytes?: ByteQuota): Throttle | undefined {
+  throttle(bytes?: ByteQuota): QuotaDelay | undefined {
     const requestMs = this.buckets.request_percentage?.debtMs ?? 0;
     const bytesMs = (bytes && this.buckets[bytes]?.debtMs) ?? 0;
     const delayMs = Math.min(Math.ceil(Math.max(requestMs, bytesMs)), delayMsMax);

@@ -90,7 +90,7 @@ export function senderOf(principal: Principal): string {
   return scope === undefined ? name : `tokens of ${name}`;
 }
 
-type Steps = Map<string, (() => void)[]>;
+type StepsBySender = Map<string, (() => void)[]>;
 type Client = Pick<Holder, 'principal' | 'sender'>;
 
 /** Shares one data thread among the senders of requests. Each connection uses it through a `RequestQueue`. */
@@ -108,7 +108,7 @@ export class RequestScheduler {
    * The steps that wait for a turn, by sender. The first sender is next. Users, clients before their login and visitors have a
    * map each. The maps take turns too, so thousands of visitors delay a user no more than one does.
    */
-  readonly #steps: readonly [Steps, Steps, Steps] = [new Map(), new Map(), new Map()];
+  readonly #steps: readonly [StepsBySender, StepsBySender, StepsBySender] = [new Map(), new Map(), new Map()];
   #nextMap = 0;
   #turnMs = turnMs;
   readonly #elementQuotas: SharedTable;
@@ -155,7 +155,7 @@ export class RequestScheduler {
     return this.hasTime() && !this.#stepsOf(client).has(client.sender);
   }
 
-  #stepsOf({ principal }: Client): Steps {
+  #stepsOf({ principal }: Client): StepsBySender {
     return this.#steps[principal.visitor !== undefined ? 2 : principal.name === anonymousName ? 1 : 0];
   }
 
@@ -205,7 +205,7 @@ export class RequestScheduler {
     this.#hasYielded = false;
     while (this.#sendersCount > 0 && this.hasTime() && (isCrowded || !this.#hasYielded)) {
       this.#nextMap = (this.#nextMap + 1) % this.#steps.length;
-      const map = this.#steps[this.#nextMap] as Steps;
+      const map = this.#steps[this.#nextMap] as StepsBySender;
       const [next] = map;
       if (next === undefined) continue;
       const [sender, steps] = next;

@@ -2,6 +2,7 @@
 // The dead letter of an SDK worker also has the worker's error and the record's own headers.
 
 import { failed, ok, type Result } from '@millrace/common/result';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import { BatchPlan, batchOf, type NewRecord } from '@millrace/protocol/records/build';
@@ -16,7 +17,7 @@ import type { Produce, ProduceResult } from '../operations/produce.js';
 import type { RoutedPartition, Routing } from '../partitions/routing.js';
 import { SerialTasks } from '../requests/serial-tasks.js';
 import { bytesPerCost, type ScannedRecord, type Scanner } from '../subscriptions/scanner.js';
-import { runSteps, Semaphore, type Steps, type Turns, waitFor } from '../subscriptions/steps.js';
+import { runSteps, type Steps, type Turns, waitFor, waitForRelease } from '../subscriptions/steps.js';
 import type { QueueEvents } from './queue-events.js';
 import type { ArchivingRange } from './window.js';
 
@@ -103,7 +104,7 @@ export class DeadLetterWriter {
   }
 
   *#attempt(request: DeadLetterRequest, done: (written: readonly ArchivingRange[]) => void): Steps {
-    while (!this.#writes.tryAcquire(1)) yield* this.#writes.waitForRelease();
+    while (!this.#writes.tryReserve(1)) yield* waitForRelease(this.#writes);
     let written: readonly ArchivingRange[] = [];
     try {
       const config = this.#ports.routing.view.groupConfigOf(request.groupId);

@@ -1,5 +1,5 @@
+import { Semaphore } from '@millrace/common/semaphore';
 import type { Net } from '../../native/net.js';
-import { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 
 /**
  * Allocates buffers for frames that are too large for the receive pool. Requests are served in FIFO order from a fixed
@@ -8,7 +8,7 @@ import { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 export class OversizeBuffers {
   readonly #net: Net;
   readonly #wake: () => void;
-  readonly #budget: MemoryBudget;
+  readonly #budget: Semaphore;
   /** Ids of the buffers that are waiting for memory or currently hold it. */
   readonly #active = new Set<number>();
 
@@ -16,7 +16,7 @@ export class OversizeBuffers {
   constructor(net: Net, sizeMax: number, wake: () => void) {
     this.#net = net;
     this.#wake = wake;
-    this.#budget = new MemoryBudget(sizeMax);
+    this.#budget = new Semaphore(sizeMax);
   }
 
   onRequested(bufferId: number, size: number): void {

@@ -1,5 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
 import { ok, type Result } from '@millrace/common/result';
+import type { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { Batches, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
@@ -15,7 +16,7 @@ import type { Flow } from './backpressure.js';
 import type { CursorEventTarget, Cursors } from './cursors.js';
 import type { Scanner } from './scanner.js';
 import type { Selection } from './selection.js';
-import type { Semaphore, Turns } from './steps.js';
+import type { Turns } from './steps.js';
 
 /** The interface through which a feed calls its readers. */
 export interface FeedMember {

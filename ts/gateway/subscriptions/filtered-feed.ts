@@ -33,7 +33,7 @@ export class FilteredFeed extends Feed {
   #keepRecent(): boolean {
     const { cursors, clock, keptFeeds } = this.ports;
     if (this.#dropRecent !== undefined) return true;
-    if (!keptFeeds.tryAcquire(1)) return false;
+    if (!keptFeeds.tryReserve(1)) return false;
     cursors.native.keepRecent(this.id, true);
     this.#dropRecent = () => {
       this.#dropRecent = undefined;

@@ -1,4 +1,5 @@
 import { failed, ok, type Result } from '@millrace/common/result';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { ByteString } from '@millrace/protocol/record-filter';
@@ -8,7 +9,7 @@ import type { Batches, Decompressed, KeyRead, PartitionOffsets, ReadResult, Reco
 import { hasGaps, type NativeScan } from '../../native/cursors.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
 import type { RoutedPartition } from '../partitions/routing.js';
-import { Semaphore, type Steps, waitFor } from './steps.js';
+import { type Steps, waitFor, waitForRelease } from './steps.js';
 
 /** A private copy of consecutive batches. The batches of aborted transactions are empty. */
 export interface Chunk extends Pick<Batches, 'base' | 'next' | 'leaderEpoch'> {
@@ -115,7 +116,7 @@ export class Scanner {
         ),
       );
       if (result !== undefined) return result;
-      yield* this.#chunks.waitForRelease();
+      yield* waitForRelease(this.#chunks);
     }
   }
 
@@ -126,7 +127,7 @@ export class Scanner {
     const stored = Buffer.concat(batches.parts);
     const visible = withoutAborted({ ...read, batches: { ...batches, parts: [stored] } });
     if (!visible.ok) return visible;
-    if (!this.#chunks.tryAcquire(batches.size)) return undefined;
+    if (!this.#chunks.tryReserve(batches.size)) return undefined;
     const [bytes = stored] = visible.value.batches.parts;
     const chunk = {
       base: batches.base,
@@ -261,7 +262,7 @@ export class Scanner {
   /** Also returns the function that gives the memory back. */
   *#decompressInPool(batch: Uint8Array): Steps<[Decompressed, () => void]> {
     for (const { sizeMax, lock } of this.#pooled) {
-      while (!lock.tryAcquire(1)) yield* lock.waitForRelease();
+      while (!lock.tryReserve(1)) yield* waitForRelease(lock);
       const records = yield* waitFor<Decompressed>((done) => void this.#records.decompressInPool(batch, sizeMax).then(done));
       if (records.ok && records.value !== undefined) return [records, () => lock.release(1)];
       lock.release(1);

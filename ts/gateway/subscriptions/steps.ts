@@ -1,12 +1,13 @@
 // Work that reads every record is written as a generator, so that it can give up the thread between steps and still continue
 // inside a shard's callback, which a promise cannot.
 
+import type { Semaphore } from '@millrace/common/semaphore';
 import type { RequestQueue } from '../requests/queue.js';
 
 /** Starts an asynchronous operation, such as a read, and calls `resume` when it completes. */
 type Wait = (resume: () => void) => void;
 
-/** Work that can be interrupted. At a `yield` without a value, it may continue in a later turn of the event loop. */
+/** `Stepwise` work that can also wait for a callback. At a `yield` without a value, it may continue in a later turn. */
 export type Steps<T = void> = Generator<Wait | undefined, T, void>;
 
 /** The request queue that work is part of. It charges the time, gives out turns and contains exceptions. */
@@ -21,6 +22,11 @@ export function* waitFor<T>(start: (done: (value: T) => void) => void): Steps<T>
       resume();
     });
   return result as T;
+}
+
+/** Waits until another `tryReserve` is worthwhile. */
+export function* waitForRelease(semaphore: Semaphore): Steps {
+  yield (resume) => semaphore.afterRelease(resume);
 }
 
 /** Runs the steps to their end. If one throws, `onException` is called before the queue sees the exception. */
@@ -39,32 +45,4 @@ export function runSteps(turns: Turns, steps: Steps, onException: () => void): v
     }
   };
   resume();
-}
-
-/** A counting semaphore. A sole holder may exceed the limit. Waiters are woken in order. */
-export class Semaphore {
-  readonly #sizeMax: number;
-  readonly #waiting: (() => void)[] = [];
-  #size = 0;
-
-  constructor(sizeMax: number) {
-    this.#sizeMax = sizeMax;
-  }
-
-  tryAcquire(size: number): boolean {
-    if (this.#size > 0 && this.#size + size > this.#sizeMax) return false;
-    this.#size += size;
-    return true;
-  }
-
-  /** Waits until another attempt is worthwhile. Call it only after `tryAcquire` has failed. */
-  *waitForRelease(): Steps {
-    yield (resume) => void this.#waiting.push(resume);
-  }
-
-  release(size: number): void {
-    this.#size -= size;
-    // The one that is woken may give up without acquiring, so the last release wakes all.
-    for (const resume of this.#waiting.splice(0, this.#size === 0 ? this.#waiting.length : 1)) queueMicrotask(resume);
-  }
 }

@@ -1,4 +1,5 @@
 import { failed, ok, type Result } from '@millrace/common/result';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '@millrace/protocol/offset';
 import { matchAll, type RecordFilter } from '@millrace/protocol/record-filter';
@@ -20,7 +21,6 @@ import type { Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { ReadScheduler } from './read-scheduler.js';
 import { Scanner } from './scanner.js';
 import { filterSize } from './selection.js';
-import { Semaphore } from './steps.js';
 import {
   coversAllPartitions,
   isTagged,

@@ -1,3 +1,4 @@
+import type { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import {
@@ -39,7 +40,6 @@ import type { SubscriberEvent } from '../subscriptions/ports.js';
 import { ConnectionSubscriptions, type Subscriber, type Subscriptions } from '../subscriptions/subscriptions.js';
 import { closeCodes } from './frames.js';
 import { ConnectionIdentity, type IdentityEvents } from './identity.js';
-import type { Budget } from './message-assembler.js';
 import { toJoinGroup, toJoinQueue } from './messages/access-rules.js';
 import { quotaOfOperation } from './messages/admin.js';
 import { wireEvent } from './messages/event.js';
@@ -112,7 +112,7 @@ export interface ConnectionPorts {
   /** Takes a connection's number in native code. */
   allowanceOf?(number: number): ReplaceAllowance | undefined;
   /** Memory for requests that wait for their quota. */
-  readonly heldMessages: Budget;
+  readonly heldMessages: Semaphore;
   /** Server name and version, such as "millrace/0.1.0". */
   readonly server: string;
   /** Maximum bytes of unread responses before the connection is closed. */

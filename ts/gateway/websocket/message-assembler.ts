@@ -29,31 +29,6 @@ const nothing: FrameAction = { do: 'nothing' };
  */
 export const slowFrameMs = 3000;
 
-/** A memory budget shared by connections. A sole user may exceed it. */
-export class Budget {
-  readonly #sizeMax: number;
-  size = 0;
-
-  constructor(sizeMax: number) {
-    this.#sizeMax = sizeMax;
-  }
-
-  /** Whether `size` more bytes fit. `own` is how much the caller already holds. */
-  hasCapacity(size: number, own = 0): boolean {
-    return this.size <= own || this.size + size <= this.#sizeMax;
-  }
-
-  tryReserve(size: number, own = 0): boolean {
-    if (!this.hasCapacity(size, own)) return false;
-    this.size += size;
-    return true;
-  }
-
-  release(size: number): void {
-    this.size -= size;
-  }
-}
-
 interface PartialMessage {
   readonly isBinary: boolean;
   /** The time until which it cannot be evicted. */
@@ -64,18 +39,19 @@ interface PartialMessage {
   readonly evict: () => void;
 }
 
-/** The memory budget for the fragmented messages of all connections. */
+/** The memory budget for the fragmented messages of all connections. A sole message may exceed it. */
 export class FragmentMemory {
-  readonly #budget: Budget;
+  readonly #sizeMax: number;
   /** Incomplete messages, oldest first. */
   readonly #messages = new Set<PartialMessage>();
+  #size = 0;
 
   constructor(sizeMax: number) {
-    this.#budget = new Budget(sizeMax);
+    this.#sizeMax = sizeMax;
   }
 
   get size(): number {
-    return this.#budget.size;
+    return this.#size;
   }
 
   /**
@@ -88,9 +64,14 @@ export class FragmentMemory {
       this.release(slow);
       slow.evict();
     }
-    if (!this.#budget.tryReserve(size, partial.size)) return false;
+    if (!this.#fits(partial, size, this.#size)) return false;
+    this.#size += size;
     partial.size += size;
     return true;
+  }
+
+  #fits(partial: PartialMessage, size: number, usedSize: number): boolean {
+    return usedSize <= partial.size || usedSize + size <= this.#sizeMax;
   }
 
   /** Returns the slow messages to evict, or none if evicting them would not free enough. */
@@ -98,7 +79,7 @@ export class FragmentMemory {
     const slow: PartialMessage[] = [];
     let freed = 0;
     for (const one of this.#messages) {
-      if (this.#budget.hasCapacity(size - freed, partial.size + freed)) return slow;
+      if (this.#fits(partial, size, this.#size - freed)) return slow;
       if (one === partial) break;
       if (nowMs <= one.keptUntilMs) continue;
       slow.push(one);
@@ -108,7 +89,7 @@ export class FragmentMemory {
   }
 
   release(partial: PartialMessage): void {
-    if (this.#messages.delete(partial)) this.#budget.release(partial.size);
+    if (this.#messages.delete(partial)) this.#size -= partial.size;
   }
 }
 

@@ -1,7 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import { isStepwise, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { Failure } from '@millrace/protocol/errors';
-import type { ByteQuota, QuotaCounts, Throttle } from '../quotas/client-meter.js';
+import type { ByteQuota, QuotaCounts, QuotaDelay } from '../quotas/client-meter.js';
 import type { ConnectionQuota } from '../quotas/connection-quota.js';
 import { runInSteps, watchRequest } from '../requests/queue.js';
 import type { PushQuota } from '../subscriptions/backpressure.js';
@@ -103,7 +103,7 @@ export class MessageThrottle implements PushQuota {
     return 'held';
   }
 
-  #reserve(size: number, throttle: Throttle | undefined, byteQuota: ByteQuota | undefined): Failure | (() => void) {
+  #reserve(size: number, throttle: QuotaDelay | undefined, byteQuota: ByteQuota | undefined): Failure | (() => void) {
     const fits = (throttle?.delayMs ?? 0) <= holdMsMax && (this.#heldSize === 0 || this.#heldSize + size <= heldSizeMax);
     const release = fits ? this.#ports.reserve(size) : undefined;
     if (release !== undefined) {

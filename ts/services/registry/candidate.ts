@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import type { Budget, SchemaSource } from '@millrace/protocol/schemas/source';
+import type { SchemaBudget, SchemaSource } from '@millrace/protocol/schemas/source';
 import type { SchemaContent, SchemaReference, SchemaRequest, SchemaType } from '../../model/schema-registry.js';
 import { avro } from './avro/avro.js';
 import type { Format } from './format.js';
@@ -21,7 +21,7 @@ export interface Candidate extends Digests {
   readonly isNormalized: boolean;
 }
 
-export function candidateOf(state: RegistryState, request: SchemaRequest, budget: Budget): Candidate {
+export function candidateOf(state: RegistryState, request: SchemaRequest, budget: SchemaBudget): Candidate {
   checkSchemaSize(request.content.schema);
   const given = { ...request.content, references: request.content.references?.map((each) => pinned(state, each)) };
   const source = sourceOf(state, given, budget);

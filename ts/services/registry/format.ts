@@ -1,4 +1,4 @@
-import type { Budget, SchemaSource } from '@millrace/protocol/schemas/source';
+import type { SchemaBudget, SchemaSource } from '@millrace/protocol/schemas/source';
 
 /** One reason why a reader's schema cannot read what was written with a writer's schema. */
 export interface Incompatibility {
@@ -20,8 +20,8 @@ export interface CanonicalTexts {
 
 /** A schema language. Both functions are pure, and throw an `InvalidSchemaError` for a schema that is invalid or over budget. */
 export interface Format {
-  canonicalize(source: SchemaSource, budget: Budget): CanonicalTexts;
-  compare(reader: SchemaSource, writer: SchemaSource, budget: Budget, isLenient?: boolean): readonly Incompatibility[];
+  canonicalize(source: SchemaSource, budget: SchemaBudget): CanonicalTexts;
+  compare(reader: SchemaSource, writer: SchemaSource, budget: SchemaBudget, isLenient?: boolean): readonly Incompatibility[];
 }
 
 /** A rejection lists at most this many reasons. */
@@ -40,9 +40,9 @@ interface Comparison {
 export class ComparedPairs<T> {
   readonly #results = new Map<T, Map<T, Comparison>>();
   readonly #compatible: (readonly [reader: T, writer: T])[] = [];
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
 
-  constructor(budget: Budget) {
+  constructor(budget: SchemaBudget) {
     this.#budget = budget;
   }
 

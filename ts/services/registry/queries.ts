@@ -1,6 +1,6 @@
 // Reads of the registry's state. What is not found is rejected with Confluent's code for it.
 
-import { Budget, invalidSchema, type SchemaSource } from '@millrace/protocol/schemas/source';
+import { invalidSchema, SchemaBudget, type SchemaSource } from '@millrace/protocol/schemas/source';
 import type {
   IdentifiedSchema,
   RegisteredSchema,
@@ -86,7 +86,7 @@ export function subjectsUsing(state: RegistryState, versions: readonly SubjectVe
 }
 
 /** Collects what the schema references. Each schema is visited once, however many paths lead to it. */
-export function sourceOf(state: RegistryState, content: SchemaContent, budget = new Budget()): SchemaSource {
+export function sourceOf(state: RegistryState, content: SchemaContent, budget = new SchemaBudget()): SchemaSource {
   const dependencies = new Map<string, string>();
   const idsByName = new Map<string, number>();
 

@@ -1,11 +1,11 @@
 import { setImmediate } from 'node:timers/promises';
 import { addToCount } from '@millrace/common/collections';
-import { Budget, invalidSchema, stepsMax } from '@millrace/protocol/schemas/source';
+import { invalidSchema, SchemaBudget, stepsMax } from '@millrace/protocol/schemas/source';
 import { FairQueue } from '../../security/fair-queue.js';
 import { RegistryError } from './errors.js';
 
 /** Runs one piece of a request's work when it is the client's turn. */
-export type RunJob = <T>(job: (budget: Budget) => T) => Promise<T>;
+export type RunJob = <T>(job: (budget: SchemaBudget) => T) => Promise<T>;
 
 /** A transitive check has one job for each version and direction. */
 const stepsPerRequestMax = 40 * stepsMax;
@@ -48,14 +48,14 @@ export class WorkQueue {
 
   #runnerFor(client: string): RunJob {
     let spent = 0;
-    return <T>(job: (budget: Budget) => T) =>
+    return <T>(job: (budget: SchemaBudget) => T) =>
       this.#jobs.run(client, async () => {
         if (spent > stepsPerRequestMax)
           throw invalidSchema(
             'it is too complex to check against every version; delete old versions, or use a level that is not transitive',
           );
         await setImmediate();
-        const budget = new Budget();
+        const budget = new SchemaBudget();
         try {
           return job(budget);
         } finally {

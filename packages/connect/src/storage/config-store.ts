@@ -7,9 +7,9 @@
 import { type Client, ProducerFencedError, type Transaction, TransactionAbortedError } from '@millrace/client';
 import { backoffMs, retry, unlessAborted } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { RawConfig } from '../api/config.js';
 import type { Authors, ConnectorSummary } from '../control/status.js';
-import { Mutex } from '../waiting.js';
 import type { CompactedTopic } from './compacted-topic.js';
 
 export interface StoredConnector extends Omit<ConnectorSummary, keyof Authors> {
@@ -44,7 +44,7 @@ const conflictBackoff = { initialMs: 50, maxMs: 2_000 };
 export class ConfigStore {
   readonly #client: Client;
   readonly #topic: CompactedTopic<StoredConnector>;
-  readonly #writes = new Mutex();
+  readonly #writes = new Semaphore(1);
 
   constructor(client: Client, topic: CompactedTopic<StoredConnector>) {
     this.#client = client;

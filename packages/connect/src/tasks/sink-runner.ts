@@ -3,13 +3,13 @@
 import type { TopicDescription } from '@millrace/client';
 import { sleep, unlessAborted } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
+import { Semaphore } from '@millrace/common/semaphore';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { PartitionOffset, TopicPartition } from '../api/records.js';
 import type { SinkBatch, SinkPartition, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
 import { type NamePattern, topicSubscription } from '../config/patterns.js';
 import { isWorkerTopic } from '../control/status.js';
-import { Mutex } from '../waiting.js';
 import type { Attempt, TaskRunner } from './context.js';
 import { SinkDelivery } from './sink-delivery.js';
 import { type Assignment, type InputBatch, SinkInput } from './sink-input.js';
@@ -25,7 +25,7 @@ export class SinkRunner implements TaskRunner {
   readonly #delivery: SinkDelivery;
   readonly #watchdog: SinkWatchdog;
   /** Serializes the calls of the sink's methods. */
-  readonly #calls = new Mutex();
+  readonly #calls = new Semaphore(1);
   /** The cached descriptions of the topics, by name. The cache is cleared at every commit interval. */
   readonly #descriptions = new Map<string, TopicDescription>();
   #isWriting = false;

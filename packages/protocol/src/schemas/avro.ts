@@ -1,7 +1,7 @@
 // Parses an Avro schema into a graph of types, each of which keeps its attributes as they were written.
 
 import { isStringList, type Json, JsonNumber, type JsonObject, parseJson } from './json.js';
-import { Budget, childPath, invalidSchema, type SchemaSource, type Strictness } from './source.js';
+import { childPath, invalidSchema, SchemaBudget, type SchemaSource, type Strictness } from './source.js';
 
 export const primitives = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string'] as const;
 
@@ -63,7 +63,7 @@ export interface AvroSchema {
   readonly imported: readonly NamedType[];
 }
 
-export function parseAvro({ text, references }: SchemaSource, strictness: Strictness, budget = new Budget()): AvroSchema {
+export function parseAvro({ text, references }: SchemaSource, strictness: Strictness, budget = new SchemaBudget()): AvroSchema {
   const parser = new AvroParser(strictness, budget);
   for (const referenced of references.values()) parser.parse(referenced);
   const imported = [...parser.named.values()];
@@ -92,10 +92,10 @@ class AvroParser {
   readonly named = new Map<string, NamedType>();
   /** The names defined by the current text. Two referenced schemas may each embed the same type. */
   readonly #defined = new Set<string>();
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
   readonly #isStrict: boolean;
 
-  constructor(strictness: Strictness, budget: Budget) {
+  constructor(strictness: Strictness, budget: SchemaBudget) {
     this.#isStrict = strictness === 'strict';
     this.#budget = budget;
   }

@@ -1,7 +1,7 @@
 // JSON as schemas need it. JSON.parse would round a default such as 9223372036854775807, reorder keys that look like integers,
 // and nest without limit. Objects are Maps here, so `__proto__` is a key like any other.
 
-import { type Budget, invalidSchema } from './source.js';
+import { invalidSchema, type SchemaBudget } from './source.js';
 
 export class JsonNumber {
   readonly text: string;
@@ -16,7 +16,7 @@ export class JsonNumber {
 export type Json = null | boolean | string | JsonNumber | Json[] | JsonObject;
 export type JsonObject = Map<string, Json>;
 
-export function parseJson(text: string, budget: Budget): Json {
+export function parseJson(text: string, budget: SchemaBudget): Json {
   budget.spend(text.length);
   return new JsonParser(text, budget).document();
 }
@@ -51,10 +51,10 @@ const number = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 
 class JsonParser {
   readonly #text: string;
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
   #position = 0;
 
-  constructor(text: string, budget: Budget) {
+  constructor(text: string, budget: SchemaBudget) {
     this.#text = text;
     this.#budget = budget;
   }

@@ -39,7 +39,7 @@ const nameLengthMax = 1024;
  * Bounds the time, memory and stack that a schema can cost. Every loop whose length is not linear in the text spends steps, and
  * every recursion over a client's input goes through `nested`. Counting makes the verdict the same on every node.
  */
-export class Budget {
+export class SchemaBudget {
   #spent = 0;
   #depth = 0;
 

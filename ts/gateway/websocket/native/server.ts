@@ -2,6 +2,7 @@ import { lookup } from 'node:dns/promises';
 import { isIP, Socket } from 'node:net';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { Semaphore } from '@millrace/common/semaphore';
 import type { ErrorName } from '@millrace/protocol/errors';
 import { type ClientTransport, usesTls } from '../../../model/config/listeners.js';
 import type { ConnectionUsage, DebugLog } from '../../../model/ports.js';
@@ -22,7 +23,7 @@ import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
 import { busiestMax, type TrafficSource } from '../../sockets/traffic.js';
 import { closeCodes } from '../frames.js';
 import { listenErrorMessage, type WebSocketListenerPorts } from '../listener.js';
-import { Budget, FragmentMemory, MessageAssembler } from '../message-assembler.js';
+import { FragmentMemory, MessageAssembler } from '../message-assembler.js';
 import { evaluateHandshake, type HandshakeRejection, rejectMalformed, rejectUpgrade } from './handshake.js';
 import { PassthroughStream } from './passthrough.js';
 import { Relay } from './relay.js';
@@ -115,7 +116,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     });
     this.#socketPorts = {
       sender: this.#sender,
-      closingBudget: new Budget(options.oversizeMemoryMax),
+      closingBudget: new Semaphore(options.oversizeMemoryMax),
       allowsZeroCopy: options.allowsZeroCopy,
       fastPath: this.#fastPath(),
       onLogin: ({ number, assembler }, isVisitor) => {

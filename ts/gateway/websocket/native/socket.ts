@@ -1,4 +1,5 @@
 import { assert } from '@millrace/common/assert';
+import type { Semaphore } from '@millrace/common/semaphore';
 import { smallInteger } from '@millrace/common/small-integer';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { SlowPathState } from '../../../native/net-abi.js';
@@ -6,7 +7,7 @@ import { type FilePart, type Frame, frameOf } from '../../sockets/frame.js';
 import type { ConnectionFastPath, Socket } from '../connection.js';
 import { closePayload, frameHeader, opcodes } from '../frames.js';
 import type { SocketEvents } from '../listener.js';
-import type { Budget, MessageAssembler } from '../message-assembler.js';
+import type { MessageAssembler } from '../message-assembler.js';
 import type { Incoming } from '../session.js';
 import { type Sender, withHeader } from './sender.js';
 
@@ -14,7 +15,7 @@ import { type Sender, withHeader } from './sender.js';
 export interface SocketPorts {
   readonly sender: Sender;
   /** Memory budget for data still buffered for closing connections. */
-  readonly closingBudget: Budget;
+  readonly closingBudget: Semaphore;
   /** Allows batches to be sent zero-copy from files. */
   readonly allowsZeroCopy: boolean;
   /** Set if the fast path handles some messages without JavaScript. */
@@ -46,7 +47,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   #ping: Uint8Array | undefined;
 
   /** The budget that buffered data is charged to once the connection is closing. */
-  readonly #closingBudget: Budget;
+  readonly #closingBudget: Semaphore;
   #closingSize = 0;
   /** The number of server sweeps since the connection started closing. */
   sweeps = 0;

@@ -1,5 +1,6 @@
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import { type Isolation, type Offset, offset as offsetOf } from '@millrace/protocol/offset';
 import type { TransactionMarker } from '@millrace/protocol/records/marker';
@@ -23,7 +24,6 @@ import type {
   Tail,
   TransactionPort,
 } from '../../../model/ports.js';
-import type { MemoryBudget } from '../memory-budget.js';
 import type { RingReader } from '../reader.js';
 import type { Sleeper } from '../wakeup.js';
 import { claimError, type RingWriter } from '../writer.js';
@@ -94,7 +94,7 @@ export interface GatewayRings {
 /** Support for batches that are too large for a ring or are sent from files. */
 export interface OversizePorts {
   readonly batches: LargeBatches;
-  readonly reads: MemoryBudget;
+  readonly reads: Semaphore;
   /** Called before a lease that the shard has recalled is released. Nothing may be sent from this file afterwards. */
   readonly onRecall: (file: number) => void;
 }
@@ -112,7 +112,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
   readonly #gateway: number;
   readonly #rings: GatewayRings;
   readonly #hot: HotMemory;
-  readonly #largeReads: MemoryBudget;
+  readonly #largeReads: Semaphore;
   readonly #onRecall: (file: number) => void;
   readonly #limits: ReturnType<typeof linkLimits>;
   readonly #appends: Appends;

@@ -1,4 +1,5 @@
 import { ok } from '@millrace/common/result';
+import { Semaphore } from '@millrace/common/semaphore';
 import { type CutOver, copiesSettings, type MirrorProblem, type MirrorState } from '@millrace/protocol/admin/mirror';
 import { messageOf } from '../errors.js';
 import { PeriodicTask } from '../periodic-task.js';
@@ -52,7 +53,7 @@ export class Coordinator {
   #settingsProblems: readonly MirrorProblem[] = [];
   /** The last comparison of the settings. */
   #settings: readonly Comparison[] | undefined;
-  #lastSettingsSync: Promise<unknown> = Promise.resolve();
+  readonly #settingsSyncs = new Semaphore(1);
   #settingsIntervalMs = syncIntervalMs;
   #result: RoundResult | undefined;
 
@@ -130,7 +131,7 @@ export class Coordinator {
   /** Runs after any previous call has ended, so that an older reading of the source is never written last. */
   #syncSettings(): Promise<readonly Comparison[]> {
     const { clock, mirror, source } = this.#ports;
-    const syncing = this.#lastSettingsSync.then(async () => {
+    return this.#settingsSyncs.run(async () => {
       const startMs = clock.monotonicMs();
       const settings = await compareSettings(this.#ports, this.#schemas, await source.metadata());
       const pauseMs = copiesSettings(mirror) ? settingsPauseFactor * (clock.monotonicMs() - startMs) : settingsIntervalMsMax;
@@ -139,7 +140,5 @@ export class Coordinator {
       this.#settingsProblems = await copyAll(settings);
       return settings;
     });
-    this.#lastSettingsSync = syncing.catch(() => undefined);
-    return syncing;
   }
 }

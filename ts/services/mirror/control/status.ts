@@ -1,6 +1,6 @@
 // A mirror's status. Everything that it says about the source is looked up for each request, so it is never an old report.
 
-import { unlessAborted } from '@millrace/common/async';
+import { coalesced, unlessAborted } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import { groupBy } from '@millrace/common/collections';
 import type {
@@ -65,23 +65,12 @@ export class StatusLookup {
   readonly #ports: MirrorPorts;
   readonly #groups: GroupSync;
   readonly #schemas: SchemaSync;
-  #running: Promise<unknown> = Promise.resolve();
-  /** The lookup that has not begun yet. All requests that arrive until then share it. */
-  #next: Promise<MirrorStatus> | undefined;
+  readonly get = coalesced(() => this.#lookUp());
 
   constructor(ports: MirrorPorts) {
     this.#ports = ports;
     this.#groups = new GroupSync(ports);
     this.#schemas = new SchemaSync(ports);
-  }
-
-  get(): Promise<MirrorStatus> {
-    this.#next ??= this.#running.then(() => {
-      this.#next = undefined;
-      return this.#lookUp();
-    });
-    this.#running = this.#next.catch(() => undefined);
-    return this.#next;
   }
 
   async #lookUp(): Promise<MirrorStatus> {

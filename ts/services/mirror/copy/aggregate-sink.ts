@@ -4,6 +4,7 @@
 // partition's transactional ID has fenced its previous writer.
 
 import type { Transaction, TransactionalProducer } from '@millrace/client';
+import { Semaphore } from '@millrace/common/semaphore';
 import { emptyAborted } from '@millrace/protocol/records/aborted';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { type BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
@@ -22,7 +23,7 @@ const producerOptions = { compression: 'lz4', maxBufferedBytes: 2 * 2 ** 20, tra
 const headersMax = 10_000;
 /** Batches that decompress to more than `small` take turns, so that many partitions cannot each hold `large` bytes. */
 const decompressedSizes = { small: 2 * 2 ** 20, large: 64 * 2 ** 20 };
-let lastLargeBatch: Promise<unknown> = Promise.resolve();
+const largeBatches = new Semaphore(1);
 
 export class AggregateSink implements Sink {
   readonly #ports: MirrorPorts;
@@ -89,11 +90,9 @@ function withRecords(header: BatchHeader, batch: Uint8Array, use: (scan: RecordS
   if (!hasValidCrc(batch, header, crc32c)) throw new Error(`${subject} has a wrong checksum`);
   const small = decompressRecords(batch, decompressedSizes.small);
   if (small.ok) return use(new RecordScan(header, small.value));
-  const used = lastLargeBatch.then(() => {
+  return largeBatches.run(() => {
     const large = decompressRecords(batch, decompressedSizes.large);
     if (!large.ok) throw new Error(`${subject} cannot be decompressed: ${large.error.message}`);
     return use(new RecordScan(header, large.value));
   });
-  lastLargeBatch = Promise.allSettled([used]);
-  return used;
 }

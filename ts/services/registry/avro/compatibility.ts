@@ -10,15 +10,15 @@ import {
   nameOf,
 } from '@millrace/protocol/schemas/avro';
 import { type Json, JsonNumber } from '@millrace/protocol/schemas/json';
-import { type Budget, childPath } from '@millrace/protocol/schemas/source';
+import { childPath, type SchemaBudget } from '@millrace/protocol/schemas/source';
 import { ComparedPairs, type Incompatibility } from '../format.js';
 
 /** Whether a reader can fill in the field when the data lacks it. */
-function hasValidDefault({ type, attributes }: AvroField, budget: Budget): boolean {
+function hasValidDefault({ type, attributes }: AvroField, budget: SchemaBudget): boolean {
   return isValueOf(type, attributes.get('default'), budget);
 }
 
-function isValueOf(type: AvroType, value: Json | undefined, budget: Budget): boolean {
+function isValueOf(type: AvroType, value: Json | undefined, budget: SchemaBudget): boolean {
   const fits = (inner: AvroType, part: Json | undefined) => budget.nested(() => isValueOf(inner, part, budget));
   switch (type.kind) {
     case 'null':
@@ -68,10 +68,10 @@ function namesMatch(reader: AvroType, writer: AvroType): boolean {
 }
 
 export class AvroComparison {
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
   readonly #pairs: ComparedPairs<AvroType>;
 
-  constructor(budget: Budget) {
+  constructor(budget: SchemaBudget) {
     this.#budget = budget;
     this.#pairs = new ComparedPairs(budget);
   }

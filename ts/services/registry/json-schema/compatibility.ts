@@ -1,7 +1,7 @@
 // A reader's schema is compatible if it accepts every value that the writer's accepts. As in Confluent's registry, this is
 // decided keyword by keyword, the alternatives of a `oneOf` are assumed not to overlap, and a default satisfies `required`.
 
-import type { Budget } from '@millrace/protocol/schemas/source';
+import type { SchemaBudget } from '@millrace/protocol/schemas/source';
 import { ComparedPairs, type Incompatibility } from '../format.js';
 import { Examples } from './examples.js';
 import { type ComparisonContext, ObjectComparison } from './object-rules.js';
@@ -55,13 +55,13 @@ type Resolved = Constraints | Combination;
 const isTypeRule = (rule: string) => rule === 'TYPE_CHANGED' || rule === 'SUM_TYPE_NARROWED';
 
 export class JsonSchemaComparison implements ComparisonContext {
-  readonly budget: Budget;
+  readonly budget: SchemaBudget;
   readonly examples: Examples;
   readonly patterns: Patterns;
   readonly isLenient: boolean;
   readonly #pairs: ComparedPairs<Resolved>;
 
-  constructor(budget: Budget, isLenient: boolean) {
+  constructor(budget: SchemaBudget, isLenient: boolean) {
     this.budget = budget;
     this.examples = new Examples(budget);
     this.patterns = new Patterns(budget);

@@ -1,4 +1,4 @@
-import type { Budget } from '@millrace/protocol/schemas/source';
+import type { SchemaBudget } from '@millrace/protocol/schemas/source';
 import { admits, type Constraints, resolved, type Schema, type TypeName, typeNames } from './types.js';
 
 const simplest: Record<TypeName, string> = {
@@ -17,10 +17,10 @@ const depthMax = 8;
 
 /** Builds JSON values that show an incompatibility. Each method returns `undefined` where no value is obvious. */
 export class Examples {
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
   #valueCount = 0;
 
-  constructor(budget: Budget) {
+  constructor(budget: SchemaBudget) {
     this.#budget = budget;
   }
 

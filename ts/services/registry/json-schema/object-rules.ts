@@ -1,4 +1,4 @@
-import { type Budget, childPath } from '@millrace/protocol/schemas/source';
+import { childPath, type SchemaBudget } from '@millrace/protocol/schemas/source';
 import type { Incompatibility } from '../format.js';
 import type { Examples } from './examples.js';
 import type { Patterns } from './patterns.js';
@@ -7,7 +7,7 @@ import type { Constraints, Schema } from './types.js';
 type Found = readonly Incompatibility[];
 
 export interface ComparisonContext {
-  readonly budget: Budget;
+  readonly budget: SchemaBudget;
   readonly examples: Examples;
   readonly patterns: Patterns;
   /** Whether an optional property that only one side declares is ignored. */

@@ -1,12 +1,12 @@
 import { type Json, type JsonObject, parseJson, printJson } from '@millrace/protocol/schemas/json';
-import { type Budget, invalidSchema, type SchemaSource } from '@millrace/protocol/schemas/source';
+import { invalidSchema, type SchemaBudget, type SchemaSource } from '@millrace/protocol/schemas/source';
 import { Keywords } from './keywords.js';
 import type { Reference, Schema } from './types.js';
 
 /** The base for relative references in a schema without `$id`. */
 const defaultBase = 'schema://registry/';
 
-export function parseJsonSchema({ text, references }: SchemaSource, budget: Budget): { json: Json; root: Schema } {
+export function parseJsonSchema({ text, references }: SchemaSource, budget: SchemaBudget): { json: Json; root: Schema } {
   const parser = new JsonSchemaParser(budget);
   for (const [name, referenced] of references) parser.addDocument(name, parseJson(referenced, budget));
   const json = parseJson(text, budget);
@@ -23,13 +23,13 @@ interface Resource {
 
 /** A `$ref` resolves only within the documents that were added. Nothing is ever fetched. */
 class JsonSchemaParser {
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
   readonly #resources = new Map<string, Resource>();
   readonly #anchors = new Map<string, Json>();
   readonly #parsed = new Map<Json, Schema>();
   readonly #references: { reference: Reference; target: string; from: Resource }[] = [];
 
-  constructor(budget: Budget) {
+  constructor(budget: SchemaBudget) {
     this.#budget = budget;
   }
 

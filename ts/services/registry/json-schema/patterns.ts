@@ -1,4 +1,4 @@
-import { type Budget, invalidSchema } from '@millrace/protocol/schemas/source';
+import { invalidSchema, type SchemaBudget } from '@millrace/protocol/schemas/source';
 import { RE2JS } from 're2js';
 
 /** RE2 rejects patterns whose nested counts, such as `{10}`, multiply to more than this. */
@@ -7,9 +7,9 @@ const repetitionsMax = 1000;
 /** Matches property names against `patternProperties`, with an engine that takes linear time. */
 export class Patterns {
   readonly #compiled = new Map<string, RE2JS>();
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
 
-  constructor(budget: Budget) {
+  constructor(budget: SchemaBudget) {
     this.#budget = budget;
   }
 

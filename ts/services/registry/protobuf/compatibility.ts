@@ -11,7 +11,7 @@ import {
   type TypeKind,
 } from '@millrace/protocol/schemas/protobuf/descriptor';
 import type { Declared, Linker } from '@millrace/protocol/schemas/protobuf/linker';
-import type { Budget } from '@millrace/protocol/schemas/source';
+import type { SchemaBudget } from '@millrace/protocol/schemas/source';
 import { type Incompatibility, incompatibilitiesMax } from '../format.js';
 
 export interface LinkedFile {
@@ -36,12 +36,12 @@ const byNumber = ({ field }: Message) => new Map(field.map((each) => [each.numbe
 export class ProtobufComparison {
   readonly #reader: LinkedFile;
   readonly #writer: LinkedFile;
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
   readonly #found: Incompatibility[] = [];
   /** The messages to compare. Imported ones are added when a field uses them. */
   readonly #typeNames = new Set<string>();
 
-  constructor(reader: LinkedFile, writer: LinkedFile, budget: Budget) {
+  constructor(reader: LinkedFile, writer: LinkedFile, budget: SchemaBudget) {
     this.#reader = reader;
     this.#writer = writer;
     this.#budget = budget;

@@ -10,7 +10,7 @@ import {
 } from '@millrace/protocol/schemas/protobuf/descriptor';
 import type { Declared, Linker } from '@millrace/protocol/schemas/protobuf/linker';
 import { floatLiteral, floatOf, integerOf, quote, unquote } from '@millrace/protocol/schemas/protobuf/literals';
-import { type Budget, InvalidSchemaError, invalidSchema } from '@millrace/protocol/schemas/source';
+import { InvalidSchemaError, invalidSchema, type SchemaBudget } from '@millrace/protocol/schemas/source';
 import protobuf from 'protobufjs/light.js';
 import { descriptorFileName } from './built-in.js';
 
@@ -70,7 +70,7 @@ function readScalar(reader: protobuf.Reader, kind: ScalarKind, values: Enum['val
  * Gives every declaration both forms of its options. Text is encoded and decoded again, so that it ends up spelled as it would be
  * from a descriptor. An option that no import defines stays in the text, and is left out of the descriptor.
  */
-export function interpretOptions(file: File, declarations: readonly Declared[], linker: Linker, budget: Budget): void {
+export function interpretOptions(file: File, declarations: readonly Declared[], linker: Linker, budget: SchemaBudget): void {
   const codec = new OptionCodec(linker, budget);
   codec.interpret(file, 'File', file.package ?? '');
   for (const { node, kind, scope } of declarations) codec.interpret(node, kind, scope);
@@ -86,9 +86,9 @@ interface Occurrences {
 
 class OptionCodec {
   readonly #linker: Linker;
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
 
-  constructor(linker: Linker, budget: Budget) {
+  constructor(linker: Linker, budget: SchemaBudget) {
     this.#linker = linker;
     this.#budget = budget;
   }

@@ -24,10 +24,10 @@ import {
   type Reservations,
 } from '@millrace/protocol/schemas/protobuf/descriptor';
 import { quote, quoteBytes, unquote } from '@millrace/protocol/schemas/protobuf/literals';
-import { type Budget, invalidSchema } from '@millrace/protocol/schemas/source';
+import { invalidSchema, type SchemaBudget } from '@millrace/protocol/schemas/source';
 
 /** Normalizing sorts the imports, and the fields by number. */
-export function printProto(file: File, isNormalized: boolean, budget: Budget): string {
+export function printProto(file: File, isNormalized: boolean, budget: SchemaBudget): string {
   return new ProtoPrinter(file, isNormalized, budget).print();
 }
 
@@ -68,11 +68,11 @@ class ProtoPrinter {
   readonly #file: File;
   readonly #syntax: string;
   readonly #isNormalized: boolean;
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
   readonly #lines: string[] = [];
   #indent = '';
 
-  constructor(file: File, isNormalized: boolean, budget: Budget) {
+  constructor(file: File, isNormalized: boolean, budget: SchemaBudget) {
     this.#file = file;
     this.#syntax = file.syntax || 'proto2';
     this.#isNormalized = isNormalized;

@@ -1,7 +1,7 @@
 import { camelCase } from '@millrace/protocol/schemas/protobuf/descriptor';
 import { Linker } from '@millrace/protocol/schemas/protobuf/linker';
 import { parseProto } from '@millrace/protocol/schemas/protobuf/parser';
-import type { Budget, SchemaSource } from '@millrace/protocol/schemas/source';
+import type { SchemaBudget, SchemaSource } from '@millrace/protocol/schemas/source';
 import type { Format } from '../format.js';
 import { builtInFiles } from './built-in.js';
 import { type LinkedFile, ProtobufComparison } from './compatibility.js';
@@ -12,7 +12,7 @@ import { decodeFile, encodeFile } from './serialized.js';
 /** No .proto file with a statement in it looks like this. */
 const base64 = /^[A-Za-z0-9+/]+={0,2}$/;
 
-function load({ text, references }: SchemaSource, budget: Budget): LinkedFile {
+function load({ text, references }: SchemaSource, budget: SchemaBudget): LinkedFile {
   const isDescriptor = base64.test(text);
   if (isDescriptor) budget.spend(6 * text.length);
   const file = isDescriptor ? decodeFile(text) : parseProto(text, 'strict', budget);
@@ -35,7 +35,7 @@ export const protobuf: Format = {
 };
 
 /** The schema as a FileDescriptorProto in base64, for `format=serialized`. */
-export function serializeProtobuf(source: SchemaSource, budget: Budget): string {
+export function serializeProtobuf(source: SchemaSource, budget: SchemaBudget): string {
   const { file, declarations } = load(source, budget);
   for (const { kind, node } of declarations) if (kind === 'Field') node.jsonName ??= camelCase(node.name);
   return encodeFile(file);

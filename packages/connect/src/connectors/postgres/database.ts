@@ -2,11 +2,11 @@ import { readFile } from 'node:fs/promises';
 import { type LookupFunction, Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { formatAddress } from '@millrace/common/quantities';
+import { Semaphore } from '@millrace/common/semaphore';
 import type pg from 'pg';
 import type { ConfigProblems } from '../../api/config.js';
 import type { ConnectorContext } from '../../api/connector.js';
 import { messageOf } from '../../errors.js';
-import { Mutex } from '../../waiting.js';
 import { type ConnectionConfig, type connectionFields, type Server, serversOf } from './connection-config.js';
 
 type Context = ConnectorContext<ConnectionConfig>;
@@ -37,7 +37,7 @@ export class Database {
   readonly server: Server;
   readonly #signal: AbortSignal;
   /** Serializes the queries, because the driver expects one at a time. */
-  readonly #queries = new Mutex();
+  readonly #queries = new Semaphore(1);
   #failure: Error | undefined;
   #isStandby = false;
 

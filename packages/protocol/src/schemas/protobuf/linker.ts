@@ -1,4 +1,4 @@
-import { type Budget, invalidSchema, type Strictness } from '../source.js';
+import { invalidSchema, type SchemaBudget, type Strictness } from '../source.js';
 import type { Declaration, Enum, Field, File, Message, Method } from './descriptor.js';
 import { fieldNumberMax, kindOf, typeNumberOf } from './descriptor.js';
 import { parseProto } from './parser.js';
@@ -22,7 +22,7 @@ function checkIdentifier(name: string | undefined): void {
 const depthMax = 64;
 
 /** Lists everything that has a name in the file. */
-function declarationsOf(file: File, budget: Budget): Declared[] {
+function declarationsOf(file: File, budget: SchemaBudget): Declared[] {
   const all: Declared[] = [];
 
   function add(node: Node, scope: string): string {
@@ -60,7 +60,7 @@ function declarationsOf(file: File, budget: Budget): Declared[] {
 
 /** Loads a file's imports, checks its declarations, and replaces its type names with full names. */
 export class Linker {
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
   readonly #strictness: Strictness;
   readonly #texts: ReadonlyMap<string, string>;
   readonly #files = new Map<string, File | 'loading'>();
@@ -73,7 +73,7 @@ export class Linker {
   /**
    * `texts` has the files that can be imported. A lenient linker skips any other, and only collects declarations for `typeOf`.
    */
-  constructor(texts: ReadonlyMap<string, string>, strictness: Strictness, budget: Budget) {
+  constructor(texts: ReadonlyMap<string, string>, strictness: Strictness, budget: SchemaBudget) {
     this.#texts = texts;
     this.#strictness = strictness;
     this.#budget = budget;

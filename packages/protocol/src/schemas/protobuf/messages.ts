@@ -2,7 +2,7 @@
 // description of a scalar type or an enum.
 
 import { appendTo } from '@millrace/common/collections';
-import { Budget, invalidSchema, type SchemaSource } from '../source.js';
+import { invalidSchema, SchemaBudget, type SchemaSource } from '../source.js';
 import {
   type Declaration,
   type Enum,
@@ -54,7 +54,7 @@ type ScalarOf<S> = (name: string, values?: Enum['value']) => S;
 type DeclaredField = Place & { readonly node: Field };
 
 export function parseMessages<S>({ text, references }: SchemaSource, scalarOf: ScalarOf<S>): DeclaredMessage<S>[] {
-  const budget = new Budget();
+  const budget = new SchemaBudget();
   const file = parseProto(text, 'lenient', budget);
   const linker = new Linker(new Map([...clientProtoFiles, ...references]), 'lenient', budget);
   linker.link(file);

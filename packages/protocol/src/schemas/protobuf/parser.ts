@@ -1,4 +1,4 @@
-import type { Budget, Strictness } from '../source.js';
+import type { SchemaBudget, Strictness } from '../source.js';
 import {
   camelCase,
   type Declaration,
@@ -23,7 +23,7 @@ import { floatLiteral, floatOf, integerOf, quoteBytes, textOf, unquote } from '.
 import { Tokens } from './tokens.js';
 
 /** Parses a .proto file into the descriptor that protoc would make, with type names and options not yet resolved. */
-export function parseProto(text: string, strictness: Strictness, budget: Budget): File {
+export function parseProto(text: string, strictness: Strictness, budget: SchemaBudget): File {
   budget.spend(text.length);
   return new ProtoParser(text, strictness, budget).file();
 }
@@ -38,7 +38,7 @@ function emptyMessage(name: string): Message {
 
 class ProtoParser {
   readonly #tokens: Tokens;
-  readonly #budget: Budget;
+  readonly #budget: SchemaBudget;
   readonly #isStrict: boolean;
   /** Confluent's clients expect this name. */
   readonly #file: File = {
@@ -51,7 +51,7 @@ class ProtoParser {
     extension: [],
   };
 
-  constructor(text: string, strictness: Strictness, budget: Budget) {
+  constructor(text: string, strictness: Strictness, budget: SchemaBudget) {
     this.#tokens = new Tokens(text);
     this.#budget = budget;
     this.#isStrict = strictness === 'strict';
