@@ -26,7 +26,7 @@ interface Start {
   readonly ackSeconds: number;
 }
 
-interface Run extends ResourceUsage {
+interface StartRun extends ResourceUsage {
   readonly readySeconds: number;
   readonly ackSeconds: number;
 }
@@ -35,7 +35,7 @@ interface Variant {
   /** The prefix of its metric names. */
   readonly prefix: '' | 'kafka_' | 'nats_' | 'bare_';
   readonly start: () => Promise<Start>;
-  readonly runs: Run[];
+  readonly runs: StartRun[];
 }
 
 /** Prepares a variant and returns its start function. Each start uses a new directory. */

@@ -30,8 +30,8 @@ interface PhaseRun extends ResourceUsage {
   readonly recordsPerSecond: number;
 }
 
-type Run = Readonly<Record<Phase, PhaseRun>>;
-type Variant = BrokerVariant<Run>;
+type RunsByPhase = Readonly<Record<Phase, PhaseRun>>;
+type Variant = BrokerVariant<RunsByPhase>;
 
 interface Case {
   readonly name: string;
@@ -53,7 +53,7 @@ function parseCase(name: string): Case {
   return { name, shards, phase: phase as Phase };
 }
 
-async function runOnce({ directory, jars, producer, payloads, count }: Work, { broker, configs }: Variant): Promise<Run> {
+async function runOnce({ directory, jars, producer, payloads, count }: Work, { broker, configs }: Variant): Promise<RunsByPhase> {
   const { pid, address } = broker;
   const topic = `shards-${randomUUID()}`;
   await createTopic(address, { name: topic, partitions, configs });

@@ -19,11 +19,11 @@ import { isAvailable } from '../peers/outcome.js';
 const topic = 'read-by-many';
 const connections = 8;
 
-interface Run extends ResourceUsage {
+interface CommitRun extends ResourceUsage {
   readonly commits: number;
 }
 
-interface GroupVariant extends BrokerVariant<Run> {
+interface GroupVariant extends BrokerVariant<CommitRun> {
   readonly groups: Groups;
   /** Time until all groups are stable, on a freshly started broker. */
   readonly joinSeconds: number;
@@ -47,7 +47,7 @@ async function createVariant(
   return { name, broker, configs, runs: [], groups, joinSeconds, grownMib: (residentKibOf(broker.pid) - resident) / 1024 };
 }
 
-async function runOnce({ directory }: ScenarioContext, { broker, groups }: GroupVariant, commits: number): Promise<Run> {
+async function runOnce({ directory }: ScenarioContext, { broker, groups }: GroupVariant, commits: number): Promise<CommitRun> {
   const { result: client, ...spent } = await meterUntilFlushed(broker.pid, directory, async () => {
     const own = meter(process.pid);
     await groups.commit(commits);
@@ -57,7 +57,7 @@ async function runOnce({ directory }: ScenarioContext, { broker, groups }: Group
 }
 
 /** Server CPU microseconds per offset commit. */
-const serverUs = (run: Run) => (serverSeconds(run) / run.commits) * 1e6;
+const serverUs = (run: CommitRun) => (serverSeconds(run) / run.commits) * 1e6;
 
 function numbersOf({ name, runs, joinSeconds, grownMib }: GroupVariant): Numbers {
   return {

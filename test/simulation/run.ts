@@ -51,7 +51,7 @@ export async function simulate(plan: Plan, print?: (line: string) => void): Prom
     if (error instanceof ProcessExit || !scheduler.running.isAlive) return;
     report.onViolation('uncaught-exception', `${scheduler.running.name}: ${(error as Error)?.stack ?? error}`);
   };
-  const run = new Run(plan, report);
+  const run = new Simulation(plan, report);
   let hasEnded = false;
   scheduler.main.after(0, async () => {
     await run.execute();
@@ -72,7 +72,7 @@ export async function simulate(plan: Plan, print?: (line: string) => void): Prom
   return { violations, branches, digest, simulatedMs, eventsCount, episodesCount: run.episodesCount, counts };
 }
 
-class Run implements Scene {
+class Simulation implements Scene {
   readonly nodes: readonly SimulatedNode[];
   readonly clients: Clients;
   readonly admin: Admin;

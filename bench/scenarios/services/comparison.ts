@@ -42,7 +42,7 @@ interface Comparison {
   readonly peer: Peer<System>;
 }
 
-type Run = ResourceUsage & Sample;
+type MeteredSample = ResourceUsage & Sample;
 
 export async function compare(context: ScenarioContext, { scenario, warmUpCase, cases, labels, ours, peer }: Comparison) {
   const [freshSeconds, runSeconds] = context.isQuick ? [1, 1] : [10, 3];
@@ -56,7 +56,7 @@ export async function compare(context: ScenarioContext, { scenario, warmUpCase, 
       const measure = (seconds: number) => meterRun(pid, clients, context.directory, () => load.run(seconds));
       if (caseName === warmUpCase) fresh.push({ name, runs: [await measure(freshSeconds)] });
       await load.run(caseName === warmUpCase ? freshSeconds : 1);
-      trials.push({ name, clients, load, measure, runs: [] as Run[] });
+      trials.push({ name, clients, load, measure, runs: [] as MeteredSample[] });
     }
     if (cases.includes(caseName)) {
       await interleave(trials, runCountOf(context), async ({ measure, runs }) => void runs.push(await measure(runSeconds)));
@@ -74,7 +74,12 @@ export async function compare(context: ScenarioContext, { scenario, warmUpCase, 
 }
 
 /** The client usage is that of the busier process, which is the one that can be the bottleneck. */
-async function meterRun(pid: Pids, clients: readonly Client[], directory: string, work: () => Promise<Sample>): Promise<Run> {
+async function meterRun(
+  pid: Pids,
+  clients: readonly Client[],
+  directory: string,
+  work: () => Promise<Sample>,
+): Promise<MeteredSample> {
   const { result, ...spent } = await meterUntilFlushed(pid, directory, async () => {
     const meters = clients.map((client) => meter(client.pid));
     const sample = await work();
@@ -83,16 +88,19 @@ async function meterRun(pid: Pids, clients: readonly Client[], directory: string
   return { ...result, ...spent };
 }
 
-const millionsIn = ({ sentCount }: Run) => sentCount / 1e6;
+const millionsIn = ({ sentCount }: MeteredSample) => sentCount / 1e6;
 
 const metrics = [
-  ['p50', 'ms', ({ latenciesMs }: Run) => percentile(latenciesMs, 0.5)],
-  ['p99', 'ms', ({ latenciesMs }: Run) => percentile(latenciesMs, 0.99)],
-  ['max', 'ms', ({ latenciesMs }: Run) => percentile(latenciesMs, 1)],
-  ['cpu', 'per_million', (run: Run) => serverSeconds(run) / millionsIn(run)],
+  ['p50', 'ms', ({ latenciesMs }: MeteredSample) => percentile(latenciesMs, 0.5)],
+  ['p99', 'ms', ({ latenciesMs }: MeteredSample) => percentile(latenciesMs, 0.99)],
+  ['max', 'ms', ({ latenciesMs }: MeteredSample) => percentile(latenciesMs, 1)],
+  ['cpu', 'per_million', (run: MeteredSample) => serverSeconds(run) / millionsIn(run)],
 ] as const;
 
-function numbersOf(phase: string, results: readonly { readonly name: string; readonly runs: readonly Run[] }[]): Numbers {
+function numbersOf(
+  phase: string,
+  results: readonly { readonly name: string; readonly runs: readonly MeteredSample[] }[],
+): Numbers {
   const [ours, peer] = results;
   return Object.fromEntries(
     metrics.flatMap(([metric, unit, pick]) => [

@@ -14,7 +14,7 @@ import { installTransactor } from '../../support/transactions/transactors.mjs';
 import { installSeaweedFs, installWorkloads } from './built.mjs';
 import { memoryDirectory } from './nodes.mjs';
 import { parseOptions } from './options.mjs';
-import { Run } from './run.mjs';
+import { FaultCampaign } from './run.mjs';
 
 const insideVariable = 'CLUSTER_CAMPAIGN_IS_ISOLATED';
 
@@ -67,7 +67,7 @@ function runIsolated() {
 async function runCampaign(options) {
   mkdirSync(options.directory, { recursive: true });
   const directory = mkdtempSync(join(options.directory, `seed-${options.seed}-`));
-  const { episodesCount, isClean } = await new Run(options, directory, programs).execute();
+  const { episodesCount, isClean } = await new FaultCampaign(options, directory, programs).execute();
   if (isClean && !options.keeps) rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
   else console.log(`the schedule, the history, the logs and the data of seed ${options.seed} are in ${directory}`);
   console.log(`${Math.max(episodesCount, 1)} run, ${isClean ? 0 : 1} failed`);

@@ -39,7 +39,7 @@ const topicsFor = (/** @type {number} */ nodesCount) => [
   { topic: 'min-isr-one', partitions: nodesCount, configs: { 'min.insync.replicas': '1' } },
 ];
 
-export class Run {
+export class FaultCampaign {
   #options;
   #directory;
   #programs;

@@ -9,7 +9,7 @@ import type { PartitionRole } from '../../../ts/model/replication.js';
 import type { Consensus, ConsensusMember } from '../../../ts/native/raft.js';
 
 /** One run of a node, from its start to its exit. */
-export interface Run {
+export interface NodeIncarnation {
   readonly nodeId: number;
   readonly controlPlane: ControlPlane;
 }
@@ -21,16 +21,16 @@ export class SafetyChecker {
   #isRecovered = false;
   readonly #onViolation: (kind: string, description: string) => void;
   readonly #images = new Map<number, Image>();
-  readonly #checked = new WeakMap<Run, Image>();
-  readonly #controllers = new Map<string, Run>();
-  readonly #leaders = new Map<string, Run>();
+  readonly #checked = new WeakMap<NodeIncarnation, Image>();
+  readonly #controllers = new Map<string, NodeIncarnation>();
+  readonly #leaders = new Map<string, NodeIncarnation>();
   readonly #producerIds = new Set<number>();
 
   constructor(onViolation: (kind: string, description: string) => void) {
     this.#onViolation = onViolation;
   }
 
-  checkRaftState(run: Run, log: Consensus): void {
+  checkRaftState(run: NodeIncarnation, log: Consensus): void {
     const { isLeader, quorumEpoch, commitIndex, lastIndex } = log.state();
     // A sole voter leads before its epoch is durable. It sends and commits nothing until then, so a crash may repeat the epoch.
     const isProvisional = () => commitIndex < lastIndex && log.members().filter(({ isVoter }) => isVoter).length === 1;
@@ -38,7 +38,7 @@ export class SafetyChecker {
   }
 
   /** Checks a node's metadata against that of the others. `members` returns the Raft members at its last applied entry. */
-  checkImage(run: Run, members: () => readonly ConsensusMember[]): void {
+  checkImage(run: NodeIncarnation, members: () => readonly ConsensusMember[]): void {
     const { image, appliedIndex: index } = run.controlPlane;
     if (this.#checked.get(run) === image || image.clusterId === undefined) return;
     this.#checked.set(run, image);
@@ -52,7 +52,7 @@ export class SafetyChecker {
     [this.latestImage, this.#latestIndex] = [image, index];
   }
 
-  checkRole(run: Run, { topicId, partition, leader, leaderEpoch }: PartitionRole): void {
+  checkRole(run: NodeIncarnation, { topicId, partition, leader, leaderEpoch }: PartitionRole): void {
     if (leader === run.nodeId) this.#claim(this.#leaders, `leader epoch ${leaderEpoch} of ${topicId}-${partition}`, run);
   }
 
@@ -68,7 +68,7 @@ export class SafetyChecker {
     this.#controllers.clear();
   }
 
-  #claim(holders: Map<string, Run>, epoch: string, run: Run): void {
+  #claim(holders: Map<string, NodeIncarnation>, epoch: string, run: NodeIncarnation): void {
     const holder = holders.get(epoch) ?? run;
     holders.set(epoch, run);
     if (holder !== run)

@@ -24,14 +24,14 @@ const perSecond = 40;
 const durationsMs = [1, 1, 1, 5, 20, 1, 100, 1, 1, 1500, 1];
 
 /** One call of a handler. The number of values sent so far serves as the clock. */
-interface Run {
+interface HandlerCall {
   readonly pid: number | undefined;
   readonly partition: number;
   finishedAt?: number;
 }
 
 class Load {
-  readonly runs = new Map<number, Run[]>();
+  readonly runs = new Map<number, HandlerCall[]>();
   readonly unfinished = new Set<number>();
   readonly failures: string[] = [];
   readonly reportedErrors: string[] = [];
@@ -73,7 +73,7 @@ class Load {
   }
 
   /** Removes and returns the handler calls whose request or job ran again later. */
-  takeRepeated(): readonly Run[] {
+  takeRepeated(): readonly HandlerCall[] {
     return [...this.runs.values()].flatMap((runs) => runs.splice(0, runs.length - 1));
   }
 
@@ -141,7 +141,7 @@ test.concurrent.for(['requests', 'jobs'])(
     for (const { exited } of [...stopped, added]) expect(await exited).toEqual([0, null]);
     expect([load.takeRepeated(), load.failures, load.reportedErrors]).toEqual([[], [], []]);
 
-    const expectRepeats = (faultAt: number, isAffected: (run: Run) => boolean) => {
+    const expectRepeats = (faultAt: number, isAffected: (run: HandlerCall) => boolean) => {
       const repeated = load.takeRepeated();
       expect(repeated.filter((run) => !isAffected(run) || (run.finishedAt ?? faultAt) < faultAt - 1.5 * perSecond)).toEqual([]);
       expect([repeated.length > 0, load.failures]).toEqual([true, []]);

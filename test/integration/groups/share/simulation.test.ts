@@ -15,7 +15,7 @@ interface Holding {
   readonly offset: number;
 }
 
-class Run {
+class ShareSimulation {
   readonly world: World;
   readonly written = new Set<number>();
   /** The offsets whose acceptance has succeeded, and those for which it may have. */
@@ -130,7 +130,7 @@ class Run {
   }
 }
 
-const weights: Readonly<Record<keyof Run['actions'], number>> = {
+const weights: Readonly<Record<keyof ShareSimulation['actions'], number>> = {
   append: 8,
   fetch: 14,
   acknowledge: 14,
@@ -152,7 +152,7 @@ test('every committed record is delivered, none is accepted twice, and the leade
   const seen = new Set<string>();
   const property = fc.asyncProperty(steps, async (steps) => {
     const config = { shareRecordLockDurationMs: lockMs, shareDeliveryCountLimit: 1000, sharePartitionMaxRecordLocks: 8 };
-    const run = new Run(await World.start({ ...config, shareIsolationLevel: 'read_committed' }), seen);
+    const run = new ShareSimulation(await World.start({ ...config, shareIsolationLevel: 'read_committed' }), seen);
     for (const [name, pick] of steps) {
       await run.actions[name](pick);
       await runMicrotasks();
