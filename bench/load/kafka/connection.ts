@@ -2,12 +2,12 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Api } from '@millrace/protocol/kafka/api';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
-import { encodeRequest, responseHeaderVersion } from '@millrace/protocol/kafka/frames';
+import { encodeRequest, readResponseHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
 import { saslAuthenticate, saslHandshake } from '@millrace/protocol/kafka/schema/login';
+import { FrameReader } from '#ts/kafka-client/frame-reader';
 
 const responseSecondsMax = 60;
-const prefixSize = 4;
 
 /** What a SASL_SSL listener needs, in the shape of the SDK's options. */
 export interface Login {
@@ -20,12 +20,14 @@ interface PendingRequest {
   readonly fail: () => void;
 }
 
-/** A minimal client connection to any Kafka-compatible broker. Responses arrive in request order. */
+/**
+ * A minimal client connection to any Kafka-compatible broker. Responses arrive in request order. It sends only the requests that it
+ * is given. ts/kafka-client negotiates versions first, which would be part of the operation counts and of start and login times.
+ */
 export class KafkaConnection {
   readonly #socket: Socket;
   readonly #pending: PendingRequest[] = [];
-  #chunks: Buffer[] = [];
-  #size = 0;
+  readonly #frames = new FrameReader();
   #correlationId = 0;
 
   private constructor(socket: Socket) {
@@ -75,8 +77,7 @@ export class KafkaConnection {
       this.#socket.write(encoded.bytes);
     });
     const reader = new Reader(frame);
-    reader.int32();
-    if (responseHeaderVersion(api.key, version) === 1) reader.varint();
+    readResponseHeader(reader, api.key, version);
     return api.response.decode(version, reader);
   }
 
@@ -85,24 +86,6 @@ export class KafkaConnection {
   }
 
   #onChunk(chunk: Buffer): void {
-    this.#chunks.push(chunk);
-    this.#size += chunk.length;
-    for (let size = this.#nextSize(); size !== undefined && this.#size >= prefixSize + size; size = this.#nextSize())
-      this.#pending.shift()?.onResponse(this.#consume(prefixSize + size).subarray(prefixSize));
-  }
-
-  #nextSize(): number | undefined {
-    if (this.#size < prefixSize) return undefined;
-    // The first chunk almost always contains the whole size prefix.
-    if ((this.#chunks[0] as Buffer).length < prefixSize) this.#chunks = [Buffer.concat(this.#chunks)];
-    return (this.#chunks[0] as Buffer).readInt32BE(0);
-  }
-
-  /** Removes and returns `size` buffered bytes, concatenating the chunks at most once. */
-  #consume(size: number): Uint8Array {
-    const all = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
-    this.#chunks = all.length > size ? [all.subarray(size)] : [];
-    this.#size -= size;
-    return all.subarray(0, size);
+    for (const frame of this.#frames.read(chunk)) this.#pending.shift()?.onResponse(frame);
   }
 }
