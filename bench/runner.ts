@@ -13,7 +13,7 @@ import { type PlannedCase, planCases } from './harness/plan.js';
 import { openScratch, removeScratch } from './harness/scratch.js';
 import { type Measured, resultsOf } from './report/results.js';
 import { writeResults } from './report/results-file.js';
-import { baselineOf, type ResultStore, subcommands, writePage } from './report/subcommands.js';
+import { baselineOf, type ResultStore, subcommands } from './report/subcommands.js';
 import { tableOf } from './report/table.js';
 import { buildComparison } from './scenarios/node-scenarios.js';
 import { scenarios } from './scenarios/table.js';
@@ -106,7 +106,7 @@ async function runAll(runs: readonly PlannedCase[], options: Options, directory:
   );
   console.log(`${tableOf(results.measurements)}\n`);
   if (schemaError !== undefined) console.error(`the results do not match their schema: ${schemaError}`);
-  else console.log(`HTML report with plots: ${writePage(file, results)}`);
+  else console.log(`results: ${file}`);
   const failed = rows.filter((row) => isFailure(row, options.failsOnMiss));
   console.log(`${rows.length} run, ${failed.length} failed`);
   return failed.length === 0 && rows.length > 0 && schemaError === undefined ? 0 : 1;

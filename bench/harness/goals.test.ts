@@ -29,7 +29,6 @@ const measurementOf = (numbers: Measurement['numbers'], coresAwake: Measurement[
   texts: {},
   numbers: { ours: 1, ...numbers },
   runs: {},
-  latencies: {},
 });
 
 const verdictOf = (goal: Goal, numbers: Measurement['numbers']) =>

@@ -11,7 +11,6 @@ test('splits the fields of a line into texts and numbers', () => {
     texts: { ack: 'stable media' },
     numbers,
     runs: {},
-    latencies: {},
   });
 });
 

@@ -1,4 +1,3 @@
-import type { Distribution } from '../load/distribution.js';
 import { median } from './statistics.js';
 
 /** One measurement. A scenario prints each as a JSON object on its own line. */
@@ -13,15 +12,13 @@ export interface Measurement {
   readonly numbers: Readonly<Record<string, number>>;
   /** The per-run values. Their spread shows whether a difference between two results is significant. */
   readonly runs: Readonly<Record<string, readonly number[]>>;
-  /** Latency distributions by variant. */
-  readonly latencies: Readonly<Record<string, Distribution>>;
 }
 
 export type CoresAwake = 'off' | 'on' | 'none';
 
 /** The fields of an output line other than scenario and case. An array holds one value per run. */
 export interface Fields {
-  readonly [name: string]: string | number | readonly number[] | Measurement['latencies'];
+  readonly [name: string]: string | number | readonly number[];
 }
 export type Numbers = Readonly<Record<string, number | readonly number[]>>;
 
@@ -29,7 +26,7 @@ export type Numbers = Readonly<Record<string, number | readonly number[]>>;
 export function parseMeasurement(line: string): Measurement | string {
   const fields = parseObject(line);
   if (fields === undefined) return `not a measurement: ${line}`;
-  const { scenario, case: caseName, coresAwake = 'none', latencies = {}, ...rest } = fields;
+  const { scenario, case: caseName, coresAwake = 'none', ...rest } = fields;
   if (typeof scenario !== 'string' || typeof caseName !== 'string') return `measurement lacks a scenario or case: ${line}`;
   if (coresAwake !== 'off' && coresAwake !== 'on' && coresAwake !== 'none') return `coresAwake must be off, on or none: ${line}`;
   const entries = Object.entries(rest);
@@ -45,8 +42,6 @@ export function parseMeasurement(line: string): Measurement | string {
     texts: Object.fromEntries(texts),
     numbers: Object.fromEntries(numbers),
     runs: Object.fromEntries(runs),
-    // The shape is validated later, with the rest of the results.
-    latencies: latencies as Measurement['latencies'],
   };
 }
 

@@ -31,7 +31,7 @@ usage: npm run bench [-- OPTIONS]
   --topic-config KEY=VALUE  run the "builds" scenario: compare a topic that has this config with one that does not
   --keep-cores-awake MODE   on, off or both (default): keep CPU cores out of idle states while measuring synced writes
   --directory DIR           where data files go; its filesystem is the one measured (default: next to the build)
-  --json FILE               results file, with an HTML report next to it (default: bench/results/latest.json)
+  --json FILE               results file (default: bench/results/latest.json)
   --time-budget MINUTES     run as many cases as fit: never measured first, then least recently measured
   --count-syscalls          also count the system calls of each server, in an extra run (requires perf)
   --fail-on-miss            exit with code 1 if a goal is missed
@@ -40,7 +40,7 @@ usage: npm run bench [-- OPTIONS]
   compare                   show what got better or worse and what is noise. Exit code 1 if something got worse, 2 if the
                             results are not comparable. With one file or none, compare that file or the latest results with
                             the baseline for this hardware. With --json, print every metric as an array
-  report                    print the table again and write the HTML report next to the file
+  report                    print the table again
   save-baseline             merge a summary of the results into the baseline for this hardware
 
 example: npm run bench -- --quick --scenario http-endpoints

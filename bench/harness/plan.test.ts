@@ -35,14 +35,3 @@ test('plans cases with durable acknowledgements both with sleeping cores and wit
   const unsynced = planCases(scenarios, { ...all, names: ['fan-out'] });
   expect(typeof unsynced === 'string' ? unsynced : unsynced.map(({ coresAwake }) => coresAwake)).toEqual([['none']]);
 });
-
-test('every scaling curve has at least two points', () => {
-  const curves = new Map<string, number>();
-  for (const { name, growsWith, cases } of scenarios) {
-    for (const row of growsWith === undefined ? [] : cases) {
-      const curve = `${name}${row.name.replace(/^\d+/, '').replace(/^( \w+)s\b/, '$1')}`;
-      curves.set(curve, (curves.get(curve) ?? 0) + 1);
-    }
-  }
-  expect([...curves].filter(([, count]) => count < 2)).toEqual([]);
-});

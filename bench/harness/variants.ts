@@ -1,39 +1,37 @@
-// The variants that are measured, keyed by the prefix of their metric names. Each has one label and one colour in all plots.
+// The variants that are measured, keyed by the prefix of their metric names.
 
 interface Variant {
   readonly label: string;
-  /** A CSS class defined in ts/load/html/style.ts. */
-  readonly colour: string;
   /** A peer's program is the same in every session, whatever changed in Millrace. */
   readonly isPeer?: true;
 }
 
 const variants: Readonly<Record<string, Variant>> = {
-  ours: { label: 'Millrace', colour: 'ours' },
-  buffered: { label: 'Millrace, not synced', colour: 'unsynced' },
-  synced: { label: 'Millrace, synced', colour: 'unsynced' },
-  other: { label: 'the other build', colour: 'bare', isPeer: true },
-  bare: { label: 'bare uWebSockets.js', colour: 'bare', isPeer: true },
-  kafka: { label: 'Apache Kafka', colour: 'kafka', isPeer: true },
-  kcat: { label: 'kcat and Apache Kafka', colour: 'kafka', isPeer: true },
-  nats: { label: 'NATS', colour: 'nats', isPeer: true },
-  centrifugo: { label: 'Centrifugo', colour: 'centrifugo', isPeer: true },
-  jetstream: { label: 'NATS JetStream', colour: 'jetstream', isPeer: true },
-  redis: { label: 'Redis', colour: 'redis', isPeer: true },
-  uws: { label: 'uWebSockets.js', colour: 'bare', isPeer: true },
+  ours: { label: 'Millrace' },
+  buffered: { label: 'Millrace, not synced' },
+  synced: { label: 'Millrace, synced' },
+  other: { label: 'the other build', isPeer: true },
+  bare: { label: 'bare uWebSockets.js', isPeer: true },
+  kafka: { label: 'Apache Kafka', isPeer: true },
+  kcat: { label: 'kcat and Apache Kafka', isPeer: true },
+  nats: { label: 'NATS', isPeer: true },
+  centrifugo: { label: 'Centrifugo', isPeer: true },
+  jetstream: { label: 'NATS JetStream', isPeer: true },
+  redis: { label: 'Redis', isPeer: true },
+  uws: { label: 'uWebSockets.js', isPeer: true },
 };
 
 export const peers = Object.keys(variants).filter((name) => variants[name]?.isPeer);
 
 /** Variant names in display order. */
-export const variantNames = Object.keys(variants);
+const variantNames = Object.keys(variants);
 
 export function isVariant(name: string): boolean {
   return Object.hasOwn(variants, name);
 }
 
 export function variantOf(name: string): Variant {
-  return variants[name] ?? { label: name, colour: 'other' };
+  return variants[name] ?? { label: name };
 }
 
 /** Sorts variants in the order of the table above, with Millrace first. */

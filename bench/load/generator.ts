@@ -7,7 +7,6 @@ import type { Numbers } from '../harness/measurement.js';
 import { meter, type Pids } from '../harness/meters/processes.js';
 import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { perRun } from '../harness/statistics.js';
-import { type Distribution, mergeDistributions } from './distribution.js';
 
 /** The result of one run, as the native load generator prints it. */
 export interface LoadRun {
@@ -24,7 +23,6 @@ export interface LoadRun {
   /** Deliveries that arrived after the end of the run, and the time spent waiting for them. */
   readonly drained: number;
   readonly drained_s: number;
-  readonly latencies: Distribution;
 }
 
 /** A run, with the resources that the server and the clients used during it. */
@@ -46,11 +44,6 @@ export function pacedNumbers(variant: string, runs: readonly MeteredRun[]): Numb
     [`${variant}_send_delay_ms`]: Math.max(...runs.map(({ send_delay_ms }) => send_delay_ms)),
     [`${variant}_send_delay_p99_ms`]: perRun(runs, ({ send_delay_p99_ms }) => send_delay_p99_ms),
   };
-}
-
-/** Merges the latencies of all runs of a variant. */
-export function latenciesOf(runs: readonly LoadRun[]): Distribution {
-  return mergeDistributions(runs.map(({ latencies }) => latencies));
 }
 
 const responseSecondsMax = 75;

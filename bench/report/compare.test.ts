@@ -22,7 +22,6 @@ const measurementOf = (
   texts: {},
   numbers: Object.fromEntries(Object.entries(runs).map(([name, [, middle]]) => [name, middle])),
   runs,
-  latencies: {},
   ...more,
 });
 const resultsOf = (measurement: Result, more: Partial<Results> = {}): Results => ({

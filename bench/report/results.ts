@@ -7,7 +7,7 @@ import { unmeteredVariants } from '../harness/meters/usage.js';
 import { compareVariants, variantOf } from '../harness/variants.js';
 import type { Goal, HeadlineMetrics, Remark } from '../scenarios/definition.js';
 
-/** The output of a benchmark session (bench/report/results.schema.json). All tables and plots can be regenerated from it. */
+/** The output of a benchmark session (bench/report/results.schema.json). All tables can be regenerated from it. */
 export interface Results {
   readonly formatVersion: 3;
   readonly isQuick: boolean;
@@ -21,8 +21,6 @@ export interface Result extends Measurement {
   readonly misses: readonly string[];
   readonly goals: readonly Goal[];
   readonly headline: HeadlineMetrics;
-  /** What the number in the case name counts, if the cases are points of a scaling curve. */
-  readonly growsWith?: string;
   /** Additional notes for the report. */
   readonly remarks: readonly string[];
   readonly conditions: MeasurementConditions;
@@ -42,7 +40,7 @@ export function resultsOf(rows: readonly Measured[], machine: Machine, isQuick: 
 }
 
 function resultOf({ run, coresAwake, measurement, verdict, misses, conditions }: Measured): Result {
-  const { name, headline, growsWith, remarks, goals } = run.scenario;
+  const { name, headline, remarks, goals } = run.scenario;
   const { numbers = {}, texts = {} } = measurement ?? {};
   const disturbance = disturbanceWarning(conditions);
   return {
@@ -53,7 +51,6 @@ function resultOf({ run, coresAwake, measurement, verdict, misses, conditions }:
     misses,
     goals,
     headline,
-    ...(growsWith === undefined ? {} : { growsWith }),
     remarks: [
       ...(disturbance === undefined ? [] : [disturbance]),
       ...clientBottleneckRemarks(numbers),
@@ -65,7 +62,6 @@ function resultOf({ run, coresAwake, measurement, verdict, misses, conditions }:
     texts,
     numbers,
     runs: measurement?.runs ?? {},
-    latencies: measurement?.latencies ?? {},
   };
 }
 

@@ -73,6 +73,6 @@ test('compare --json prints the differences as JSON', () => {
 test('a quick run can be reported but not saved as a baseline', () => {
   copyFileSync(fixture, store.latest);
   expect([run('report'), run('save-baseline')]).toEqual([0, 2]);
-  expect(readdirSync(directory).sort()).toEqual(['latest.html', 'latest.json']);
+  expect(readdirSync(directory)).toEqual(['latest.json']);
   expect(output.at(-1)).toBe('nothing was saved');
 });

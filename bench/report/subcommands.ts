@@ -1,11 +1,10 @@
 // The `compare`, `report` and `save-baseline` subcommands, which work on stored results and measure nothing.
 
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type Machine, profileOf } from '../harness/machine.js';
 import { type Baseline, updateBaseline } from './baseline.js';
 import { compareResults, differenceTable } from './compare.js';
-import { pageOf } from './html/page.js';
 import { nameOf, type Results } from './results.js';
 import { readBaseline, readResults, writeBaseline } from './results-file.js';
 import { tableOf } from './table.js';
@@ -55,20 +54,12 @@ function describe(results: Results | Baseline): string {
   return `${date.slice(0, 16).replace('T', ' ')}, ${commit}, Linux ${kernel}, Node ${node}${warning}`;
 }
 
-/** Regenerates the table and the HTML report from a results file. */
+/** Prints the table of a results file. */
 function report(files: readonly string[], store: ResultStore): number {
-  const file = files[0] ?? store.latest;
-  const results = readResults(file);
+  const results = readResults(files[0] ?? store.latest);
   if (typeof results === 'string') return failWith(results);
-  console.log(`${tableOf(results.measurements)}\n\n${writePage(file, results)}`);
+  console.log(tableOf(results.measurements));
   return 0;
-}
-
-/** Writes the HTML report next to the results file and returns its path. */
-export function writePage(resultsFile: string, results: Results): string {
-  const file = `${resultsFile.replace(/\.json$/, '')}.html`;
-  writeFileSync(file, pageOf(results));
-  return file;
 }
 
 /** Merges summaries of the acceptable measurements of a results file into the baseline. */

@@ -15,7 +15,6 @@ const measurement: Measurement = {
   texts: { ack: 'stable media', sync: 'linked fdatasync', peer: 'Apache Kafka: page cache' },
   numbers: { ours_cpu_per_million: 412.4, kafka_cpu_per_million: 380, rate_ratio: 0.9, cpu_ratio: 1.456, runs: 3 },
   runs: { ours_cpu_per_million: [400, 412.4, 420] },
-  latencies: { ours: { histogram: [[0.5, 3]], timeSeries: [[[0, 0.5, 0.6, 0.6]]] } },
 };
 
 const machine: Machine = {

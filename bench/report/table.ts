@@ -40,7 +40,7 @@ function usageLines({ numbers }: Result): readonly string[] {
 }
 
 /** The notes that follow a verdict: missed goals and remarks. */
-export function notesOf({ misses, remarks }: Result): string {
+function notesOf({ misses, remarks }: Result): string {
   return [...misses, ...remarks].join(', ');
 }
 

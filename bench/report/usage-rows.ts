@@ -12,8 +12,8 @@ interface MeteredVariant {
 }
 
 /**
- * Formats the metrics from `usageNumbers` for the terminal and the HTML report: a header and one row per variant. Returns
- * nothing for a measurement without servers.
+ * Formats the metrics from `usageNumbers` as a header and one row per variant. Returns nothing for a measurement without
+ * servers.
  */
 export function usageRows(numbers: Measurement['numbers']): readonly (readonly string[])[] {
   const metered = Object.keys(numbers).flatMap((metric): readonly MeteredVariant[] => {

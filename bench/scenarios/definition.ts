@@ -40,8 +40,6 @@ export interface Scenario {
   /** The cores-awake modes for which each case must produce a measurement. */
   readonly coresAwake: readonly CoresAwake[];
   readonly headline: HeadlineMetrics;
-  /** What the number in the case names counts, if the cases are points of a scaling curve. */
-  readonly growsWith?: string;
   readonly goals: readonly Goal[];
   readonly remarks: readonly Remark[];
   /** Time limit per case. A case that exceeds it fails. */

@@ -8,7 +8,7 @@ import { systemCallsOf } from '../harness/meters/system-calls.js';
 import { copiedAt, createTopic, guarantees, metricOf, startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
-import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
+import { LoadGenerator, type LoadRun, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
 import { millraceWire, uwsWire } from '../load/wires.js';
 import { isAvailable, missingPeersOf, type Peer } from '../peers/outcome.js';
 import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/pub-sub.js';
@@ -104,7 +104,6 @@ printMeasurement(context.scenario, context.case, {
   ...Object.assign({}, ...variants.map(numbersOf), ...calls),
   cpu_ratio: ratiosPerRun(ours.runs, other.runs, server),
   ...(nats && { nats_cpu_ratio: ratiosPerRun(ours.runs, nats.runs, server) }),
-  latencies: Object.fromEntries(variants.map(({ name, runs }) => [name, latenciesOf(runs)])),
   ...copies,
   client_send_delay_ms: Math.max(...all.map(({ send_delay_ms }) => send_delay_ms)),
   ...missingPeersOf(optionalPeers),

@@ -67,7 +67,6 @@ export const kafkaScenarios: readonly Scenario[] = [
       program: 'kafka-shards.js',
       cases: cases(...names),
       sharesProcess: true,
-      growsWith: 'shards',
       coresAwake: ['none'],
       headline: { ours: 'ours_cpu_per_million', peer: 'kafka_cpu_per_million', unit: 'us CPU per record' },
       goals,

@@ -64,5 +64,5 @@ test("the machines' outages are joined, leave a gap in the chart, and are not bl
   expect(warningsOf(resultOf([]))).toEqual([expect.stringContaining('generator was the bottleneck')]);
   const result = resultOf([{ fromSecond: 2, seconds: 1 }], [{ fromSecond: 2.5, seconds: 1 }]);
   expect(warningsOf(result)).toEqual([expect.stringContaining('outage: for 1.5 s')]);
-  expect(loadPage([result])).toMatch(/longest outage.*<rect class="outage".*class="stroke ours" d="M[^"M]+M[^"M]+"/s);
+  expect(loadPage([result])).toMatch(/longest outage.*<rect class="outage".*class="stroke blue" d="M[^"M]+M[^"M]+"/s);
 });

@@ -24,7 +24,7 @@ export interface Disturbance {
 }
 
 /** Returns the share of the machine used by other VMs on the host and by other processes. */
-export function foreignShare({ stealShare, idleDiskStealShare = stealShare, otherProcessesShare }: Disturbance): number {
+function foreignShare({ stealShare, idleDiskStealShare = stealShare, otherProcessesShare }: Disturbance): number {
   const ownDiskShare = Math.min(Math.max(stealShare - idleDiskStealShare, 0), ownDiskShareMax);
   return stealShare - ownDiskShare + otherProcessesShare;
 }

@@ -22,10 +22,8 @@ import { countText, storedCount } from '../workload.js';
 import { area, type Line, legendOf, lineChart, type Point } from './lines.js';
 import { type Content, type Markup, tag } from './markup.js';
 import { linear, logarithmic, type Scale } from './scale.js';
-import { documentOf } from './style.js';
+import { colours, documentOf } from './style.js';
 
-/** The stylesheet's colours, in an order in which neighbours differ clearly. */
-const colours = ['ours', 'kafka', 'nats', 'jetstream', 'centrifugo', 'other', 'redis', 'bare'];
 const colourAt = (index: number) => colours[index % colours.length] as string;
 const latencyKinds = ['acknowledgement', 'endToEnd'] as const;
 type LatencyKind = (typeof latencyKinds)[number];
@@ -329,7 +327,7 @@ function searchChart({ steps, p99MsMax }: NonNullable<LoadResult['search']>): Co
   const limit = points.map(([rate]): Point => [rate, p99MsMax]);
   const lines = [
     { title: 'p99', colour: colourAt(0), pieces: [points], hasDots: true },
-    { title: 'limit', colour: 'redis', pieces: [limit], isDashed: true },
+    { title: 'limit', colour: 'red', pieces: [limit], isDashed: true },
   ];
   return chart('Search for the highest rate', lines, 'ms', 'target records/s', (xMax) => linear(xMax, area.x));
 }

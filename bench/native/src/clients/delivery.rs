@@ -40,7 +40,7 @@ impl Delivery {
             ("drained_s", self.drained.wall.as_secs_f64()),
         ];
         let fields = numbers.map(|(name, value)| format!("\"{name}\":{}", format_number(value)));
-        println!("{{{},\"latencies\":{}}}", fields.join(","), self.latencies.to_json());
+        println!("{{{}}}", fields.join(","));
     }
 
     #[must_use]
@@ -60,7 +60,7 @@ impl Delivery {
     /// Records that a record scheduled for `due` is being published now.
     pub fn publish(&mut self, due: Instant) {
         let now = Instant::now();
-        self.send_delay.record(now, now.saturating_duration_since(due));
+        self.send_delay.record(now.saturating_duration_since(due));
         self.published += 1;
     }
 }

@@ -195,7 +195,7 @@ impl ClientPool {
                 layout.read(bytes, |stamp| {
                     if stamp >= first_stamp {
                         delivery.delivered += 1;
-                        delivery.latencies.record(now, Duration::from_nanos(clock.of(now).saturating_sub(stamp)));
+                        delivery.latencies.record(Duration::from_nanos(clock.of(now).saturating_sub(stamp)));
                     }
                 });
             })?;
