@@ -36,10 +36,7 @@ export const zstdWasm = async () => (await early) ?? load();`;
 /** Builds the console into dist/console, from where the gateway serves it. */
 export default defineConfig({
   root: at('src'),
-  resolve: {
-    conditions: ['@millrace/source', ...defaultClientConditions],
-    alias: [{ find: /^@millrace\/client$/, replacement: at('../client/src/browser/standalone.ts') }],
-  },
+  resolve: { conditions: ['@millrace/source', ...defaultClientConditions] },
   plugins: [
     { name: 'zstd-wasm', load: (id) => (id.endsWith('/compression/zstd-wasm.ts') ? earlyZstdWasm : undefined) },
     {

@@ -94,7 +94,7 @@ export async function buildBundle() {
   };
   const main = await esbuild.build({
     ...options,
-    entryPoints: { sdk: join(client, 'browser', 'standalone.ts') },
+    entryPoints: { sdk: join(client, 'browser', 'index.ts') },
     plugins: [loadedOnDemand],
   });
   const onDemand = await esbuild.build({

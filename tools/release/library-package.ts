@@ -2,9 +2,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node
 import { basename, dirname, join, relative } from 'node:path';
 import ts from 'typescript';
 import { packages, root, sourceCondition } from '#paths';
-import { writeCompactBuild } from './compact-build.js';
 import { copyDocuments } from './documents.js';
-import { internalNames } from './internal-names.js';
 import { PackagingError } from './run.js';
 
 /** The workspaces that are published. */
@@ -53,29 +51,7 @@ export async function writeLibrary(name: (typeof publishedPackages)[number], tar
   write(join(target, 'package.json'), JSON.stringify({ ...manifest, bundleDependencies }, undefined, 2));
   cpSync(join(root, 'LICENSE'), join(target, 'LICENSE'));
   if (existsSync(join(folder, 'README.md'))) copyDocuments(folder, ['README.md'], target);
-  if (name !== 'client') return;
-  await addCompactBuild(target, internalNames(program, sources));
-  embedZstdWasm(target);
-}
-
-/** The entry points that pages can import, by their file in the compact build. */
-const pageEntries = { index: '.', admin: './admin', registry: './registry', react: './react' };
-
-/**
- * Makes the compact build the default for browsers. The condition `development`, as in Vite's server, selects the plain modules.
- */
-async function addCompactBuild(target: string, names: readonly string[]): Promise<void> {
-  const manifest = JSON.parse(readFileSync(join(target, 'package.json'), 'utf8'));
-  const input: Record<string, string> = {};
-  for (const [file, subpath] of Object.entries(pageEntries)) {
-    const { browser, ...others } = manifest.exports[subpath];
-    const development: string = (browser ?? others).default;
-    const types = development.replace(/js$/, 'd.ts');
-    manifest.exports[subpath] = { browser: { types, development, default: `./lib/compact/${file}.js` }, ...others };
-    input[file] = join(packages, 'client', development);
-  }
-  await writeCompactBuild(input, names, join(target, 'lib/compact'));
-  write(join(target, 'package.json'), JSON.stringify(manifest, undefined, 2));
+  if (name === 'client') embedZstdWasm(target);
 }
 
 /** A module that users of a package can import. */
@@ -108,7 +84,7 @@ export function compilerOptions(): ts.CompilerOptions {
 function embedZstdWasm(target: string): void {
   const base64 = readFileSync(join(root, 'node_modules/@bokuweb/zstd-wasm/dist/web/zstd.wasm'), 'base64');
   const code = `export const zstdWasm = async () => Uint8Array.from(atob('${base64}'), (char) => char.charCodeAt(0));\n`;
-  for (const folder of ['core/compression', 'compact']) write(join(target, 'lib', folder, 'zstd-wasm.js'), code);
+  write(join(target, 'lib/core/compression/zstd-wasm.js'), code);
 }
 
 function write(path: string, text: string): void {

@@ -1,5 +1,3 @@
-import { isCompact } from './compact.js';
-
 /**
  * Thrown when an internal invariant is violated, which always means a bug in Millrace. Code that can discard the affected
  * state, such as a connection or a coordinator, catches it. Elsewhere, the thread's entry point exits the process.
@@ -24,7 +22,7 @@ export class StorageFault extends BrokenInvariant {
  * than the check.
  */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
-  if (!condition) throw new BrokenInvariant(isCompact ? 'a bug in Millrace' : typeof message === 'string' ? message : message());
+  if (!condition) throw new BrokenInvariant(typeof message === 'string' ? message : message());
 }
 
 /** Returns the stack trace of a caught exception, for the log. Rethrows a `StorageFault`, which must end the process. */

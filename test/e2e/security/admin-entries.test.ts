@@ -1,9 +1,6 @@
 import { type Admin, type Client, connect, type MillraceError } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
-import { connectWith } from '@millrace/client/internal/core/client';
-import { nodeRuntime } from '@millrace/client/internal/node/runtime';
 import { adminOperations } from '@millrace/protocol/admin/operations/index';
-import { decodeServerMessage, encodeServerMessage } from '@millrace/protocol/proto/messages';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { adminMessage } from '../../support/gateway/admin-message.js';
 import type { RunningNode } from '../../support/node-process.mjs';
@@ -128,32 +125,15 @@ async function outcomesOf(admin: Admin): Promise<readonly unknown[]> {
   return outcomes;
 }
 
-/** Connects as if to a node of the previous release, which does not offer the admin message. */
-function connectWithoutFeature(): Promise<Client> {
-  const withoutFeature = (bytes: Uint8Array) => {
-    const message = decodeServerMessage(bytes);
-    if (message.ok && message.value.body === 'admin') expect.unreachable();
-    if (!message.ok || message.value.body !== 'welcome') return bytes;
-    const { requestId, welcome } = message.value;
-    return encodeServerMessage({ requestId, welcome: { ...welcome, features: ['filters'] } } as never);
-  };
-  return connectWith(node.gateway, login, {
-    ...nodeRuntime,
-    dial: (url, events) => nodeRuntime.dial(url, { ...events, onMessage: (bytes) => events.onMessage(withoutFeature(bytes)) }),
-  });
-}
-
 test('both entries have the same methods, including one for each operation', () => {
   const names = Object.keys(client.admin).sort();
   expect(Object.keys(adminClient(node.url)).sort()).toEqual(names);
   expect(names).toEqual(expect.arrayContaining(Object.keys(adminOperations)));
 });
 
-test('client.admin, its fallback to REST and adminClient return the same results and errors', async () => {
+test('client.admin and adminClient return the same results and errors', async () => {
   const expected = await outcomesOf(client.admin);
   expect(await outcomesOf(adminClient(node.url, login))).toEqual(expected);
-  const older = await connectWithoutFeature();
-  expect(await outcomesOf(older.admin).finally(() => older.close())).toEqual(expected);
 });
 
 test('a list of topics that is undefined permits nothing, although JSON omits it', async () => {

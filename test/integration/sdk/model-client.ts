@@ -32,7 +32,6 @@ export async function connectToModel(
     random: Math.random,
     codecs,
     messages: nodeRuntime.messages,
-    extras: nodeRuntime.extras,
     observe: (name, detail) => observed.push([name, detail]),
     onWake: (callback) => {
       wake = callback;

@@ -121,7 +121,6 @@ export class ModelNodes {
         random: () => 0.5,
         codecs: codecLoaders,
         messages: nodeRuntime.messages,
-        extras: nodeRuntime.extras,
         observe: (name, detail) => {
           if (name === 'connection.lost' && 'reason' in detail) this.losses.push(detail.reason);
           if (name === 'direct.lost' && 'reason' in detail) this.directLosses.push(detail.reason);

@@ -1,7 +1,6 @@
 import { type Field, parseSchema, schemaCodec } from '@millrace/client/internal/browser/schema-codec';
 import type { Result } from '@millrace/common/result';
-import { basicTable } from '@millrace/protocol/proto/generated/basic-table';
-import { fullTable } from '@millrace/protocol/proto/generated/full-table';
+import { messageTable } from '@millrace/protocol/proto/generated/message-table';
 import {
   decodeClientMessage,
   decodeServerMessage,
@@ -13,8 +12,8 @@ import { expect, test } from 'vitest';
 
 // Compares the codec of browsers with the generated one, on random messages of every type.
 
-const schema = parseSchema(fullTable);
-const { encode, decode } = schemaCodec(fullTable);
+const schema = parseSchema(messageTable);
+const { encode, decode } = schemaCodec(messageTable);
 const [client, server] = [0, 1];
 const isOneof = (label: string | undefined) => label !== undefined && label !== 'repeated' && label !== 'optional';
 
@@ -70,8 +69,4 @@ test('both decoders read the same from a response, whole or cut short', () => {
   // A pong whose time is 2^56, and then one with an unknown field of each wire type.
   isSame(Uint8Array.of(0x22, 10, 8, ...Array(8).fill(0x80), 1));
   isSame(Uint8Array.of(0x22, 21, 0x78, 1, 0x79, ...Array(8).fill(1), 0x7a, 1, 1, 0x7d, 1, 1, 1, 1, 8, 5));
-});
-
-test('the basic table refuses to encode a request of the extras', () => {
-  expect(() => schemaCodec(basicTable).encode({ joinGroup: {} })).toThrow('lacks joinGroup');
 });

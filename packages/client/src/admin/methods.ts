@@ -21,7 +21,7 @@ import {
   topicDetailsOf,
   topicWith,
 } from '../core/descriptions.js';
-import { decodeAllErrors, type MillraceError } from '../core/errors.js';
+import type { MillraceError } from '../core/errors.js';
 import { type TokenOptions, tokenRequest } from '../core/tokens.js';
 import { aName } from '../core/transaction/options.js';
 import {
@@ -73,7 +73,6 @@ function define(value: unknown, [field = '', ...rest]: readonly string[]): void 
 }
 
 export function createAdmin(transport: AdminTransport, dataPath: DataPathMethods): Admin {
-  decodeAllErrors();
   const call = async (name: keyof AdminCalls, request: Fields) => {
     const response = await transport
       .call(name, wellFormed(request))

@@ -1,18 +1,21 @@
 // Binds the portable core to the page's WebSocket, timers and wake-up events.
 
 import { systemClock } from '@millrace/common/clock';
+import { messageTable } from '@millrace/protocol/proto/generated/message-table';
 import type { Runtime } from '../core/client.js';
 import { codecLoaders } from '../core/compression/loaders.js';
 import { version } from '../core/version.js';
 import { page } from './page.js';
+import { schemaCodec } from './schema-codec.js';
 import { dial } from './websocket.js';
 
-export const browserRuntime: Omit<Runtime, 'extras' | 'messages'> = {
+export const browserRuntime: Runtime = {
   name: `millrace-js/${version} browser`,
   dial,
   clock: systemClock,
   random: Math.random,
   codecs: codecLoaders,
+  messages: schemaCodec(messageTable),
   observe: () => undefined,
   onWake,
 };

@@ -1,5 +1,4 @@
 import { assert } from '@millrace/common/assert';
-import { isCompact } from '@millrace/common/compact';
 import { failed, ok } from '@millrace/common/result';
 import { isOffset } from '@millrace/protocol/offset';
 import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
@@ -8,7 +7,7 @@ import type { MessageCodec } from '../core/connection/transport.js';
 import { decodeUtf8, encodeUtf8 } from '../core/serde.js';
 
 // A protobuf codec that interprets a table of the protocol's messages. In browsers it takes the place of protobufjs
-// and the generated code, which are several times as large. tools/bootstrap/protocol/tables.mjs builds the table,
+// and the generated code, which are several times as large. tools/bootstrap/protocol/message-table.mjs builds the table,
 // and test/integration/sdk/schema-codec.test.ts compares the two codecs.
 
 /** A message's index in the schema, or a scalar. `number` is any unsigned integer or enum, and `map` maps strings to strings. */
@@ -30,12 +29,6 @@ export function schemaCodec(table: string): MessageCodec {
   const requests = schema[clientMessage] as Fields;
   return {
     encode(message) {
-      if (!isCompact)
-        for (const key of Object.keys(message))
-          assert(
-            requests.some(([, name]) => name === key),
-            `the table of messages lacks ${key}`,
-          );
       const chunks = chunksOf(schema, requests, message as Message);
       const bytes = new Uint8Array(sizeOf(chunks));
       let position = 0;

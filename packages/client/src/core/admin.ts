@@ -2,19 +2,13 @@
 
 import { type AdminCalls, adminRoutes } from '@millrace/protocol/admin/generated/api';
 import type { Fields } from '../admin/arguments.js';
-import { restTransport } from '../admin/client.js';
 import { dataPathMethods, findTopics, wasNotStarted } from '../admin/data-path.js';
 import { type Admin, createAdmin } from '../admin/methods.js';
-import { type HttpOptions, type Send, sendWith } from '../http/client.js';
 import { type Context, withRetries } from './context.js';
 import { type MillraceError, UnknownTopicError } from './errors.js';
 
-/** `senderFor` is needed only for nodes of the previous release, which serve the operations only through REST. */
-export function connectedAdmin(
-  context: Context,
-  { auth, ssl, requestTimeoutMs }: HttpOptions,
-  senderFor: (options: HttpOptions) => Send = () => sendWith(fetch),
-): Admin {
+/** `requestTimeoutMs` is the client's option. Without it, a slow operation gets the longer time that it declares. */
+export function connectedAdmin(context: Context, requestTimeoutMs: number | undefined): Admin {
   const { connection, recentTopics, clock } = context;
   const timeoutMs = requestTimeoutMs ?? 30_000;
 
@@ -22,10 +16,6 @@ export function connectedAdmin(
     const deadlineMs = clock.monotonicMs() + limitMs;
     await connection.opened(limitMs);
     const remainingMs = Math.max(1, deadlineMs - clock.monotonicMs());
-    if (connection.welcome?.features.includes('admin') === false) {
-      const options = { auth, ssl, requestTimeoutMs: remainingMs, retry: false };
-      return restTransport(connection.url, options, senderFor(options)).call(operation, request);
-    }
     const admin = { operation, json: new TextEncoder().encode(JSON.stringify(request)) };
     return JSON.parse(new TextDecoder().decode((await connection.request({ admin }, 'admin', remainingMs)).json));
   }

@@ -1,14 +1,13 @@
 // Run-time checks of the arguments of public methods. Plain JavaScript has no compiler to catch a misspelled option, and an
 // ignored option is worse than an error: the call appears to work.
 
-import { isCompact } from '@millrace/common/compact';
 import { nearest } from '@millrace/common/nearest';
 import { isOffset } from '@millrace/protocol/offset';
 import { invalidArgument } from './errors.js';
 
 /** What a value must be. `expected` completes the sentence "x must be …". */
 export interface Rule {
-  readonly expected?: string;
+  readonly expected: string;
   readonly isRequired?: true;
   /** For an object: the rule for the value of each property. */
   readonly values?: Rule;
@@ -19,7 +18,7 @@ export interface Rule {
 export type Shape<Options> = { readonly [Name in keyof Options]-?: Rule };
 
 export function rule(expected: string, test: Rule['test']): Rule {
-  return isCompact ? { test } : { expected, test };
+  return { expected, test };
 }
 
 export const required = (optional: Rule): Rule => ({ ...optional, isRequired: true });
@@ -37,7 +36,7 @@ export const partitionNumbers = arrayOf('partition numbers', aCount);
 export const checkedLater = rule('given', (value) => value !== undefined);
 
 export function oneOf(...choices: readonly unknown[]): Rule {
-  return rule(isCompact ? '' : `one of ${choices.map(describe).join(', ')}`, (value) => choices.includes(value));
+  return rule(`one of ${choices.map(describe).join(', ')}`, (value) => choices.includes(value));
 }
 
 export function arrayOf(what: string, item: Rule): Rule {
@@ -55,11 +54,6 @@ export function isPlainObject(value: unknown): boolean {
 
 /** Throws unless `value` follows the rule. `method` and `name` identify it in the message. */
 export function checkArgument(method: string, name: string, value: unknown, { expected, test, values }: Rule): void {
-  // The compact build does not describe its rules.
-  if (isCompact) {
-    if (test(value) && (!values || Object.values(value as object).every(values.test))) return;
-    throw invalidArgument(`${method}: invalid value for ${name}`);
-  }
   if (!test(value)) throw invalidArgument(`${method}: ${name} must be ${expected}, not ${describe(value)}`);
   if (values === undefined) return;
   for (const [key, item] of Object.entries(value as object)) {
@@ -134,15 +128,13 @@ const counterparts: ReadonlyMap<string, readonly string[]> = new Map([
 
 /** Builds the error for an unknown key. It names the likely right one, or else lists them all. */
 export function unknownName(method: string, kind: 'option' | 'field', name: string, known: readonly string[]): Error {
-  const listed = `the ${kind}s are ${known.join(', ')}`;
-  const unknown = (hint: string) => invalidArgument(`${method}: unknown ${kind} '${name}'; ${hint}`);
-  if (isCompact) return unknown(listed);
   // Kafka's dotted settings, such as batch.size, are looked up in camel case.
   const camelCase = name.replace(/[._-](.)/g, (_, letter: string) => letter.toUpperCase());
   const instead = unsupported.get(camelCase);
   if (instead !== undefined) return invalidArgument(`${method}: ${name} is not supported; ${instead}`);
   const meant = counterparts.get(camelCase)?.find((other) => known.includes(other)) ?? nearest(camelCase, known);
-  return unknown(meant === undefined ? listed : `did you mean '${meant}'?`);
+  const hint = meant === undefined ? `the ${kind}s are ${known.join(', ')}` : `did you mean '${meant}'?`;
+  return invalidArgument(`${method}: unknown ${kind} '${name}'; ${hint}`);
 }
 
 /** A short description of a value for an error message. */

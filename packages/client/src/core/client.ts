@@ -1,8 +1,7 @@
 import type { Clock, Random } from '@millrace/common/clock';
-import { isCompact } from '@millrace/common/compact';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import type { Admin } from '../admin/methods.js';
-import type { HttpOptions, Send } from '../http/client.js';
+import { connectedAdmin } from './admin.js';
 import {
   aBoolean,
   aFunction,
@@ -27,26 +26,25 @@ import { gatewayUrls } from './connection/gateway-url.js';
 import { anSslOption, type SslOptions } from './connection/ssl.js';
 import type { Dial, MessageCodec } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
-import type { Consumer } from './consumer/consumer.js';
-import type { FetchResult } from './consumer/fetch.js';
-import type { GetOptions } from './consumer/get.js';
+import { Consumer } from './consumer/consumer.js';
+import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
+import { type GetOptions, getRecord } from './consumer/get.js';
 import type { ConsumerOptions } from './consumer/options.js';
-import type { FetchOptions, RangeOptions } from './consumer/read-options.js';
+import { type RangeOptions, readPartition } from './consumer/range.js';
 import { Subscriptions } from './consumer/subscriptions.js';
 import type { Context } from './context.js';
 import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
-import type { Extras } from './extras.js';
-import type { GroupConsumer } from './group/group-consumer.js';
+import { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, isMemberOption } from './group/options.js';
 import type { Observer } from './observer.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
 import type { QueueOptions } from './queue/options.js';
-import type { Queue } from './queue/queue.js';
+import { Queue } from './queue/queue.js';
 import { RecentTopics } from './recent-topics.js';
-import type { Caller, RequestOptions, RequestRecord } from './request/caller.js';
+import { Caller, type RequestOptions, type RequestRecord } from './request/caller.js';
 import type { RequestHandler, ServeOptions } from './request/serve-options.js';
-import type { RequestServer } from './request/server.js';
+import { RequestServer } from './request/server.js';
 import type { Bytes } from './serde.js';
 import { EndLookups } from './table/ends.js';
 import type { TableKey, TableOptions } from './table/options.js';
@@ -54,7 +52,7 @@ import { type ScanListener, type ScanOptions, type ScanPorts, TopicScan } from '
 import { Table } from './table/table.js';
 import type { Tracing } from './tracing.js';
 import type { TransactionalProducerOptions } from './transaction/options.js';
-import type { TransactionalProducer } from './transaction/transactional-producer.js';
+import { TransactionalProducer } from './transaction/transactional-producer.js';
 
 /** The gateways of one or more nodes of a cluster: an array, or one string with commas between them. */
 export type GatewayAddresses = string | readonly string[];
@@ -126,10 +124,7 @@ export interface Runtime {
   readonly random: Random;
   readonly codecs: CodecLoaders;
   readonly messages: MessageCodec;
-  readonly extras: Extras;
   readonly observe: Observer;
-  /** Sends HTTP requests with the client's TLS settings. The default is `fetch`. */
-  readonly httpSender?: (options: HttpOptions) => Send;
   /** The kind of connection that also connects to partition leaders, if the platform has one. */
   readonly directConnection?: typeof Connection;
   /**
@@ -152,7 +147,6 @@ export class Client {
   /** Internal. Streams and Connect create their spans with this. Undefined without OpenTelemetry. */
   readonly tracing: Tracing | undefined;
   readonly #context: Context;
-  readonly #extras: Extras;
   readonly #scanPorts: ScanPorts;
   readonly #removeWakeListener: () => void;
   readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
@@ -181,7 +175,7 @@ export class Client {
       connectTimeoutMs: attemptTimeoutMs,
       pingTimeoutMs,
     };
-    const ConnectionType = (!isCompact && options.directConnections !== false && runtime.directConnection) || Connection;
+    const ConnectionType = (options.directConnections !== false && runtime.directConnection) || Connection;
     const connection = new ConnectionType(settings, runtime);
     const subscriptions = new Subscriptions(connection);
     const { clock, random, observe } = runtime;
@@ -201,8 +195,7 @@ export class Client {
       closeTimeoutMs,
     };
     this.tracing = tracing;
-    this.#extras = runtime.extras;
-    this.admin = this.#extras.admin(this.#context, options, runtime.httpSender);
+    this.admin = connectedAdmin(this.#context, options.requestTimeoutMs);
     this.#scanPorts = { context: this.#context, endLookups: new EndLookups(this.#context) };
     this.#removeWakeListener = runtime.onWake(() => connection.wake());
   }
@@ -272,7 +265,7 @@ export class Client {
   producer<Key, Value>(options: ProducerOptions<Key, Value> | TransactionalProducerOptions<Key, Value> = {}) {
     const onClosed = (): void => void this.#producers.delete(producer);
     const producer = isTransactional(options)
-      ? this.#extras.transactionalProducer(this.#context, options, onClosed)
+      ? new TransactionalProducer(this.#context, options, onClosed)
       : new Producer(this.#context, options, onClosed);
     this.#producers.add(producer);
     return producer;
@@ -287,13 +280,13 @@ export class Client {
   consumer<Key, Value>(options: ConsumerOptions<Key, Value> | GroupConsumerOptions<Key, Value>) {
     this.#checkOpen();
     if (hasGroupOptions(options)) {
-      const member: GroupConsumer<Key, Value> = this.#extras.groupConsumer(options, this.#context, () =>
+      const member: GroupConsumer<Key, Value> = new GroupConsumer(options, this.#context, () =>
         this.#groupConsumers.delete(member),
       );
       this.#groupConsumers.add(member);
       return member;
     }
-    const consumer: Consumer<Key, Value> = this.#extras.consumer(this.#context, options, {
+    const consumer: Consumer<Key, Value> = new Consumer(this.#context, options, {
       onClosed: () => this.#consumers.delete(consumer),
     });
     this.#consumers.add(consumer);
@@ -302,7 +295,7 @@ export class Client {
 
   /** Joins a share group, in which each record goes to one member at a time until it is acknowledged. */
   queue<Key = Uint8Array | null, Value = Uint8Array | null>(options: QueueOptions<Key, Value>): Queue<Key, Value> {
-    const queue: Queue<Key, Value> = this.#extras.queue(this.#context, options, () => this.#groupConsumers.delete(queue));
+    const queue: Queue<Key, Value> = new Queue(this.#context, options, () => this.#groupConsumers.delete(queue));
     this.#groupConsumers.add(queue);
     return queue;
   }
@@ -316,9 +309,7 @@ export class Client {
     options: RequestOptions<Key, Value, ReplyKey, Reply> = {},
   ): Promise<ConsumerRecord<ReplyKey, Reply>> {
     this.#checkOpen();
-    this.#caller ??= this.#extras.caller(this.#context, (topic) =>
-      [...this.#groupConsumers].some((each) => each.topic === topic),
-    );
+    this.#caller ??= new Caller(this.#context, (topic) => [...this.#groupConsumers].some((each) => each.topic === topic));
     this.#consumers.add(this.#caller);
     return await this.#caller.request(record, options);
   }
@@ -329,7 +320,7 @@ export class Client {
     handler: RequestHandler<NoInfer<Key>, NoInfer<Value>, NoInfer<Reply>>,
   ): RequestServer {
     this.#checkOpen();
-    const server: RequestServer = this.#extras.server(
+    const server: RequestServer = new RequestServer(
       options as ServeOptions<unknown, unknown, unknown>,
       handler as RequestHandler<unknown, unknown, unknown>,
       this.#context,
@@ -362,12 +353,12 @@ export class Client {
     key: string | Uint8Array,
     options: GetOptions<Key, Value> = {},
   ): Promise<ConsumerRecord<Key, Value> | undefined> {
-    return this.#extras.getRecord(this.#context, { topic, key }, options);
+    return getRecord(this.#context, { topic, key }, options);
   }
 
   /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
   fetch<Key = Uint8Array | null, Value = Uint8Array | null>(options: FetchOptions<Key, Value>): Promise<FetchResult<Key, Value>> {
-    return this.#extras.fetchOnce(this.#context, options);
+    return fetchOnce(this.#context, options);
   }
 
   /**
@@ -377,7 +368,7 @@ export class Client {
   read<Key = Uint8Array | null, Value = Uint8Array | null>(
     options: RangeOptions<Key, Value>,
   ): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
-    return this.#extras.readPartition(this.#context, options);
+    return readPartition(this.#context, options);
   }
 
   /**
@@ -422,10 +413,7 @@ export class Client {
 
 /** Whether the options ask for a group. Kafka's `groupId` counts, so that its error can name the right option. */
 function hasGroupOptions<Key, Value>(options: object): options is GroupConsumerOptions<Key, Value> {
-  return (
-    isPlainObject(options) &&
-    Object.keys(options).some((name) => name.startsWith('group') || (!isCompact && isMemberOption(name)))
-  );
+  return isPlainObject(options) && Object.keys(options).some((name) => name.startsWith('group') || isMemberOption(name));
 }
 
 function isTransactional<Key, Value>(options: ProducerOptions<Key, Value>): options is TransactionalProducerOptions<Key, Value> {
@@ -436,7 +424,7 @@ const anAddressList = rule('a string or an array of strings', (value) => aString
 
 export async function connectWith(addresses: GatewayAddresses, options: ConnectOptions, runtime: Runtime): Promise<Client> {
   // kafkajs takes the addresses among the options. Checking them first gives the more helpful message.
-  if (!isCompact && isPlainObject(addresses)) checkOptions('connect', addresses, connectShape);
+  if (isPlainObject(addresses)) checkOptions('connect', addresses, connectShape);
   checkArgument('connect', 'the address', addresses, anAddressList);
   checkOptions('connect', options, connectShape);
   checkOptions('connect', options.reconnect ?? {}, { initialMs: aNumber, maxMs: aNumber });
@@ -466,7 +454,6 @@ function loadTracing({ tracing = true, clientId }: ConnectOptions): Promise<Trac
 
 function withSsl(runtime: Runtime, { ssl }: ConnectOptions): Runtime {
   if (typeof ssl !== 'object') return runtime;
-  if (isCompact || runtime.dialWithSsl === undefined)
-    throw invalidArgument('connect: a browser uses its own certificates', '; set ssl to true');
+  if (runtime.dialWithSsl === undefined) throw invalidArgument('connect: a browser uses its own certificates; set ssl to true');
   return { ...runtime, dial: runtime.dialWithSsl(ssl) };
 }

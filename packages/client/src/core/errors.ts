@@ -1,4 +1,3 @@
-import { isCompact } from '@millrace/common/compact';
 import { messageOf } from '@millrace/common/result';
 import type { ErrorName, errors, Retry } from '@millrace/protocol/errors';
 import { retryNameOf } from '@millrace/protocol/proto/enums';
@@ -18,7 +17,6 @@ type LocalCode =
   | 'delivery-uncertain'
   | 'handler-failed'
   | 'invalid-argument'
-  | 'load-failed'
   | 'max-poll-interval-exceeded'
   | 'no-server'
   | 'registry-error'
@@ -252,8 +250,7 @@ type ErrorTable = {
 
 const checkNodes = 'check that enough nodes are running: millrace cluster status';
 
-/** The errors that a connection, a plain producer or a subscription can get. */
-const basicErrors = {
+const nodeErrors: ErrorTable = {
   malformed: [1, 'never', ProtocolError],
   'unsupported-version': [2, 'never', ProtocolError],
   'unexpected-message': [3, 'never', ProtocolError],
@@ -267,16 +264,23 @@ const basicErrors = {
   'no-controller': [11, 'later', UnavailableError, checkNodes],
   'unknown-topic': [20, 'refresh', UnknownTopicError, ''],
   'unknown-partition': [21, 'refresh', UnknownTopicError],
+  'topic-exists': [22, 'never', InvalidArgumentError],
   'invalid-topic': [23, 'never', InvalidArgumentError],
   'invalid-config': [24, 'never', InvalidArgumentError],
   'invalid-partitions': [25, 'never', InvalidArgumentError],
   'invalid-replication-factor': [26, 'never', InvalidArgumentError],
   'stale-topic-id': [27, 'refresh', UnknownTopicError],
   'not-leader': [28, 'refresh', UnavailableError],
+  'deletion-incomplete': [29, 'never', StorageError],
+  'invalid-assignment': [30, 'never', InvalidArgumentError],
   'policy-violation': [31, 'never', InvalidArgumentError],
   'leader-not-available': [32, 'refresh', UnavailableError, checkNodes],
   'leader-changed': [33, 'refresh', UnavailableError],
   'offset-not-available': [34, 'later', UnavailableError],
+  'election-not-needed': [35, 'never', InvalidArgumentError],
+  'preferred-leader-not-available': [36, 'later', UnavailableError, 'retry when its node is running and has caught up'],
+  'eligible-leaders-not-available': [37, 'later', UnavailableError, 'start a node that has a replica of the partition'],
+  'no-reassignment-in-progress': [38, 'never', InvalidArgumentError],
   'corrupt-batch': [40, 'never', BatchRejectedError],
   'batch-too-large': [41, 'never', BatchRejectedError],
   'invalid-timestamp': [42, 'never', BatchRejectedError],
@@ -286,8 +290,11 @@ const basicErrors = {
   'duplicate-sequence': [46, 'never', ProducerStateError],
   'invalid-batch': [47, 'never', BatchRejectedError],
   'unsupported-compression': [48, 'never', BatchRejectedError],
+  'no-transaction': [49, 'never', BatchRejectedError],
   'not-enough-replicas': [50, 'later', UnavailableError, checkNodes],
   'not-enough-replicas-after-append': [51, 'later', UnavailableError, checkNodes],
+  'transaction-coordinator-fenced': [52, 'never', UnavailableError],
+  'offset-conflict': [53, 'never', BatchRejectedError],
   'read-only-topic': [54, 'never', BatchRejectedError],
   'storage-failed': [
     60,
@@ -305,29 +312,6 @@ const basicErrors = {
     StorageError,
     'after the node restarts, check whether the records were stored before resending them',
   ],
-  'topic-authorization-failed': [110, 'never', AuthorizationError],
-  'cluster-authorization-failed': [112, 'never', AuthorizationError],
-  'security-disabled': [114, 'never', InvalidArgumentError],
-  'authentication-failed': [115, 'never', AuthenticationError],
-  'session-ended': [116, 'reconnect', AuthenticationError],
-  'too-many-logins': [117, 'later', AuthenticationError],
-  'quota-exceeded': [130, 'later', LimitExceededError],
-  'remote-read-pending': [140, 'later', UnavailableError],
-  'remote-storage-failed': [141, 'later', UnavailableError],
-} satisfies Partial<ErrorTable>;
-
-const nodeErrors: ErrorTable = {
-  ...basicErrors,
-  'topic-exists': [22, 'never', InvalidArgumentError],
-  'deletion-incomplete': [29, 'never', StorageError],
-  'invalid-assignment': [30, 'never', InvalidArgumentError],
-  'election-not-needed': [35, 'never', InvalidArgumentError],
-  'preferred-leader-not-available': [36, 'later', UnavailableError, 'retry when its node is running and has caught up'],
-  'eligible-leaders-not-available': [37, 'later', UnavailableError, 'start a node that has a replica of the partition'],
-  'no-reassignment-in-progress': [38, 'never', InvalidArgumentError],
-  'no-transaction': [49, 'never', BatchRejectedError],
-  'transaction-coordinator-fenced': [52, 'never', UnavailableError],
-  'offset-conflict': [53, 'never', BatchRejectedError],
   'coordinator-not-available': [70, 'later', UnavailableError],
   'not-coordinator': [71, 'refresh', UnavailableError],
   'coordinator-load-in-progress': [72, 'later', UnavailableError],
@@ -348,24 +332,28 @@ const nodeErrors: ErrorTable = {
   'group-max-size-reached': [88, 'never', LimitExceededError],
   'inconsistent-group-protocol': [89, 'never', GroupError],
   'invalid-record-state': [100, 'never', GroupError],
+  'topic-authorization-failed': [110, 'never', AuthorizationError],
   'group-authorization-failed': [111, 'never', AuthorizationError],
+  'cluster-authorization-failed': [112, 'never', AuthorizationError],
   'transactional-id-authorization-failed': [113, 'never', AuthorizationError],
+  'security-disabled': [114, 'never', InvalidArgumentError],
+  'authentication-failed': [115, 'never', AuthenticationError],
+  'session-ended': [116, 'reconnect', AuthenticationError],
+  'too-many-logins': [117, 'later', AuthenticationError],
   'unknown-user': [118, 'never', InvalidArgumentError],
   'user-exists': [119, 'never', InvalidArgumentError],
   'unacceptable-credential': [120, 'never', InvalidArgumentError],
+  'quota-exceeded': [130, 'later', LimitExceededError],
+  'remote-read-pending': [140, 'later', UnavailableError],
+  'remote-storage-failed': [141, 'later', UnavailableError],
   'unknown-backup-job': [157, 'never', InvalidArgumentError],
   'unknown-mirror': [160, 'never', InvalidArgumentError],
   'unknown-key': [161, 'never', InvalidArgumentError],
 };
 
-const decodedErrors = isCompact ? (basicErrors as Partial<ErrorTable> as ErrorTable) : nodeErrors;
+const nameOfCode = (code: number) => (Object.keys(nodeErrors) as ErrorName[]).find((name) => nodeErrors[name][0] === code);
 
-/** Makes the compact build decode the errors of the extras too. */
-export const decodeAllErrors = (): void => void Object.assign(decodedErrors, nodeErrors);
-
-const nameOfCode = (code: number) => (Object.keys(decodedErrors) as ErrorName[]).find((name) => decodedErrors[name][0] === code);
-
-export const isErrorName = (name: string): name is ErrorName => Object.hasOwn(decodedErrors, name);
+export const isErrorName = (name: string): name is ErrorName => Object.hasOwn(nodeErrors, name);
 
 const hintByRetry: Readonly<Record<Retry, string>> = {
   never: '',
@@ -406,7 +394,7 @@ export function fromTopicError(wire: WireError, topic: string | undefined, parti
 }
 
 export function errorForName(name: ErrorName, message: string = name, retry?: Retry): MillraceError {
-  const [, usualRetry, type, hint] = decodedErrors[name];
+  const [, usualRetry, type, hint] = nodeErrors[name];
   const advice = retry ?? usualRetry;
   return new type(name, message, advice !== 'never', hint ?? hintByRetry[advice]);
 }
@@ -444,17 +432,7 @@ export const handlerFailed = (record: RawRecord, cause: unknown) =>
 
 export const closedError = (what: string) => new ClosedError('closed', `${what} is closed`);
 
-/** `advice` continues the message with how to write the call instead. The compact build leaves it out. */
-export function invalidArgument(message: string, advice?: string): InvalidArgumentError {
-  return new InvalidArgumentError('invalid-argument', isCompact ? message : message + (advice ?? ''));
-}
-
-export const notAssigned = (topic: string, partition: number) =>
-  invalidArgument(`seek: ${topic}-${partition} is not assigned to this consumer`);
-
-export function rejectSend(): never {
-  throw invalidArgument('send: this producer is transactional', '; use producer.transaction((tx) => tx.send(record))');
-}
+export const invalidArgument = (message: string) => new InvalidArgumentError('invalid-argument', message);
 
 /** The message of any thrown value, without a hint. */
 export function reasonOf(thrown: unknown): string {

@@ -34,12 +34,12 @@ export type { SslOptions } from './connection/ssl.js';
 export type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from './consumer/batch.js';
 export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent, Skip } from './consumer/events.js';
-export type { FetchResult } from './consumer/fetch.js';
+export type { FetchOptions, FetchResult } from './consumer/fetch.js';
 export type { KeyFilter, RecordFilter } from './consumer/filter.js';
 export type { GetOptions } from './consumer/get.js';
 export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
 export type { Position, Positions, StartPosition } from './consumer/positions.js';
-export type { FetchOptions, RangeOptions } from './consumer/read-options.js';
+export type { RangeOptions } from './consumer/range.js';
 export type {
   ClusterDescription,
   NodeDescription,

@@ -57,7 +57,7 @@ export function defaultSerializer(part: 'key' | 'value' | 'header'): Serializer<
     if (value instanceof Uint8Array) return value;
     if (value === null || value === undefined) return null;
     const advice = part === 'header' ? '' : `; for other types, set the option ${part}Serializer: json.serialize`;
-    throw invalidArgument(`${part}s must be strings or bytes, but got ${typeof value}`, advice);
+    throw invalidArgument(`${part}s must be strings or bytes, but got ${typeof value}${advice}`);
   };
 }
 

@@ -7,10 +7,8 @@ import type { Runtime } from '../core/client.js';
 import type { Codec } from '../core/compression/codec.js';
 import { codecLoaders } from '../core/compression/loaders.js';
 import { DirectConnection } from '../core/direct/direct-connection.js';
-import { extras } from '../core/extras.js';
 import type { Observer } from '../core/observer.js';
 import { version } from '../core/version.js';
-import { nodeSender } from '../http/node.js';
 import { dial, dialWithSsl } from './websocket.js';
 
 const compress = promisify<Uint8Array, Buffer>(zlib.gzip);
@@ -33,12 +31,10 @@ export const nodeRuntime: Runtime = {
   name: `millrace-js/${version} node/${process.versions.node}`,
   dial,
   dialWithSsl,
-  httpSender: nodeSender,
   clock: systemClock,
   random: Math.random,
   codecs: { ...codecLoaders, gzip: async () => gzip },
   messages: { encode: encodeClientMessage, decode: decodeServerMessage },
-  extras,
   observe,
   directConnection: DirectConnection,
   onWake: () => () => undefined,

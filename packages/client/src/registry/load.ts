@@ -17,7 +17,7 @@ export async function loadFormat(type: SchemaType): Promise<Format> {
   try {
     return await formatLoaders[type]();
   } catch (error) {
-    // Not retriable, because a browser remembers a failed import until the page is reloaded.
+    // Not retriable, because some browsers remember a failed import until the page is reloaded.
     throw new ConnectionError('connection-failed', `cannot load the code for ${type} schemas: ${messageOf(error)}`);
   }
 }

@@ -1,5 +1,4 @@
 import type { Clock, Random } from '@millrace/common/clock';
-import { isCompact } from '@millrace/common/compact';
 import type {
   ClientMessage,
   Credentials,
@@ -355,12 +354,11 @@ export class Connection {
     return new Promise((resolve, reject) => {
       const end = (error?: Error & { readonly code?: string }) => {
         cancel();
-        if (!isCompact)
-          observe('request.end', {
-            body: name,
-            durationMs: this.#now() - startedAt,
-            ...(error && { error: error.code ?? error.name }),
-          });
+        observe('request.end', {
+          body: name,
+          durationMs: this.#now() - startedAt,
+          ...(error && { error: error.code ?? error.name }),
+        });
         if (error !== undefined) reject(error);
       };
       const id = this.#pending.add((outcome) => {

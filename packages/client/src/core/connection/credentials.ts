@@ -17,7 +17,7 @@ export function checkAuthOptions(auth: AuthOptions): void {
   const { username, password, token } = Object(auth) as Readonly<Record<string, unknown>>;
   const isToken = (typeof token === 'string' && token !== '') || typeof token === 'function';
   if (!isToken && (typeof username !== 'string' || typeof password !== 'string'))
-    throw invalidArgument('connect: auth must have a username and a password, or a token', ' that is a string or a function');
+    throw invalidArgument('connect: auth must have a username and a password, or a token that is a string or a function');
   if (!isToken) checkOptions('connect: auth', auth, { username: aString, password: aString });
   else if (Object.keys(auth).length > 1) throw invalidArgument('connect: auth must have nothing besides its token');
 }

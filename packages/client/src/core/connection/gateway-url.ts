@@ -7,10 +7,10 @@ export function gatewayUrl(address: string, requiresTls = false): string {
   try {
     url = new URL(text.replace(/^http/i, 'ws'));
   } catch {
-    throw invalidArgument(`invalid gateway address '${address}'`, `: expected host:port or ws://host:port`);
+    throw invalidArgument(`invalid gateway address '${address}': expected host:port or ws://host:port`);
   }
   if (url.protocol !== 'ws:' && url.protocol !== 'wss:')
-    throw invalidArgument(`invalid gateway address '${address}'`, `: the scheme must be ws, wss, http or https`);
+    throw invalidArgument(`invalid gateway address '${address}': the scheme must be ws, wss, http or https`);
   if (requiresTls && url.protocol !== 'wss:') throw invalidArgument(`ssl is set, but '${address}' does not use TLS`);
   if (url.pathname === '/') url.pathname = '/v1';
   return url.href;

@@ -2,15 +2,47 @@ import { unlessAborted } from '@millrace/common/async';
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { isOffset } from '@millrace/protocol/offset';
 import type { FetchResponse } from '@millrace/protocol/proto/generated/messages';
-import { aNumber, checkOptions, checkRange, required, rule, type Shape } from '../arguments.js';
+import {
+  aCount,
+  aFunction,
+  aNumber,
+  aSignal,
+  aString,
+  checkOptions,
+  checkRange,
+  required,
+  rule,
+  type Shape,
+} from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
 import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
-import { deserializersOf } from '../serde.js';
+import { type Deserializer, deserializersOf } from '../serde.js';
 import { type ConsumerRecord, checkCrc, decompressRecords, hasNoRecords, parseBatchHeader, StoredRecords } from './batch.js';
 import type { ConsumerEvent } from './events.js';
-import { wireIsolation } from './isolation.js';
+import { type IsolationOption, isolationShape, wireIsolation } from './isolation.js';
 import { checkPosition, isPosition, type Position } from './positions.js';
-import { type FetchOptions, partitionReadShape } from './read-options.js';
+
+export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null> extends IsolationOption {
+  readonly topic: string;
+  readonly partition: number;
+  /**
+   * The offset or position to fetch from. Passing the previous fetch's `next` position also detects log truncation and
+   * topic recreation.
+   */
+  readonly offset: number | Position;
+  /**
+   * Maximum size of the stored batches to return, in bytes. The first batch is returned even if it is larger. Default: 1
+   * MiB, capped at the server's limit.
+   */
+  readonly maxBytes?: number;
+  /** Waits until this many bytes are available, for at most `maxWaitMs`. Default: 0 (no wait). */
+  readonly minBytes?: number;
+  readonly maxWaitMs?: number;
+  readonly keyDeserializer?: Deserializer<Key>;
+  readonly valueDeserializer?: Deserializer<Value>;
+  /** Aborting rejects the fetch with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
 
 export interface FetchResult<Key = Uint8Array | null, Value = Uint8Array | null> {
   /** The fetched records, decoded lazily from the response. */
@@ -24,6 +56,17 @@ export interface FetchResult<Key = Uint8Array | null, Value = Uint8Array | null>
   /** Set if the requested position is not in the log. `records` is then empty, and `next` is the position to resume from. */
   readonly event: Extract<ConsumerEvent, { readonly type: 'offset-out-of-range' | 'truncated' | 'topic-recreated' }> | undefined;
 }
+
+/** The options that `fetch` and `read` share. */
+export const partitionReadShape = {
+  topic: required(aString),
+  partition: required(aCount),
+  maxBytes: aNumber,
+  keyDeserializer: aFunction,
+  valueDeserializer: aFunction,
+  signal: aSignal,
+  ...isolationShape,
+};
 
 const fetchShape: Shape<FetchOptions> = {
   ...partitionReadShape,

@@ -3,8 +3,8 @@ import { aFunction, aSignal, checkArgument, checkOptions, checkTopicName, type S
 import { type Context, withRetries } from '../context.js';
 import { deserializersOf } from '../serde.js';
 import { type ConsumerRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
+import type { FetchOptions } from './fetch.js';
 import { aKey, bytesOf } from './filter.js';
-import type { FetchOptions } from './read-options.js';
 
 export type GetOptions<Key, Value> = Pick<FetchOptions<Key, Value>, 'keyDeserializer' | 'valueDeserializer' | 'signal'>;
 

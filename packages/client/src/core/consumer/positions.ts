@@ -1,4 +1,3 @@
-import { isCompact } from '@millrace/common/compact';
 import { isTopicId, type TopicId, topicIdBytes } from '@millrace/protocol/ids';
 import { isOffset } from '@millrace/protocol/offset';
 import type { StartAt, Position as WirePosition } from '@millrace/protocol/proto/generated/messages';
@@ -13,15 +12,12 @@ export function startAt(from: StartPosition): Draft<StartAt> {
   if (from === 'beginning') return { beginning: {} };
   if (from === 'end') return { end: {} };
   if (isPlainObject(from) && Object.keys(from).length === 1) {
-    if (!isCompact && 'offset' in from) checkArgument('invalid start position', 'offset', from.offset, aNumber);
+    if ('offset' in from) checkArgument('invalid start position', 'offset', from.offset, aNumber);
     if ('offset' in from && isOffset(from.offset)) return { offset: from.offset };
     const timestampMs = 'time' in from ? Math.floor(Number(from.time ?? Number.NaN)) : Number.NaN;
     if (isOffset(timestampMs)) return { timestampMs };
   }
-  throw invalidArgument(
-    `invalid start position ${JSON.stringify(from)}`,
-    `: expected 'beginning', 'end', { offset } or { time }`,
-  );
+  throw invalidArgument(`invalid start position ${JSON.stringify(from)}: expected 'beginning', 'end', { offset } or { time }`);
 }
 
 /** A consumer's position in a partition. `offset` is the next offset to read. */
@@ -65,8 +61,6 @@ export function wirePosition({ topicId, offset, leaderEpoch }: Position): Draft<
 // a credential and grants no access.
 
 const version = '1.';
-/** The token without positions. */
-export const emptyToken = `${version}W10`;
 type Row =
   | readonly [topic: string, partition: number, topicId: string, offset: number, leaderEpoch?: number]
   | readonly [topic: string, partition: number, from: StartPosition];

@@ -1,14 +1,32 @@
 import { unlessAborted } from '@millrace/common/async';
+import { aCount, aFunction, checkedLater, checkOptions, type Shape } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
 import { ProtocolError, UnknownTopicError } from '../errors.js';
 import { listOffsets } from '../lookups.js';
 import type { ConsumerRecord } from './batch.js';
-import { type FetchResult, fetchOnce } from './fetch.js';
-import { isPosition, type Position, type StartPosition } from './positions.js';
-import { checkRangeOptions, type FetchOptions, type RangeOptions } from './read-options.js';
+import type { ConsumerEvent } from './events.js';
+import { type FetchOptions, type FetchResult, fetchOnce, partitionReadShape } from './fetch.js';
+import { checkPosition, isPosition, type Position, type StartPosition } from './positions.js';
+
+export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null>
+  extends Omit<FetchOptions<Key, Value>, 'offset' | 'minBytes' | 'maxWaitMs'> {
+  /** Where the range starts. Default: `beginning`. */
+  readonly from?: StartPosition | Position;
+  /**
+   * Exclusive end offset. Defaults to the high watermark when reading starts. A committed read also ends at an open transaction.
+   */
+  readonly endOffset?: number;
+  /** Called if records in the range were deleted, or the log was truncated while reading. */
+  readonly onEvent?: (event: ConsumerEvent) => void;
+  /** Aborting ends the iteration without an error. */
+  readonly signal?: AbortSignal;
+}
+
+const rangeShape: Shape<RangeOptions> = { ...partitionReadShape, from: checkedLater, endOffset: aCount, onEvent: aFunction };
 
 export function readPartition<Key, Value>(context: Context, options: RangeOptions<Key, Value>) {
-  checkRangeOptions(options);
+  checkOptions('read', options, rangeShape);
+  if (options.from !== undefined) checkPosition('read', options.from);
   const { topic, partition, isolation, signal } = options;
   const offsetOf = async (from: StartPosition) => {
     signal?.throwIfAborted();

@@ -11,7 +11,7 @@ import { PausedPartitions } from '../consumer/pauses.js';
 import { checkPosition, isPosition, type Position, type Positions, type StartPosition } from '../consumer/positions.js';
 import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { Context } from '../context.js';
-import { closedError, commitFailed, invalidArgument, type MillraceError, notAssigned, toMillraceError } from '../errors.js';
+import { closedError, commitFailed, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
@@ -263,7 +263,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     checkPartition('seek', topic, partition);
     checkPosition('seek', from);
     const owned = this.#find(topic, partition);
-    if (owned === undefined) throw notAssigned(topic, partition);
+    if (owned === undefined) throw invalidArgument(`seek: ${topic}-${partition} is not assigned to this consumer`);
     owned.moveTo(typeof from === 'object' && 'offset' in from && !isPosition(from) ? owned.positionAt(from.offset) : from);
     this.#followSeek(owned);
   }

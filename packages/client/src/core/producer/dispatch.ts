@@ -1,5 +1,4 @@
 import { backoffMs, inMicrotask } from '@millrace/common/async';
-import { isCompact } from '@millrace/common/compact';
 import { acks, durabilities } from '@millrace/protocol/proto/enums';
 import type { ProduceResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Connection } from '../connection/connection.js';
@@ -199,7 +198,7 @@ export class ProduceDispatcher {
   #destinationOf({ topic, partition }: PartitionQueue): Destination {
     const { connection: own } = this.#context;
     // Without acknowledgements, a batch on a new connection could overtake one that a node is still forwarding.
-    const connection = isCompact || this.#settings.acks === 'none' ? own : own.connectionFor(topic, partition);
+    const connection = this.#settings.acks === 'none' ? own : own.connectionFor(topic, partition);
     const known = this.#destinations.get(connection);
     if (known !== undefined) return known;
     const stopListening = connection.listen({ onLost: () => this.#handleConnectionLost(destination) });
@@ -278,7 +277,7 @@ export class ProduceDispatcher {
     let retryAt = 0;
     if (outcome.kind === 'stored') {
       queue.attempts = 0;
-      if (!isCompact) connection.noteLeaderEpoch(queue.topic, queue.partition, outcome.result?.leaderEpoch ?? 0);
+      connection.noteLeaderEpoch(queue.topic, queue.partition, outcome.result?.leaderEpoch ?? 0);
     } else {
       const delay = retryDelayMs(this.#context, outcome.error, queue.attempts++);
       retryAt = outcome.kind === 'retry' ? clock.monotonicMs() + delay : 0;

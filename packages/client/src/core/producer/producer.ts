@@ -143,8 +143,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   /** Transactions need a producer that was created with a `transactionalId`. */
   transaction(_: never): never {
     throw invalidArgument(
-      'transaction: create the producer with a transactional id',
-      ": client.producer({ transactionalId: 'name' })",
+      "transaction: create the producer with a transactional id: client.producer({ transactionalId: 'name' })",
     );
   }
 

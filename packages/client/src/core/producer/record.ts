@@ -52,20 +52,20 @@ const serializeHeader = defaultSerializer('header');
 /** Rejects a record with an unknown field or without a value. This runs for every record, so it allocates nothing. */
 export function checkRecord(method: string, record: ProducerRecord<unknown, unknown>): void {
   if (typeof record !== 'object' || record === null || Array.isArray(record))
-    throw invalidArgument(`${method}: a record must be an object`, ` such as { topic, value }, not ${describe(record)}`);
+    throw invalidArgument(`${method}: a record must be an object such as { topic, value }, not ${describe(record)}`);
   for (const name in record) {
     if (name === 'topic' || name === 'value' || name === 'key') continue;
     if (!recordFields.includes(name)) throw unknownName(method, 'field', name, recordFields);
   }
   if (typeof record.topic !== 'string') checkArgument(method, 'topic', record.topic, aString);
-  if (record.value === undefined) throw invalidArgument(`${method}: value is required`, `; pass value: null for a tombstone`);
+  if (record.value === undefined) throw invalidArgument(`${method}: value is required; pass value: null for a tombstone`);
 }
 
 export function serialize(serializer: Serializer<unknown>, value: unknown, topic: string): Uint8Array | null {
   if (value === undefined || value === null) return null;
   const bytes = serializer(value, topic);
   if (bytes instanceof Uint8Array || bytes === null) return bytes;
-  throw invalidArgument(`a serializer must return a Uint8Array or null`, `, not ${describe(bytes)}`);
+  throw invalidArgument(`a serializer must return a Uint8Array or null, not ${describe(bytes)}`);
 }
 
 export function headersOf(headers: ProducerRecord['headers']): readonly RecordHeader[] {
@@ -76,7 +76,7 @@ export function headersOf(headers: ProducerRecord['headers']): readonly RecordHe
 export function headerPairs(headers: NonNullable<ProducerRecord['headers']> = []): readonly (readonly [string, Bytes])[] {
   const rows: unknown = isPlainObject(headers) ? Object.entries(headers) : headers;
   if (!Array.isArray(rows) || !rows.every(isHeaderPair))
-    throw invalidArgument('headers must be an object', ' such as { name: value }, or an array of [name, value] pairs');
+    throw invalidArgument('headers must be an object such as { name: value }, or an array of [name, value] pairs');
   return rows;
 }
 
@@ -88,5 +88,5 @@ export function timestampOf(timestamp: number | Date | undefined, now: number): 
   const value = timestamp === undefined ? now : Number(timestamp);
   const milliseconds = Math.floor(value);
   if (timestamp !== null && Number.isSafeInteger(milliseconds) && milliseconds >= 0) return milliseconds;
-  throw invalidArgument(`invalid timestamp ${String(timestamp)}`, `: expected milliseconds since the Unix epoch`);
+  throw invalidArgument(`invalid timestamp ${String(timestamp)}: expected milliseconds since the Unix epoch`);
 }

@@ -31,5 +31,5 @@ export function encodeKeyFilter(method: string, filter: KeyFilter | undefined): 
   const encoded = encodeFilter(method, filter);
   if (!encoded?.headers?.length) return encoded;
   const reason = 'a row whose next record or tombstone lacks them would never be updated or removed';
-  throw invalidArgument(`${method}: a table cannot filter by headers`, `, because ${reason}; filter by key, or use a consumer`);
+  throw invalidArgument(`${method}: a table cannot filter by headers, because ${reason}; filter by key, or use a consumer`);
 }

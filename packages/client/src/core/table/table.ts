@@ -256,7 +256,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #handleCaughtUp(): void {
     if (this.#status === 'loading' && this.#hasKeys === false) {
-      this.#fail(invalidArgument(`table: no record of topic '${this.topic}' has a key`, `; read it with a consumer instead`));
+      this.#fail(invalidArgument(`table: no record of topic '${this.topic}' has a key; read it with a consumer instead`));
       return;
     }
     const before = this.#entries;

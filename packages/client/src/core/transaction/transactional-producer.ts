@@ -2,7 +2,7 @@ import { aFunction, checkArgument } from '../arguments.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import { encodeToken } from '../consumer/positions.js';
 import type { Context } from '../context.js';
-import { closedError, invalidArgument, rejectSend, TimeoutError } from '../errors.js';
+import { closedError, invalidArgument, TimeoutError } from '../errors.js';
 import type { BatchFailure, ProducerOptions } from '../producer/options.js';
 import { Producer } from '../producer/producer.js';
 import type { Bytes } from '../serde.js';
@@ -73,7 +73,7 @@ export class TransactionalProducer<Key = Bytes, Value = Bytes> {
 
   /** Records can be sent only in a transaction. */
   send(_: never): never {
-    return rejectSend();
+    throw invalidArgument('send: this producer is transactional; use producer.transaction((tx) => tx.send(record))');
   }
 
   /** Aborts a transaction that has not reached its commit. Waits for its end, but only `closeTimeoutMs` without a connection. */
