@@ -73,8 +73,7 @@ test('reassigns, rebalances, drains, moves between shards and scrubs', async () 
 test('reaches the mirror and backup services', async () => {
   expect(await admin.listMirrors()).toEqual({ mirrors: [] });
   await expect(admin.pauseMirror({ mirror: 'east' })).rejects.toMatchObject({ code: 'unknown-mirror' });
-  await admin.recordBackupRun({ url: 's3://bucket/a', startedMs: 1, durationMs: 2, backupId: 'first' });
-  expect(await admin.describeBackups()).toMatchObject({ runs: [{ backupId: 'first' }] });
+  expect(await admin.describeBackups()).toMatchObject({ runs: [] });
   expect((await admin.exportMetadata()).users.map(({ name }) => name)).toContain('alice');
 });
 

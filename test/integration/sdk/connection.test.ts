@@ -15,7 +15,7 @@ const settings = {
   connectTimeoutMs: 500,
   pingTimeoutMs: 500,
 };
-const welcome = { version: 1, clusterId: 'c', features: ['filters'], limits: {} };
+const welcome = { version: 1, clusterId: 'c', limits: {} };
 
 /** Creates a connection to a fake server whose responses come from `respond`. */
 function scripted(respond: (body: string | undefined, requestId: number) => readonly Draft<ServerMessage>[] | 'close' | 'noise') {

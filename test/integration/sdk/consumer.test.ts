@@ -615,13 +615,6 @@ test('more consumers of one topic than the node allows requests in flight share 
   expect(server.connectionsCount).toBe(1);
 });
 
-test('the client refuses a node that would ignore filters', async () => {
-  const { server, consume } = await setUp();
-  server.features = [];
-  server.dropAllConnections();
-  await expect(take(consume({ topics: ['t'], filter: { keys: [] } }), 1)).rejects.toMatchObject({ code: 'unsupported-version' });
-});
-
 test('fails all operations when a different cluster appears at the same address', async () => {
   const { server, client, consume } = await setUp();
   const consumer = consume({ topics: ['t'] });

@@ -44,7 +44,6 @@ export class ModelServer {
   partitionsDefault = 3;
   isAutoCreating = true;
   isUp = true;
-  features = ['filters', 'admin'];
   /** 0 stands for no time. */
   nowMs = () => 0;
   /** When true, all messages from the server are dropped. */
@@ -149,7 +148,6 @@ export class ModelServer {
       server: 'model',
       clusterId: this.clusterId,
       nodeId: 1,
-      features: this.features,
       limits,
       nowMs: this.nowMs(),
     };
@@ -229,7 +227,7 @@ export class ModelServer {
           listOffsets: {
             topicId: this.topic(name).topicIdBytes,
             offsets,
-            deleteRetentionMs: retention && Number(retention.value),
+            deleteRetentionMs: Number(retention?.value ?? Number.MAX_SAFE_INTEGER),
           },
         };
       }

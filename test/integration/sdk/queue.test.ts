@@ -1,6 +1,6 @@
 import type { QueueOptions } from '@millrace/client/internal/core/index';
 import { systemClock } from '@millrace/common/clock';
-import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
+import type { AcquiredPartition } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { acknowledgeTypes } from '@millrace/protocol/shares';
 import { expect, test } from 'vitest';
@@ -16,7 +16,7 @@ const fail = (): unknown => {
 };
 
 /** A queue on a topic with one record, which it gets once for each call of `offer`. */
-async function setUp(options: Partial<QueueOptions<unknown, unknown>> = {}, terms: Draft<AcquireResponse> = {}) {
+async function setUp(options: Partial<QueueOptions<unknown, unknown>> = {}) {
   const server = new ModelServer();
   const topic = server.create('t', 1);
   const log: string[] = [];
@@ -39,7 +39,7 @@ async function setUp(options: Partial<QueueOptions<unknown, unknown>> = {}, term
     }
     if (message.body !== 'acquire') return undefined;
     if (offered.length === 0) return { error: wireError('coordinator-not-available') };
-    return { acquire: { partitions: offered.splice(0), lockMs: 60_000_000, canPostpone: true, ...terms } };
+    return { acquire: { partitions: offered.splice(0), lockMs: 60_000_000 } };
   };
   const skipped = { ms: 0 };
   const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skipped.ms };
@@ -93,15 +93,12 @@ test('by default, the delays between five deliveries add up to more than ten min
   expect(errors).toMatchObject(Array(5).fill(error));
 });
 
-test('an older cluster gets no release that it would not delay, and cannot silently ignore deadLetterTopic', async () => {
-  const { client, queue, log, offer } = await setUp({}, { canPostpone: false });
+test('a release cannot be delayed by more than a day', async () => {
+  const { queue, log, offer } = await setUp();
   offer(1);
   const { value: job } = await queue[Symbol.asyncIterator]().next();
   expect(() => job.release({ delayMs: 86_400_001 })).toThrow('delayMs');
-  await expect(job.release({ delayMs: 1 })).rejects.toMatchObject({ code: 'unsupported-version', offset: 0 });
   expect(log).toEqual([]);
-  const other = client.queue({ group: 'q', topics: ['t'], deadLetterTopic: 'dlq.t' });
-  await expect(other.ready()).rejects.toMatchObject({ code: 'unsupported-version' });
 });
 
 test('a lock is not renewed after maxPollIntervalMs', async () => {
@@ -126,13 +123,13 @@ test('a queue that is not asked for records leaves its group after maxPollInterv
   expect([(await jobs.next()).value.deliveryCount, joins.count]).toEqual([2, 2]);
 });
 
-test('a record cannot be settled or renewed after the queue has closed', async () => {
+test('closing releases an unsettled record, which then cannot be settled or renewed', async () => {
   const { queue, log, offer } = await setUp();
   offer(1);
   const { value: job } = await queue[Symbol.asyncIterator]().next();
   await queue.close();
   for (const method of ['renew', 'acknowledge']) await expect(job[method]()).rejects.toMatchObject({ name: 'ClosedError' });
-  expect(log).toEqual(['leave']);
+  expect(log).toEqual(['leave', 'release']);
 });
 
 test('a topic that is still missing after 15 s rejects ready and run, also with onError', async () => {

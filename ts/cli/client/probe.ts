@@ -51,10 +51,13 @@ interface HttpResponse {
   readonly headers: IncomingHttpHeaders;
 }
 
+/** This route needs no permission, so a probe leaves no denial in the audit log. */
+const identityPath = '/api/v1/identity';
+
 /** Identifies the service at an address, so that error messages can suggest a fix. */
 export async function probe(address: GatewayAddress, signal?: AbortSignal): Promise<ProbeResult> {
   // Credentials are not sent to a service that has not been identified.
-  const response = await fetchGatewayInfo({ ...address, auth: undefined }, signal);
+  const response = await getIdentity({ ...address, auth: undefined }, signal);
   if (typeof response === 'string') {
     if (connectErrorCodes.has(response) || signal?.aborted) return { kind: 'unreachable', code: response };
     if (address.ssl !== undefined)
@@ -67,7 +70,7 @@ export async function probe(address: GatewayAddress, signal?: AbortSignal): Prom
   if (info !== undefined && 'isIsolated' in info) return gatewayWith(info);
   if (info !== undefined || accessErrorIn(response.body) !== undefined) {
     // The node says whether it is isolated only after a login. If that fails, the command's own request reports the error.
-    const second = address.auth === undefined ? response : await fetchGatewayInfo(address, signal);
+    const second = address.auth === undefined ? response : await getIdentity(address, signal);
     return gatewayWith((typeof second === 'string' ? undefined : parseGatewayInfo(second)) ?? {});
   }
   if (rejectedHeader in response.headers) return { kind: 'rejected', text: response.body.trim() };
@@ -108,17 +111,11 @@ function parseGatewayInfo({ status, body }: HttpResponse): object | undefined {
   return 'mustLogIn' in response || ('clusterId' in response && 'nodeId' in response) ? response : undefined;
 }
 
-/** Uses a route that needs no permission, so that a probe leaves no denial in the audit log. An older node lacks that route. */
-async function fetchGatewayInfo(address: GatewayAddress, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
-  const response = await get(address, '/api/v1/identity', signal);
-  return typeof response !== 'string' && response.status === 404 ? get(address, '/api/v1/node', signal) : response;
-}
-
 /** Returns the response, or an error code string if there was none. */
-function get(address: GatewayAddress, path: string, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
+function getIdentity(address: GatewayAddress, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
   const { host, port, ssl, auth } = address;
   const headers = { ...authorizationHeader(auth), host: formatAddress({ host, port }) };
-  const options = { ...ssl, host, port, path, headers, agent: false, timeout: timeoutMs, signal };
+  const options = { ...ssl, host, port, path: identityPath, headers, agent: false, timeout: timeoutMs, signal };
   return new Promise((resolve) => {
     const httpRequest = (ssl === undefined ? requestPlain : requestTls)(options, (reply) => {
       let body = '';

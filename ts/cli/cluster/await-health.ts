@@ -62,7 +62,7 @@ async function check(addresses: readonly GatewayAddress[], requestReport: Reques
     if (problems !== '') return problems;
     const report = await requestReport(found);
     if (report.node.isStarting) return `node ${report.node.nodeId} is starting`;
-    if (report.health.verdict === 'unknown' && !report.predatesVerdict) return 'the health is unknown';
+    if (report.health.verdict === 'unknown') return 'the health is unknown';
     return healthProblems(report.cluster) || report;
   } catch (error) {
     if (isTransient(error)) return error.message;

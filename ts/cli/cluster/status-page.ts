@@ -9,8 +9,6 @@ import { damageTable, droppedTable } from './scrub-page.js';
 /** What `millrace cluster status` has found. */
 export interface StatusReport {
   readonly health: Pick<ClusterHealth, 'verdict' | 'problems'>;
-  /** The node runs a release that has no verdict. */
-  readonly predatesVerdict?: boolean;
   readonly cluster: ClusterStatus;
   /** The node that responded. */
   readonly node: NodeReport;

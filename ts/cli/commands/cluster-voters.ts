@@ -40,7 +40,7 @@ export const clusterVoters = defineCommand({
       const cluster = await (choice === undefined ? poller.learnAddresses() : untilChanged(poller));
       const voters = cluster.quorum?.voters;
       if (voters === undefined) {
-        terminal.error('millrace: no controller has responded, or it runs an older release; see millrace cluster status\n');
+        terminal.error('millrace: no controller has responded; see millrace cluster status\n');
         return 'failed';
       }
       terminal.out(options.json ? `${JSON.stringify(voters)}\n` : `${nodeTable(cluster)}\nvoters: ${votersText(voters)}\n`);

@@ -6,7 +6,7 @@ import type { Admin, ClusterVersions, ConnectionUsage, NodeScrubStatus, NodeStat
 import { durationText, parseAddress } from '@millrace/common/quantities';
 import { noNode } from '../../model/cluster.js';
 import { logLevels } from '../../model/config/log-level.js';
-import { adminAt, connectAdmin } from '../client/admin.js';
+import { adminAt } from '../client/admin.js';
 import { checkTableOptions, clientOptions, type GatewayAddress, jsonOption, tableOptions } from '../client/bootstrap.js';
 import { withAddresses, withClient, withGateway, withNode } from '../client/client-session.js';
 import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
@@ -61,26 +61,18 @@ export const clusterStatus = defineCommand({
 async function requestReport(address: GatewayAddress): Promise<StatusReport> {
   const admin = adminAt(address);
   const cluster = await admin.describeCluster({ includeTopics: false });
-  // A node of an earlier release has no scrub or no verdict.
-  const [node, { nodes: scrub }, verdict] = await Promise.all([
+  // The rest of the report is still useful if the node cannot get the scrub's status or the verdict, as while it starts.
+  const [node, { nodes: scrub }, health] = await Promise.all([
     admin.describeNode(),
     admin.describeScrub().catch(() => ({ nodes: [] })),
-    connectAdmin([address], false)
-      .describeHealth()
-      .then(
-        (health) => ({ health }),
-        ({ cause }: Error) => ({
-          health: { verdict: 'unknown' as const, problems: [] },
-          predatesVerdict: Object(cause).status === 404,
-        }),
-      ),
+    admin.describeHealth().catch(() => ({ verdict: 'unknown' as const, problems: [] })),
   ]);
   const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
   return {
     cluster,
     node,
     scrub,
-    ...verdict,
+    health,
     unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [],
   };
 }

@@ -66,9 +66,7 @@ export const mirrorCreate = defineCommand({
     const secrets = [source.sasl, source.ssl?.key, source.registry?.login, source.registry?.ssl?.key];
     if (secrets.some((each) => each !== undefined)) warnOfClearText(options, terminal, "the source's login");
     return withGateway(options, terminal, async (address) => {
-      // A node of the previous release rejects the fields acls and quotas, even if they are false.
-      const copied = { acls: acls || undefined, quotas: quotas || undefined };
-      const mirror = await adminAt(address).createMirror({ name, mode, source, topics, groups, directOnly, ...copied });
+      const mirror = await adminAt(address).createMirror({ name, mode, source, topics, groups, directOnly, acls, quotas });
       terminal.out(
         options.json ? `${JSON.stringify(mirror)}\n` : `created mirror ${name}; follow it with millrace mirror status ${name}\n`,
       );

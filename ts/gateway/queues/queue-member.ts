@@ -102,9 +102,7 @@ export class QueueMember {
     return undefined;
   }
 
-  async acquire(
-    request: AcquireRequest,
-  ): Promise<Result<{ readonly fetched: readonly FetchedShare[]; readonly needsHeartbeats: boolean }, Failure>> {
+  async acquire(request: AcquireRequest): Promise<Result<readonly FetchedShare[], Failure>> {
     if (this.#hasEnded) return failed(notQueueMember);
     if (this.#fetch !== undefined)
       return failed({ error: 'invalid-request', message: 'the member is already waiting for records' });
@@ -128,9 +126,7 @@ export class QueueMember {
     this.#fetch = { done, stop };
     const fetched = await done;
     this.#fetch = undefined;
-    return (this.#leaving?.records ?? 'keep') === 'keep'
-      ? ok({ fetched, needsHeartbeats: sessionTimeoutMs !== undefined })
-      : failed(notQueueMember);
+    return (this.#leaving?.records ?? 'keep') === 'keep' ? ok(fetched) : failed(notQueueMember);
   }
 
   leave(records: Records, isLost: boolean): Promise<Failure | undefined> {

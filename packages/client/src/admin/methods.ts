@@ -21,7 +21,6 @@ import {
   topicDetailsOf,
   topicWith,
 } from '../core/descriptions.js';
-import type { MillraceError } from '../core/errors.js';
 import { type TokenOptions, tokenRequest } from '../core/tokens.js';
 import { aName } from '../core/transaction/options.js';
 import {
@@ -91,20 +90,9 @@ export function createAdmin(transport: AdminTransport, dataPath: DataPathMethods
   return { ...Object.fromEntries(declared), ...adaptedMethods(call as Call, transport), ...dataPath };
 }
 
+const topicOf = (topic: TopicSummary) => topicWith(topic, topic.partitionStatuses ?? []);
+
 function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
-  /** A node of the previous release ignores `includePartitions`. */
-  const topicOf = async (topic: TopicSummary, exists = true) =>
-    topicWith(topic, topic.partitionStatuses ?? (exists ? (await call('describeTopic', { topic: topic.name })).partitions : []));
-  /** Falls back to `alterTopic`, with which a node of the previous release changes both configs and partitions. */
-  const orAlterTopic = (request: AdminRequest<'alterTopic'>) => (error: MillraceError) =>
-    error.code === 'unsupported-version' ? call('alterTopic', request) : Promise.reject(error);
-  const listTopics = async (names: readonly string[]) => {
-    if (findTopics !== undefined) return findTopics(names);
-    const { topics } = await call('listTopics', { includePartitions: true });
-    const byName = new Map(topics.map((topic) => [topic.name, topic]));
-    const named = names.length === 0 ? topics : [...new Set(names)].flatMap((name) => byName.get(name) ?? []);
-    return Promise.all(named.map((topic) => topicOf(topic)));
-  };
   return {
     /**
      * Describes the cluster's nodes, metadata quorum and topics, and lists its unhealthy partitions. `includeTopics: false`
@@ -114,11 +102,11 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
       checkOptions('describeCluster', options, { includeTopics: aBoolean });
       if (options.includeTopics === false) return { ...(await call('describeCluster', {})), topics: [] };
       // A node that is not ready serves this operation, but not `listTopics`.
-      const [{ topicSummaries: topics, ...status }, found] = await Promise.all([
+      const [{ topicSummaries = [], ...status }, found] = await Promise.all([
         call('describeCluster', { includeTopics: !findTopics }),
         findTopics?.([]),
       ]);
-      return { ...status, topics: found ?? (await (topics ? Promise.all(topics.map((each) => topicOf(each))) : listTopics([]))) };
+      return { ...status, topics: found ?? topicSummaries.map(topicOf) };
     },
 
     /**
@@ -139,7 +127,11 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
     /** Describes the named topics, omitting those that do not exist. Lists all topics if `names` is empty. */
     async listTopics(names: readonly string[] = []): Promise<readonly TopicDescription[]> {
       checkArgument('listTopics', 'names', names, arrayOf('strings', aString));
-      return listTopics(names);
+      if (findTopics !== undefined) return findTopics(names);
+      const { topics } = await call('listTopics', { includePartitions: true });
+      const byName = new Map(topics.map((topic) => [topic.name, topic]));
+      const named = names.length === 0 ? topics : [...new Set(names)].flatMap((name) => byName.get(name) ?? []);
+      return named.map(topicOf);
     },
 
     /**
@@ -156,7 +148,7 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
       checkOptions('createTopic', topic, { ...topicShape, ...changeShape });
       // A count of 0 stands for the default.
       const counts = { partitions: topic.partitions || undefined, replicationFactor: topic.replicationFactor || undefined };
-      return topicOf(await call('createTopic', { name, ...topic, ...counts, includePartitions: true }), !topic.validateOnly);
+      return topicOf(await call('createTopic', { name, ...topic, ...counts, includePartitions: true }));
     },
 
     /** Increases a topic's partition count. `partitions` is the new total, not the number to add. */
@@ -164,15 +156,13 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
       checkTopicName('createPartitions', name);
       checkArgument('createPartitions', 'partitions', partitions, aCount);
       checkOptions('createPartitions', options, changeShape);
-      const request = { topic: name, partitions, ...options };
-      return topicOf(await call('createPartitions', { ...request, includePartitions: true }).catch(orAlterTopic(request)));
+      return topicOf(await call('createPartitions', { topic: name, partitions, ...options, includePartitions: true }));
     },
 
     /** Changes topic configs, given under their Kafka names. A null value resets that config to its default. */
     async alterTopicConfigs(name: string, configs: ConfigValues, options: ChangeOptions = {}): Promise<void> {
       checkTopicName('alterTopicConfigs', name);
-      const request = { topic: name, ...configChange('alterTopicConfigs', configs, options) };
-      await call('alterTopicConfigs', request).catch(orAlterTopic(request));
+      await call('alterTopicConfigs', { topic: name, ...configChange('alterTopicConfigs', configs, options) });
     },
 
     /** Lists every group config with its value in effect. The group need not exist. */

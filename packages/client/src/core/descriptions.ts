@@ -83,7 +83,7 @@ export function topicOf(topic: wire.TopicDescription | null): TopicDescription {
   const facts = { name, topicId: topicIdOf(topic.topicId) ?? '', durability: durabilityNameOf(topic.durability) ?? 'none' };
   // A value from a newer node can only name another kind of trouble.
   const partitions = topic.partitions.map((each) => partitionOf(each, partitionHealthOf(each.health) ?? 'under-replicated'));
-  return topicWith({ ...facts, minInSyncReplicas: minInSyncReplicas || 1 }, partitions);
+  return topicWith({ ...facts, minInSyncReplicas }, partitions);
 }
 
 export function topicWith(

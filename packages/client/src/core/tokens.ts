@@ -1,5 +1,5 @@
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
-import { isKeyLimited, type ScopeEntry } from '@millrace/protocol/security/principal';
+import type { ScopeEntry } from '@millrace/protocol/security/principal';
 import { parseTokenLimits, type TopicLimit } from '@millrace/protocol/security/token-limits';
 import type { VisitorLimits } from '@millrace/protocol/security/visitor';
 import { aBoolean, aCount, anArray, anObject, aString, checkOptions, checkRange, type Shape } from './arguments.js';
@@ -39,6 +39,5 @@ export function tokenRequest(options: TokenOptions): AdminRequest<'issueToken'> 
   if (lifetimeMs !== undefined) checkRange('lifetimeMs', lifetimeMs, 1, Number.MAX_SAFE_INTEGER);
   const limits = parseTokenLimits(options as Readonly<Record<string, unknown>>);
   if (!limits.ok) throw invalidArgument(`issueToken: ${limits.error}`);
-  // A node that knows no key limits would ignore them and issue a wider token. It does reject `readTopics`, as an unknown field.
-  return { lifetimeMs, allowKafka, ...limits.value, ...(limits.value.scope?.some(isKeyLimited) && { readTopics: [] }) };
+  return { lifetimeMs, allowKafka, ...limits.value };
 }

@@ -33,7 +33,7 @@ export async function requireOwner({ owners, isSecured }: WorkerContext, stored:
   const owner = owners.ownerOf(stored);
   if (owner !== undefined) return owner;
   throw new NotGrantedError(
-    'the connector has no owner, because it was saved before an upgrade, without security or not by these workers; ' +
+    'the connector has no owner, because it was saved without security or not by these workers; ' +
       `its settings and offsets are kept: ${adoptionAdvice(stored.name)}`,
   );
 }

@@ -62,7 +62,7 @@ export class ControlServer {
     const { method, url, body } = objectIn(parseBody(content), 'the request');
     const caller = await this.#router.identify(() => {
       const ticket = headers.find(({ name }) => name === 'ticket')?.value;
-      if (!ticket) throw new RequestError(401, 'the request has no ticket that names its sender; upgrade the CLI');
+      if (!ticket) throw new RequestError(401, 'the request has no ticket that names its sender');
       return { ticket: bufferOf(ticket).toString(), digest: hash('sha256', ticketedText(requestId, content.toString())) };
     });
     return this.#router.handle({ method: String(method), url: String(url), body }, caller);

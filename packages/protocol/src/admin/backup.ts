@@ -4,7 +4,6 @@ import type {
   AdminRequest,
   BackupJob,
   BackupList,
-  BackupRun,
   BackupSchedule,
   BackupStatus,
   RestoreState,
@@ -51,7 +50,6 @@ export interface BackupService {
   /** A new schedule is due at once. */
   setSchedule(schedule: BackupSchedule | null): Promise<void>;
   requestRun(): Promise<void>;
-  recordRun(run: BackupRun): Promise<void>;
   getRestore(id: string): Promise<{ readonly restore?: RestoreState | undefined }>;
   setRestore(id: string, restore: RestoreState | null): Promise<void>;
   createSchemasTopic(): Promise<void>;

@@ -30,7 +30,6 @@ export const backupHandlers = {
     audited(context.access, 'set-backup-schedule', schedule, service(context).setSchedule(schedule)),
   deleteBackupSchedule: (_, context) => audited(context.access, 'delete-backup-schedule', {}, service(context).setSchedule(null)),
   startBackup: (_, context) => audited(context.access, 'start-backup', {}, service(context).requestRun()),
-  recordBackupRun: (run, context) => service(context).recordRun(run),
   listPendingCommits: (_, { operations }) => listPendingCommits(operations),
   exportMetadata: (_, { operations, access }) => audited(access, 'export-credentials', {}, exportMetadata(operations, access)),
   describeRetentionDefaults: (_, { operations }) => ok(retentionDefaultsOf(operations)),

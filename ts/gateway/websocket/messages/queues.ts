@@ -44,7 +44,7 @@ export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, body,
   return context.queues
     .join(join, prepare)
     .then((failure) =>
-      failure === undefined ? context.respond(requestId, { joinQueue: { deadLetterTopic } }) : context.fail(requestId, failure),
+      failure === undefined ? context.respond(requestId, { joinQueue: {} }) : context.fail(requestId, failure),
     );
 };
 
@@ -57,9 +57,8 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
   const groupId = context.queues.groupOf(memberId);
   return context.queues.acquire(memberId, { recordsMax: maxRecords, sizeMax, waitMs: maxWaitMs }).then((acquired) => {
     if (!acquired.ok) return context.fail(requestId, acquired.error);
-    const { fetched, needsHeartbeats } = acquired.value;
     const { view } = routing;
-    const partitions = fetched.map(({ topicId, partition, result }) => ({
+    const partitions = acquired.value.map(({ topicId, partition, result }) => ({
       topic: view.topicById(topicId)?.name,
       topicId: topicIdBytes(topicId),
       partition,
@@ -67,7 +66,7 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
     }));
     const { shareRecordLockDurationMs: lockMs, deadLetterTopic } = view.groupConfigOf(groupId);
     const hasDeadLetterTopic = deadLetterTopic !== undefined;
-    context.respond(requestId, { acquire: { partitions, lockMs, hasDeadLetterTopic, canPostpone: true, needsHeartbeats } });
+    context.respond(requestId, { acquire: { partitions, lockMs, hasDeadLetterTopic } });
   });
 };
 

@@ -115,7 +115,7 @@ class Backups implements BackupService, ShareService {
     );
   }
 
-  async recordRun(run: BackupRun): Promise<void> {
+  async #recordRun(run: BackupRun): Promise<void> {
     const { metrics } = this.#context;
     if (run.error === undefined) metrics.counter('completed').add();
     else metrics.counter('failures', Math.max(0, failureReasons.indexOf(run.reason ?? ''))).add();
@@ -217,7 +217,7 @@ class Backups implements BackupService, ShareService {
     const record = (outcome: Partial<BackupRun>) => {
       const durationMs = Math.max(0, Math.floor(clock.wallMs()) - startedMs);
       const run = { url: request.url, startedMs, durationMs, ...outcome, ...(isScheduled && { nodeId: cluster.view.nodeId }) };
-      return this.recordRun(run).catch((error: Error) => log.warn({ reason: error.message }, 'could not record a backup run'));
+      return this.#recordRun(run).catch((error: Error) => log.warn({ reason: error.message }, 'could not record a backup run'));
     };
     try {
       const results = await this.#engine.create(request, control);

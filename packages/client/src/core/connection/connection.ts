@@ -96,8 +96,6 @@ export type Reply<Name extends Body> =
     : never;
 
 const protocolVersion = 1;
-const filtersFeature = 'filters';
-const servicesFeature = 'services';
 const waitersMax = 10_000;
 
 /** Error codes that reconnecting cannot fix. */
@@ -164,21 +162,9 @@ export class Connection {
     return this.#phase.name === 'open' ? this.#welcome : undefined;
   }
 
-  /** The address that the connection uses or last tried. */
-  get url(): string {
-    return this.#addresses.current;
-  }
-
   /** The limits announced in the most recent handshake. */
   get limits(): Limits | undefined {
     return this.#limits;
-  }
-
-  /**
-   * Whether the node knows the messages of request.proto and the heartbeats of queues. It stays true after the node's goodbye.
-   */
-  get hasServices(): boolean {
-    return this.#welcome?.features.includes(servicesFeature) ?? false;
   }
 
   /** Whether the node has been cut off from its cluster for a while, so that it may not know of the latest writes. */
@@ -456,12 +442,7 @@ export class Connection {
 
   get #hello(): Draft<Hello> {
     const { client, credentials } = this.#settings;
-    return {
-      version: protocolVersion,
-      client,
-      features: [filtersFeature, servicesFeature, 'admin'],
-      credentials: credentials?.current,
-    };
+    return { version: protocolVersion, client, credentials: credentials?.current };
   }
 
   #logIn(): void {
@@ -513,8 +494,7 @@ export class Connection {
 
   #open(welcome: Welcome): void {
     if (this.#phase.name !== 'handshaking') return;
-    // A node without filters would ignore them, and send every record.
-    if (welcome.version !== protocolVersion || !welcome.features.includes(filtersFeature)) {
+    if (welcome.version !== protocolVersion) {
       this.close(new ProtocolError('unsupported-version', `the server uses an unsupported protocol version: ${welcome.server}`));
       return;
     }

@@ -11,7 +11,6 @@ export interface Lock {
   /** Identifies the three fields above. */
   readonly key: string;
   readonly durationMs: number;
-  readonly needsHeartbeats: boolean;
   /** When the records were asked for, on the monotonic clock. */
   readonly requestedAt: number;
 }

@@ -70,7 +70,7 @@ export class HeldRecords {
   mayBeLost(held: Held): boolean {
     const { lock, lockedUntil } = held;
     this.beatIfDue();
-    const hasPaused = lock.needsHeartbeats && lock.requestedAt < this.#resumedAt;
+    const hasPaused = lock.requestedAt < this.#resumedAt;
     return hasPaused || !this.all.has(held) || this.#context.clock.monotonicMs() >= lockedUntil;
   }
 
@@ -97,15 +97,15 @@ export class HeldRecords {
       Math.min(this.#unansweredCount++ * this.#intervalMs, now - connection.lastMessageMs) > 2 * this.#sessionTimeoutMs;
     const byPartition = new Map<string, Held[]>();
     for (const held of this.all) {
-      const { needsHeartbeats, durationMs, key } = held.lock;
+      const { durationMs, key } = held.lock;
       if (now >= held.lockedUntil) this.lose(held, expired());
-      else if (isCutOff && needsHeartbeats) this.lose(held, connectionLost('no heartbeat was confirmed'));
+      else if (isCutOff) this.lose(held, connectionLost('no heartbeat was confirmed'));
       else {
-        if (needsHeartbeats) appendTo(byPartition, key, held);
+        appendTo(byPartition, key, held);
         if (held.lockedUntil - now < (2 * durationMs) / 3) held.onAging?.();
       }
     }
-    if (connection.hasServices) this.#send([...byPartition.values()]);
+    this.#send([...byPartition.values()]);
   };
 
   #send(lists: readonly (readonly Held[])[]): void {

@@ -2,7 +2,7 @@ import { retry } from '@millrace/common/async';
 import type { AcquireResponse, JoinQueueRequest } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { type Context, retryDelayMs } from '../context.js';
-import { closedError, ProtocolError, toMillraceError } from '../errors.js';
+import { closedError, toMillraceError } from '../errors.js';
 
 /** Short enough for proxies that close silent connections. */
 const waitMs = 10_000;
@@ -72,9 +72,7 @@ export class QueueMembership {
     const memberId = [0, 1, 2].map(() => random().toString(36).slice(2, 10)).join('');
     const { session } = connection;
     this.#memberId = memberId;
-    const joined = await connection.request({ joinQueue: { ...this.#request, memberId } }, 'joinQueue');
-    if (joined.deadLetterTopic !== (this.#request.deadLetterTopic ?? ''))
-      throw new ProtocolError('unsupported-version', 'the node does not support deadLetterTopic', false, 'upgrade the cluster');
+    await connection.request({ joinQueue: { ...this.#request, memberId } }, 'joinQueue');
     this.#session = session;
     return memberId;
   }

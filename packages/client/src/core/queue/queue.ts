@@ -1,6 +1,6 @@
 import { deferred, sleep } from '@millrace/common/async';
 import { StuckHandlers } from '@millrace/common/stuck-handlers';
-import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
+import type { AcquiredPartition } from '@millrace/protocol/proto/generated/messages';
 import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
 import { checkOptions, checkRange, timerMsMax } from '../arguments.js';
 import { invokeCallback, lazySignal, warn } from '../callbacks.js';
@@ -42,12 +42,10 @@ import {
 /** An acquired record, as it was read. */
 interface Buffered extends Held, Readonly<AcquiredRecords['records'][number]> {
   readonly topic: string;
-  readonly terms: Terms;
+  /** Whether the group had a dead-letter topic when the record was acquired. */
+  readonly hasDeadLetterTopic: boolean;
   isSettled?: boolean;
 }
-
-/** What the node has said about the group and the cluster when it sent the record. */
-type Terms = Pick<AcquireResponse, 'hasDeadLetterTopic' | 'canPostpone'>;
 
 /** A record as the application gets it, with the acquired record that errors are built from. */
 interface Delivery<Key, Value> {
@@ -215,8 +213,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#stopped.abort();
     for (const taker of this.#takers.splice(0)) taker(this.#endOfRecords());
     this.#releaseBuffered();
-    // A node of an earlier release would release the running records.
-    const left = connection.hasServices && Promise.all([this.#membership.close(true), this.#acquiring]);
+    const left = Promise.all([this.#membership.close(true), this.#acquiring]);
     this.#drain.limit({ timeoutMs: Math.min(this.#maxPollIntervalMs, timerMsMax) });
     const finish = async () => {
       await left;
@@ -226,7 +223,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     const reason = await this.#drain.wait(finish());
     for (const held of this.#held.all) {
       this.#held.lose(held, reason ?? closedError('the queue'));
-      if (left) void this.#acknowledgements.add(held.lock, held.offset, held.offset, 'release');
+      void this.#acknowledgements.add(held.lock, held.offset, held.offset, 'release');
     }
     this.#hasLeft = true;
     this.#held.close();
@@ -289,19 +286,20 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   async #acquire(): Promise<void> {
     try {
       while (this.#takers.length > 0) {
-        const [memberId, requestedAt, { partitions, lockMs, needsHeartbeats, hasDeadLetterTopic, canPostpone }] =
-          await this.#membership.acquire(() => Math.max(this.#prefetch, this.#takers.length));
+        const [memberId, requestedAt, { partitions, lockMs, hasDeadLetterTopic }] = await this.#membership.acquire(() =>
+          Math.max(this.#prefetch, this.#takers.length),
+        );
         const lockedUntil = this.#context.clock.monotonicMs() + lockMs;
         // Until the records of a partition have been read, its first offset stands for all of them in the heartbeats.
         const unread = partitions.map((acquired) => {
           const { topicId, partition, ranges } = acquired;
           const key = `${memberId} ${topicId} ${partition}`;
-          const lock = { memberId, topicId, partition, key, durationMs: lockMs, needsHeartbeats, requestedAt };
+          const lock = { memberId, topicId, partition, key, durationMs: lockMs, requestedAt };
           const held = { offset: ranges[0]?.first ?? 0, lock, lockedUntil };
           if (ranges.length > 0) this.#held.add(held);
           return [acquired, held] as const;
         });
-        for (const [acquired, held] of unread) await this.#buffer(acquired, held, { hasDeadLetterTopic, canPostpone });
+        for (const [acquired, held] of unread) await this.#buffer(acquired, held, hasDeadLetterTopic);
         if (this.#closing === undefined) this.#handOut();
         else this.#releaseBuffered();
       }
@@ -316,7 +314,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
    * unless there is an `onError`. A codec that cannot be loaded is always thrown, because every record would reach its delivery
    * limit.
    */
-  async #buffer(acquired: AcquiredPartition, unread: Held, terms: Terms): Promise<void> {
+  async #buffer(acquired: AcquiredPartition, unread: Held, hasDeadLetterTopic: boolean): Promise<void> {
     const { lock, lockedUntil } = unread;
     const { topic, partition, error } = acquired;
     try {
@@ -326,8 +324,17 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
       this.#held.all.delete(unread);
       for (const { record, deliveryCount } of records) {
         // A prefetched record that waits behind slow ones would otherwise use up its deliveries.
-        const onAging = lock.needsHeartbeats ? () => this.#giveBack(source) : undefined;
-        const source: Buffered = { record, deliveryCount, offset: record.offset, topic, lock, lockedUntil, terms, onAging };
+        const onAging = () => this.#giveBack(source);
+        const source: Buffered = {
+          record,
+          deliveryCount,
+          offset: record.offset,
+          topic,
+          lock,
+          lockedUntil,
+          hasDeadLetterTopic,
+          onAging,
+        };
         this.#buffered.push(source);
         this.#held.add(source);
       }
@@ -357,14 +364,14 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
    * retried, because rejecting it would lose it and another member may be able to read it.
    */
   #deliver(source: Buffered, nowMs: number): QueueRecord<Key, Value> | undefined {
-    const { record, deliveryCount, topic, lock, terms } = source;
+    const { record, deliveryCount, topic, lock, hasDeadLetterTopic } = source;
     source.onAging = undefined;
     const methods = this.#methodsOf(source, nowMs);
     try {
       const fields = deserializeRecord(record, { topic, partition: lock.partition }, deserializersOf(this.#options));
       return { ...(fields as ConsumerRecord<Key, Value>), deliveryCount, ...methods };
     } catch (error) {
-      if (terms.hasDeadLetterTopic) void methods.reject(error);
+      if (hasDeadLetterTopic) void methods.reject(error);
       else this.#retryLater(methods, source, error);
       this.#reportOrThrow(error);
       return undefined;
@@ -379,7 +386,6 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     };
     const send = (type: AcknowledgeType, details?: Details): Promise<void> => {
       if (this.#hasLeft) return Promise.reject(closedError('the record was released: the queue'));
-      if (details?.delayMs && !source.terms.canPostpone) return Promise.reject(cannotPostpone(rawOf(source)));
       const { lock, offset } = source;
       return this.#acknowledgements.add(lock, offset, offset, type, details).catch((thrown) => {
         const cause = toMillraceError(thrown);
@@ -453,9 +459,4 @@ function errorText(error: unknown): string {
   if (error === undefined) return '';
   // Half of a surrogate pair is not valid UTF-8.
   return `${nameOfError(error)}: ${reasonOf(error)}`.slice(0, shareLimits.errorLengthMax).replace(/\p{Surrogate}/gu, '?');
-}
-
-function cannotPostpone(record: RawRecord): RecordError {
-  const problem = 'the cluster cannot postpone a record, so it is delivered again when its lock expires';
-  return new RecordError('unsupported-version', record, problem, { hint: 'upgrade every node' });
 }

@@ -1,4 +1,4 @@
-import { deferred, sleep } from '@millrace/common/async';
+import { deferred } from '@millrace/common/async';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
@@ -73,7 +73,7 @@ export class Dispatcher {
     const commit = () => this.#commitAsMember();
     const callbacks = {
       onPartitionsAssigned: commit,
-      onPartitionsRevoked: () => this.#handOver(),
+      onPartitionsRevoked: commit,
       onPartitionsLost: () => undefined,
     };
     const [settings, reading] = splitGroupOptions<Uint8Array | null, Uint8Array | null>({
@@ -86,7 +86,7 @@ export class Dispatcher {
     this.#concurrency = concurrency;
     this.#host = host;
     this.#yielder = new Yielder(context);
-    this.#progress = new Progress({ context, group, offsets, ownership: () => this.#membership.current }, sessionTimeoutMs);
+    this.#progress = new Progress({ context, group, ownership: () => this.#membership.current }, sessionTimeoutMs);
     this.#consumer = new Consumer(context, reading, {
       group: {
         topics: [topic],
@@ -237,14 +237,6 @@ export class Dispatcher {
       (error: unknown) => this.#context.connection.welcome && this.#host.onError(error),
     );
   };
-
-  /** On a cluster of an earlier release, the next owner repeats the running requests, so short ones get time to finish. */
-  async #handOver(): Promise<void> {
-    const isBusy = () => [...this.#progress.partitions.values()].some((each) => !each.isOwned && each.runningOffsets.length > 0);
-    for (let leftMs = 2_000; leftMs > 0 && !this.#progress.isSupported && isBusy(); leftMs -= 20)
-      await sleep(this.#context.clock, 20);
-    await this.#commitAsMember();
-  }
 
   /** A partition must not move before its progress is committed. If that fails, the server commits before it joins again. */
   async #commitAsMember(): Promise<void> {

@@ -7,7 +7,6 @@ import { progressPartitionsMax } from '@millrace/protocol/services';
 import type { Position } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { errorForName, type MillraceError, toMillraceError } from '../errors.js';
-import type { OffsetLookup } from '../group/offset-lookup.js';
 import type { OwnedPartition } from '../group/owned-partition.js';
 import type { Ownership } from '../group/ownership.js';
 import { randomId } from './protocol.js';
@@ -114,7 +113,6 @@ export class PartitionProgress {
 export interface ProgressHost {
   readonly context: Context;
   readonly group: string;
-  readonly offsets: OffsetLookup;
   ownership(): Ownership | undefined;
 }
 
@@ -126,8 +124,6 @@ export class Progress {
   timeoutMs: number;
   readonly #host: ProgressHost;
   readonly #serverId = randomId().slice(0, 12);
-  /** False until the cluster has accepted a commit of single requests, which one of an earlier release never does. */
-  isSupported = false;
   #last: Promise<unknown> = Promise.resolve();
   #waiting: Promise<void> | undefined;
 
@@ -147,7 +143,6 @@ export class Progress {
       return [owned, progress] as const;
     });
     await this.commit();
-    if (!this.isSupported) return this.#host.offsets.committed(added);
     return new Map(loading.flatMap(([owned, { storedNext }]) => (storedNext ? [[owned, storedNext]] : [])));
   }
 
@@ -167,7 +162,6 @@ export class Progress {
     const ownership = this.#host.ownership();
     const due = [...this.partitions.values()].filter(({ needsCommit }) => needsCommit);
     if (ownership === undefined || due[0] === undefined) return;
-    if (connection.welcome && !connection.hasServices && !this.isSupported) return this.#commitOldest(ownership);
     const { member } = ownership;
     const { topic, topicId } = due[0].owned;
     const sender = { groupId, memberId: member.id, serverId: this.#serverId, timeoutMs: this.timeoutMs };
@@ -182,32 +176,15 @@ export class Progress {
         };
         const onRenewed = member.prepareRenewal();
         const { partitions, isMember } = await connection.requestUntilLost({ commitProgress }, 'commitProgress');
-        this.isSupported = true;
         if (isMember) onRenewed();
         for (const [index, stored] of partitions.entries()) commits[index]?.confirm(stored);
         due.splice(0, partitions.length);
       }
     } catch (error) {
-      const { code } = toMillraceError(error);
-      if (code === 'unsupported-version' && !this.isSupported) return this.#commitOldest(ownership);
-      if (code !== 'group-id-not-found') throw error;
+      if (toMillraceError(error).code !== 'group-id-not-found') throw error;
       // The group was deleted while it had no members.
       member.end(errorForName('unknown-member-id', 'the group was deleted'));
       for (const { owned, isOwned } of due) if (!isOwned) this.partitions.delete(owned.partition);
     }
-  }
-
-  /** A cluster of an earlier release stores only the offset of the oldest unfinished request. */
-  #commitOldest({ committer }: Ownership): Promise<void> {
-    const commits = [...this.partitions.values()].flatMap((progress) => {
-      const { owned, runningOffsets } = progress;
-      const { position, checkpoint, phase } = owned;
-      const { confirm } = progress.prepareCommit();
-      confirm({ next: null, abandoned: [], elsewhereCount: 0, lost: [] });
-      if (position === undefined || phase === 'released') return [];
-      const oldest = runningOffsets.length > 0 ? owned.positionAt(Math.min(position.offset, ...runningOffsets)) : position;
-      return owned.hasProgress || oldest.offset !== checkpoint?.offset ? owned.prepareCommit(oldest) : [];
-    });
-    return committer.commit(commits);
   }
 }

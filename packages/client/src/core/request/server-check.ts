@@ -52,10 +52,7 @@ export class ServerCheck {
   async #query(topic: string) {
     const { connection } = this.#context;
     await connection.opened(timerMsMax);
-    const query = connection.hasServices
-      ? connection.request({ findServer: { topic } }, 'findServer', 2 * patienceMs)
-      : undefined;
-    const found = await query?.catch(() => undefined);
+    const found = await connection.request({ findServer: { topic } }, 'findServer', 2 * patienceMs).catch(() => undefined);
     if (found?.hasServer) this.noteServed(topic, patienceMs);
     return found;
   }

@@ -44,7 +44,7 @@ export class EndLookups {
     for (const { partition, error } of offsets) if (error !== null) throw fromTopicError(error, topic, partition);
     return {
       topicId: topicIdOf(topicId) ?? '',
-      retentionMs: deleteRetentionMs ?? Number.POSITIVE_INFINITY,
+      retentionMs: deleteRetentionMs,
       offsets: new Map(offsets.map(({ partition, offset }) => [partition, offset])),
     };
   }

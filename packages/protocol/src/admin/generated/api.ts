@@ -1949,19 +1949,6 @@ export interface AdminCalls {
   deleteBackupSchedule(request?: Readonly<Record<string, never>>): Promise<void>;
   /** Start the next scheduled backup now. */
   startBackup(request?: Readonly<Record<string, never>>): Promise<void>;
-  /** Add a backup that the CLI of an earlier release has made to the history and the metrics. */
-  recordBackupRun(request: {
-    readonly url: string;
-    readonly startedMs: number;
-    readonly durationMs: number;
-    /** The ID of the backup that the run made. Absent if it failed. */
-    readonly backupId?: string | undefined;
-    readonly size?: number | undefined;
-    readonly uploadedSize?: number | undefined;
-    readonly error?: string | undefined;
-    /** A short name for the cause of the failure, which the backup metrics use as their label reason. */
-    readonly reason?: string | undefined;
-  }): Promise<void>;
   /** List the transactions whose commit markers are still being written. */
   listPendingCommits(request?: Readonly<Record<string, never>>): Promise<{
     /** An opaque name for each. */
@@ -2492,7 +2479,6 @@ export const adminRoutes: Readonly<Record<keyof AdminCalls, AdminRoute>> = {
   setBackupSchedule: {"method":"PUT","path":"/api/v1/backups/schedule","timeoutMs":40000,"hasBody":true,"result":null},
   deleteBackupSchedule: {"method":"DELETE","path":"/api/v1/backups/schedule","timeoutMs":40000,"isRepeatable":true,"result":null},
   startBackup: {"method":"POST","path":"/api/v1/backups/schedule/run","timeoutMs":40000,"hasBody":true,"result":null},
-  recordBackupRun: {"method":"POST","path":"/api/v1/backups/runs","timeoutMs":40000,"hasBody":true,"result":null},
   listPendingCommits: {"method":"GET","path":"/api/v1/backups/pending-commits","timeoutMs":40000,"isRepeatable":true},
   exportMetadata: {"method":"GET","path":"/api/v1/backups/metadata","timeoutMs":40000,"isRepeatable":true},
   describeRetentionDefaults: {"method":"GET","path":"/api/v1/backups/retention-defaults","timeoutMs":40000,"isRepeatable":true},

@@ -84,7 +84,7 @@ const job = is.named('BackupJob', {
   ),
 });
 
-const runFields = {
+const run = is.named('BackupRun', {
   url: shortText(),
   startedMs: is.count(),
   durationMs: is.count(),
@@ -93,10 +93,6 @@ const runFields = {
   uploadedSize: is.optional(is.count()),
   error: is.optional(shortText()),
   reason: is.optional(shortText('A short name for the cause of the failure, which the backup metrics use as their label reason')),
-};
-
-const run = is.named('BackupRun', {
-  ...runFields,
   nodeId: is.optional(is.integer('The node that ran it for the schedule. Absent for a backup that was requested')),
 });
 
@@ -220,12 +216,6 @@ export const backupOperations: is.AdminOperations = {
     route: 'POST /api/v1/backups/schedule/run',
     summary: 'Start the next scheduled backup now',
     body: is.object({}),
-  },
-  recordBackupRun: {
-    ...forSuperUsers,
-    route: 'POST /api/v1/backups/runs',
-    summary: 'Add a backup that the CLI of an earlier release has made to the history and the metrics',
-    body: is.object(runFields),
   },
   listPendingCommits: {
     ...step,
