@@ -1,35 +1,10 @@
 import { getHeapStatistics } from 'node:v8';
 
-// How `--memory` is divided. The process needs about 60 MiB on top of it, and 45 MiB for each data thread's heap and code.
-// test/e2e/node/memory.long.test.ts checks this by flooding a node.
-//
-// ```
-// 3/32   received data not yet written to a ring, including large batches
-// 3/32   output that sockets have not yet accepted
-// 1/4    rings: one for each shard's batches, and two small ones for the requests and replies of each gateway-shard pair
-// 1/16   batches too large for a ring, on their way from files to sockets
-// 1/16   Kafka fetch data, from the read until the socket accepts it
-// 1/16   receive pool for Kafka frames, and the same again for oversize frames
-// 1/16   Kafka requests in flight and their responses, excluding records; half of it is for the fast path
-// 1/64   Kafka fetch sessions
-// 1/32   reusable buffers for Kafka responses read from files
-// 1/32   receive pool for WebSocket messages, the same again for oversize messages, and again for fragmented ones
-// 7/64   segment and index caches; journal, segment and read buffers; garbage that V8 has not yet collected
-// ```
-//
-// A node that follows partitions uses up to 1/16 on top of these for batches received from their leaders, and 2 MiB on each
-// shard whose followers have consumers. A leader uses up to 3 MiB for each follower link that is catching up. None of this is
-// allocated before it is needed.
-//
-// Filters and tables also take memory on top, once they are used: 1/16 for latest values, and 12 MiB on each data thread for the
-// batches being decoded. A thread also holds one batch at a time that decompresses to more than 4 MiB.
-// Share groups take up to 1/4 on top, for their share partitions. The subscriptions of visitors may count for another 1/4.
+// Divides `--memory` among the buffers of a node. docs/operating/memory.md lists every limit, and says which of them come on top.
+// test/e2e/node/memory.long.test.ts checks the total by flooding a node.
 //
 // Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, and more only
 // with over 40 threads that have the least memory.
-//
-// In a cluster, the queues and windows of proxy connections are sized from the first two shares and come on top of them. They
-// fill only while another node stalls (ts/gateway/proxy/budgets.ts).
 
 export interface MemoryPlan {
   readonly batchRingCapacity: number;
