@@ -3,7 +3,7 @@
 use super::cleaning::{cancellation_of, plan_of, set_result};
 use super::event_abi::exact;
 use super::guarded;
-use crate::compaction::{clean, CleanError, CleanOptions, CleanStats, Throttle};
+use crate::compaction::{clean, CleanError, CleanOptions, CleanStats, CleanerThrottle};
 use crate::io::disk::task::block_on;
 use crate::io::{open_background_io, IoError, ProgressHandle};
 use napi::bindgen_prelude::Uint8Array;
@@ -16,7 +16,7 @@ const CHUNK_SIZE: usize = 1 << 20;
 const SLEEP_MAX: Duration = Duration::from_millis(20);
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-static THROTTLE: LazyLock<Mutex<Throttle>> = LazyLock::new(Mutex::default);
+static THROTTLE: LazyLock<Mutex<CleanerThrottle>> = LazyLock::new(Mutex::default);
 
 #[napi(object, js_name = "PassLimits")]
 pub struct BindingPassLimits {
@@ -93,7 +93,7 @@ pub fn set_cleaner_io_rate(bytes_per_second: Option<f64>) {
     guarded(|| throttle().set_rate(bytes_per_second));
 }
 
-fn throttle() -> MutexGuard<'static, Throttle> {
+fn throttle() -> MutexGuard<'static, CleanerThrottle> {
     THROTTLE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -6,7 +6,7 @@ use super::cursors::BindingBatchRange;
 use super::guarded;
 use super::registry::Registry;
 use super::store::BindingStore;
-use crate::io::{open_background_io, open_lookup_io, Instant, JobQueue, Steps, Workers};
+use crate::io::{open_background_io, open_lookup_io, Instant, JobQueue, RepeatedJob, Workers};
 use crate::key_index::{delete_files, Found, KeyIndex, Limits, LogView, Query, Selected, Shared};
 use crate::protocol::records::key_set::KeySet;
 use crate::storage::types::Offset;
@@ -28,13 +28,13 @@ static INDEXES: LazyLock<Registry<OpenIndex>> = LazyLock::new(Registry::default)
 
 struct OpenIndex {
     index: KeyIndex,
-    readers: Arc<JobQueue<Steps>>,
+    readers: Arc<JobQueue<RepeatedJob>>,
 }
 
 /// The threads for the indexes of one drive.
 pub(super) struct KeyIndexThreads {
-    indexers: Arc<Workers<Steps>>,
-    readers: Arc<Workers<Steps>>,
+    indexers: Arc<Workers<RepeatedJob>>,
+    readers: Arc<Workers<RepeatedJob>>,
 }
 
 impl Default for KeyIndexThreads {
@@ -50,8 +50,8 @@ impl Default for KeyIndexThreads {
 pub(super) struct KeyIndexes {
     shared: Arc<Shared>,
     /// One job at a time, so that the work on a directory stays in order.
-    indexer: JobQueue<Steps>,
-    readers: Arc<JobQueue<Steps>>,
+    indexer: JobQueue<RepeatedJob>,
+    readers: Arc<JobQueue<RepeatedJob>>,
     /// By partition handle, each with its id.
     open: BTreeMap<u32, (u32, Arc<OpenIndex>)>,
 }

@@ -17,8 +17,8 @@ use crate::io::socket::tls::TlsSockets;
 use crate::io::socket::{Sockets, SocketsChoice};
 use crate::io::{open_sockets, IoResult, Timer};
 use crate::replication::{
-    is_replication_event, ForwardedFrames, LinkError, LinkId, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side,
-    Throttle, WhenFull,
+    is_replication_event, ForwardedFrames, LinkError, LinkId, LinkThrottle, NodeInfo, Notice, Peer, ReplicationSettings,
+    Replicator, Side, WhenFull,
 };
 use crate::storage::{Now, Store};
 use napi::bindgen_prelude::{Either, Env, Function};
@@ -150,8 +150,8 @@ pub struct BindingThrottledPartition {
 }
 
 /// See `LinkThrottle` in ts/model/replication.ts.
-#[napi(object, js_name = "Throttle")]
-pub struct BindingThrottle {
+#[napi(object, js_name = "LinkThrottle")]
+pub struct BindingLinkThrottle {
     pub node_id: i32,
     pub shard: u32,
     pub bytes_per_second: f64,
@@ -296,9 +296,9 @@ impl BindingReplication {
 
     /// Replaces all throttles of this shard.
     #[napi]
-    pub fn set_throttles(&self, throttles: Vec<BindingThrottle>) {
+    pub fn set_throttles(&self, throttles: Vec<BindingLinkThrottle>) {
         guarded(|| {
-            let throttle_of = |BindingThrottle { node_id, shard, bytes_per_second, partitions }| Throttle {
+            let throttle_of = |BindingLinkThrottle { node_id, shard, bytes_per_second, partitions }| LinkThrottle {
                 node: node_id,
                 shard,
                 bytes_per_second: (bytes_per_second as u64).max(1),

@@ -22,7 +22,7 @@ mod throttle;
 mod transactions;
 
 pub use pass::{clean, clean_with};
-pub use throttle::Throttle;
+pub use throttle::CleanerThrottle;
 pub use transactions::{Aborted, AbortedRange};
 
 use crate::io::IoError;

@@ -6,14 +6,14 @@ use std::time::Duration;
 const BURST: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
-pub struct Throttle {
+pub struct CleanerThrottle {
     /// The rate limit. `None` means no limit.
     bytes_per_second: Option<f64>,
     /// When the bytes charged so far are paid for.
     paid_at: Duration,
 }
 
-impl Throttle {
+impl CleanerThrottle {
     #[must_use]
     pub fn rate(&self) -> Option<f64> {
         self.bytes_per_second
@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn waits_add_up_to_the_rate_and_idle_time_is_not_saved_up() {
-        let (mut throttle, start) = (Throttle::default(), Duration::from_secs(3600));
+        let (mut throttle, start) = (CleanerThrottle::default(), Duration::from_secs(3600));
         throttle.set_rate(Some(1000.0));
         let end = (0..40).fold(start, |now, _| now + throttle.charge(250, now));
         assert_eq!(end - start, Duration::from_secs(10) - BURST);
@@ -49,12 +49,12 @@ mod tests {
 
     #[test]
     fn an_unlimited_rate_never_waits() {
-        assert_eq!(Throttle::default().charge(u64::MAX, Duration::ZERO), Duration::ZERO);
+        assert_eq!(CleanerThrottle::default().charge(u64::MAX, Duration::ZERO), Duration::ZERO);
     }
 
     #[test]
     fn a_new_rate_does_not_inherit_the_debt_of_the_old_one() {
-        let mut throttle = Throttle::default();
+        let mut throttle = CleanerThrottle::default();
         throttle.set_rate(Some(1.0));
         throttle.charge(1000, Duration::ZERO);
         throttle.set_rate(Some(1000.0));

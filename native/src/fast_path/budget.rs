@@ -2,7 +2,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 /// A memory budget shared by many requests. Dropping a `Reservation` returns its bytes to the budget.
-pub struct Budget {
+pub struct MemoryBudget {
     size_max: usize,
     used: Rc<Cell<usize>>,
 }
@@ -12,7 +12,7 @@ pub struct Reservation {
     used: Rc<Cell<usize>>,
 }
 
-impl Budget {
+impl MemoryBudget {
     #[must_use]
     pub fn new(size_max: usize) -> Self {
         Self { size_max, used: Rc::default() }

@@ -10,7 +10,7 @@
 //!
 //! A connection has at most one session, which ends with it. No other client can use a session, and none is left to evict.
 
-use super::budget::{Budget, Reservation};
+use super::budget::{MemoryBudget, Reservation};
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{FetchPartition, FetchRequest};
 use rustc_hash::FxHashMap;
@@ -101,14 +101,14 @@ impl Session {
 pub struct FetchSessions {
     by_connection: FxHashMap<ConnectionNumber, (Session, Reservation)>,
     count_max: usize,
-    memory: Budget,
+    memory: MemoryBudget,
     last_id: i32,
 }
 
 impl FetchSessions {
     #[must_use]
     pub fn new(count_max: usize, size_max: usize) -> Self {
-        Self { by_connection: FxHashMap::default(), count_max, memory: Budget::new(size_max), last_id: 0 }
+        Self { by_connection: FxHashMap::default(), count_max, memory: MemoryBudget::new(size_max), last_id: 0 }
     }
 
     #[must_use]

@@ -70,7 +70,7 @@ use crate::replication::{ForwardedFrames, LinkEvent};
 use crate::storage::types::TopicId;
 use crate::storage::{Now, ReadError, Store};
 use allowances::Allowances;
-use budget::Budget;
+use budget::MemoryBudget;
 use dispatch::KafkaRequests;
 use forwarded::Forwarded;
 use forwarder::{Forwarder, InFlightLimits};
@@ -145,7 +145,7 @@ pub struct Environment {
     pub links: Links,
     record_checks: RecordChecks,
     /// Memory budget for the state of in-flight requests.
-    request_budget: Budget,
+    request_budget: MemoryBudget,
     now: Now,
     /// The current time in microseconds, for latency measurements.
     now_us: u64,
@@ -205,7 +205,7 @@ impl FastPath {
                 peer_frames: ForwardedFrames::default(),
                 links,
                 record_checks: RecordChecks::default(),
-                request_budget: Budget::new(settings.request_size_max),
+                request_budget: MemoryBudget::new(settings.request_size_max),
                 now: Now::default(),
                 now_us: 0,
                 is_stopping: false,

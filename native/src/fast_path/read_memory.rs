@@ -1,11 +1,11 @@
-use super::budget::{Budget, Reservation};
+use super::budget::{MemoryBudget, Reservation};
 use crate::net::ConnectionNumber;
 use std::collections::{HashMap, VecDeque};
 
 /// The memory budget for disk reads, with a FIFO queue of the connections that wait for it. A request that can wait never
 /// overtakes the queue, because small reads would otherwise starve large ones.
 pub struct ReadMemory {
-    budget: Budget,
+    budget: MemoryBudget,
     order: VecDeque<ConnectionNumber>,
     /// Bytes requested by each waiting connection. A connection missing here has left the queue.
     sizes: HashMap<ConnectionNumber, usize>,
@@ -18,7 +18,7 @@ pub struct ReadMemory {
 impl ReadMemory {
     pub fn new(size_max: usize) -> Self {
         Self {
-            budget: Budget::new(size_max),
+            budget: MemoryBudget::new(size_max),
             order: VecDeque::new(),
             sizes: HashMap::new(),
             granted: HashMap::new(),

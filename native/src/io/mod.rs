@@ -39,7 +39,7 @@ pub use os::exit::exit_immediately;
 pub use os::large_pages::{prefer_large_pages, LARGE_PAGE_SIZE};
 pub use os::prefetch::{prefetch, prefetch_next_slot};
 pub use os::supervisor::notify_supervisor;
-pub use os::workers::{JobQueue, Steps, Workers};
+pub use os::workers::{JobQueue, RepeatedJob, Workers};
 pub use shared_slice::SharedSlice;
 
 // Everything through which a node reaches its machine. The cluster simulator's addon has simulated machines instead.

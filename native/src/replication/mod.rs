@@ -23,7 +23,7 @@ mod report;
 mod settings;
 
 pub use follower::WhenFull;
-pub use leader::Throttle;
+pub use leader::LinkThrottle;
 pub use link::{LinkError, LinkId, Peer};
 pub use report::{ForwardedFrames, LinkEvent, Notice, ReplicationCounters};
 pub use settings::ReplicationSettings;
@@ -160,7 +160,7 @@ impl<S: Sockets> Replicator<S> {
     }
 
     /// Replaces all throttles. Call `run` afterwards.
-    pub fn set_throttles(&mut self, throttles: Vec<Throttle>) {
+    pub fn set_throttles(&mut self, throttles: Vec<LinkThrottle>) {
         self.leader.set_throttles(throttles);
     }
 

@@ -641,7 +641,7 @@ export interface BindingReplication {
   /** Sets what a partition copies while the store's disk is full. */
   setWhenFull(topic: string, index: number, whenFull: BindingWhenFull): void
   /** Replaces all throttles of this shard. */
-  setThrottles(throttles: ReadonlyArray<Throttle>): void
+  setThrottles(throttles: ReadonlyArray<LinkThrottle>): void
   /** Sets the shard that holds a partition on its leader. Without one, it is the partition's default shard. */
   setLeaderShard(topic: string, index: number, shard?: number | undefined | null): void
   /** The shards that lead partitions of this one and must be dialled. */
@@ -1321,6 +1321,14 @@ export interface KeyRead {
   readonly durationMs: number
 }
 
+/** See `LinkThrottle` in ts/model/replication.ts. */
+export interface LinkThrottle {
+  readonly nodeId: number
+  readonly shard: number
+  readonly bytesPerSecond: number
+  readonly partitions: ReadonlyArray<ThrottledPartition>
+}
+
 /** A listening socket. */
 export interface Listener {
   /** Identifies the listener in events. */
@@ -1753,14 +1761,6 @@ export interface SuspectSegment {
   readonly handle: number
   /** An offset in the segment. */
   readonly offset: number
-}
-
-/** See `LinkThrottle` in ts/model/replication.ts. */
-export interface Throttle {
-  readonly nodeId: number
-  readonly shard: number
-  readonly bytesPerSecond: number
-  readonly partitions: ReadonlyArray<ThrottledPartition>
 }
 
 export interface ThrottledPartition {

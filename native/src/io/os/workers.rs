@@ -22,9 +22,9 @@ pub trait Work: Send + Sized + 'static {
 }
 
 /// A job that is repeated while it returns true.
-pub type Steps = Box<dyn FnMut() -> bool + Send>;
+pub type RepeatedJob = Box<dyn FnMut() -> bool + Send>;
 
-impl Work for Steps {
+impl Work for RepeatedJob {
     fn run(mut self) -> Option<Self> {
         self().then_some(self)
     }
@@ -171,7 +171,7 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(20);
 
     /// Queues a job that reports its start, and then blocks until the returned sender is dropped.
-    fn block(queue: &JobQueue<Steps>, started: &Sender<usize>, number: usize) -> Sender<()> {
+    fn block(queue: &JobQueue<RepeatedJob>, started: &Sender<usize>, number: usize) -> Sender<()> {
         let (started, (release, released)) = (started.clone(), channel());
         queue.push(Box::new(move || started.send(number).is_ok() && released.recv().is_ok()));
         release

@@ -9,7 +9,7 @@ mod sender;
 mod stream;
 mod throttle;
 
-pub use throttle::Throttle;
+pub use throttle::LinkThrottle;
 
 use super::divergence::{continuation, Continuation, LeaderLog};
 use super::frame::{Frame, Open, SessionId, CONTEXT_SIZE_MAX};
@@ -48,7 +48,7 @@ pub struct Leader {
     sessions: FxHashMap<PartitionId, Vec<(LinkId, SessionId)>>,
     memory: ReceiveMemory,
     /// Kept for links that are opened later.
-    throttles: Vec<Throttle>,
+    throttles: Vec<LinkThrottle>,
 }
 
 impl Leader {
@@ -57,7 +57,7 @@ impl Leader {
         Self { links: BTreeMap::new(), sessions: FxHashMap::default(), memory, throttles: Vec::new() }
     }
 
-    pub fn set_throttles(&mut self, throttles: Vec<Throttle>) {
+    pub fn set_throttles(&mut self, throttles: Vec<LinkThrottle>) {
         self.links.values_mut().for_each(|follower| follower.sender.set_throttle(throttle_for(&throttles, follower.link.peer)));
         self.throttles = throttles;
     }
@@ -291,7 +291,7 @@ impl FollowerLink {
     }
 }
 
-fn throttle_for(throttles: &[Throttle], peer: Peer) -> Option<Throttle> {
+fn throttle_for(throttles: &[LinkThrottle], peer: Peer) -> Option<LinkThrottle> {
     throttles.iter().find(|throttle| (throttle.node, throttle.shard) == (peer.node, peer.shard)).cloned()
 }
 

@@ -1,7 +1,7 @@
 //! Decides what one link sends next. Sessions with unsent batches take turns, one frame each, while the link has credit.
 
 use super::stream::Stream;
-use super::throttle::{Throttle, TokenBucket};
+use super::throttle::{LinkThrottle, TokenBucket};
 use crate::io::socket::Sockets;
 use crate::replication::frame::SessionId;
 use crate::replication::link::{Link, LinkError, LinkId, Peer};
@@ -31,7 +31,7 @@ pub struct Sender {
     /// Sessions that wait for the throttle, and when it lets them continue.
     throttled: VecDeque<SessionId>,
     throttled_until_ms: Option<u64>,
-    throttle: Option<Throttle>,
+    throttle: Option<LinkThrottle>,
     bucket: TokenBucket,
     /// Sessions whose high watermark or log start has changed, and when to send the offsets that no batch has carried.
     changed_offsets: Vec<SessionId>,
@@ -61,7 +61,7 @@ impl Sender {
     }
 
     /// Lets the waiting sessions take another turn, because the throttle may no longer apply to them.
-    pub fn set_throttle(&mut self, throttle: Option<Throttle>) {
+    pub fn set_throttle(&mut self, throttle: Option<LinkThrottle>) {
         self.throttle = throttle;
         self.release_throttled();
     }

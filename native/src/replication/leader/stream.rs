@@ -1,6 +1,6 @@
 //! The leader's end of an open session: how much of one partition has been sent to one follower.
 
-use super::throttle::Throttle;
+use super::throttle::LinkThrottle;
 use crate::io::SharedSlice;
 use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
@@ -77,7 +77,7 @@ impl Stream {
     }
 
     /// A follower that the high watermark waits for is never throttled, because that would throttle the producers.
-    pub fn is_subject_to(&self, throttle: &Throttle, store: &Store) -> bool {
+    pub fn is_subject_to(&self, throttle: &LinkThrottle, store: &Store) -> bool {
         let log = store.partition(self.partition);
         log.is_some_and(|log| throttle.partitions.contains(&log.id()) && !log.replica().waits_for(throttle.node))
     }

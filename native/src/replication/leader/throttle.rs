@@ -11,7 +11,7 @@ const READ_SIZE_MIN: usize = 16 << 10;
 
 /// See `LinkThrottle` in ts/model/replication.ts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Throttle {
+pub struct LinkThrottle {
     pub node: NodeId,
     pub shard: u32,
     /// At least 1.
@@ -29,7 +29,7 @@ pub struct TokenBucket {
 
 impl TokenBucket {
     /// The time from which the bucket is out of debt, or `None` if it is already.
-    pub fn blocked_until_ms(&mut self, throttle: &Throttle, now_ms: u64) -> Option<u64> {
+    pub fn blocked_until_ms(&mut self, throttle: &LinkThrottle, now_ms: u64) -> Option<u64> {
         let rate = i128::from(throttle.bytes_per_second);
         let elapsed_ms = now_ms.saturating_sub(std::mem::replace(&mut self.refilled_ms, now_ms));
         self.tokens = (self.tokens + rate * i128::from(elapsed_ms)).min(rate * i128::from(BURST_MS));
@@ -41,7 +41,7 @@ impl TokenBucket {
     }
 }
 
-impl Throttle {
+impl LinkThrottle {
     /// The size of one throttled frame, unless a single batch is larger.
     pub fn frame_size(&self, frame_size_max: usize) -> usize {
         ((self.bytes_per_second.saturating_mul(BURST_MS) / 1000) as usize).max(READ_SIZE_MIN).min(frame_size_max)

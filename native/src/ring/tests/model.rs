@@ -107,7 +107,7 @@ impl Model {
     }
 }
 
-struct Run {
+struct ModelledRing {
     model: Model,
     writer: RingWriter,
     reader: RingReader,
@@ -117,7 +117,7 @@ struct Run {
     read_slots: Vec<(u64, usize, u64)>,
 }
 
-impl Run {
+impl ModelledRing {
     fn new(start: u64) -> Self {
         let (writer, reader, leases) = OwnedRing::starting_at(CAPACITY, LEASES, start).unwrap().split_with_leases();
         Self { model: Model::new(start), writer, reader, leases, claims: Vec::new(), read_slots: Vec::new() }
@@ -217,7 +217,7 @@ proptest! {
         laps in prop_oneof![Just(0u64), Just((1 << 53) / CAPACITY as u64 - 1)],
         steps in prop::collection::vec(step(), 1..400),
     ) {
-        let mut run = Run::new(laps * CAPACITY as u64);
+        let mut run = ModelledRing::new(laps * CAPACITY as u64);
         for step in &steps {
             run.apply(step);
         }

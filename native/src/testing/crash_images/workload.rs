@@ -48,7 +48,7 @@ pub fn run(seed: u64, data: &Path, trace: &Path, omitted_sync: Option<OmittedSyn
     let names = ensure_topics(&mut harness, scale)?;
     let run_count = random.between(1, 3);
     for number in 1..=run_count {
-        let mut run = Run::start(&mut harness, scale, &names, &trace, &mut random, number)?;
+        let mut run = ShardSession::start(&mut harness, scale, &names, &trace, &mut random, number)?;
         run.append_all()?;
         run.finish(number == run_count)?;
     }
@@ -89,7 +89,7 @@ fn ensure_topics(harness: &mut Harness, scale: Scale) -> Result<HashMap<Partitio
 }
 
 /// One run of the shard, from open to close or kill.
-struct Run<'a> {
+struct ShardSession<'a> {
     harness: &'a Harness,
     scale: Scale,
     names: &'a HashMap<PartitionId, &'static str>,
@@ -105,7 +105,7 @@ struct Run<'a> {
     sequence_next: i32,
 }
 
-impl<'a> Run<'a> {
+impl<'a> ShardSession<'a> {
     fn start(
         harness: &'a mut Harness,
         scale: Scale,

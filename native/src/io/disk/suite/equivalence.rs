@@ -46,14 +46,14 @@ struct Observed {
     files: BTreeMap<String, Option<Vec<u8>>>,
 }
 
-struct Run<'bed> {
+struct Observer<'bed> {
     fixture: &'bed Fixture,
     io: Box<dyn Io>,
     files: Vec<FileId>,
     observed: Observed,
 }
 
-impl<'bed> Run<'bed> {
+impl<'bed> Observer<'bed> {
     fn new(fixture: &'bed Fixture) -> Self {
         let observed = Observed { results: Vec::new(), read: Vec::new(), files: BTreeMap::new() };
         Self { fixture, io: fixture.io(), files: Vec::new(), observed }
@@ -137,13 +137,13 @@ impl<'bed> Run<'bed> {
 }
 
 /// Only file renames are compared, because the error for renaming onto a directory is unspecified.
-fn is_rename_of_files(run: &mut Run, from: u8, to: u8) -> bool {
+fn is_rename_of_files(run: &mut Observer, from: u8, to: u8) -> bool {
     let paths = [run.path(from), run.path(to)];
     paths.iter().all(|path| run.io.file_size(path).is_ok())
 }
 
 fn run(fixture: &Fixture, steps: &[Step]) -> Observed {
-    let mut run = Run::new(fixture);
+    let mut run = Observer::new(fixture);
     for (index, step) in steps.iter().enumerate() {
         run.step(index as u64, step);
     }

@@ -1,14 +1,14 @@
 //! What a throttle slows down, and what it must not. All times are simulated.
 
 use super::*;
-use crate::replication::Throttle;
+use crate::replication::LinkThrottle;
 
 const RATE: u64 = 20_000;
 
 /// Throttles partition 0 on the link from node 1 to node 3, or lifts the throttle.
 fn throttle(world: &mut World, bytes_per_second: Option<u64>) {
     let partitions = [world.nodes[0].log(0).unwrap().id()].into_iter().collect();
-    let throttle = bytes_per_second.map(|bytes_per_second| Throttle { node: 3, shard: 0, bytes_per_second, partitions });
+    let throttle = bytes_per_second.map(|bytes_per_second| LinkThrottle { node: 3, shard: 0, bytes_per_second, partitions });
     let (process, _) = world.nodes[0].wake(world.now_ms);
     process.replicator.set_throttles(throttle.into_iter().collect());
 }
