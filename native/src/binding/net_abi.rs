@@ -24,8 +24,9 @@
 //!    11 drained           bytes still unsent
 //!    12 send interrupted  remaining bytes of a file region that must be supplied from elsewhere
 //!
-//!   command   kind, subject: 1 release (receive buffer), 2 responded, 3 close, 4 abort (connection), 5 deny oversize buffer (id),
-//!             6 drain, 7 stop listening, 8 to 10 (connection) JavaScript has nothing, quick work, or other work in flight
+//!   command   kind, subject: 1 release (receive buffer), 2 responded, 3 close, 4 abort (connection),
+//!             5 deny oversize buffer (id), 6 drain, 7 stop listening,
+//!             8 to 10 (connection) JavaScript has nothing, quick work, or other work in flight
 //!
 //!   part      connection, source, position, size, kind (0 borrowed, 1 owned)
 //!             source: 0 scratch, negative a view (-1 - index)

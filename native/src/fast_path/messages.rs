@@ -455,7 +455,10 @@ impl Messages {
             let InFlightMessage { connection, request_id, requires_sync, entries, .. } = pending;
             env.observe_produce(&entries, pending.started_us);
             // The topic's durability may have been lowered since the message started.
-            let is_stored = |entry: &Entry| matches!(&entry.outcome, Some(Outcome::Stored(ack)) if !requires_sync || ack.durability == Durability::Fsync);
+            let is_stored = |entry: &Entry| match &entry.outcome {
+                Some(Outcome::Stored(ack)) => !requires_sync || ack.durability == Durability::Fsync,
+                _ => false,
+            };
             if !entries.iter().all(is_stored) {
                 let outcomes = entries.iter().map(Entry::reported_outcome).collect();
                 self.rejections.push_back(MessageRejection { connection, request_id, requires_sync, outcomes });

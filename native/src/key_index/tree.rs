@@ -2,8 +2,10 @@
 //!
 //! ```text
 //!   block:   entries, of about `block_size` bytes together
-//!   entry:   bytes shared with the previous key · size of the rest · the rest · size of the value · value      (sizes are varints)
+//!   entry:   bytes shared with the previous key · size of the rest · the rest · size of the value · value
 //! ```
+//! Sizes are varints.
+//!
 //! An inner block has one entry for each child: the child's last key, and a `Pointer`. Writing and reading both hold one block
 //! of each level, whatever the size of the tree.
 

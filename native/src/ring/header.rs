@@ -8,7 +8,7 @@
 //! | handshake | one side | other side | failure it prevents |
 //! |---|---|---|---|
 //! | lease | reader: store lease, read floor | owner: store floor, read leases | memory is reused while being read |
-//! | doorbell | producer: store tail, read sleeping | consumer: store sleeping, read tail | consumer sleeps past a published slot |
+//! | doorbell | producer: store tail, read sleeping | consumer: store sleeping, read tail | consumer misses a published slot |
 //! | space | producer: store wanted_head, read head | consumer: store head, read wanted_head | producer waits forever |
 
 use super::layout::{LEASE_NONE, THREADS_MAX};

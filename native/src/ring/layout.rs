@@ -33,7 +33,8 @@
 //! capacity`.
 //!
 //! ```text
-//!  slot:  0 size u32 │ 4 state u32 │ 8 target u32 │ 12 flags u32 │ 16 request id u64 │ 24 reserved u64 │ 32 payload … │ padding to 32
+//!  slot:  0 size u32 │ 4 state u32 │ 8 target u32 │ 12 flags u32 │ 16 request id u64 │ 24 reserved u64 │ 32 payload …
+//!         │ padding to 32
 //! ```
 //!
 //! The producer and consumer agree on the meaning of `flags`. storage/append.rs defines the flags for batches.

@@ -144,7 +144,10 @@ impl AppendPath {
             let Some(waiting) = cx.partitions.get(partition).map(Partition::waiting).filter(|_| is_delayed) else { return };
             let is_crowded =
                 cx.rings[ring].pinned_size() > cx.rings[ring].reader.capacity() / 2 || waiting.len() > BEHIND_BOMB_MAX;
-            let is_oldest = |append: &PendingAppend| matches!(append.memory, BatchMemory::Ring { ring: of, slot } if (of, slot) == (ring, oldest));
+            let is_oldest = |append: &PendingAppend| match append.memory {
+                BatchMemory::Ring { ring: of, slot } => (of, slot) == (ring, oldest),
+                _ => false,
+            };
             if !is_crowded || !waiting.iter().any(is_oldest) {
                 return;
             }

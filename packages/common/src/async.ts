@@ -23,8 +23,8 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | unde
 }
 
 /**
- * Returns a function that runs `work`, one run at a time. Calls share the next run that has not begun yet, so each gets a result that
- * is no older than the call.
+ * Returns a function that runs `work`, one run at a time. Calls share the next run that has not begun yet, so each gets a
+ * result that is no older than the call.
  */
 export function coalesced<T>(work: () => Promise<T>): () => Promise<T> {
   let last: Promise<unknown> = Promise.resolve();

@@ -5,7 +5,7 @@ interface Waiter {
 
 /**
  * Limits how much of a resource is in use: bytes of memory, or a number of tasks. A reservation larger than the whole limit is
- * granted when nothing else is reserved. Reservations that do not fit wait in FIFO order, and the callers must bound their number.
+ * granted when nothing else is reserved. Reservations that do not fit wait in FIFO order. Callers must bound their number.
  */
 export class Semaphore {
   readonly #sizeMax: number;
@@ -32,8 +32,8 @@ export class Semaphore {
   }
 
   /**
-   * Calls `retry` when another `tryReserve` is worthwhile, after one has failed. Unlike `reserve`, this holds nothing for the caller,
-   * which may need a slow read before it knows the size, or may give up.
+   * Calls `retry` when another `tryReserve` is worthwhile, after one has failed. Unlike `reserve`, this holds nothing for the
+   * caller, which may need a slow read before it knows the size, or may give up.
    */
   afterRelease(retry: () => void): void {
     this.#retries.push(retry);

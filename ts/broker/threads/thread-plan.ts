@@ -39,5 +39,7 @@ export function insufficientMemoryError(config: Sizes): string | undefined {
   const shards = shardsOf(config);
   const needed = shards * threadMemory.min;
   if (needed <= memoryOf(config)) return undefined;
-  return `${shards} shards need at least --memory ${needed / 2 ** 20}MiB for their rings; raise --memory or lower --shards. The node has ${Math.floor(memoryOf(config) / 2 ** 20)}MiB${config.memory === undefined ? ', the default for its host or cgroup' : ''}`;
+  const presentMiB = Math.floor(memoryOf(config) / 2 ** 20);
+  const origin = config.memory === undefined ? ', the default for its host or cgroup' : '';
+  return `${shards} shards need at least --memory ${needed / 2 ** 20}MiB for their rings; raise --memory or lower --shards. The node has ${presentMiB}MiB${origin}`;
 }

@@ -7,7 +7,8 @@ const runsShownMax = 10;
 export const timeText = (timeMs: number) => new Date(timeMs).toISOString().replace(/\.\d+/, '');
 
 export function pruneText({ deletedBackups, deletedObjects, deletedSize }: PruneResult): string {
-  return `deleted ${counted(deletedBackups.length, 'old backup')} and ${counted(deletedObjects, 'unused object')} (${sizeText(deletedSize)})\n`;
+  const backups = counted(deletedBackups.length, 'old backup');
+  return `deleted ${backups} and ${counted(deletedObjects, 'unused object')} (${sizeText(deletedSize)})\n`;
 }
 
 export function schedulePage(status: BackupStatus, nowMs: number): string {

@@ -56,7 +56,8 @@ function healthLines({ health: { verdict, problems } }: StatusReport): string {
   const lines = problems.slice(0, unhealthyShownMax).map((problem) => {
     const { severity, summary, sinceMs, alert } = problem;
     const since = `since ${new Date(sinceMs).toISOString().slice(0, 19)}Z (${durationText(Math.max(0, Date.now() - sinceMs))})`;
-    return `  ${severity}: ${summary}${problem.details ? ':' : ''}${` ${problemText(problem)}`.trimEnd()}\n    ${since}; runbook: docs/OPERATING.md#${alert.toLowerCase()}\n`;
+    const details = `${problem.details ? ':' : ''} ${problemText(problem)}`.trimEnd();
+    return `  ${severity}: ${summary}${details}\n    ${since}; runbook: docs/OPERATING.md#${alert.toLowerCase()}\n`;
   });
   const more = problems.length > lines.length ? `  and ${problems.length - lines.length} more; see --json\n` : '';
   return `health: ${verdict}\n${lines.join('')}${more}`;
@@ -70,8 +71,9 @@ function summary({ cluster, node }: StatusReport): string {
     const unknown = `partitions: unknown until node ${node.nodeId} has started`;
     return `${[heading, controllerLine(cluster, node.nodeId), unknown, ...clockLines].join('\n')}\n`;
   }
+  const counts = [counted(cluster.nodes.length, 'node'), counted(topics, 'topic'), counted(partitions, 'partition')];
   const lines = [
-    `cluster ${cluster.clusterId}: ${counted(cluster.nodes.length, 'node')}, ${counted(topics, 'topic')}, ${counted(partitions, 'partition')}`,
+    `cluster ${cluster.clusterId}: ${counts.join(', ')}`,
     controllerLine(cluster, node.nodeId),
     `partitions: ${underReplicated} under-replicated, ${underMinIsr} below min.insync.replicas, ${offline} offline`,
   ];

@@ -49,7 +49,8 @@ function createdText({ id, topics, size, uploadedSize, tieredSize, tierUrl, keyI
   const encryption = keyId === undefined ? 'not encrypted' : `encrypted with key ${keyId}`;
   const tiered =
     tieredSize === 0 ? '' : `it also needs ${sizeText(tieredSize)} of records in ${tierUrl}, which Millrace does not encrypt\n`;
-  return `created backup ${id}: ${counted(topics.length, 'topic')}, ${sizeText(size)}, ${encryption}; uploaded ${sizeText(uploadedSize)}\n${tiered}`;
+  const contents = `${counted(topics.length, 'topic')}, ${sizeText(size)}, ${encryption}`;
+  return `created backup ${id}: ${contents}; uploaded ${sizeText(uploadedSize)}\n${tiered}`;
 }
 
 export const backupList = defineCommand({
@@ -147,7 +148,8 @@ function parseUntil(text: string): number {
 }
 
 function restoredText({ backupId, timeMs, topics, groups }: RestoreResult): string {
-  return `restored ${counted(topics.length, 'topic')} and ${counted(groups, 'group')} as of ${timeText(timeMs)} from backup ${backupId}\n`;
+  const contents = `${counted(topics.length, 'topic')} and ${counted(groups, 'group')}`;
+  return `restored ${contents} as of ${timeText(timeMs)} from backup ${backupId}\n`;
 }
 
 export const backupPrune = defineCommand({

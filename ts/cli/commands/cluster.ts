@@ -121,7 +121,8 @@ export const clusterVersions = defineCommand({
 
 function versionsPage({ metadataVersion, releaseMetadataVersion, nodes }: ClusterVersions): string {
   const rows = nodes.map(({ nodeId, version, metadataVersionMax }) => [nodeId, version, metadataVersionMax]);
-  const page = `${columns(['node', 'release', 'highest metadata version'], rows)}\nthe cluster uses metadata version ${metadataVersion}\n`;
+  const table = columns(['node', 'release', 'highest metadata version'], rows);
+  const page = `${table}\nthe cluster uses metadata version ${metadataVersion}\n`;
   if (metadataVersion >= releaseMetadataVersion) return page;
   const behind = nodes
     .filter(({ metadataVersionMax }) => metadataVersionMax <= metadataVersion)

@@ -250,7 +250,8 @@ export const mirrorFailback = defineCommand({
       const plan = await adminAt(address).planMirrorFailback({ mirror: name });
       mkdirSync(dir, { recursive: true });
       for (const [file, text] of Object.entries(failbackFiles(plan))) writeFileSync(join(dir, file), text);
-      const counts = `${counted(plan.partitions.length, 'partition')} and ${counted(new Set(plan.groups.map(({ groupId }) => groupId)).size, 'group')}`;
+      const groupIds = new Set(plan.groups.map(({ groupId }) => groupId));
+      const counts = `${counted(plan.partitions.length, 'partition')} and ${counted(groupIds.size, 'group')}`;
       terminal.out(`wrote the offsets of mirror ${name} to ${dir}, for ${counts}\n`);
       return 'done';
     });

@@ -82,7 +82,8 @@ function format({
   const head = `transactional id ${transactionalId}, producer id ${producerId}, epoch ${producerEpoch}, timeout ${durationText(timeoutMs)}\n`;
   if (ageMs === undefined) return `${head}state ${state}: no open transaction\n`;
   const rows = partitions.map(({ topic, partition, firstOffset, heldBack }) => [topic, partition, firstOffset ?? '-', heldBack]);
-  return `${head}state ${state}, open for ${durationText(ageMs)}\n\n${columns(['topic', 'partition', 'first offset', 'held back'], rows)}`;
+  const table = columns(['topic', 'partition', 'first offset', 'held back'], rows);
+  return `${head}state ${state}, open for ${durationText(ageMs)}\n\n${table}`;
 }
 
 const options = {

@@ -61,7 +61,8 @@ function groupedWarnings(loads: readonly LoadResult[]): readonly string[] {
 
 function hostText({ measurements: { coresCount = 1, memorySize, drives }, qualification: { date } }: HostReport): string {
   const cores = `${counted(coresCount, 'core')} (${cpus()[0]?.model ?? process.arch})`;
-  return `Measured by millrace qualify on ${date?.slice(0, 10)}: ${cores}, ${size(memorySize)} of memory, ${counted(drives?.length ?? 1, 'drive')}.`;
+  const hardware = `${cores}, ${size(memorySize)} of memory, ${counted(drives?.length ?? 1, 'drive')}`;
+  return `Measured by millrace qualify on ${date?.slice(0, 10)}: ${hardware}.`;
 }
 
 export function hostProfile(name: string, report: HostReport): HardwareProfile {

@@ -80,12 +80,15 @@ function progressText({
   readShare,
   outageSeconds,
 }: RunProgress): string {
-  if (readShare !== undefined) return `${Math.floor(seconds)} s ${phase}: ${percentText(readShare)} of the records`;
+  const time = `${Math.floor(seconds)} s ${phase}`;
+  if (readShare !== undefined) return `${time}: ${percentText(readShare)} of the records`;
   const side = (name: string, rate: number, p99Ms?: number) =>
     `${name} ${countText(rate)}/s${p99Ms === undefined ? '' : ` p99 ${msText(p99Ms)}`}`;
-  if (outageSeconds !== undefined)
-    return `${Math.floor(seconds)} s ${phase}: outage for ${secondsText(outageSeconds)}, ${side('acks', acknowledgedRate)}, ${side('reads', deliveredRate)}`;
-  return `${Math.floor(seconds)} s ${phase}: ${side('acks', acknowledgedRate, acknowledgementP99Ms)}, ${side('reads', deliveredRate, endToEndP99Ms)}`;
+  if (outageSeconds !== undefined) {
+    const rates = `${side('acks', acknowledgedRate)}, ${side('reads', deliveredRate)}`;
+    return `${time}: outage for ${secondsText(outageSeconds)}, ${rates}`;
+  }
+  return `${time}: ${side('acks', acknowledgedRate, acknowledgementP99Ms)}, ${side('reads', deliveredRate, endToEndP99Ms)}`;
 }
 
 export function tableText([header, ...rows]: Table): string {

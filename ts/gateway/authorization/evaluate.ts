@@ -10,8 +10,9 @@
 //   7. A user wants `create-tokens` on the cluster: allowed, so that any backend can give tokens to its visitors.
 //   8. Otherwise: denied.
 //
-// Rule 6, and rule 5 with an ACL for `User:*`, leave out the gateway's anonymous clients. The gateway has no listener that requires
-// a login, so those rules would open the records of all users to anyone who can reach it. An ACL that denies still covers them.
+// Rule 6, and rule 5 with an ACL for `User:*`, leave out the gateway's anonymous clients. The gateway has no listener that
+// requires a login, so those rules would open the records of all users to anyone who can reach it. An ACL that denies still
+// covers them.
 //
 // An action with an alternative is allowed if either is. All functions here are pure.
 

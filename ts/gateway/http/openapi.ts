@@ -32,8 +32,9 @@ function operation({ method, path, summary, parameters = [], body, replies, erro
     Object.entries(replies).map(([status, reply]) => [status, response(reply)]),
   );
   responses['default'] = response(errorReply ?? { description: 'An error', schema: { $ref: '#/components/schemas/Failure' } });
+  const pathName = path.replaceAll(/[{}]/g, '').replaceAll(/[/.](\w?)/g, (_, first: string) => first.toUpperCase());
   return {
-    operationId: `${method.toLowerCase()}${path.replaceAll(/[{}]/g, '').replaceAll(/[/.](\w?)/g, (_, first: string) => first.toUpperCase())}`,
+    operationId: `${method.toLowerCase()}${pathName}`,
     summary,
     parameters: parameters.map(({ name, in: location, description, type, isRequired, isRepeatable }) => ({
       name,

@@ -5,8 +5,8 @@
 // 1. Requests get about 1 ms of each turn of the event loop. The others wait, and their senders take turns. A long loop over a
 //    request's items or a response's rows continues in a later turn (packages/common/src/stepwise.ts), after about 0.25 ms.
 // 2. Some steps, such as decoding and garbage collection, cannot be split. They take time in proportion to the elements, so the
-//    elements are limited. Each request may have 1,000, plus 8 for each partition that its client may describe. Further elements are
-//    charged to the sender's `quota.request.element.rate`, and one request may use 20 s of that quota.
+//    elements are limited. Each request may have 1,000, plus 8 for each partition that its client may describe. Further
+//    elements are charged to the sender's `quota.request.element.rate`, and one request may use 20 s of that quota.
 // 3. Decoding stops at that limit, or at `request.elements.max` if that is lower, and the request is rejected.
 // 4. A small request can concern thousands of partitions. A sender runs one such operation at a time, with a pause after each.
 

@@ -122,6 +122,7 @@ function tiles(result: LoadResult): Markup {
       tag('div', { class: 'soft' }, detail),
     );
   const hasFailed = problemsOf(result).length > 0;
+  const stored = countText(storedCount(result.workload, result.records.acknowledged));
   return tag(
     'div',
     { class: 'tiles' },
@@ -146,7 +147,7 @@ function tiles(result: LoadResult): Markup {
     tile(
       'checks',
       hasFailed ? 'failed' : recordCheckText(result),
-      `${countText(result.readBack?.found ?? 0)} of ${countText(storedCount(result.workload, result.records.acknowledged))} read back`,
+      `${countText(result.readBack?.found ?? 0)} of ${stored} read back`,
       hasFailed ? 'failed' : 'met',
     ),
   );

@@ -43,7 +43,8 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
 function clusterConflict(config: BrokerConfig): string | undefined {
   const { quorum, peer, join, 'node-id': nodeId, 'peer-advertised': advertised } = config;
   if (quorum !== undefined && !quorum.some((voter) => voter.nodeId === nodeId)) {
-    return `quorum must include this node (${nodeId}), but it lists only ${quorum.map((voter) => voter.nodeId).join(', ')}; use join to add a node to an existing cluster`;
+    const listed = quorum.map((voter) => voter.nodeId).join(', ');
+    return `quorum must include this node (${nodeId}), but it lists only ${listed}; use join to add a node to an existing cluster`;
   }
   if (quorum !== undefined && quorum.length > 1 && peer === undefined)
     return 'a quorum with more than one voter requires the peer setting';

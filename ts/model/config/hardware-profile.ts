@@ -73,9 +73,8 @@ function checkSettings(source: string, settings: Readonly<Record<string, unknown
         `"${unknownKey}" in ${source} was renamed to "${renamed}": edit the file, or delete it and run millrace tune`,
       );
     const closest = nearest(unknownKey, profileSettings);
-    return failed(
-      `"${unknownKey}" in ${source} cannot be set by a hardware profile${closest === undefined ? '' : `; did you mean "${closest}"?`}`,
-    );
+    const hint = closest === undefined ? '' : `; did you mean "${closest}"?`;
+    return failed(`"${unknownKey}" in ${source} cannot be set by a hardware profile${hint}`);
   }
   const profile = { name: source, settings: settings as ProfileSettings };
   const config = readBrokerConfig({ profile });

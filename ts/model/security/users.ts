@@ -3,7 +3,8 @@
 //   users     user name            a `User` as JSON
 //   secrets   token-key            the key that signs this cluster's tokens, in base64
 //             decoy-key            the key that derives SCRAM salts for users that do not exist, in base64
-//             voucher-key          the key that signs the vouchers of Connect workers and the producer IDs of key-limited tokens, in base64
+//             voucher-key          the key that signs the vouchers of Connect workers and the producer IDs of key-limited
+//                                  tokens, in base64
 //             initial-user:ID      the name of an initial user that has been stored once
 
 import type { Failure } from '@millrace/protocol/errors';

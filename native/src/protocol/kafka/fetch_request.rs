@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   ..14 replica i32 · max wait i32 · min bytes i32 · max bytes i32 · isolation i8 · 7+ session i32 · 7+ session epoch i32
-//!   topics: name or id · partitions: index i32 · 9+ leader epoch i32 · offset i64 · 12+ last epoch i32 · 5+ log start i64 · max bytes i32
+//!   topics: name or id · partitions: index i32 · 9+ leader epoch i32 · offset i64 · 12+ last epoch i32
+//!                                    · 5+ log start i64 · max bytes i32
 //!                                    · tags: 0 directory, from 17; 1 high watermark, from 18
 //!   7+ forgotten topics: name or id · partitions i32
 //!   11+ rack

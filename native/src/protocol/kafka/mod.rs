@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!   frame ─► request.rs header ─► produce_request.rs ─► records to append, an outline to keep ─► produce_response.rs ─► frame
-//!                              └► fetch_request.rs ───► partitions to read ────────────────────► fetch_response.rs ───► frame with gaps
+//!                              └► fetch_request.rs ───► partitions to read ────────────────────► fetch_response.rs ───► frame
+//!                                                                                                                with gaps
 //! ```
 //! `packages/protocol/src/kafka` is the complete codec and the reference. Any request accepted here decodes to the same values
 //! there, and responses are byte-identical. This module therefore has no error messages: it declines a malformed or unusual

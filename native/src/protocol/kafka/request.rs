@@ -1,7 +1,8 @@
 //! Request and response headers. In this module a frame starts after its four-byte size prefix.
 //!
 //! ```text
-//!   request    key i16 · version i16 · correlation id i32 · client id, whose length is never compact · tagged fields, if flexible
+//!   request    key i16 · version i16 · correlation id i32 · client id, whose length is never compact
+//!              · tagged fields, if flexible
 //!   response   correlation id i32 · tagged fields, if flexible
 //! ```
 

@@ -8,9 +8,11 @@ use super::varint::{take_varint, take_varlong};
 /// many levels of escapes.
 #[rustfmt::skip]
 const HIDING: [&str; 30] = [
-    "\u{130}", "\u{131}", "\u{307}", "\u{212a}", "\u{df}", "\u{1e9e}", r"\u0130", r"\u0131", r"\u0307", r"\u212a", r"\u00df", r"\u1e9e",
-    r"\u0020", r"\u002d", r"\u002e", r"\u0030", r"\u0031", r"\u0032", r"\u0033", r"\u0034", r"\u0035", r"\u0036", r"\u0037", r"\u0038",
-    r"\u0039", r"\u004", r"\u005", r"\u006", r"\u007", r"\\\\\\\\",
+    "\u{130}", "\u{131}", "\u{307}", "\u{212a}", "\u{df}", "\u{1e9e}",
+    r"\u0130", r"\u0131", r"\u0307", r"\u212a", r"\u00df", r"\u1e9e",
+    r"\u0020", r"\u002d", r"\u002e",
+    r"\u0030", r"\u0031", r"\u0032", r"\u0033", r"\u0034", r"\u0035", r"\u0036", r"\u0037", r"\u0038", r"\u0039",
+    r"\u004", r"\u005", r"\u006", r"\u007", r"\\\\\\\\",
 ];
 const SCHEMA_HEADER: &[u8] = b"_schema_id";
 /// The bytes that are tested together, which the compiler does with vector instructions.

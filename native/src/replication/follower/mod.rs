@@ -134,7 +134,10 @@ impl Follower {
 
     /// Opens new sessions for the partitions that must pause or may resume.
     fn review_pauses<S>(&mut self, cx: &mut Context<'_, S>) {
-        let is_outdated = |followed: &Followed| matches!(&followed.state, State::Open(session) if session.terms.is_paused != self.must_pause(followed));
+        let is_outdated = |followed: &Followed| match &followed.state {
+            State::Open(session) => session.terms.is_paused != self.must_pause(followed),
+            _ => false,
+        };
         let outdated = self.partitions.iter().filter(|(_, followed)| is_outdated(followed));
         let partitions: BTreeSet<u32> = outdated.map(|(partition, _)| *partition).collect();
         partitions.into_iter().for_each(|partition| self.open(cx, partition));

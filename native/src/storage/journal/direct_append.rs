@@ -2,7 +2,8 @@
 //! write, the journal stores a descriptor instead of the batch (decision 0037).
 //!
 //! ```text
-//!   segment u64 · write position u64 · batch position u64 · size in segment u32 · batch header 61 · rest of the batch · CRC of these u32
+//!   segment u64 · write position u64 · batch position u64 · size in segment u32 · batch header 61
+//!   · rest of the batch · CRC of these u32
 //! ```
 //! Direct appends write whole blocks only. The tail of the last batch is therefore stored in its descriptor, and reaches the
 //! segment with the next write.

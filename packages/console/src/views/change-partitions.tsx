@@ -145,7 +145,8 @@ function TrimPreview({ partitions, total }: { readonly partitions: readonly Trim
       </Table>
       {failures[0] && (
         <p class="failure" role="alert">
-          {`${counted(failures.length, 'partition')} cannot be trimmed. Partition ${failures[0].partition}: ${failures[0].error?.message}`}
+          {`${counted(failures.length, 'partition')} cannot be trimmed. `}
+          {`Partition ${failures[0].partition}: ${failures[0].error?.message}`}
         </p>
       )}
       <p class="muted">

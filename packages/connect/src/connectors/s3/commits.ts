@@ -14,10 +14,10 @@
 //
 //   1. A commit object is replaced only if it is still the version that the task last read or wrote (If-Match). Every version is
 //      unique, so the new owner's step 3 fences all previous owners.
-//   2. A commit holds the records from the previous commit's offset up to its own. Together with invariant 1, this means that no two
-//      commits share a record.
-//   3. Only committed files are published, with the keys and bytes of their commit. Publishing twice therefore changes nothing, even if
-//      the settings have changed or the topic has lost those records meanwhile.
+//   2. A commit holds the records from the previous commit's offset up to its own. Together with invariant 1, this means that
+//      no two commits share a record.
+//   3. Only committed files are published, with the keys and bytes of their commit. Publishing twice therefore changes nothing,
+//      even if the settings have changed or the topic has lost those records meanwhile.
 //   4. Files leave the commit object only after they have been published.
 //   5. A published file is never overwritten (If-None-Match).
 

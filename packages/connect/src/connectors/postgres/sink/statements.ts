@@ -25,7 +25,8 @@ const statements = {
     const insert = `INSERT INTO ${target.sqlName} (${names}) OVERRIDING SYSTEM VALUE SELECT * FROM ${incoming(operation)}`;
     if (target.key.length === 0) return insert;
     const updates = assignments(operation, 'excluded');
-    return `${insert} ON CONFLICT (${target.key.map(quoteName).join(', ')}) DO ${updates === '' ? 'NOTHING' : `UPDATE SET ${updates}`}`;
+    const action = updates === '' ? 'NOTHING' : `UPDATE SET ${updates}`;
+    return `${insert} ON CONFLICT (${target.key.map(quoteName).join(', ')}) DO ${action}`;
   },
 
   patch(operation: Operation): string {

@@ -36,7 +36,8 @@ const storageQuery = `
   LEFT JOIN pg_publication_rel r ON prpubid = p.oid AND prrelid = c.oid
   CROSS JOIN LATERAL (
     WITH RECURSIVE parts(oid) AS (SELECT c.oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = parts.oid)
-    SELECT array_agg(oid) AS oids, md5(string_agg(relfilenode::text, ',' ORDER BY oid)) AS files FROM parts JOIN pg_class USING (oid)
+    SELECT array_agg(oid) AS oids, md5(string_agg(relfilenode::text, ',' ORDER BY oid)) AS files
+    FROM parts JOIN pg_class USING (oid)
   ) tree
   WHERE c.oid = ANY ($1)`;
 

@@ -90,7 +90,8 @@ export class EventWriter {
     const hasKey = row !== undefined && table.keySchema !== undefined;
     const unconverted: Unconverted = [];
     // The change that repairs or deletes a bad row must pass. Its old values matter only if they identify the row.
-    const rows = `{"before":${table.rowJson(before, hasKey ? undefined : unconverted)},"after":${table.rowJson(after, unconverted)}`;
+    const beforeJson = table.rowJson(before, hasKey ? undefined : unconverted);
+    const rows = `{"before":${beforeJson},"after":${table.rowJson(after, unconverted)}`;
     const record = {
       topic: table.topic,
       key: hasKey ? rawJson(table.keyJson(row, unconverted)) : null,

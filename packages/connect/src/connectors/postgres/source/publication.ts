@@ -45,7 +45,8 @@ const tablesQuery = `
             AND CASE m.relreplident WHEN 'd' THEN i.indisprimary ELSE i.indisreplident END))
     ) AS "generatedInIdentity",
     pg_has_role(c.relowner, 'USAGE') AS "isOwned",
-    has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid) AS "isReadable",
+    has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')
+      AND NOT row_security_active(c.oid) AS "isReadable",
     p.pubname IS NOT NULL AS "isPublished", to_jsonb(p) ->> 'rowfilter' AS "rowFilter",
     ARRAY(
       SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0
