@@ -1,6 +1,7 @@
 // A server's record of the requests that it runs, and its commits of them. The coordinator merges the commits of all servers; see
 // ts/coordinator/groups/machine/request-progress.ts.
 
+import { coalesced } from '@millrace/common/async';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import type { StoredProgress } from '@millrace/protocol/proto/generated/messages';
 import { progressPartitionsMax } from '@millrace/protocol/services';
@@ -124,8 +125,8 @@ export class Progress {
   timeoutMs: number;
   readonly #host: ProgressHost;
   readonly #serverId = randomId().slice(0, 12);
-  #last: Promise<unknown> = Promise.resolve();
-  #waiting: Promise<void> | undefined;
+  /** Resolves once everything up to this call is committed. Calls that wait for an earlier commit share the next one. */
+  readonly commit = coalesced(() => this.#send());
 
   constructor(host: ProgressHost, timeoutMs: number) {
     this.#host = host;
@@ -144,16 +145,6 @@ export class Progress {
     });
     await this.commit();
     return new Map(loading.flatMap(([owned, { storedNext }]) => (storedNext ? [[owned, storedNext]] : [])));
-  }
-
-  /** Resolves once everything up to this call is committed. Calls that wait for an earlier commit share the next one. */
-  commit(): Promise<void> {
-    this.#waiting ??= this.#last.then(() => {
-      this.#waiting = undefined;
-      return this.#send();
-    });
-    this.#last = this.#waiting.catch(() => undefined);
-    return this.#waiting;
   }
 
   async #send(): Promise<void> {
