@@ -52,6 +52,7 @@ mod tests {
     fn a_latency_beyond_the_range_is_clamped() {
         let mut latencies = Latencies::default();
         latencies.record(Duration::from_secs(86_400));
-        assert!((3_600_000.0..=4_300_000.0).contains(&latencies.percentile(100.0)));
+        // An hour, less the histogram's error of one part in a thousand.
+        assert!((3_596_400.0..=4_300_000.0).contains(&latencies.percentile(100.0)));
     }
 }
