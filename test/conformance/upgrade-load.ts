@@ -15,13 +15,13 @@ const topic = 'java';
 const auth = { username: 'app', password: 'correct horse' };
 
 /** The SDK clients, by the topic that each uses. */
-type Clients = Readonly<Record<'direct' | 'proxied' | 'previous', Client>>;
+type Clients = Readonly<Record<'direct' | 'proxied' | 'transactional', Client>>;
 
 export type SecureCluster = Awaited<ReturnType<typeof initSecureCluster>>;
 
 /**
  * Continuous load on a secured cluster, from a user who has only the ACLs that it needs: SDK producers and subscribers (a pair
- * that connects to leaders, one that does not, and one of the previous release's SDK, which also runs transactions), and a Java
+ * that connects to leaders, one that does not, and one whose client also runs transactions), and a Java
  * producer with a Java group member that has a `client.rack`. One further transaction stays open throughout.
  */
 export class UpgradeLoad {
@@ -37,19 +37,19 @@ export class UpgradeLoad {
   #transfersCount = 0;
   #isRunning = true;
 
-  static async start(cluster: SecureCluster, { admin }: Client, connectPrevious: typeof connect): Promise<UpgradeLoad> {
+  static async start(cluster: SecureCluster, { admin }: Client): Promise<UpgradeLoad> {
     await admin.createUser(auth.username, auth.password);
     const grant = (resourceType: ResourceType, names: readonly string[], ...operations: readonly AclOperation[]) =>
       names.flatMap((resourceName) =>
         operations.map((operation) => ({ principal: 'User:app', resourceType, resourceName, operation })),
       );
     await admin.createAcls([
-      ...grant('topic', ['direct', 'proxied', 'previous', 'open', 'ledger', topic], 'read', 'write'),
+      ...grant('topic', ['direct', 'proxied', 'transactional', 'open', 'ledger', topic], 'read', 'write'),
       ...grant('topic', ['ledger'], 'create', 'describe-configs'),
       ...grant('group', ['ledger', topic], 'read'),
       ...grant('transactional-id', ['ledger', 'open'], 'write'),
     ]);
-    for (const name of ['direct', 'previous', 'open']) await admin.createTopic(name, { partitions: 3 });
+    for (const name of ['direct', 'transactional', 'open']) await admin.createTopic(name, { partitions: 3 });
     await admin.createTopic('proxied', { partitions: 3, configs: { durability: 'buffered' } });
     const { partitions } = await admin.createTopic(topic, { partitions: 1 });
     const nearNodeId = partitions[0]?.replicas[1] ?? 0;
@@ -61,13 +61,13 @@ export class UpgradeLoad {
     const clients = {
       direct: await connect(gateways, login),
       proxied: await connect(gateways, { ...login, directConnections: false }),
-      previous: await connectPrevious(gateways, login),
+      transactional: await connect(gateways, login),
     };
     return new UpgradeLoad(
       nearNodeId,
       java,
       clients,
-      await Ledger.create(clients.previous, 'ledger'),
+      await Ledger.create(clients.transactional, 'ledger'),
       await openTransaction(clients.direct),
     );
   }

@@ -1,7 +1,5 @@
-import { execFile } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { type Client, connect } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
@@ -12,21 +10,21 @@ import { killDrivers } from '../support/driver.mjs';
 import { secureMetricsOf, totalOf } from '../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
 import { initSecureCluster } from '../support/security/init.js';
-import { checkState, type Login, valuesOf, writeState } from '../support/stored-state.js';
-import { previousBuild, previousRelease } from './previous-release.js';
+import { checkState, type Login, writeState } from '../support/stored-state.js';
+import { buildNextRelease, nextRelease } from './next-release.js';
 import { patience, type SecureCluster, transactionTimeoutMs, UpgradeLoad } from './upgrade-load.js';
 
-// Upgrades three nodes from the previous release to this one, as docs/operating/upgrading.md describes. The previous release's
-// `millrace init --secure` has written their certificates and config files, so they use mutual TLS, logins and ACLs. The load
-// never pauses, and none of its requests may fail. The tests are the steps, and run in order.
+// Upgrades three nodes from this release to a made-up next one, as docs/operating/upgrading.md describes. They use mutual TLS,
+// logins and ACLs. The load never pauses, and none of its requests may fail. The tests are the steps, and run in order.
 
-type Release = 'previous' | 'current' | 'held';
+/** `held` is the next release with `--metadata-version-max`. */
+type Release = 'current' | 'next' | 'held';
 
 let cluster: SecureCluster;
-let main: string;
+let nextMain: string;
 let client: Client;
 let load: UpgradeLoad;
-/** A token from the previous release, which may only read the topic `direct`. */
+/** A token from before the upgrade, which may only read the topic `direct`. */
 let token: string;
 const runs = new Map<number, { readonly release: Release; readonly node: RunningNode }>();
 /** The names under which `writeState` has stored something. */
@@ -34,18 +32,15 @@ const stateNames: string[] = [];
 
 removeDirectoriesAfterwards();
 beforeAll(async () => {
-  const previous = await previousBuild();
-  main = previous.main;
-  cluster = await initSecureCluster([1, 2, 3], (directory, ...options) =>
-    promisify(execFile)(process.execPath, [main, 'init', '--secure', '--dir', directory, ...options]),
-  );
+  nextMain = await buildNextRelease();
+  cluster = await initSecureCluster([1, 2, 3]);
   writeFileSync(join(cluster.directoryOf(1), 'password'), cluster.login.auth.password);
-  await Promise.all(cluster.nodeIds.map((nodeId) => start(nodeId, 'previous')));
+  await Promise.all(cluster.nodeIds.map((nodeId) => start(nodeId, 'current')));
   client = await cluster.connect(cluster.nodeIds);
   await untilHealthy();
-  load = await UpgradeLoad.start(cluster, client, previous.connect);
+  load = await UpgradeLoad.start(cluster, client);
   ({ token } = await client.admin.issueToken({ readTopics: ['direct'], lifetimeMs: 3_600_000 }));
-}, 1_800_000);
+}, 600_000);
 afterAll(async () => {
   load?.stop();
   await Promise.all([client?.destroy(), killDrivers()]);
@@ -58,7 +53,8 @@ function cliAt(...nodeIds: readonly number[]) {
   return commandsAt(nodeIds.map(cluster.gatewayOf).join(','), login);
 }
 
-const revokeIssuer = ['token', 'revoke', '--all', '--issuer', 'former'];
+/** In the next release, this needs the next metadata version. */
+const chooseVoters = ['cluster', 'voters', '--count', '3'];
 const untilHealthy = (nodeId = 1) => cliAt(nodeId).out(['cluster', 'status', '--wait']);
 const versions = async (nodeId: number) => JSON.parse(await cliAt(nodeId).out(['cluster', 'versions', '--json']));
 const controllerId = () => vi.waitUntil(async () => (await client.admin.describeCluster()).controllerId, patience);
@@ -74,9 +70,12 @@ async function start(nodeId: number, release: Release): Promise<void> {
     ...['--config', join(cluster.directoryOf(nodeId), 'millrace.config.json'), '--shards', '2', '--rack', `rack-${nodeId}`],
     ...['--offsets-topic-num-partitions', '3', '--transaction-state-log-num-partitions', '3'],
     ...['--group-initial-rebalance-delay-ms', '0', '--transaction-max-timeout-ms', String(transactionTimeoutMs)],
-    ...(release === 'held' ? ['--metadata-version-max', String(previousRelease.metadataVersion)] : []),
+    ...(release === 'held' ? ['--metadata-version-max', String(metadataVersions.max)] : []),
   ];
-  runs.set(nodeId, { release, node: await startNode(cluster.dataOf(nodeId), options, release === 'previous' ? { main } : {}) });
+  runs.set(nodeId, {
+    release,
+    node: await startNode(cluster.dataOf(nodeId), options, release === 'current' ? {} : { main: nextMain }),
+  });
 }
 
 /** Stops a node with SIGTERM, and checks that it leads nothing by the time that it closes a client's connection. */
@@ -107,7 +106,7 @@ async function restart(nodeId: number, release: Release, ending: 'stopped' | 'wi
   await load.progress();
 }
 
-/** Checks, through every node, everything that `administer` has stored so far, and the previous release's token. */
+/** Checks, through every node, everything that `administer` has stored so far, and the token. */
 async function checkStored(): Promise<void> {
   for (const nodeId of cluster.nodeIds) {
     await checkState((auth) => connectThrough(nodeId, auth), cluster.registry([nodeId]), stateNames);
@@ -139,46 +138,49 @@ async function administer(prefix: string): Promise<void> {
 }
 
 describe('an upgrade under load', { timeout: 600_000 }, () => {
-  test('a node of this release serves under a controller of the previous one, and can be rolled back', async () => {
+  test('a node of the next release serves under a controller of this one, and can be rolled back', async () => {
     await load.progress();
     await administer('before');
     const first = ((await controllerId()) % 3) + 1;
-    await restart(first, 'current');
+    await restart(first, 'next');
     await administer('old-controller');
     expect(await cliAt(first).out(['cluster', 'versions'])).toContain(
-      `on ${nodesOf('previous')
+      `on ${nodesOf('current')
         .map((nodeId) => `node ${nodeId}`)
         .join(', ')}\n`,
     );
-    await restart(first, 'previous');
     await restart(first, 'current');
+    await restart(first, 'next');
   });
 
-  test('a node of the previous release serves under a controller of this one, and is refilled after losing its data', async () => {
-    const [second = 0, last = 0] = nodesOf('previous');
-    await restart(second, 'current', 'killed');
-    await restart(last, 'previous', 'wiped');
+  test('a node of this release serves under a controller of the next one, and is refilled after losing its data', async () => {
+    const [second = 0, last = 0] = nodesOf('current');
+    await restart(second, 'next', 'killed');
+    await restart(last, 'current', 'wiped');
     expect(await controllerId()).not.toBe(last);
     await administer('new-controller');
   });
 
-  test('features that need the new metadata version are refused with the reason', async () => {
-    const { status, stderr } = await cliAt(...nodesOf('current')).run(revokeIssuer);
+  test('a change that needs the new metadata version is refused with the reason', async () => {
+    const { status, stderr } = await cliAt(...nodesOf('next')).run(chooseVoters);
     expect({ status, stderr }).toEqual({ status: 1, stderr: expect.stringContaining('see `millrace cluster versions`') });
   });
 
   test('with metadata-version-max, the last node can be upgraded and still be rolled back', async () => {
-    const [last = 0] = nodesOf('previous');
+    const [last = 0] = nodesOf('current');
     await restart(last, 'held');
-    expect(await versions(last)).toMatchObject({ metadataVersion: previousRelease.metadataVersion });
-    await restart(last, 'previous');
+    expect(await versions(last)).toMatchObject({ metadataVersion: metadataVersions.max });
+    await restart(last, 'current');
     await checkStored();
   });
 
   test('the last upgrade raises the metadata version, and Kafka consumers still read from followers', async () => {
-    const [last = 0] = nodesOf('previous');
-    await restart(last, 'current');
-    expect(await versions(last)).toMatchObject({ metadataVersion: metadataVersions.max });
+    const [last = 0] = nodesOf('current');
+    await restart(last, 'next');
+    expect(await versions(last)).toMatchObject({
+      metadataVersion: nextRelease.metadataVersion,
+      nodes: cluster.nodeIds.map(() => ({ version: nextRelease.version })),
+    });
     await administer('upgraded');
     const fetched = async () =>
       totalOf(
@@ -188,22 +190,16 @@ describe('an upgrade under load', { timeout: 600_000 }, () => {
     await expect.poll(fetched, patience).toBeGreaterThan(0);
   });
 
-  test('a feature of the new metadata version then works, and so does a token that is limited to keys', async () => {
-    await cliAt(1).out(revokeIssuer);
-    await client.admin.createTopic('keyed', { partitions: 1 });
-    const issued = await client.admin.issueToken({ subject: 'ann', writeTopics: [{ topic: 'keyed', keyPrefixes: ['ann/'] }] });
-    const visitor = await connectThrough(1, { token: issued.token });
-    await visitor.producer().send({ topic: 'keyed', key: 'ann/1', value: 'value' });
-    await visitor.close();
-    expect(await valuesOf(client, 'keyed', 0)).toEqual(['value']);
+  test('the change that needs the new metadata version then works', async () => {
+    await cliAt(1).out(chooseVoters);
   });
 
-  test('the previous release then refuses to start, and leaves the data usable', async () => {
+  test('this release then refuses to start, and leaves the data usable', async () => {
     const nodeId = load.nearNodeId;
     await stop(nodeId);
-    await expect(start(nodeId, 'previous')).rejects.toThrow(/metadata/);
+    await expect(start(nodeId, 'current')).rejects.toThrow(/metadata/);
     await load.progress();
-    await start(nodeId, 'current');
+    await start(nodeId, 'next');
     await untilHealthy(nodeId);
     await load.progress();
   });
@@ -212,7 +208,7 @@ describe('an upgrade under load', { timeout: 600_000 }, () => {
 
   test('users, ACLs, offsets and all other state survive a restart of the whole cluster', async () => {
     await Promise.all(cluster.nodeIds.map((nodeId) => nodeOf(nodeId).kill('SIGKILL')));
-    await Promise.all(cluster.nodeIds.map((nodeId) => start(nodeId, 'current')));
+    await Promise.all(cluster.nodeIds.map((nodeId) => start(nodeId, 'next')));
     await untilHealthy();
     await checkStored();
   });

@@ -21,7 +21,7 @@ const pathLiteral = /['"`]([\w./-]+)(?:(?=['"`])|\/[\w.-]*\$\{)/g;
 /** Strings that are much more often the name of a topic or a command than that of a folder. */
 const commonWords = ['test', 'tools', 'bench', 'config'];
 /** The environment variables that change what tests do. */
-const testVariable = /(SEEDS?|RUNS|ROUNDS|KILLS|TEST_SCALE|TERABYTES)$|^MILLRACE_(HTTP_SERVER|POSTGRES)|^PREVIOUS_RELEASE_DIR$/;
+const testVariable = /(SEEDS?|RUNS|ROUNDS|KILLS|TEST_SCALE|TERABYTES)$|^MILLRACE_(HTTP_SERVER|POSTGRES)/;
 
 const isProduct = (path: string) => productPath.test(path) && !testFile.test(path) && !/\.md$|\/usage\.mjs$/.test(path);
 const hashOf = (content: string | Buffer) => createHash('sha256').update(content).digest('hex');

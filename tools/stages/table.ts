@@ -214,7 +214,7 @@ const extendedClients: readonly Stage[] = [
 ];
 
 const otherClients: readonly Stage[] = [
-  // The first run builds the previous release. Its load takes more than a core, and a follower without CPU drops out of sync.
+  // Its load takes more than a core, and a follower without CPU drops out of sync.
   { ...conformanceStage('upgrade', ['upgrade'], 'jvm'), runsAlone: true, secondsMax: 3600 },
   conformanceStage('both-protocols', ['both-protocols'], 'kcat'),
   conformanceStage('java-fetching', ['java-fetching'], 'jvm'),

@@ -17,7 +17,7 @@ import type { Consensus, ConsensusMember } from '../native/raft.js';
 import { dialPeer } from '../rpc/peer/dial.js';
 import { systemClock } from './clock.js';
 import { type DrivePlan, examineDirectory, isOneOfSeveralDrives, planDrives } from './drives/discovery.js';
-import { exitForOpenError, inOpeningOrder, type NodeExit } from './log-directory.js';
+import { checkFormats, exitForOpenError, inOpeningOrder, type NodeExit } from './log-directory.js';
 import { readRecoveryRequest, writeRecoveryRequest } from './recovery-file.js';
 
 export interface RecoveryOptions {
@@ -82,6 +82,8 @@ function openDirectories({ directories, quarantineCorrupt }: RecoveryOptions): R
   const plan = findDrives(directories);
   if (!plan.ok) return failed({ reason: 'wrongUsage', message: plan.error });
   const { newest, drives } = plan.value;
+  const refusal = checkFormats(drives.map(({ path }) => path));
+  if (refusal !== undefined) return failed(refusal);
   const opened: OpenDirectories['opened'][number][] = [];
   // Nothing is appended, and the node's next start sizes the journals by its own settings.
   const layout = { shards: 1, journalSize: 64 << 20, batchSizeMax: 1 << 20 };

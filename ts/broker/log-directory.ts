@@ -67,6 +67,8 @@ const noSpaceText = '(os error 28)';
 /** Opens and recovers the data directories with the broker's settings, and logs what the operator should know about them. */
 export function openStorage(config: BrokerConfig, shardsCount: number, clock: Clock, log: Logger): Result<NodeStorage, NodeExit> {
   const paths = dataDirectories(config.data).map((path) => resolve(path));
+  const refusal = checkFormats(paths);
+  if (refusal !== undefined) return failed(refusal);
   const [only] = paths;
   const open: Open = (path, shards, catalog) => {
     const place = { data: path, shards, nodeShards: shardsCount, ...(catalog && { catalog }) };
@@ -92,11 +94,20 @@ export function openStorage(config: BrokerConfig, shardsCount: number, clock: Cl
   return ok({ drives: [home], absent: [], home, hasSeveralDrives: false, directoryId, startCount, hasStoppedCleanly });
 }
 
+/** Refuses a directory of another format. Call this before opening any of the directories, because opening one changes it. */
+export function checkFormats(paths: readonly string[]): NodeExit | undefined {
+  for (const path of paths) {
+    const failure = DataDirectory.checkFormat(path);
+    if (failure !== undefined) return exitForOpenError({ ...failure, message: `${path}: ${failure.message}` });
+  }
+  return undefined;
+}
+
 /** With `catalog`, the path of the home drive, the directory's own copy of the metadata log is ignored. */
 type Open = (path: string, shards: number, catalog?: string) => Result<DataDirectory, Failure>;
 
 /** The errors that say something about the node or its settings, and not about one drive. */
-const nodeWideErrors: ReadonlySet<string> = new Set(['in-use', 'wrong-setting', 'newer-format', 'no-io']);
+const nodeWideErrors: ReadonlySet<string> = new Set(['in-use', 'wrong-setting', 'unsupported-format', 'no-io']);
 
 const olderCopyText =
   'a drive holds an older copy of its data. Partitions without a replica on another node lack their newer records, or start empty. ' +
@@ -150,7 +161,7 @@ function openDrives(
   for (const [drive, directory] of opened) {
     if (drive.action === 'open')
       hasStoppedCleanly = takeCleanStop(drive.path, directory) && startsOf(drive) === startCount && hasStoppedCleanly;
-    if (startsOf(drive) < startCount && latest?.opened?.includes(idOf(drive))) log.error({ drive: drive.path }, olderCopyText);
+    if (startsOf(drive) < startCount && latest?.opened.includes(idOf(drive))) log.error({ drive: drive.path }, olderCopyText);
     const startsMissed = startCount - directory.report.incarnation;
     const failure = updateDriveFile(drive, { ...shared, driveId: idOf(drive), startsMissed }, log);
     if (failure !== undefined) return failed(failure);

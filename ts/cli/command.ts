@@ -51,8 +51,6 @@ interface Definition<T extends OptionTable> {
   readonly example: string;
   readonly positionals?: readonly Positional[];
   readonly options: T;
-  /** Options that are accepted, but left out of the help, the completions and the reference. */
-  readonly hiddenOptions?: OptionTable;
   /** For a command with many options. Options in no section are shown by `--help-all` only. */
   readonly sections?: readonly HelpSection[];
   /** `commands` is the registry, which a command cannot import without a cycle. */
@@ -90,7 +88,7 @@ export function defineCommand<const T extends OptionTable>(definition: Definitio
     positionals,
     sections,
     bind(args) {
-      const invocation = parseArguments<T>({ ...definition.hiddenOptions, ...options }, args);
+      const invocation = parseArguments<T>(options, args);
       checkPositionals(positionals, invocation.positionals);
       return async (terminal, commands = []) => definition.run(invocation, terminal, commands);
     },

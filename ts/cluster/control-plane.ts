@@ -72,7 +72,7 @@ export interface ControlPlaneOptions {
   readonly peers?: (BootstrapSettings & { readonly network: ControlNetwork }) | undefined;
   /** What `millrace cluster recover` has left in the data directory. */
   readonly recoveryRequest?: RecoveryRequest | undefined;
-  /** Without it, the node neither compares clocks nor tells its time, like one of an earlier release. */
+  /** Without it, the node neither compares clocks nor tells its time. */
   readonly time?: ClusterTimeOptions;
   readonly timeouts?: FailureTimeouts;
   /** Limit on commands in progress. Beyond it, commands fail with `overloaded`. */
@@ -343,7 +343,7 @@ export class ControlPlane {
     this.#publications = publications;
   }
 
-  /** Calls a service of another node. The caller must have checked that the metadata version has the method. */
+  /** Calls a service of another node. */
   callService(nodeId: number, call: ServiceCall): ReturnType<typeof requestService> {
     return requestService(this.#links.toNode(nodeId), call);
   }
@@ -479,9 +479,7 @@ export class ControlPlane {
     return this.#publisher.shardOf(name);
   }
 
-  /**
-   * Asks a node about the logs that it leads. Resolves with no results if that node cannot be reached, or runs an older release.
-   */
+  /** Asks a node about the logs that it leads. Resolves with no results if that node cannot be reached. */
   lookUp(nodeId: number, lookups: readonly LogLookup[]): Promise<readonly LookupResult[]> {
     return new Promise((resolve) => {
       const { lookUp } = this.#events;
@@ -566,10 +564,6 @@ export class ControlPlane {
       else if (this.#publisher.pendingCount >= pendingChangesMax) this.#fatal('failed', stalledMessage);
       else this.#publications.publish(delta);
     } else if (this.#registration.node !== undefined) {
-      if (this.#options.description.drives !== undefined && this.#registration.node.drives === undefined) {
-        this.#fatal('wrongUsage', 'the controller runs a release without support for several drives; upgrade every node first');
-        return;
-      }
       this.#phase = 'opening';
       this.#events.history?.onRegistered(delta, index);
       this.#log.logPolicyDifferences(delta.after);

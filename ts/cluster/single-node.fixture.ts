@@ -50,7 +50,7 @@ export function singleNodeOptions(node: SingleNode): ControlPlaneOptions {
 export const singleNodeEvents: Pick<ControlPlaneEvents, 'handOver' | 'logEnds' | 'measureUsage' | 'onIsolated' | 'onLog'> = {
   logEnds: (_, done) => done([]),
   handOver: () => Promise.reject(new Error('no replica changes its shard')),
-  measureUsage: (done) => done({ diskSize: 0, diskFree: 0, diskHeadroom: 0, replicas: [] }),
+  measureUsage: (done) => done({ diskSize: 0, diskFree: 0, diskHeadroom: 0, replicas: [], drives: [] }),
   onIsolated: () => undefined,
   onLog: () => undefined,
 };

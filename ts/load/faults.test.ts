@@ -57,7 +57,16 @@ function resultOf(...outagesByMachine: Outage[][]): LoadResult {
     }),
   );
   const cluster = { system: '', protocol: 'kafka', nodesCount: 1, security: '', durability: '' } as const;
-  return { ...combine(defaultWorkload, machines), format: 1, label: '', startedAt: '', cluster, nodes: [], missedThresholds: [] };
+  return {
+    ...combine(defaultWorkload, machines),
+    format: 1,
+    label: '',
+    startedAt: '',
+    cluster,
+    nodes: [],
+    events: [],
+    missedThresholds: [],
+  };
 }
 
 test("the machines' outages are joined, leave a gap in the chart, and are not blamed on the generator", () => {

@@ -142,11 +142,10 @@ export const resultSchema = object({
   }),
   records: object(countsFields),
   findings: findingsSchema,
-  /** This field and the next two are absent in the results of earlier releases. */
-  readBack: optional(readBackSchema),
+  readBack: readBackSchema,
   /** Longest first. */
-  outages: optional(array(outageSchema)),
-  events: optional(array(eventSchema)),
+  outages: array(outageSchema),
+  events: array(eventSchema),
   /** The positions of the first findings. */
   examples: array(text),
   /** The latencies of each point are its p50 and p99 in milliseconds. */

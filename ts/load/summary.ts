@@ -41,14 +41,14 @@ export function factsOf(result: LoadResult): readonly (readonly [name: string, t
 
 export const secondsText = (seconds: number) => `${seconds.toFixed(1)} s`;
 
-function outagesText({ outages }: LoadResult): string | undefined {
-  if (outages?.[0] === undefined) return outages && `none of ${outageSecondsMin} s or more`;
+function outagesText({ outages }: LoadResult): string {
+  if (outages[0] === undefined) return `none of ${outageSecondsMin} s or more`;
   const { seconds, fromSecond } = outages[0];
   return `${outages.length}; the longest lasted ${secondsText(seconds)}, from second ${fromSecond.toFixed(1)}`;
 }
 
 /** The events and outages, sorted by time. */
-export function eventsTable({ events = [], outages = [] }: LoadResult): Table {
+export function eventsTable({ events, outages }: LoadResult): Table {
   const all = [
     ...events,
     ...outages.map(({ fromSecond, seconds }) => ({ second: fromSecond, text: `an outage of ${secondsText(seconds)} begins` })),
@@ -60,7 +60,6 @@ export function eventsTable({ events = [], outages = [] }: LoadResult): Table {
 }
 
 function readBackText({ readBack, records, workload }: LoadResult): string {
-  if (readBack === undefined) return 'no, so records may have been lost after their delivery';
   const { found, expired, unchecked } = readBack;
   const stored = workload.delivery === 'request' ? 'requests and replies' : 'acknowledged records';
   return [
@@ -75,7 +74,7 @@ function readBackText({ readBack, records, workload }: LoadResult): string {
 function recordsText({ records, findings, readBack }: LoadResult): string {
   const { lost, duplicated, reordered, ...rare } = findings;
   const counts = {
-    [readBack?.unchecked === 0 && readBack.expired === 0 ? 'lost' : 'known to be lost']: lost,
+    [readBack.unchecked === 0 && readBack.expired === 0 ? 'lost' : 'known to be lost']: lost,
     duplicated,
     reordered,
     ...Object.fromEntries(Object.entries({ ...rare, redelivered: records.redelivered }).filter(([, found]) => found > 0)),
@@ -115,7 +114,7 @@ export function comparisonTable(results: readonly LoadResult[]): Table {
     const percentiles = [latency.acknowledgement, latency.endToEnd].flatMap((each) =>
       each ? [each.p50Ms, each.p99Ms].map(msText) : ['-', '-'],
     );
-    const outage = result.outages?.[0] ? secondsText(result.outages[0].seconds) : '-';
+    const outage = result.outages[0] ? secondsText(result.outages[0].seconds) : '-';
     const synced = cluster.isSynced === undefined ? 'unknown' : cluster.isSynced ? 'yes' : 'no';
     return [label, countText(rate), ...percentiles, outage, synced, recordCheckText(result)];
   });
@@ -129,7 +128,7 @@ export function comparisonTable(results: readonly LoadResult[]): Table {
 export function recordCheckText(result: LoadResult): string {
   if (hasFindings(result)) return 'failed';
   if (result.failure !== undefined) return 'ended early';
-  return result.readBack?.expired === 0 ? 'passed' : 'partial';
+  return result.readBack.expired === 0 ? 'passed' : 'partial';
 }
 
 /** The reasons why the test has failed. */
@@ -149,8 +148,8 @@ export function warningsOf(result: LoadResult): readonly string[] {
   const { generatorBottleneck, records, workload, failure } = result;
   const unsent =
     records.unsent > 0 ? ` The latencies leave out ${counted(records.unsent, 'record')} that could not be sent at all.` : '';
-  const longest = result.outages?.[0];
-  const expired = result.readBack?.expired ?? 0;
+  const longest = result.outages[0];
+  const expired = result.readBack.expired;
   const warnings = [
     expired > 0 &&
       `The record check is partial: ${counted(expired, 'record')} could not be read back. Retention or compaction was allowed to remove them, which can hide a loss.`,

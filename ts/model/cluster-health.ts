@@ -70,7 +70,9 @@ export function clusterStatus(view: ClusterView, quorum: QuorumDescription | und
     quorum: quorum && quorumStatus(quorum),
     counts: { topics: topics.length, ...countPartitions(view) },
     unhealthy: worstPartitions(topics).map((status) =>
-      status.leaderId === noNode && quorum?.elections ? { ...status, reason: whyLeaderless(status, quorum.elections) } : status,
+      status.leaderId === noNode && quorum !== undefined
+        ? { ...status, reason: whyLeaderless(status, quorum.elections) }
+        : status,
     ),
   };
 }

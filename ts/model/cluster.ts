@@ -7,8 +7,8 @@ import type { NodeDrive } from './drives.js';
 /** The node ID that means "no node", for a partition without a leader or a cluster without a known controller. */
 export const noNode = 0;
 
-/** The versions of the metadata records that this release can read and write. */
-export const metadataVersions = { min: 1, max: 11 } as const;
+/** The versions of the metadata records that this release can read and write (decision 0095). */
+export const metadataVersions = { min: 1, max: 1 } as const;
 
 /** The replication factor of a new topic that has no other. With two replicas, either node's failure would stop writes. */
 export function automaticReplicationFactor(nodes: Iterable<{ readonly departure?: Departure | undefined }>): number {
@@ -73,10 +73,10 @@ export interface QuorumDescription {
   readonly quorumEpoch: number;
   readonly commitIndex: number;
   readonly members: readonly QuorumMember[];
-  /** The current and the wanted voters. Absent if the controller runs an older release. */
-  readonly voters?: VoterStatus | undefined;
-  /** At most 100 partitions, sorted by topic name. Absent if the controller runs an older release. */
-  readonly elections?: readonly PendingElection[] | undefined;
+  /** The current and the wanted voters. */
+  readonly voters: VoterStatus;
+  /** At most 100 partitions, sorted by topic name. */
+  readonly elections: readonly PendingElection[];
 }
 
 /** An offline partition that has a running replica, but waits for others before it elects a leader. */

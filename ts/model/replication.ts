@@ -85,8 +85,8 @@ export interface ReplicaLogEnd extends PartitionName {
   /** The leader epoch of the last batch, or -1 if the log has none. */
   readonly leaderEpoch: number;
   readonly end: number;
-  /** Where the last few epochs before `leaderEpoch` end in this log. Older releases do not say. */
-  readonly earlierEpochs?: readonly { readonly leaderEpoch: number; readonly end: number }[] | undefined;
+  /** Where the last few epochs before `leaderEpoch` end in this log. */
+  readonly earlierEpochs: readonly { readonly leaderEpoch: number; readonly end: number }[];
   /** Whether recovery found bytes missing from the replica's log when its node last started. */
-  readonly hadHoles?: boolean | undefined;
+  readonly hadHoles: boolean;
 }

@@ -141,6 +141,11 @@ export class DataDirectory {
     return opened.ok ? ok(new DataDirectory(opened.value)) : opened;
   }
 
+  /** Returns the reason if the directory has another format. It changes nothing, and a missing directory passes. */
+  static checkFormat(data: string): Failure | undefined {
+    return loadAddon().checkDataFormat(data) ?? undefined;
+  }
+
   /** The last sequence of a directory's copy of the metadata log, or 0 if it has none. The newest copy has the highest. */
   static metadataSequence(data: string): Result<number, Failure> {
     return resultOf(loadAddon().metadataSequence(data));

@@ -75,11 +75,11 @@ const permittedLabel = 'Permitted names: ';
 
 export class CertificateAuthority {
   readonly certificate: X509Certificate;
-  /** See name-constraints.ts. `undefined` for an authority from an earlier release, which may certify any name. */
-  readonly permittedNames: readonly string[] | undefined;
+  /** See name-constraints.ts. */
+  readonly permittedNames: readonly string[];
   readonly #issuer: Party;
 
-  private constructor(certificate: X509Certificate, key: KeyObject, permittedNames: readonly string[] | undefined) {
+  private constructor(certificate: X509Certificate, key: KeyObject, permittedNames: readonly string[]) {
     this.certificate = certificate;
     this.permittedNames = permittedNames;
     this.#issuer = { commonName: certificate.subject.replace(/^CN=/, ''), key };
@@ -112,11 +112,11 @@ export class CertificateAuthority {
     try {
       const certificate = new X509Certificate(pem);
       const key = createPrivateKey(pem);
-      if (!/^CN=Millrace CA \w+$/.test(certificate.subject) || !certificate.checkPrivateKey(key))
+      const line = pem.split('\n').find((each) => each.startsWith(permittedLabel));
+      if (line === undefined || !/^CN=Millrace CA \w+$/.test(certificate.subject) || !certificate.checkPrivateKey(key))
         return failed('it is not an authority that millrace init created');
       if (Date.parse(certificate.validTo) <= nowMs) return failed(`the authority expired on ${certificate.validTo}`);
-      const line = pem.split('\n').find((each) => each.startsWith(permittedLabel));
-      return ok(new CertificateAuthority(certificate, key, line?.slice(permittedLabel.length).trim().split(' ')));
+      return ok(new CertificateAuthority(certificate, key, line.slice(permittedLabel.length).trim().split(' ')));
     } catch {
       return failed('it must contain a certificate and its unencrypted key in PEM format');
     }
@@ -124,7 +124,7 @@ export class CertificateAuthority {
 
   /** The authority's certificate and private key. */
   get privatePem(): string {
-    const names = this.permittedNames === undefined ? '' : `${permittedLabel}${this.permittedNames.join(' ')}\n`;
+    const names = `${permittedLabel}${this.permittedNames.join(' ')}\n`;
     return pemOf(this.certificate, this.#issuer.key) + names;
   }
 

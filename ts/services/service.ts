@@ -37,7 +37,7 @@ export interface ServiceContext {
   createServiceTopic(name: string): Promise<void>;
   /**
    * Returns the methods of a service of this node, or of the backup service of another node. A failed call throws a
-   * `MillraceError`. The caller must check the metadata version before it calls another node.
+   * `MillraceError`.
    */
   serviceOn<Api>(nodeId: number, service: ServiceName): Api;
   /** Ends this thread. The node logs the reason and starts the service again. */

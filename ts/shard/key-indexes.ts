@@ -40,10 +40,7 @@ export class KeyIndexes {
     if (this.#open.delete(partition) || deletesFiles) this.#store.closeKeyIndex(partition.handle, deletesFiles);
   }
 
-  /**
-   * Returns the id of the index, or 0. A read opens the index without waiting for the metadata, which needs a controller and,
-   * during an upgrade, a new version.
-   */
+  /** Returns the id of the index, or 0. A read opens the index without waiting for the metadata, which needs a controller. */
   update(partition: Partition): number {
     if (partition.keyIndex === 'off') return 0;
     const status = this.#store.updateKeyIndex(partition.handle, this.#clock.monotonicMs()) ?? unopened;

@@ -136,13 +136,14 @@ export class Roles {
     return names.map(({ topicId, partition }) => {
       const handle = this.#byName.get(partitionIdKey({ topicId, partition }))?.handle;
       const state = handle === undefined ? undefined : this.#ports.store.partition(handle);
-      if (handle === undefined || state === undefined) return { topicId, partition, leaderEpoch: -1, end: 0 };
+      if (handle === undefined || state === undefined)
+        return { topicId, partition, leaderEpoch: -1, end: 0, hadHoles: false, earlierEpochs: [] };
       const { lastBatchEpoch: leaderEpoch, end, hadHoles } = state;
       return { topicId, partition, leaderEpoch, end, hadHoles, earlierEpochs: this.#epochsBefore(handle, leaderEpoch) };
     });
   }
 
-  #epochsBefore(handle: number, leaderEpoch: number, count = reportedEpochsMax): NonNullable<ReplicaLogEnd['earlierEpochs']> {
+  #epochsBefore(handle: number, leaderEpoch: number, count = reportedEpochsMax): ReplicaLogEnd['earlierEpochs'] {
     const found = count > 0 && leaderEpoch > 0 ? this.#ports.store.epochEnd(handle, leaderEpoch - 1) : undefined;
     return found === undefined ? [] : [found, ...this.#epochsBefore(handle, found.leaderEpoch, count - 1)];
   }

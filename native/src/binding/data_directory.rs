@@ -20,6 +20,7 @@ use crate::consensus::Consensus;
 use crate::io::disk::task::{block_on, Files};
 use crate::io::disk::trace::{Trace, TraceIo};
 use crate::io::{is_directory, open_io, ErrorPathIo, Io, IoChoice, IoError, IoResult, IoThreads, PageCache, SyncMethod};
+use crate::storage::format::check_format;
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
@@ -270,6 +271,16 @@ pub fn metadata_sequence(data: String) -> Either<f64, BindingFailure> {
     })
 }
 
+/// Returns the reason if a data directory has another format. Changes nothing.
+#[napi]
+pub fn check_data_format(data: String) -> Option<BindingFailure> {
+    guarded(|| {
+        open_traced(IoChoice::Fallback, PageCache::Buffered, None, |_| ())
+            .and_then(|(mut io, _)| Ok(check_format(io.as_mut(), Path::new(&data))?))
+            .err()
+    })
+}
+
 fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDataDirectory, BindingFailure> {
     let choice = io_choice(&options.io)?;
     let core = core_options(options)?;
@@ -333,6 +344,7 @@ fn recover_with(io: &mut dyn Io, options: &OpenOptions, given: &BindingOpenOptio
         let what = what.to_owned();
         move |error| OpenError::Io { what, error }
     };
+    check_format(io, &options.data)?;
     create_directory(io, &options.data).map_err(failed("create the data directory"))?;
     match io.lock(&DataPaths::new(&options.data).lock()) {
         Ok(()) => {}

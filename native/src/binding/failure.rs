@@ -2,6 +2,7 @@
 
 use crate::consensus::ConsensusError;
 use crate::io::IoError;
+use crate::storage::format::describe_metadata_format;
 use crate::storage::{OpenError, StoreError};
 use napi_derive::napi;
 use std::path::Path;
@@ -20,7 +21,7 @@ pub enum FailureCode {
     InUse,
     NoData,
     Corrupt,
-    NewerFormat,
+    UnsupportedFormat,
     Io,
     DiskFailed,
     DiskFull,
@@ -76,7 +77,7 @@ impl From<OpenError> for BindingFailure {
             OpenError::Io { what, error: IoError::CANCELLED } => Self::new(FailureCode::Cancelled, format!("{what}: cancelled")),
             OpenError::Io { what, error } => Self::io(&what, error),
             OpenError::Corrupt(what) => Self::new(FailureCode::Corrupt, what),
-            OpenError::NewerFormat(what) => Self::new(FailureCode::NewerFormat, what),
+            OpenError::UnsupportedFormat(what) => Self::new(FailureCode::UnsupportedFormat, what),
             OpenError::Rejected(why) => Self::new(FailureCode::WrongSetting, format!("the data directory: {why}")),
         }
     }
@@ -115,8 +116,8 @@ impl From<ConsensusError> for BindingFailure {
             }
             ConsensusError::Io(error) => Self::io("the metadata journal", error),
             ConsensusError::Corrupt(what) => Self::new(FailureCode::Corrupt, what),
-            ConsensusError::NewerFormat(format) => {
-                Self::new(FailureCode::NewerFormat, format!("the metadata journal uses newer format version {format}"))
+            ConsensusError::UnsupportedFormat(format) => {
+                Self::new(FailureCode::UnsupportedFormat, describe_metadata_format(format))
             }
             ConsensusError::Rejected(why) => Self::new(FailureCode::WrongSetting, format!("the data directory: {why}")),
             ConsensusError::NotLeader => Self::new(FailureCode::NotLeader, "this node is not the leader of the metadata quorum"),

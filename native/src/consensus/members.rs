@@ -25,7 +25,7 @@ pub enum MemberChangeKind {
     AddLearner = 1,
     Promote = 2,
     Remove = 3,
-    /// Turns a voter into a learner. Needs metadata version 3.
+    /// Turns a voter into a learner.
     Demote = 4,
 }
 

@@ -42,7 +42,7 @@ use storage::{from_hard_state, from_raft_entry, from_raft_snapshot, LogStorage};
 pub enum ConsensusError {
     Io(IoError),
     Corrupt(String),
-    NewerFormat(u16),
+    UnsupportedFormat(u16),
     /// The data directory belongs to another node, or to a multi-node cluster.
     Rejected(String),
     /// This node is not the leader. Nothing was proposed.
@@ -64,7 +64,7 @@ impl From<MetadataError> for ConsensusError {
         match error {
             MetadataError::Io(error) => Self::Io(error),
             MetadataError::Corrupt(what) => Self::Corrupt(what),
-            MetadataError::NewerFormat(format) => Self::NewerFormat(format),
+            MetadataError::UnsupportedFormat(format) => Self::UnsupportedFormat(format),
         }
     }
 }
@@ -137,7 +137,7 @@ impl Consensus {
     /// means that the data directory has never held any data.
     ///
     /// # Errors
-    /// The log is corrupt, missing, unreadable, in a newer format, or owned by another node.
+    /// The log is corrupt, missing, unreadable, in another format, or owned by another node.
     pub fn open(io: &mut dyn Io, directory: &Path, is_fresh: bool, owner: Option<u64>) -> Result<Self, ConsensusError> {
         let directory = directory.to_owned();
         let opened = block_on(io, |files| async move { MetadataJournal::open(&files, &directory, is_fresh).await });
@@ -146,7 +146,7 @@ impl Consensus {
         // Validate before modifying anything, so that an unreadable log is left untouched.
         found.records().map_err(ConsensusError::Corrupt)?;
         let changed = claim_for_owner(&found, owner)?;
-        let is_changed = changed.is_some();
+        let is_changed = changed.is_some() || records.is_empty();
         let stored = changed.unwrap_or(found);
         let mut consensus = Self::from_stored(stored, journal, owner)?;
         if is_changed {
@@ -515,7 +515,7 @@ impl Consensus {
         let Members { voters, learners } = stored.members_at(index);
         let snapshot = Snapshot { index, term, voters, learners, content };
         let entries = stored.entries[(index - stored.snapshot.index) as usize..].to_vec();
-        Some(StoredLog { snapshot, entries, is_legacy: false, ..*stored })
+        Some(StoredLog { snapshot, entries, ..*stored })
     }
 
     /// Takes the result of a write. The next `take_ready` returns what has waited for it.
@@ -648,7 +648,6 @@ fn claim_for_owner(found: &StoredLog, owner: Option<u64>) -> Result<Option<Store
         return owner.filter(|owner| *owner != node).map_or(Ok(None), |owner| Err(belongs_to(node, owner)));
     }
     let voter = match (owner, &voters[..]) {
-        (None, _) if found.is_legacy => UNCLAIMED,
         (None, _) => return Ok(None),
         (Some(owner), [UNCLAIMED]) => owner,
         (Some(owner), _) if voters.contains(&owner) || learners.contains(&owner) => return Ok(None),

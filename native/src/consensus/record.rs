@@ -1,5 +1,4 @@
-//! The records that the Raft engine stores in the metadata journal. These kinds and layouts must remain readable by all
-//! future releases.
+//! The records that the Raft engine stores in the metadata journal.
 //!
 //! ```text
 //! 256 snapshot    index u64 · term u64 · voters u32, u64 each · learners u32, u64 each · content u32 + bytes
@@ -20,9 +19,6 @@ const HARD_STATE: u16 = 257;
 const ENTRY: u16 = 258;
 const MEMBER_CHANGE: u16 = 259;
 const OWN_MEMBER: u16 = 260;
-
-/// The first record kind that belongs to the Raft engine.
-pub(super) const FIRST_ENGINE_KIND: u16 = 256;
 
 /// The state up to `index`, as records that reproduce the same metadata image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Reconstructs the Raft log from the journal's records at startup. Performs no I/O.
 
 use super::members::{node_of, Members};
-use super::record::{EngineRecord, HardState, LogEntry, Snapshot, FIRST_ENGINE_KIND};
+use super::record::{EngineRecord, HardState, LogEntry, Snapshot};
 use crate::storage::journal::metadata::{decode_records, encode_records, Record};
 
 /// Placeholder voter id for a directory that no broker has opened yet. It is larger than any real node id.
@@ -17,18 +17,18 @@ pub struct StoredLog {
     pub hard_state: HardState,
     /// The entries after the snapshot, with consecutive indexes.
     pub entries: Vec<LogEntry>,
-    /// The journal holds metadata records directly, because `log append` wrote it before the Raft log existed.
-    pub is_legacy: bool,
     /// The member id under which this node joined a cluster. `None` on the founder, whose member id is its node id.
     pub own_member: Option<u64>,
 }
 
 impl StoredLog {
+    /// A journal without records is a new log.
+    ///
     /// # Errors
     /// The records are inconsistent or cannot be decoded.
     pub fn from_records(records: &[Record]) -> Result<Self, String> {
-        if records.iter().all(|record| record.kind < FIRST_ENGINE_KIND) {
-            return Ok(Self::from_legacy_records(records));
+        if records.is_empty() {
+            return Ok(Self::from_snapshot(Snapshot { index: 1, term: 1, voters: vec![UNCLAIMED], ..Snapshot::default() }));
         }
         let mut stored: Option<Self> = None;
         for record in records {
@@ -47,15 +47,9 @@ impl StoredLog {
         Ok(stored)
     }
 
-    fn from_legacy_records(records: &[Record]) -> Self {
-        let snapshot =
-            Snapshot { index: 1, term: 1, voters: vec![UNCLAIMED], learners: Vec::new(), content: encode_records(records) };
-        Self { is_legacy: true, ..Self::from_snapshot(snapshot) }
-    }
-
     pub(super) fn from_snapshot(snapshot: Snapshot) -> Self {
         let hard_state = HardState { term: snapshot.term, vote: 0, commit: snapshot.index };
-        Self { snapshot, hard_state, entries: Vec::new(), is_legacy: false, own_member: None }
+        Self { snapshot, hard_state, entries: Vec::new(), own_member: None }
     }
 
     /// Stores an entry, discarding any entries at or after its index. This is how a newer leader overwrites uncommitted entries.

@@ -174,7 +174,7 @@ impl SortedRun {
     }
 
     fn decode(trailer: &[u8], log: &LogView) -> Result<Self, FormatError> {
-        let (_, mut fields) = sealed::open(trailer, MAGIC, VERSION)?;
+        let mut fields = sealed::open(trailer, MAGIC, VERSION)?;
         if (fields.array()?, fields.u64()?) != (log.partition.topic.0, log.partition.index.into()) {
             return Err(FormatError::Invalid("partition"));
         }

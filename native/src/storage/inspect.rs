@@ -154,7 +154,7 @@ impl Inspection<'_> {
 /// exists, `io` holds the lock from now on.
 ///
 /// # Errors
-/// Fails if the directory is in use, unreadable or of a newer format. Corruption is reported as a finding, not as an error.
+/// Fails if the directory is in use, unreadable or of another format. Corruption is reported as a finding, not as an error.
 pub fn inspect<'io>(io: &'io mut dyn Io, data: &Path, journals: Option<&Path>) -> Result<Inspection<'io>, OpenError> {
     inspect_part(io, data, journals, None)
 }
@@ -193,6 +193,7 @@ fn inspect_part<'io>(
     part: Option<SegmentFilter>,
 ) -> Result<Inspection<'io>, OpenError> {
     let paths = DataPaths::new(data);
+    super::format::check_format(io, data)?;
     lock_if_present(io, &paths)?;
     let mut inspector =
         Inspector { overlay: Overlay::new(io), paths, part, findings: Vec::new(), batches: Vec::new(), topics: None };

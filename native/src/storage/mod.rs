@@ -33,6 +33,7 @@ mod config;
 mod dropped;
 mod environment;
 mod event;
+pub mod format;
 mod handle_set;
 mod handover;
 pub mod inspect;

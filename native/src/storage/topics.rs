@@ -1,12 +1,13 @@
 //! The topic catalog: the names, ids and settings of topics in the metadata log, as read by recovery, `log append` and
 //! inspection. A topic is durable in the log before any of its directories is created (durability.md rule 12), and a
-//! deletion is durable before any is renamed (rule 10). The cluster's reducer reads the same log; of the records that are not
-//! about topics, only the metadata version is read here.
+//! deletion is durable before any is renamed (rule 10). The cluster's reducer reads the same log, including the records that
+//! are not about topics.
 
 mod record;
 #[cfg(test)]
 mod tests;
 
+use super::format::describe_metadata_format;
 use super::{Catalog, OpenError};
 use crate::consensus::{Compaction, Consensus, ConsensusError, StoredLog};
 use crate::io::{Io, IoResult};
@@ -15,7 +16,6 @@ use crate::storage::journal::metadata::{encode_records, Record};
 use crate::storage::journal::superblock::{SUPERBLOCK_MAGIC, SUPERBLOCK_NAME};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::DataPaths;
-use crate::storage::types::fields::FieldReader;
 use crate::storage::types::{PartitionId, TopicId};
 pub use record::TopicRecord;
 use record::TopicTable;
@@ -42,11 +42,6 @@ pub struct ReadTopics {
 /// cannot fill the disk.
 const JOURNAL_GROWTH_MAX: u64 = 1 << 20;
 
-/// The kind of the record that raises the cluster's metadata version. Its content is that version, as a u16.
-const METADATA_VERSION_SET: u16 = 15;
-/// From this metadata version on, every controller compares logs after a crash (ts/model/metadata-features.ts).
-const COMPARES_LOGS_FROM_VERSION: u16 = 5;
-
 pub struct Topics {
     /// `None` if the catalog is read-only or the log was handed to the control plane.
     consensus: Option<Consensus>,
@@ -59,7 +54,6 @@ struct CatalogState {
     topics: TopicTable,
     /// Topics deleted by an entry that may still be rolled back. Their directories are kept.
     uncertain: BTreeSet<TopicId>,
-    metadata_version: u16,
     is_replicated: bool,
 }
 
@@ -68,7 +62,7 @@ impl Topics {
     /// new rather than lost. The data directory must exist.
     ///
     /// # Errors
-    /// Fails if the catalog is corrupt, missing, unreadable or of a newer format.
+    /// Fails if the catalog is corrupt, missing, unreadable or of another format.
     pub fn open(io: &mut dyn Io, data: &Path, is_fresh: bool) -> Result<Self, OpenError> {
         Self::open_as(io, data, is_fresh, None)
     }
@@ -91,7 +85,7 @@ impl Topics {
     /// Reads the catalog without modifying the disk. The result is read-only. Returns `None` if there is no catalog.
     ///
     /// # Errors
-    /// Fails if the catalog is corrupt, unreadable or of a newer format.
+    /// Fails if the catalog is corrupt, unreadable or of another format.
     pub fn read(io: &mut dyn Io, data: &Path) -> Result<Option<ReadTopics>, OpenError> {
         let directory = DataPaths::new(data).metadata();
         let Some((stored, torn_size)) = Consensus::read(io, &directory).map_err(open_error)? else { return Ok(None) };
@@ -150,18 +144,14 @@ impl Topics {
     /// The live partitions and deleted topics, as recovery needs them.
     #[must_use]
     pub fn catalog(&self) -> Catalog {
-        let CatalogState { topics, uncertain, metadata_version, .. } = &self.state;
+        let CatalogState { topics, uncertain, .. } = &self.state;
         let (deleted, live): (Vec<&Topic>, Vec<&Topic>) =
             topics.by_id.values().partition(|topic| topic.is_deleted && !uncertain.contains(&topic.id));
         let mut partitions = HashMap::new();
         for topic in live {
             partitions.extend((0..topic.partitions_count).map(|index| (PartitionId { topic: topic.id, index }, topic.config)));
         }
-        Catalog {
-            live: partitions,
-            deleted: deleted.into_iter().map(|topic| topic.id).collect(),
-            trusts_restarted_replicas: *metadata_version < COMPARES_LOGS_FROM_VERSION,
-        }
+        Catalog { live: partitions, deleted: deleted.into_iter().map(|topic| topic.id).collect() }
     }
 
     /// The live topic with this name.
@@ -242,16 +232,7 @@ fn reduce(stored: &StoredLog) -> Result<CatalogState, OpenError> {
     let mut state = CatalogState { is_replicated: !stored.is_standalone(), ..CatalogState::default() };
     let certain = stored.known_committed_index();
     for (index, record) in stored.records().map_err(OpenError::Corrupt)? {
-        if record.kind == METADATA_VERSION_SET {
-            state.metadata_version = FieldReader::new(&record.bytes).u16().unwrap_or(0);
-        }
-        let Some(change) = TopicRecord::decode(&record).map_err(OpenError::Corrupt)? else {
-            // Only topic records were ever written directly to the journal, outside Raft entries.
-            if stored.is_legacy {
-                return Err(OpenError::Corrupt(format!("the metadata journal has a record of unknown kind {}", record.kind)));
-            }
-            continue;
-        };
+        let Some(change) = TopicRecord::decode(&record).map_err(OpenError::Corrupt)? else { continue };
         change.apply(&mut state.topics).map_err(OpenError::Corrupt)?;
         if let TopicRecord::Deleted { id } = change {
             if index > certain {
@@ -266,7 +247,7 @@ fn open_error(error: ConsensusError) -> OpenError {
     match error {
         ConsensusError::Io(error) => OpenError::Io { what: "access the metadata journal".into(), error },
         ConsensusError::Corrupt(what) => OpenError::Corrupt(what),
-        ConsensusError::NewerFormat(format) => OpenError::NewerFormat(format!("the metadata journal has format {format}")),
+        ConsensusError::UnsupportedFormat(format) => OpenError::UnsupportedFormat(describe_metadata_format(format)),
         ConsensusError::Rejected(why) => OpenError::Rejected(why),
         ConsensusError::NotLeader
         | ConsensusError::Busy

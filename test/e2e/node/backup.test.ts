@@ -129,23 +129,18 @@ describe('an incremental backup', () => {
     expect(await valuesOf('orders')).toEqual(['0:a']);
   });
 
-  test('shares its bucket with a backup in format 1, which is restored, verified and pruned', async () => {
+  test.each([
+    [1, 'an earlier development build wrote it'],
+    [3, 'use a newer release'],
+  ])('in format %i is refused, and keeps its objects', async (format, advice) => {
     await write('orders', 'a');
-    const { keyId: _, tier: _tier, ...manifest } = await backUp();
-    const toOldKeys = (json: string) => json.replace(/(data\/[^/]+\/)(\d+)-(\d+)/g, '$1$2$3');
-    for (const key of await keysOf(store, 'data/')) {
-      await store.put(toOldKeys(key), await store.get(key));
-      await store.delete(key);
-    }
-    await store.put(keys.manifest(manifest.id), gzipSync(toOldKeys(JSON.stringify({ format: 1, ...manifest }))));
-    await deleteAndRestore();
-    expect(await valuesOf('orders')).toEqual(['0:a']);
-    expect((await verifyBackup(jobOn(store), await readManifest(jobOn(store), keys.manifest(manifest.id)))).problems).toEqual([]);
-    await prune();
-    await expectNoOrphans(store);
-    await backUp(true);
-    await prune(1);
-    await expectNoOrphans(store);
+    const manifest = await backUp();
+    const key = keys.manifest(manifest.id);
+    await store.put(key, gzipSync(JSON.stringify({ ...manifest, format })));
+    const before = await keysOf(store, 'data/');
+    await expect(readManifest(jobOn(store), key)).rejects.toThrow(advice);
+    await expect(prune()).rejects.toThrow(advice);
+    expect(await keysOf(store, 'data/')).toEqual(before);
   });
 
   test('takes another cut if a node is lost while it copies the last seconds', async () => {

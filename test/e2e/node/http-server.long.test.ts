@@ -31,11 +31,3 @@ test('without uWebSockets.js, http-server=library fails with the cause', async (
   expect(code).toBe(1);
   expect(log).toContain(`http-server=library needs uWebSockets.js, which does not load: ${loaderError}; it needs glibc 2.99`);
 });
-
-test('a node starts with the removed --websocket-implementation, unless it is library', async () => {
-  const node = await startNode(await newDirectory(), ['--websocket-implementation', 'native']);
-  expect((await fetch(`${node.url}/healthz`)).status).toBe(200);
-  const { code, log } = await startFailingNode(await newDirectory(), ['--websocket-implementation', 'library']);
-  expect(code).toBe(2);
-  expect(log).toContain('--websocket-implementation is no longer a setting, and "library" is not supported; remove it');
-});

@@ -415,7 +415,7 @@ test('a replica that is not led here only describes itself', async () => {
   expect(description).toMatchObject({ value: { highWatermark: 1, isHighWatermarkKnown: false, segmentsCount: 1 } });
   expect(subsystem.shard.roles.logEnds([0, 9].map((partition) => ({ topicId, partition })))).toEqual([
     { topicId, partition: 0, leaderEpoch: 1, end: 1, hadHoles: false, earlierEpochs: [{ leaderEpoch: 0, end: 0 }] },
-    { topicId, partition: 9, leaderEpoch: -1, end: 0 },
+    { topicId, partition: 9, leaderEpoch: -1, end: 0, hadHoles: false, earlierEpochs: [] },
   ]);
 });
 

@@ -64,28 +64,6 @@ test("a member's regular expression matches the offsets topic", async () => {
   await expect.poll(assigned, { timeout: 20_000 }).toMatchObject({ topicPartitions: [{ topicId, partitions: [0, 1, 2, 3] }] });
 });
 
-test.each([
-  ['104857600', '8388608'],
-  ['2097152', '2097152'],
-])(
-  'an offsets topic of an earlier release with segments of %s bytes is upgraded to %s, and keeps its offsets',
-  async (before, after) => {
-    const data = await newDirectory();
-    const options = { 'offsets.topic.num.partitions': '1' };
-    const offsetsTopicConfigs = { 'cleanup.policy': 'compact', 'segment.bytes': before, 'max.message.bytes': '1048576' };
-    broker = await Broker.start(data, { options, offsetsTopicConfigs });
-    await broker.controlPlane.commands.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
-    const consumer = new Consumer(broker, 'g', newest);
-    await consumer.fetch('orders', [0]);
-    expect(await consumer.commit('orders', [5])).toEqual([0]);
-    await broker.close();
-    broker = await Broker.start(data, { options });
-    const upgraded = { ...offsetsTopicConfigs, 'segment.bytes': after, 'delete.retention.ms': '86400000' };
-    await expect.poll(() => broker?.operations().routing.view.configsOf(name)).toEqual(upgraded);
-    expect(await new Consumer(broker, 'g', newest).fetch('orders', [0])).toEqual([[0, 5, 1, 'm', 0]]);
-  },
-);
-
 test('rejects produce requests to the offsets topic', async () => {
   const broker = await started();
   const partitionData = [{ index: 0, records: batchOf(['a']) }];

@@ -41,7 +41,8 @@ beforeEach(async () => {
     { nodeId: 2, isVoter: true, logEnd: 41, silentMs: 0 },
     { nodeId: 3, isVoter: false, logEnd: 33, silentMs: 9000 },
   ];
-  cluster.describeQuorum = async () => ok({ controllerId: 2, quorumEpoch: 4, commitIndex: 40, members });
+  const voters = { current: [1, 2], target: [1, 2], count: 3, chosen: [] };
+  cluster.describeQuorum = async () => ok({ controllerId: 2, quorumEpoch: 4, commitIndex: 40, members, voters, elections: [] });
   client = await connect(server.url);
 });
 

@@ -26,7 +26,7 @@ export function valueIn<T>(result: Result<T, Failure>): T {
 export const errorIn = (result: Result<unknown, Failure>) => (result.ok ? undefined : result.error.error);
 
 const random = () => randomBytes(32).toString('base64');
-const fresh = () => ({ userId: random(), tokenKey: random(), decoyKey: random() });
+const fresh = () => ({ userId: random(), tokenKey: random(), decoyKey: random(), voucherKey: random() });
 
 /** One thread's login operations over the real commands and reducer, with a manual clock. Failures are not delayed. */
 export class LoginFixture {

@@ -29,7 +29,11 @@ function fill(fixture: LoginFixture, pathOf = (index: number): RevocationPath =>
   for (let index = 0; revocations.size < revocationsMax; index++)
     revocations.set(
       revocationKey(...pathOf(index)),
-      JSON.stringify({ atMs: clock.wallMs() + index + 1, untilMs: clock.wallMs() + 90_000_000 }),
+      JSON.stringify({
+        atMs: clock.wallMs() + index + 1,
+        wallMs: clock.wallMs() + index + 1,
+        untilMs: clock.wallMs() + 90_000_000,
+      }),
     );
   fixture.image = { ...image, security: { ...image.security, revocations } };
   view.security.apply(securityChanges(image.security, fixture.image.security));

@@ -169,10 +169,14 @@ export class NodeRun {
       },
       handOver: (shard, call) => this.#handOver(shard, call),
       logEnds: (names, done) =>
-        later(() => done(names.map((name) => ({ ...name, leaderEpoch: -1, end: this.disk.logEnd ?? 0 })))),
+        later(() =>
+          done(
+            names.map((name) => ({ ...name, leaderEpoch: -1, end: this.disk.logEnd ?? 0, earlierEpochs: [], hadHoles: false })),
+          ),
+        ),
       measureUsage: (done) => {
         const replicas = [...this.disk.hosted.values()].map(({ topicId, partition }) => ({ topicId, partition, size: 0 }));
-        later(() => done({ diskSize: 0, diskFree: 0, diskHeadroom: 0, replicas }));
+        later(() => done({ diskSize: 0, diskFree: 0, diskHeadroom: 0, replicas, drives: [] }));
       },
       onReady: () => {
         this.isReady = true;

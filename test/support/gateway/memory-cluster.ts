@@ -206,7 +206,7 @@ export class MemoryCluster implements Partial<ClusterCommands>, ClusterWatch {
     return ok(undefined);
   }
 
-  async alterTopicDefaults(): Promise<Result<void, Failure>> {
+  async alterClusterConfigs(): Promise<Result<void, Failure>> {
     return failed({ error: 'invalid-config' });
   }
 
@@ -283,6 +283,8 @@ export class MemoryCluster implements Partial<ClusterCommands>, ClusterWatch {
       quorumEpoch: 1,
       commitIndex: 1,
       members: [{ nodeId: 1, isVoter: true, logEnd: 1, silentMs: 0 }],
+      voters: { current: [1], target: [1], count: 1, chosen: [] },
+      elections: [],
     });
   }
 

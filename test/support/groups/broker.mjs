@@ -29,7 +29,6 @@ const { DataDirectory } = await import(`${dist}native/log.js`);
  * @typedef {object} BrokerOptions
  * @property {number} [shards]
  * @property {Readonly<Record<string, string>>} [options] options of `millrace start`, without the leading dashes
- * @property {Readonly<Record<string, string>>} [offsetsTopicConfigs] replaces the configs with which the offsets topic is created
  */
 
 export class Broker {
@@ -61,7 +60,7 @@ export class Broker {
   #ready;
 
   /** @param {string} data @param {BrokerOptions} options */
-  constructor(data, { shards = 1, options = {}, offsetsTopicConfigs }) {
+  constructor(data, { shards = 1, options = {} }) {
     const read = readBrokerConfig({ options: { 'group.initial.rebalance.delay.ms': '0', journal: '8MiB', ...options, data } });
     if (!read.ok) throw new Error(read.error);
     const config = read.value;
@@ -94,7 +93,7 @@ export class Broker {
         shardsCount: shards,
         partitions: 1,
         topicDefaults,
-        offsetsTopic: { ...offsetsTopicSettings(config), ...(offsetsTopicConfigs && { configs: offsetsTopicConfigs }) },
+        offsetsTopic: offsetsTopicSettings(config),
       }),
       {
         onAssignment: (/** @type {number} */ number, /** @type {any} */ assignment) =>

@@ -43,14 +43,8 @@ export async function connectAsAdmin(node: RunningNode, directory: string): Prom
   return client;
 }
 
-/**
- * Prepares nodes with `millrace init --secure`, of which the first three vote. Clients log in as the admin. `init` can run the
- * command of another release.
- */
-export async function initSecureCluster(
-  nodeIds = [1, 2, 3, 4],
-  init: (...args: Parameters<typeof initSecure>) => Promise<unknown> = initSecure,
-) {
+/** Prepares nodes with `millrace init --secure`, of which the first three vote. Clients log in as the admin. */
+export async function initSecureCluster(nodeIds = [1, 2, 3, 4]) {
   const [root, host] = await Promise.all([newDirectory(), reserveHost()]);
   const directoryOf = (nodeId: number) => join(root, `node-${nodeId}`);
   const peerOf = (nodeId: number) => `${host}:${19300 + nodeId}`;
@@ -60,7 +54,7 @@ export async function initSecureCluster(
     );
     const quorum = [1, 2, 3].map((voter) => `${voter}@${peerOf(voter)}`).join();
     const membership = nodeId === 1 ? ['--quorum', quorum] : ['--from', directoryOf(1), '--node-id', String(nodeId)];
-    await init(directoryOf(nodeId), '--host', host, ...ports, ...membership);
+    await initSecure(directoryOf(nodeId), '--host', host, ...ports, ...membership);
   }
   const { ca, name: username, secret: password } = adminOf(directoryOf(1));
   const login = { ssl: { ca }, auth: { username, password } };

@@ -36,7 +36,7 @@ test.each([
 const drives = [1, 2].map((id) => ({ id, path: `/mnt/${id}`, pathInFilesystem: '/' }));
 const drive = (driveId: number, directoryId = 'node'): Contents => ({
   kind: 'drive',
-  file: { directoryId, driveId, startsMissed: 0, version: 1, drives },
+  file: { directoryId, driveId, startsMissed: 0, version: 1, drives, opened: [] },
 });
 
 /** What a start does with each directory if the first is drive 1, or why it refuses. */

@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { array, count, object, optional, parseJson, type TypeOf, text } from '../../rpc/schema.js';
+import { array, count, object, parseJson, type TypeOf, text } from '../../rpc/schema.js';
 
 const listedDrive = object({ id: count, path: text, pathInFilesystem: text });
 type ListedDrive = TypeOf<typeof listedDrive>;
@@ -33,7 +33,7 @@ const driveFile = object({
   version: count,
   drives: array(listedDrive),
   /** The IDs of the drives that the node opened in the last run in which this drive took part. */
-  opened: optional(array(count)),
+  opened: array(count),
 });
 export type DriveFile = TypeOf<typeof driveFile>;
 

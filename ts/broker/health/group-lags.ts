@@ -120,7 +120,7 @@ export class GroupLags {
     let uncommittedLeft = uncommittedMax;
     const commits = chosen.flatMap((each) => {
       const { topicId, partitions = [] } = topicOf(each.topic) ?? {};
-      if (topicId === undefined || (each.topicId ?? topicId) !== topicId) return [];
+      if (topicId === undefined || each.topicId !== topicId) return [];
       const isComplete = (each.isIdle && !each.isAbandoned) || each.offsets.length === 2 * partitions.length;
       const uncommitted = isComplete ? [] : partitionsWithoutOffset(each, partitions.length, Math.max(1, uncommittedLeft));
       uncommittedLeft -= uncommitted.length;

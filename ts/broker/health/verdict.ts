@@ -179,7 +179,7 @@ export class HealthVerdict {
     const unchecked = responses.flatMap(({ nodeId, response }): HealthProblem[] => {
       if (matches(reportSchema, response) || !this.#isActive(nodeId)) return [];
       const [severity, summary] =
-        response === undefined ? (['warning', 'not responding'] as const) : (['notice', 'runs an older release'] as const);
+        response === undefined ? (['warning', 'not responding'] as const) : (['notice', 'sent an unreadable report'] as const);
       const details = 'its drives and groups were not checked';
       const sinceMs = this.#uncheckedSinceMs.get(nodeId) ?? askedAtMs;
       return [{ alert: 'MillraceDown', severity, summary: `Node ${nodeId} ${summary}`, details, sinceMs, nodeId }];

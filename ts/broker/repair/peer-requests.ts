@@ -10,9 +10,9 @@ const scrubStatus = typed<ScrubStatus>({
   damagedCount: count,
   damaged: array(typed({ topic: text, partition: count, offset: optional(count), file: optional(text), state: anyText })),
   repairedCount: count,
-  droppedCount: optional(count),
-  dropped: optional(
-    array(typed({ topic: text, partition: count, cause: anyText, firstOffset: count, lastOffset: optional(count), path: text })),
+  droppedCount: count,
+  dropped: array(
+    typed({ topic: text, partition: count, cause: anyText, firstOffset: count, lastOffset: optional(count), path: text }),
   ),
 });
 

@@ -108,7 +108,7 @@ function gatewayWith(info: object): ProbeResult {
 function parseGatewayInfo({ status, body }: HttpResponse): object | undefined {
   const response = status === 200 ? tryParseJson(body) : undefined;
   if (!isObject(response)) return undefined;
-  return 'mustLogIn' in response || ('clusterId' in response && 'nodeId' in response) ? response : undefined;
+  return 'mustLogIn' in response ? response : undefined;
 }
 
 /** Returns the response, or an error code string if there was none. */

@@ -30,8 +30,8 @@ export const certificateAllow = defineCommand({
     const hosts = parseHosts(host);
     checkHosts(hosts.filter((each) => parseRange(each) === undefined));
     const before = readAuthority(dir);
-    const names = before.permittedNames && withNames(before.permittedNames, hosts);
-    if (names === undefined || names.length === before.permittedNames?.length) {
+    const names = withNames(before.permittedNames, hosts);
+    if (names.length === before.permittedNames.length) {
       terminal.out(`The authority already covers ${host}.\n`);
       return 'done';
     }

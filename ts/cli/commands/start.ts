@@ -2,7 +2,7 @@ import { runNode } from '../../broker/main.js';
 import { insufficientMemoryError } from '../../broker/threads/thread-plan.js';
 import { type BrokerConfig, describeSettings } from '../../model/config/broker-config.js';
 import { settingsConflict } from '../../model/config/broker-config-conflicts.js';
-import { removedSettings, type SettingSources } from '../../model/config/broker-config-reader.js';
+import type { SettingSources } from '../../model/config/broker-config-reader.js';
 import { dataDirectories } from '../../model/drives.js';
 import { defineCommand, type Terminal } from '../command.js';
 import { findProfile } from '../hardware-profiles.js';
@@ -39,7 +39,6 @@ export const command = defineCommand({
   summary: 'Start a node; prints one line of JSON when it is ready',
   example: 'millrace start --data ./data --gateway 127.0.0.1:9080',
   options,
-  hiddenOptions: Object.fromEntries([...removedSettings.keys()].map((name) => [name, { kind: 'text', value: '', help: '' }])),
   sections: startSections,
   run({ options: given }, terminal) {
     return start(given, terminal);

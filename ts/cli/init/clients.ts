@@ -36,7 +36,7 @@ export function firstNodeInstructions(
   directory: string,
   nodeId: number,
   { kafka, gateway, admin, settings }: NodePlan,
-  { permittedNames = [] }: CertificateAuthority,
+  { permittedNames }: CertificateAuthority,
 ): string {
   const path = (name: string) => shellWord(join(directory, name));
   return lines(

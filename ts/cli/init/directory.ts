@@ -52,8 +52,7 @@ export function checkHosts(hosts: readonly string[]): void {
 /** `from` is the directory of the authority. */
 export function issueNodeFiles(authority: CertificateAuthority, from: string, nodeId: number, hosts: readonly string[]): Files {
   checkHosts(hosts);
-  const { permittedNames } = authority;
-  const outside = hosts.filter((host) => permittedNames !== undefined && !isPermitted(permittedNames, host)).join(',');
+  const outside = hosts.filter((host) => !isPermitted(authority.permittedNames, host)).join(',');
   if (outside !== '')
     throw new UsageError(
       `the authority's name constraints do not cover ${outside}, so clients would reject the certificate. First run "millrace certificate allow --dir ${from} --host ${outside}", and give the new ${fileNames.ca} to every client`,

@@ -12,6 +12,7 @@ const sync = (method: SyncPoint['method'], depth: number, size: number, p50Us: n
 
 /** A server with one disk and one NUMA node. */
 const server: Measurements = {
+  coresCount: 64,
   topology: {
     cores: cores(0, 8),
     physicalCores: cores(0, 8),

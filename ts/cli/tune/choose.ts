@@ -16,7 +16,7 @@ const million = 1e6;
  */
 export function choose(measurements: Measurements): readonly Choice[] {
   const localCores = coresNearDisk(measurements.topology);
-  const coresCount = Math.min(localCores.length, measurements.coresCount ?? localCores.length);
+  const coresCount = Math.min(localCores.length, measurements.coresCount);
   const shardLimit = defaultShards(coresCount, defaultMemory(measurements.memorySize, defaultShards(coresCount)));
   const drivesCount = measurements.drives?.length ?? 1;
   const shards = drivesCount * Math.max(1, Math.floor(shardLimit / drivesCount));

@@ -20,13 +20,8 @@ export function machineChange({ measured }: HardwareProfile, now = availableReso
  * it, so malformed fields are ignored.
  */
 function parseMachine(measured: HardwareProfile['measured']): Partial<Resources> {
-  const { topology, coresCount, memorySize } = (measured ?? {}) as {
-    topology?: { cores?: unknown };
-    coresCount?: unknown;
-    memorySize?: unknown;
-  };
-  const count = coresCount ?? (Array.isArray(topology?.cores) && topology.cores.length);
-  return { ...(typeof count === 'number' && { coresCount: count }), ...(typeof memorySize === 'number' && { memorySize }) };
+  const { coresCount, memorySize } = measured ?? {};
+  return { ...(typeof coresCount === 'number' && { coresCount }), ...(typeof memorySize === 'number' && { memorySize }) };
 }
 
 function machineText({ coresCount, memorySize }: Resources): string {

@@ -107,8 +107,8 @@ export interface Measurements {
   /** Present if the node has several drives. All other measurements are those of the first. */
   readonly drives?: readonly DrivePoint[];
   readonly topology: Topology;
-  /** The cores and the memory that the cgroup allows. Older profiles have no count. */
-  readonly coresCount?: number;
+  /** The cores and the memory that the cgroup allows. */
+  readonly coresCount: number;
   readonly memorySize: number;
   /** CPU used by other programs during the measurements, where 1 is one core. */
   readonly backgroundLoad: number;

@@ -6,6 +6,7 @@ const cores = [0, 1, 2, 3];
 
 /** A machine whose disk and sockets are fast relative to its clients. */
 const server: Measurements = {
+  coresCount: 64,
   topology: { cores, physicalCores: cores, numaNodes: [{ node: 0, cores }], diskNode: undefined, nics: [] },
   memorySize: 2 ** 34,
   io: 'uring',

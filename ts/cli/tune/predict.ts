@@ -70,7 +70,7 @@ function predictSaturated(
   const periods: readonly (readonly [Bottleneck, number])[] = [
     ['client', client * clientBatchUs],
     ['data thread', thread * clientBatchUs],
-    ['CPU', ((client + node) * clientBatchUs) / Math.min(availableCores(measurements), measurements.coresCount ?? Infinity)],
+    ['CPU', ((client + node) * clientBatchUs) / Math.min(availableCores(measurements), measurements.coresCount)],
     ['disk', disk],
   ];
   const [limit, periodUs] = periods.reduce((one, other) => (other[1] > one[1] ? other : one));

@@ -3,7 +3,15 @@ import { TestCluster } from '../commands/cluster.fixture.js';
 import { planCluster } from './cluster-plan.js';
 import { nodeUsages, type UsageReport } from './usage-collector.js';
 
-const emptyReport: UsageReport = { diskSize: 1000, diskFree: 1000, diskHeadroom: 1000, dataSize: 0, lags: [], sizes: {} };
+const emptyReport: UsageReport = {
+  diskSize: 1000,
+  diskFree: 1000,
+  diskHeadroom: 1000,
+  dataSize: 0,
+  lags: [],
+  sizes: {},
+  drives: [],
+};
 
 test('a plan leaves out a node whose disk is too small and one that has not reported, and says why', () => {
   const cluster = new TestCluster(4);

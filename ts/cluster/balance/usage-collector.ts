@@ -9,7 +9,7 @@ import type { ControlLinks } from '../quorum/links.js';
 
 export interface LocalUsage extends DiskUsage {
   readonly replicas: readonly ReplicaUsage[];
-  readonly drives?: readonly DriveUsage[];
+  readonly drives: readonly DriveUsage[];
 }
 
 /** The replicas whose sizes a report lists. */
@@ -47,8 +47,7 @@ const usageReport = object({
   lags: pairs,
   /** By topic ID, the number and size of each partition that was requested and has a replica on this node. */
   sizes: record(pairs),
-  /** A node of the previous release does not report its drive. */
-  drives: optional(array(driveUsage)),
+  drives: array(driveUsage),
 });
 export type UsageReport = TypeOf<typeof usageReport>;
 

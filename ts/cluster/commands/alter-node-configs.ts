@@ -34,8 +34,8 @@ export const nodeConfigCommands = {
     typed<NodeConfigChange & { readonly nodeId: number }>({ nodeId: uint32, ...nodeConfigChange }),
     alterNodeConfigs,
   ),
-  /** Changes topic defaults and dynamic configs for all nodes. Earlier releases send this name, with topic defaults only. */
-  alterTopicDefaults: once(typed<NodeConfigChange>(nodeConfigChange), alterClusterConfigs),
+  /** Changes topic defaults and dynamic configs for all nodes. */
+  alterClusterConfigs: once(typed<NodeConfigChange>(nodeConfigChange), alterClusterConfigs),
 };
 
 const invalid = (message: string) => failed<Failure>({ error: 'invalid-config', message });

@@ -72,7 +72,7 @@ export function alterTopic(image: Image, request: AlterTopic, node: NodeFeatures
 }
 
 /** Like `alterTopic`, but may change any config of an internal topic. */
-export function changeConfigs(
+function changeConfigs(
   image: Image,
   topic: TopicImage,
   change: ConfigChange,

@@ -98,7 +98,7 @@ export function compareLogs(image: Image, name: PartitionName, all: readonly Log
   // the truncation was lost, and no other replica could restore those. Holes also identify the one faulty disk, so a candidate
   // without holes has every committed record. A replica reports holes until it restarts, even after a repair. They do not count
   // for an eligible replica, which has not crashed since it was in sync.
-  const isWhole = ({ hadHoles, nodeId }: LogEndReport) => hadHoles !== true || elr.includes(nodeId);
+  const isWhole = ({ hadHoles, nodeId }: LogEndReport) => !hadHoles || elr.includes(nodeId);
   const whole = (logs: readonly LogEndReport[]) => (present.some(isWhole) ? logs.filter(isWhole) : logs);
   // A replica that is no candidate may hold an uncommitted batch of a higher epoch in the place of committed ones. It wins only
   // if its log continues the best candidate's.
@@ -118,7 +118,7 @@ function latest(reports: readonly LogEndReport[]): LogEndReport {
 
 /** The offset up to which two logs are the same, or `undefined` if their reports share no leader epoch. */
 function commonEnd(one: ReplicaLogEnd, other: ReplicaLogEnd): number | undefined {
-  const epochsOf = (log: ReplicaLogEnd) => [log, ...(log.earlierEpochs ?? [])].filter(({ leaderEpoch }) => leaderEpoch >= 0);
+  const epochsOf = (log: ReplicaLogEnd) => [log, ...log.earlierEpochs].filter(({ leaderEpoch }) => leaderEpoch >= 0);
   const ends = epochsOf(one).flatMap(({ leaderEpoch, end }) =>
     epochsOf(other).flatMap((epoch) => (epoch.leaderEpoch === leaderEpoch ? Math.min(end, epoch.end) : [])),
   );

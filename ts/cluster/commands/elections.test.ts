@@ -45,7 +45,15 @@ class OnePartition extends TestCluster {
   }
 
   report(nodeId: number, leaderEpoch: number, end: number): LogEndReport {
-    return { ...this.name, ...this.run(nodeId), offlineEpoch: this.state?.leaderEpoch ?? 0, leaderEpoch, end };
+    return {
+      ...this.name,
+      ...this.run(nodeId),
+      offlineEpoch: this.state?.leaderEpoch ?? 0,
+      leaderEpoch,
+      end,
+      earlierEpochs: [],
+      hadHoles: false,
+    };
   }
 
   compare(...reports: readonly LogEndReport[]) {

@@ -224,7 +224,7 @@ class Model {
         const ends = new Map(log.map(({ leaderEpoch }, offset) => [leaderEpoch, offset + 1]));
         const earlierEpochs = [...ends].map(([leaderEpoch, end]) => ({ leaderEpoch, end }));
         const last = earlierEpochs.pop() ?? { leaderEpoch: -1, end: 0 };
-        this.#reports.set(run.nodeId, { ...this.#name, ...run, offlineEpoch, ...last, earlierEpochs });
+        this.#reports.set(run.nodeId, { ...this.#name, ...run, offlineEpoch, ...last, earlierEpochs, hadHoles: false });
       }
     }
   }

@@ -40,7 +40,7 @@ export function revokeSubject(image: Image, { name, subject, atMs: wallMs, until
 }
 
 /** Sets each time of an entry to the latest among it and the others. */
-function raised(security: SecurityTables, key: string, others: readonly Required<Revocation>[]): MetadataRecord {
+function raised(security: SecurityTables, key: string, others: readonly Revocation[]): MetadataRecord {
   const all = [findRevocation(security, key), ...others];
   const [atMs, wallMs, untilMs] = (['atMs', 'wallMs', 'untilMs'] as const).map((time) =>
     Math.max(...all.map((each) => each[time])),

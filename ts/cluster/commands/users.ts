@@ -36,7 +36,7 @@ import { type Decision, securityEntry } from './decision.js';
 import { revokeSubject } from './revocations.js';
 
 /** Random values from the sender of a command. The command stores those that it needs, and stays a pure function. */
-const fresh = object({ userId: text, tokenKey: text, decoyKey: text });
+const fresh = object({ userId: text, tokenKey: text, decoyKey: text, voucherKey: text });
 export type FreshValues = TypeOf<typeof fresh>;
 
 const userChange: Schema<UserChange> = union(
@@ -131,10 +131,8 @@ export function createTokenKey(
 ): Decision<undefined> {
   const isKept = !replacesExisting && image.security.secrets.has(secretNames.tokenKey);
   const records = isKept ? [] : [securityEntry('secrets', secretNames.tokenKey, fresh.tokenKey)];
-  // The voucher key takes its value from `decoyKey`, because nodes of every release send that random value and this command does
-  // not otherwise use it.
   if (!replacesExisting && !image.security.secrets.has(secretNames.voucherKey))
-    records.push(securityEntry('secrets', secretNames.voucherKey, fresh.decoyKey));
+    records.push(securityEntry('secrets', secretNames.voucherKey, fresh.voucherKey));
   return ok({ records, response: undefined });
 }
 

@@ -23,7 +23,7 @@ const controllerFailure = object({ error: keyIn(errors), message: optional(text)
 export const controllerResponse = typed<ControllerResponse>({
   result: result(anything, controllerFailure),
   index: count,
-  quorumEpoch: optional(count),
+  quorumEpoch: count,
 });
 
 /**
@@ -124,6 +124,6 @@ export class ControllerClient {
   }
 
   #fail(call: Call, failure: Failure): void {
-    if (this.#calls.delete(call)) call.done({ result: failed(failure), index: 0 });
+    if (this.#calls.delete(call)) call.done({ result: failed(failure), index: 0, quorumEpoch: 0 });
   }
 }

@@ -7,7 +7,6 @@ import type { Decision, NodeRun } from '../commands/decision.js';
 import { refusal } from '../commands/departures.js';
 import type { ReportsOf } from '../commands/elect-longest-logs.js';
 import { fenceNodes } from '../commands/node-state.js';
-import { isOffsetsTopicOutdated, upgradeOffsetsTopic } from '../commands/upgrade-offsets-topic.js';
 import type { Image } from '../metadata/image.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { newestMemberOf, nextMemberOf, nodeOf } from '../quorum/members.js';
@@ -32,8 +31,8 @@ import type { ControllerSettings } from './settings.js';
 export interface ControllerResponse<A = unknown> {
   readonly result: Result<A, Failure>;
   readonly index: number;
-  /** The latest quorum epoch that the responding node knows. An earlier release does not send it. */
-  readonly quorumEpoch?: number | undefined;
+  /** The latest quorum epoch that the responding node knows. */
+  readonly quorumEpoch: number;
 }
 
 export interface ControllerPorts extends Pick<QueuePorts, 'onException'> {
@@ -115,10 +114,7 @@ export class Controller {
     if (!this.#raft.isActiveLeader) return;
     const { links } = this.#ports;
     const { quorumEpoch } = this.#raft.state;
-    if (quorumEpoch !== this.#activeSince.quorumEpoch) {
-      this.#activeSince = { quorumEpoch, ticks: links.ticks };
-      this.#upgradeMetadata();
-    }
+    if (quorumEpoch !== this.#activeSince.quorumEpoch) this.#activeSince = { quorumEpoch, ticks: links.ticks };
     this.#fenceLostNodes();
     this.#changeMembers();
   }
@@ -231,16 +227,6 @@ export class Controller {
     if (failure === undefined) return;
     this.#isInFlight = false;
     batch.reject(failureOfProposal(failure));
-  }
-
-  /** If this fails, the next controller tries again. */
-  #upgradeMetadata(): void {
-    const { replica, settings } = this.#ports;
-    if (isOffsetsTopicOutdated(replica.image, settings.offsetsTopic.configs))
-      this.submit(
-        (image) => upgradeOffsetsTopic(image, settings.offsetsTopic.configs),
-        () => undefined,
-      );
   }
 
   #fenceLostNodes(): void {

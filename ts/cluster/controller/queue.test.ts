@@ -1,9 +1,15 @@
 import { failed, ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { TestCluster } from '../commands/cluster.fixture.js';
 import { decodeRecords, type MetadataRecord } from '../metadata/records/record.js';
 import { type Command, CommandQueue } from './queue.js';
+
+// This release has one metadata version, so the test makes up a kind of record that needs the next.
+vi.mock('../metadata/records/record.js', async (original) => ({
+  ...(await original<object>()),
+  metadataVersionOf: ({ type }: MetadataRecord) => (type === 'group-configs-set' ? 2 : 1),
+}));
 
 const sinceVersion2: MetadataRecord = { type: 'group-configs-set', groupId: 'g', configs: { a: 'b' } };
 
@@ -58,7 +64,7 @@ test.each<[string, Command<number>['decide']]>([
   ['contradicts the image', writing({ ...sinceVersion2, groupId: 'half' }, { type: 'metadata-version-set', version: 0 })],
   ['writes a record that cannot be read', writing({ type: 'producer-ids-taken', nodeId: 1, end: 2 ** 60 })],
 ])('a command that %s fails alone, and leaves nothing in the log or the image', (_, decide) => {
-  const { image } = new TestCluster(2);
+  const { image } = new TestCluster(2, () => ({ metadataVersions: { min: 1, max: 2 } }));
   const { queue, add, outcomes } = newQueue(0);
   add('before', writing(sinceVersion2));
   add('bad', decide);

@@ -109,7 +109,12 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
   );
   const stopChecker = new StopChecker(ports);
   const freshText = (size: number) => Buffer.from(random.bytes(size)).toString('base64');
-  const fresh = (): FreshValues => ({ userId: freshText(12), tokenKey: freshText(32), decoyKey: freshText(32) });
+  const fresh = (): FreshValues => ({
+    userId: freshText(12),
+    tokenKey: freshText(32),
+    decoyKey: freshText(32),
+    voucherKey: freshText(32),
+  });
   const freshId = () => {
     const topicId = topicIdOf(random.bytes(16));
     assert(topicId !== undefined, 'the random source must return the requested number of bytes');
@@ -142,7 +147,7 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     /** Changes dynamic configs. For `allNodes`, the change may include defaults for topic configs. */
     alterNodeConfigs: (nodeId: number, change: NodeConfigChange, validateOnly: boolean) =>
       nodeId === allNodes
-        ? sender.send('alterTopicDefaults', change, validateOnly)
+        ? sender.send('alterClusterConfigs', change, validateOnly)
         : sender.send('alterNodeConfigs', { ...change, nodeId }, validateOnly),
     /** Asks another node for the settings that it was started with. */
     describeLocalSettings: (otherId: number): Outcome<LocalSettings> =>

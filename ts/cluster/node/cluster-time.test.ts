@@ -7,8 +7,6 @@ const month = 30 * 86_400_000;
 
 interface TestNode {
   errorMs: number;
-  /** A node of an earlier release tells no time. */
-  isOld: boolean;
   links: TimePeer[];
   time: ClusterTime;
   found?: NodeTime;
@@ -25,7 +23,7 @@ function clusterOf(errors: readonly number[], skewMaxMs = 10_000) {
     return () => undefined;
   };
   const nodes = errors.map((errorMs, nodeId) => {
-    const node = { errorMs, isOld: false, links: [] } as unknown as TestNode;
+    const node = { errorMs, links: [] } as unknown as TestNode;
     const systemMs = () => epochMs + nowMs + node.errorMs;
     node.time = new ClusterTime(
       { skewMaxMs, systemMs, onTime: (found, status) => Object.assign(node, { found, status }) },
@@ -56,7 +54,7 @@ function clusterOf(errors: readonly number[], skewMaxMs = 10_000) {
   const linkTo = (nodeId: number): TimePeer => ({
     peer: { nodeId },
     request: (_name, _body, done) => {
-      const body = at(nodeId).isOld ? { result: { ok: false } } : at(nodeId).time.tell();
+      const body = at(nodeId).time.tell();
       after(world.roundTripMs, () => done(body as never));
       return true;
     },
@@ -136,15 +134,6 @@ test.each([1, 3])('a jump of all %d clocks takes effect only after a minute', (s
   expect(expiryErrors()).toEqual(Array(size).fill(0));
   advance(10_000);
   expect(expiryErrors()).toEqual(Array(size).fill(month));
-});
-
-test('nodes of an earlier release are not counted, but one clock alone confirms nothing', () => {
-  const { at, start, expiryErrors } = clusterOf([0, 0, 0, 0, 0]);
-  for (const nodeId of [0, 1, 2]) at(nodeId).isOld = true;
-  start(0, 1, 2, 3);
-  expect(expiryErrors()[3]).toBe('none');
-  start(4);
-  expect(expiryErrors().slice(3)).toEqual([0, 0]);
 });
 
 test('a jump of the monotonic clock ends the confirmation', () => {

@@ -13,7 +13,7 @@
 
 import type { Clock } from '@millrace/common/clock';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
-import { anything, object } from '../../rpc/schema.js';
+import { anything, integer, object, optional } from '../../rpc/schema.js';
 import type { ControlLink } from '../quorum/link.js';
 import { SteadyTime } from './steady-time.js';
 
@@ -35,8 +35,7 @@ export interface ClusterTimeOptions {
   onTime(time: NodeTime, status: ClockStatus): void;
 }
 
-/** A node of an older release responds without these fields, so `#ask` checks them. */
-export const timeCall = { name: 'time', request: anything, response: object({ systemMs: anything, agreedMs: anything }) };
+export const timeCall = { name: 'time', request: anything, response: object({ systemMs: integer, agreedMs: optional(integer) }) };
 
 export type TimePeer = Pick<ControlLink, 'request'> & { readonly peer: { readonly nodeId: number } };
 
@@ -63,8 +62,7 @@ const confirmedForMs = 10_000;
 export class ClusterTime {
   readonly #options: ClusterTimeOptions;
   readonly #ports: ClusterTimePorts;
-  /** Null for a node of an earlier release, which does not tell its time. */
-  readonly #readings = new Map<TimePeer, Reading | null>();
+  readonly #readings = new Map<TimePeer, Reading>();
   readonly #asking = new WeakSet<TimePeer>();
   #steady: SteadyTime;
   /** The cluster's time when it was last found. */
@@ -115,7 +113,7 @@ export class ClusterTime {
     const isConfirmed = trustsOwn || nowMs < this.#agreedUntilMs;
     const offsetMs = this.#steady.offsetAt(nowMs);
     const skewOf = (someMs: number) => Math.round(someMs - (this.#agreedOffsetMs ?? ownMs));
-    const skews = [...others].flatMap(([nodeId, reading]) => (reading ? { nodeId, skewMs: skewOf(reading.offsetMs) } : []));
+    const skews = [...others].map(([nodeId, reading]) => ({ nodeId, skewMs: skewOf(reading.offsetMs) }));
     const skewed = [{ nodeId, skewMs: skewOf(ownMs) }, ...skews]
       .filter(({ skewMs }) => !trustsOwn && Math.abs(skewMs) > skewMaxMs)
       .sort((a, b) => a.nodeId - b.nodeId);
@@ -127,12 +125,11 @@ export class ClusterTime {
   }
 
   /** The three rules in this file's header. */
-  #find(ownMs: number, others: readonly (Reading | null)[], nowMs: number): number | undefined {
-    const readings = others.filter((reading) => reading !== null);
+  #find(ownMs: number, readings: readonly Reading[], nowMs: number): number | undefined {
     const offsets = [ownMs, ...readings.map(({ offsetMs }) => offsetMs)].sort((a, b) => a - b);
     const medianMs = offsets[offsets.length >> 1] ?? ownMs;
     const agrees = (offsetMs: number) => Math.abs(offsetMs - medianMs) <= this.#options.skewMaxMs;
-    const clocksCount = Math.max(2, offsets.length, this.#ports.nodesCount() - (others.length - readings.length));
+    const clocksCount = Math.max(2, offsets.length, this.#ports.nodesCount());
     if (offsets.filter(agrees).length > clocksCount / 2) return agrees(ownMs) ? ownMs : medianMs;
     if (nowMs < this.#agreedUntilMs) return this.#agreedOffsetMs;
     return readings.find(({ agreedOffsetMs }) => agreedOffsetMs !== undefined)?.agreedOffsetMs;
@@ -162,10 +159,10 @@ export class ClusterTime {
       const roundTripMs = clock.monotonicMs() - askedMs;
       // The other node read its clock at some moment of the round trip, so a slow response says too little.
       if (body === undefined || roundTripMs > Math.min(this.#options.skewMaxMs, confirmedForMs / 2)) return;
-      const offsetOf = (ms: unknown) => (Number.isSafeInteger(ms) ? Number(ms) - askedMs - roundTripMs / 2 : undefined);
-      const offsetMs = offsetOf(body.systemMs);
+      const offsetOf = (ms: number) => ms - askedMs - roundTripMs / 2;
+      const agreedOffsetMs = body.agreedMs === undefined ? undefined : offsetOf(body.agreedMs);
       const isFirst = !this.#readings.has(link);
-      this.#readings.set(link, offsetMs === undefined ? null : { offsetMs, agreedOffsetMs: offsetOf(body.agreedMs) });
+      this.#readings.set(link, { offsetMs: offsetOf(body.systemMs), agreedOffsetMs });
       if (isFirst) this.review();
     });
     if (isSent) this.#asking.add(link);

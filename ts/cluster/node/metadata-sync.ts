@@ -37,9 +37,7 @@ async function syncMetadata(ports: Ports): Promise<Result<undefined, Failure>> {
   return (await isLatestEpoch(ports, result.value.quorumEpoch)) ? ok(undefined) : failed({ error: 'no-controller' });
 }
 
-/**
- * Whether a majority of the voters knows no later epoch. A voter of an earlier release sends no epoch, and counts as agreeing.
- */
+/** Whether a majority of the voters knows no later epoch. */
 function isLatestEpoch({ replica: { raft }, links, clock }: Ports, quorumEpoch: number): Promise<boolean> {
   const voters = raft.members.filter(({ isVoter }) => isVoter);
   let agreeingCount = 0;
@@ -48,7 +46,7 @@ function isLatestEpoch({ replica: { raft }, links, clock }: Ports, quorumEpoch: 
   return new Promise((resolve) => {
     const finish = withDeadline(clock, votersWaitMs, () => resolve(isMajority()));
     const onResponse = (response?: Pick<ControllerResponse, 'quorumEpoch'>) => {
-      if (response !== undefined && (response.quorumEpoch ?? 0) <= quorumEpoch) agreeingCount += 1;
+      if (response !== undefined && response.quorumEpoch <= quorumEpoch) agreeingCount += 1;
       if (++respondedCount === voters.length || isMajority()) finish();
     };
     for (const { member } of voters) {

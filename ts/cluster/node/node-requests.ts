@@ -88,8 +88,8 @@ const epochEnd = { leaderEpoch: integer, end: count };
 const logEnd = typed<ReplicaLogEnd>({
   ...partitionName,
   ...epochEnd,
-  earlierEpochs: optional(array(typed(epochEnd))),
-  hadHoles: optional(boolean),
+  earlierEpochs: array(typed(epochEnd)),
+  hadHoles: boolean,
 });
 const logEndsCall = { name: 'logEnds', request: array(object(partitionName)), response: array(logEnd) };
 
@@ -187,8 +187,8 @@ export function serveRequest(
 }
 
 function malformed(name: string): ControllerResponse {
-  const message = `the controller cannot read the request ${JSON.stringify(name.slice(0, 64))}; it may run an older release`;
-  return { result: failed({ error: 'malformed', message }), index: 0 };
+  const message = `the controller cannot read the request ${JSON.stringify(name.slice(0, 64))}`;
+  return { result: failed({ error: 'malformed', message }), index: 0, quorumEpoch: 0 };
 }
 
 /**
@@ -219,7 +219,7 @@ export function requestLogEnds(
 
 export function requestSettings(links: ControlLinks, clock: Clock, nodeId: number): Promise<Result<LocalSettings, Failure>> {
   return new Promise((resolve) => {
-    const message = `node ${nodeId} did not report its settings; it may be down, or run an older release`;
+    const message = `node ${nodeId} did not report its settings; it may be down`;
     const giveUp = withDeadline(clock, settingsWaitMs, () => resolve(failed({ error: 'timed-out', message })));
     const onResponse = (settings: LocalSettings | undefined) => {
       if (settings !== undefined) resolve(ok(settings));

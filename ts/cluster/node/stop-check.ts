@@ -1,7 +1,7 @@
 // Decides whether nodes can be stopped now, for `millrace cluster ok-to-stop`.
 //
 // The metadata alone is not enough: this node's copy may be behind, and a node that froze a moment ago is still in every ISR. So
-// a check takes three steps, which use only a request that every release understands:
+// a check takes three steps:
 //   1. It asks every node. A node that does not respond counts as down. The others say how far they have applied the metadata.
 //   2. It asks the controller how much of the metadata log each voter has stored.
 //   3. It waits until this node has applied as much as any of them, and decides on that image.

@@ -115,7 +115,7 @@ test('publishes nothing before the start, and then the whole image', () => {
   expect(isReady).toBe(false);
   harness.settle();
   expect(isReady).toBe(true);
-  expect(view).toMatchObject({ clusterId: 'cluster', controllerId: 3, metadataVersion: 11, nodes: { length: 3 } });
+  expect(view).toMatchObject({ clusterId: 'cluster', controllerId: 3, metadataVersion: 1, nodes: { length: 3 } });
   expect(view.topic('t')?.partitions.map(({ leader, handle, followerHandle }) => [leader, handle, followerHandle])).toEqual([
     [1, 100, undefined],
     [2, -1, 101],

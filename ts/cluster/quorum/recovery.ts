@@ -66,7 +66,7 @@ const namesMax = 1000;
 export class QuorumRecovery {
   readonly #ports: RecoveryPorts;
   #request: RecoveryRequest | undefined;
-  /** `refused` comes from a node that has been serving since before the quorum was lost, or that runs an older release. */
+  /** `refused` comes from a node that has been serving since before the quorum was lost. */
   #responses = new WeakMap<ControlLink, RecoveryResponse | 'asked' | 'refused'>();
   #stored: { readonly lastIndex: number; readonly image: Image; readonly response: RecoveryResponse } | undefined;
   #obstacle = '';
@@ -159,7 +159,7 @@ export class QuorumRecovery {
     const silent = old.find(({ peer }) => !participants.some(({ nodeId }) => nodeId === peer.nodeId));
     if (silent !== undefined)
       return this.#responses.get(silent) === 'refused'
-        ? `cannot begin while node ${silent.peer.nodeId} serves clients or runs an older release; restart it with this release`
+        ? `cannot begin while node ${silent.peer.nodeId} serves clients; restart it`
         : `is waiting for a response from node ${silent.peer.nodeId}`;
     const blank = links.all.flatMap(({ peer }) => (peer.clusterId === '' ? [peer.nodeId] : []));
     const known = new Set([

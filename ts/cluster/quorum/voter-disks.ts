@@ -15,10 +15,7 @@ export class VoterDisks {
     this.#links = links;
   }
 
-  /**
-   * Asks the voters again, and returns whether a majority had working disks the last time. A voter of an older release
-   * rejects the request, and counts as working.
-   */
+  /** Asks the voters again, and returns whether a majority had working disks the last time. */
   poll(): boolean {
     const voters = this.#raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
     const working = voters.filter((member) => member !== this.#raft.state.member && !this.#slowMembers.has(member));

@@ -4,7 +4,7 @@ import type { GroupTopic } from './series-selector.js';
 
 /** A group's committed offsets for one topic. */
 export interface GroupCommits extends GroupTopic {
-  /** The topic that the offsets were committed for. Unknown for some offsets that an earlier release stored. */
+  /** The topic that the offsets were committed for. */
   readonly topicId: TopicId | undefined;
   /** Flat pairs of partition and offset. */
   readonly offsets: Float64Array;
@@ -39,7 +39,7 @@ export function currentOffsets(
   let newest: CommittedOffset | undefined;
   for (const each of committed.values()) if (newest === undefined || each.committedAtMs > newest.committedAtMs) newest = each;
   const topicId = newest?.topicId;
-  const current = [...committed].filter(([, each]) => (each.topicId ?? topicId) === topicId);
+  const current = [...committed].filter(([, each]) => each.topicId === topicId);
   const offsets = new Float64Array(2 * current.length);
   const committedAtMs = new Float64Array(current.length);
   current.forEach(([partition, each], at) => {

@@ -184,7 +184,7 @@ export class GroupRuntime implements GroupCoordinator {
 
   /** Removes a deleted topic's offsets, which would otherwise misposition consumers of a new topic with the same name. */
   forgetTopic(topic: string, topicId: TopicId): void {
-    this.#deletedTopics.add({ topic, topicId, deletedAtMs: this.#options.clock.wallMs() });
+    this.#deletedTopics.add({ topic, topicId });
     this.#loader.guard(() => this.#forgetTopics());
   }
 

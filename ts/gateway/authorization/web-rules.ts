@@ -56,7 +56,7 @@ export function visibleDamage(access: Access, nodes: readonly NodeScrubStatus[])
       status: {
         ...status,
         damaged: ofVisibleTopics(access, status.damaged),
-        dropped: ofVisibleTopics(access, status.dropped ?? []),
+        dropped: ofVisibleTopics(access, status.dropped),
       },
     }),
   }));

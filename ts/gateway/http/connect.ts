@@ -150,7 +150,7 @@ async function beginCall(context: RouteContext, group: string): Promise<Result<C
   const created = call.hasKeys ? undefined : await context.operations.commands.createTokenKey(false);
   if (created?.ok === false) return created;
   if (call.hasKeys) return ok(call);
-  return failed({ error: 'timed-out', message: 'the key for Connect is missing; finish upgrading the nodes' });
+  return failed({ error: 'timed-out', message: 'the key for Connect has not reached this node yet' });
 }
 
 function connectRoute(

@@ -77,7 +77,7 @@ function forExistingTopics({ view }: Routing, { topics }: FetchedOffsets): reado
   return topics.flatMap(({ topic: name, partitions }) => {
     const topic = view.topic(name);
     if (topic === undefined) return [];
-    const own = partitions.filter(({ committed }) => committed?.topicId === undefined || committed.topicId === topic.topicId);
+    const own = partitions.filter(({ committed }) => committed === undefined || committed.topicId === topic.topicId);
     const kept = own.map(withError);
     return kept.length === 0 ? [] : [{ name, topicId: topic.topicId, partitions: kept }];
   });

@@ -112,7 +112,7 @@ function comparisonSections(results: readonly LoadResult[]): Content {
 }
 
 function tiles(result: LoadResult): Markup {
-  const { rate, latency, search, outages = [] } = result;
+  const { rate, latency, search, outages } = result;
   const tile = (name: string, value: string, detail: string, kind = '') =>
     tag(
       'div',
@@ -147,7 +147,7 @@ function tiles(result: LoadResult): Markup {
     tile(
       'checks',
       hasFailed ? 'failed' : recordCheckText(result),
-      `${countText(result.readBack?.found ?? 0)} of ${stored} read back`,
+      `${countText(result.readBack.found)} of ${stored} read back`,
       hasFailed ? 'failed' : 'met',
     ),
   );
@@ -243,7 +243,7 @@ function lineOf(title: string, colour: string, points: readonly (readonly [numbe
   return { title, colour, pieces: pieces.filter((piece) => piece.length > 0), hasDots: points.length <= 30 };
 }
 
-const isInOutage = ({ outages = [] }: LoadResult, second: number) =>
+const isInOutage = ({ outages }: LoadResult, second: number) =>
   outages.some(({ fromSecond, seconds }) => second > fromSecond && second <= fromSecond + seconds);
 
 /** The line has a gap where an outage stopped all records. */
@@ -287,9 +287,10 @@ function percentileChart(title: string, lines: readonly Line[]): Content {
 }
 
 type Faults = Pick<LoadResult, 'outages' | 'events'>;
+const noFaults: Faults = { outages: [], events: [] };
 
-function timeChart(title: string, unit: string, lines: readonly Line[], faults: Faults = {}): Content {
-  const { outages = [], events = [] } = faults;
+function timeChart(title: string, unit: string, lines: readonly Line[], faults = noFaults): Content {
+  const { outages, events } = faults;
   const ends = [...outages.map(({ fromSecond, seconds }) => fromSecond + seconds), ...events.map(({ second }) => second)];
   return chart(title, lines, unit, 'seconds', (xMax) => linear(Math.max(xMax, ...ends), area.x, 8), faults);
 }
@@ -298,7 +299,7 @@ function timeChart(title: string, unit: string, lines: readonly Line[], faults: 
 const labelsMax = 8;
 
 /** A band for each outage and a vertical line for each event. */
-function faultMarks({ outages = [], events = [] }: Faults, { at }: Scale): Content {
+function faultMarks({ outages, events }: Faults, { at }: Scale): Content {
   const [bottom, top] = area.y;
   const bands = outages.map(({ fromSecond, seconds }) => {
     const width = Math.max(1, at(fromSecond + seconds) - at(fromSecond));
@@ -343,7 +344,7 @@ function chart(
   yUnit: string,
   xUnit: string,
   xScale: (xMax: number) => Scale,
-  faults: Faults = {},
+  faults = noFaults,
 ): Content {
   const yMin = yUnit === 'ms' ? msMin : 0;
   const lines = given
@@ -356,6 +357,6 @@ function chart(
   const y = yUnit === 'ms' ? logarithmic(lowest / 1.6, highest * 1.6, area.y) : linear(highest * 1.1, area.y);
   const x = xScale(Math.max(...points.map(([value]) => value)));
   const entries = lines.map(({ title: label, colour, isDashed }) => ({ label, colour, isDashed }));
-  const legend = legendOf([...entries, ...(faults.outages?.length ? [{ label: 'outage', colour: 'outage' }] : [])]);
+  const legend = legendOf([...entries, ...(faults.outages.length ? [{ label: 'outage', colour: 'outage' }] : [])]);
   return tag('figure', {}, tag('h3', {}, title), lineChart(lines, { x, y, xUnit, yUnit }, faultMarks(faults, x)), legend);
 }

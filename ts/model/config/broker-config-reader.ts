@@ -21,21 +21,6 @@ import { withDevelopmentSettings } from './development.js';
 import { type ListenerProtocol, type PrefixedAddress, parsePrefixedAddress } from './listeners.js';
 import { checkTopicDefault } from './topic-defaults.js';
 
-/** Former setting names. They are rejected with the new name, so that an old config file or profile is easy to fix. */
-export const renamedSettings: ReadonlyMap<string, BrokerSettingName> = new Map([
-  ['commits-max', 'journal-writes-max'],
-  ['commit-size-min', 'journal-write-size-min'],
-  ['deposit-size-min', 'direct-append-size-min'],
-  ['express-requests', 'fast-path'],
-  ['segment-reserve-max', 'segment-preallocate-max'],
-  ['set-aside-corrupt', 'quarantine-corrupt'],
-]);
-
-/** Settings that no longer exist, each with the values that are ignored because they ask for what a node now always does. */
-export const removedSettings: ReadonlyMap<string, readonly string[]> = new Map([
-  ['websocket-implementation', ['auto', 'native']],
-]);
-
 export interface SettingSources {
   /** The settings of a hardware profile, and its name for error messages. Every other source overrides them. */
   readonly profile?: { readonly name: string; readonly settings: Readonly<Record<string, string | number>> };
@@ -93,7 +78,7 @@ interface RawSetting {
 }
 
 /** The value is `undefined` for a removed setting that is ignored. */
-type ResolvedSetting = Result<RawSetting | undefined, string>;
+type ResolvedSetting = Result<RawSetting, string>;
 
 /** The configuration of a node that is given no setting. */
 export function defaultBrokerConfig(): BrokerConfig {
@@ -132,11 +117,11 @@ function collect({ profile, file, environment = {}, options = {} }: SettingSourc
   );
   const given: RawSetting[] = [];
   for (const source of [fromProfile.value, fromFile.value, fromEnvironment, fromOptions]) {
-    const [data, alias] = source.flatMap((entry) => (entry.ok && entry.value?.setting === 'data' ? [entry.value.as] : []));
+    const [data, alias] = source.flatMap((entry) => (entry.ok && entry.value.setting === 'data' ? [entry.value.as] : []));
     if (alias !== undefined) return failed(`${data} and ${alias} are the same setting; remove one of them`);
     for (const entry of source) {
       if (!entry.ok) return entry;
-      if (entry.value !== undefined) given.push(entry.value);
+      given.push(entry.value);
     }
   }
   return ok(given);
@@ -160,11 +145,6 @@ function fileEntries(name: string, content: unknown): Result<readonly ResolvedSe
 function resolveSetting(name: string, as: string, text: string, spell: (known: string) => string): ResolvedSetting {
   const setting = settingByKebabName.get(toKebabCase(name));
   if (setting !== undefined) return ok({ setting, as, text });
-  const ignored = removedSettings.get(toKebabCase(name));
-  if (ignored?.includes(text.trim())) return ok(undefined);
-  if (ignored !== undefined) return failed(`${as} is no longer a setting, and "${text}" is not supported; remove it`);
-  const renamed = renamedSettings.get(toKebabCase(name));
-  if (renamed !== undefined) return failed(`${as} was renamed to ${spell(renamed)}`);
   const closest = nearest(toKebabCase(name), [...settingByKebabName.keys()]);
   const known = closest === undefined ? undefined : settingByKebabName.get(closest);
   return failed(`${as} is not a known setting${known === undefined ? '' : `; did you mean ${spell(known)}?`}`);

@@ -5,7 +5,7 @@ import { isObject } from '@millrace/common/json';
 import { nearest } from '@millrace/common/nearest';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { BrokerSettingName } from './broker-config.js';
-import { readBrokerConfig, removedSettings, renamedSettings } from './broker-config-reader.js';
+import { readBrokerConfig } from './broker-config-reader.js';
 
 /** The settings that depend only on the hardware. The broker treats them the same whichever source they come from. */
 export const profileSettings = [
@@ -65,13 +65,8 @@ export function readProfile(source: string, content: unknown): Result<HardwarePr
 
 /** Allows only performance settings. A profile must not change behavior such as listen addresses or retention. */
 function checkSettings(source: string, settings: Readonly<Record<string, unknown>>): Result<ProfileSettings, string> {
-  const unknownKey = Object.keys(settings).find((name) => !known.has(name) && !removedSettings.has(name));
+  const unknownKey = Object.keys(settings).find((name) => !known.has(name));
   if (unknownKey !== undefined) {
-    const renamed = renamedSettings.get(unknownKey);
-    if (renamed !== undefined)
-      return failed(
-        `"${unknownKey}" in ${source} was renamed to "${renamed}": edit the file, or delete it and run millrace tune`,
-      );
     const closest = nearest(unknownKey, profileSettings);
     const hint = closest === undefined ? '' : `; did you mean "${closest}"?`;
     return failed(`"${unknownKey}" in ${source} cannot be set by a hardware profile${hint}`);

@@ -52,7 +52,7 @@ export function addressesFor(protocol: ListenerProtocol, listeners: readonly str
   });
 }
 
-/** Marks the admin listener among a node's gateway addresses. Releases that do not know the mark skip that address. */
+/** Marks the admin listener among a node's gateway addresses. */
 export const adminMark = 'admin+';
 
 /**

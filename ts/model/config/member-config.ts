@@ -35,8 +35,7 @@ export const memberSettings = {
     kind: 'count',
     value: 'N',
     default: metadataVersions.max,
-    // Access control needs version 2, and no release that forms clusters stops below it.
-    min: 2,
+    min: metadataVersions.min,
     max: metadataVersions.max,
     help: "Highest metadata version that this node accepts. During an upgrade, set it to the cluster's current one to keep a rollback possible after the last node is upgraded.",
   },

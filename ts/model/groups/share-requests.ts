@@ -84,9 +84,9 @@ export interface DescribedShareOffset extends ShareOffset {
   readonly leaderEpoch: number;
   /** The number of finished offsets above the start offset. The lag is the end offset minus both. */
   readonly finishedCount: number;
-  /** The numbers of unfinished records that are postponed and archiving. A coordinator of an older release omits them. */
-  readonly postponedCount?: number;
-  readonly archivingCount?: number;
+  /** The numbers of unfinished records that are postponed and archiving. */
+  readonly postponedCount: number;
+  readonly archivingCount: number;
 }
 
 export interface ShareOperations {

@@ -17,8 +17,8 @@ export type RevocationPath = readonly (string | null)[];
 export interface Revocation {
   /** Orders revocations and the cluster's tokens. It is `wallMs`, raised above that of every earlier revocation. */
   readonly atMs: number;
-  /** The cutoff in wall-clock time, for tokens from an identity provider. Defaults to `atMs`. */
-  readonly wallMs?: number;
+  /** The cutoff in wall-clock time, for tokens from an identity provider. */
+  readonly wallMs: number;
   /** The time by which all revoked tokens have expired, so that the entry may be deleted. */
   readonly untilMs: number;
 }
@@ -38,8 +38,8 @@ export function revocationKey(...path: RevocationPath): string {
 }
 
 /** All times are 0 if the table has no such entry. */
-export function findRevocation({ revocations }: SecurityTables, key: string): Required<Revocation> {
-  const { atMs = 0, wallMs = atMs, untilMs = 0 }: Partial<Revocation> = JSON.parse(revocations.get(key) ?? '{}');
+export function findRevocation({ revocations }: SecurityTables, key: string): Revocation {
+  const { atMs = 0, wallMs = 0, untilMs = 0 }: Partial<Revocation> = JSON.parse(revocations.get(key) ?? '{}');
   return { atMs, wallMs, untilMs };
 }
 

@@ -18,6 +18,8 @@ export interface Addon {
    * the records must be checked too. A malformed header is left for the store to reject.
    */
   checkBatchHeader(batch: Uint8Array, rules: TopicRules, nowMs: number): number | boolean
+  /** Returns the reason if a data directory has another format. Changes nothing. */
+  checkDataFormat(data: string): Failure | null
   /**
    * Copies `source` into `target` at offset `at`. V8 copies into shared memory byte by byte, five times slower, unless both
    * sides have the same alignment, and a batch can have any alignment within its frame. Returns false, copying nothing, if
@@ -1176,7 +1178,7 @@ export type FailureCode =
   | 'in-use'
   | 'no-data'
   | 'corrupt'
-  | 'newer-format'
+  | 'unsupported-format'
   | 'io'
   | 'disk-failed'
   | 'disk-full'

@@ -25,11 +25,10 @@ import {
   union,
 } from '../schema.js';
 
-/**
- * The versions of the peer protocol that this release speaks. A connection uses the highest that both ends speak.
- * Version 3 lets a follower tell its leader that it has consumers. Version 4 forwards clients' batches on replication links.
- */
-export const peerVersions: VersionRange = { min: 2, max: 4 };
+/** The versions of the peer protocol that this release speaks. A connection uses the highest that both ends speak. */
+export const peerVersions: VersionRange = { min: 5, max: 5 };
+/** Development builds have used the lower versions. */
+export const firstReleasedVersion = 5;
 
 export const versionRange = object({ min: count, max: count });
 export type VersionRange = TypeOf<typeof versionRange>;

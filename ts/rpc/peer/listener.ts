@@ -3,7 +3,16 @@ import { type Address, formatAddress } from '@millrace/common/quantities';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { defaultFailureTimeouts } from '../../model/config/failure-timeouts.js';
 import { readHandshake } from './handshake.js';
-import { commonVersion, encodeHandshake, type Hello, isHello, peerVersions, type Rejection, type Welcome } from './hello.js';
+import {
+  commonVersion,
+  encodeHandshake,
+  firstReleasedVersion,
+  type Hello,
+  isHello,
+  peerVersions,
+  type Rejection,
+  type Welcome,
+} from './hello.js';
 import { type PeerSocket, type PeerTls, secure } from './transport.js';
 
 export interface PeerListenerEvents {
@@ -96,10 +105,14 @@ export class PeerListener {
 }
 
 function versionRejection({ from, versions }: Hello): Rejection {
+  const advice =
+    versions.max < firstReleasedVersion
+      ? `node ${from.nodeId} runs an earlier development build, so start it with this release and an empty data directory`
+      : 'upgrade the older of the two';
   return {
     rejected: 'unsupported-version',
     message:
       `node ${from.nodeId} speaks versions ${versions.min} to ${versions.max} of the peer protocol, and the node that it ` +
-      `dialled speaks ${peerVersions.min} to ${peerVersions.max}: upgrade the older of the two`,
+      `dialled speaks ${peerVersions.min} to ${peerVersions.max}: ${advice}`,
   };
 }

@@ -53,7 +53,10 @@ async function connectedPair(): Promise<readonly [PeerSocket, PeerSocket]> {
 
 test('a dial returns the welcome, or the rejection with its code', async () => {
   const { address } = await listen();
-  expect(await dialPeer(address, hello)).toMatchObject({ ok: true, value: { welcome: { from: identity(1), version: 4 } } });
+  expect(await dialPeer(address, hello)).toMatchObject({
+    ok: true,
+    value: { welcome: { from: identity(1), version: peerVersions.max } },
+  });
   expect(await dialPeer(address, { ...hello, from: identity(9) })).toEqual({
     ok: false,
     error: { code: 'wrong-cluster', message: 'not you' },
@@ -67,6 +70,14 @@ test('only a port without a listener counts as refused, because that is evidence
   expect(await dialPeer(address, hello)).toMatchObject({ error: { code: 'unreachable' } });
   await once(server.close(), 'close');
   expect(await dialPeer(address, hello)).toMatchObject({ error: { code: 'refused' } });
+});
+
+test('a node of a development build is refused, and told what to do', async () => {
+  const { port, accepted } = await listen();
+  expect(decodeHandshake(await exchange(port, encodeHandshake({ ...hello, versions: { min: 2, max: 4 } })))).toMatchObject({
+    value: { rejected: 'unsupported-version', message: expect.stringContaining('runs an earlier development build') },
+  });
+  expect(accepted).toEqual([]);
 });
 
 test('a later release is accepted if it still speaks this version, and told to upgrade the older node if not', async () => {

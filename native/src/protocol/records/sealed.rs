@@ -27,12 +27,12 @@ pub enum FormatError {
         expected: [u8; 4],
         found: [u8; 4],
     },
-    /// The file was written by a newer release. No attempt is made to read it.
-    NewerVersion {
-        newest: u16,
+    /// The file has another format version. No attempt is made to read it.
+    OtherVersion {
+        expected: u16,
         found: u16,
     },
-    /// The version is 0 or the reserved field is not zero. No release writes either.
+    /// The reserved field is not zero.
     InvalidEnvelope,
     TrailingBytes {
         count: usize,
@@ -52,10 +52,10 @@ impl fmt::Display for FormatError {
             Self::WrongMagic { expected, found } => {
                 write!(f, "magic is {:?}, expected {:?}", found.escape_ascii().to_string(), expected.escape_ascii().to_string())
             }
-            Self::NewerVersion { newest, found } => {
-                write!(f, "format version {found} is not supported; this release reads versions up to {newest}")
+            Self::OtherVersion { expected, found } => {
+                write!(f, "format version {found} is not supported; this release reads version {expected}")
             }
-            Self::InvalidEnvelope => write!(f, "invalid envelope: the version is 0 or the reserved field is not zero"),
+            Self::InvalidEnvelope => write!(f, "invalid envelope: the reserved field is not zero"),
             Self::TrailingBytes { count } => write!(f, "{count} unexpected trailing bytes"),
             Self::Corrupt { stored, computed } => write!(f, "CRC mismatch: stored {stored:#010x}, computed {computed:#010x}"),
             Self::Invalid(what) => write!(f, "invalid {what}, although the CRC matches"),
@@ -85,11 +85,11 @@ fn checksum(head: &[u8], body: &[u8]) -> u32 {
     crc.value()
 }
 
-/// Verifies the envelope and returns the format version and a reader over the body.
+/// Verifies the envelope and returns a reader over the body.
 ///
 /// # Errors
 /// Any `FormatError` except `Invalid`.
-pub fn open(bytes: &[u8], magic: [u8; 4], newest: u16) -> Result<(u16, Fields<'_>), FormatError> {
+pub fn open(bytes: &[u8], magic: [u8; 4], expected: u16) -> Result<Fields<'_>, FormatError> {
     let mut fields = Fields::new(bytes);
     let found: [u8; 4] = fields.array()?;
     if found != magic {
@@ -103,13 +103,13 @@ pub fn open(bytes: &[u8], magic: [u8; 4], newest: u16) -> Result<(u16, Fields<'_
     if stored != computed {
         return Err(FormatError::Corrupt { stored, computed });
     }
-    if version > newest {
-        return Err(FormatError::NewerVersion { newest, found: version });
+    if version != expected {
+        return Err(FormatError::OtherVersion { expected, found: version });
     }
-    if version == 0 || reserved != 0 {
+    if reserved != 0 {
         return Err(FormatError::InvalidEnvelope);
     }
-    Ok((version, Fields::new(body)))
+    Ok(Fields::new(body))
 }
 
 /// Bounds-checked sequential reader of little-endian fields.
@@ -179,10 +179,10 @@ mod tests {
     const MAGIC: [u8; 4] = *b"TEST";
 
     #[test]
-    fn round_trips_the_version_and_body() {
+    fn round_trips_the_body() {
         let sealed = seal(MAGIC, 3, b"\x01\x02\x00rest");
-        let (version, mut fields) = open(&sealed, MAGIC, 4).unwrap();
-        assert_eq!((version, fields.u8(), fields.u16()), (3, Ok(1), Ok(2)));
+        let mut fields = open(&sealed, MAGIC, 3).unwrap();
+        assert_eq!((fields.u8(), fields.u16()), (Ok(1), Ok(2)));
         assert_eq!(fields.end(), Err(FormatError::TrailingBytes { count: 4 }));
         assert_eq!(fields.bytes(4), Ok(b"rest".as_slice()));
         assert_eq!(fields.end(), Ok(()));
@@ -211,8 +211,8 @@ mod tests {
 
     #[test]
     fn reports_a_wrong_version_or_magic() {
-        assert_eq!(open(&seal(MAGIC, 2, b""), MAGIC, 1).unwrap_err(), FormatError::NewerVersion { newest: 1, found: 2 });
-        assert_eq!(open(&seal(MAGIC, 0, b""), MAGIC, 1).unwrap_err(), FormatError::InvalidEnvelope);
+        assert_eq!(open(&seal(MAGIC, 2, b""), MAGIC, 1).unwrap_err(), FormatError::OtherVersion { expected: 1, found: 2 });
+        assert_eq!(open(&seal(MAGIC, 0, b""), MAGIC, 1).unwrap_err(), FormatError::OtherVersion { expected: 1, found: 0 });
         let wrong = open(&seal(*b"ELSE", 1, b""), MAGIC, 1).unwrap_err();
         assert_eq!(wrong, FormatError::WrongMagic { expected: MAGIC, found: *b"ELSE" });
         assert_eq!(wrong.to_string(), r#"magic is "ELSE", expected "TEST""#);

@@ -11,14 +11,9 @@ use crate::protocol::records::crc32c::crc32c;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
 use std::path::{Path, PathBuf};
 
-/// The format version of the whole data directory. An older program sees it here first, before it could mistake data it does
-/// not understand for the end of a journal.
-///
-/// - 2: the batches of a small journal write start in its header block.
-/// - 3: a journal write may contain a direct append descriptor instead of a batch.
-/// - 4: a checkpoint may list segments that compaction wrote.
-const FORMAT: u16 = 4;
-const FORMAT_OLDEST: u16 = 1;
+/// The format of the whole data directory (`storage/format.rs`). Raise it whenever any file in the directory changes its
+/// layout. Development builds have used the lower numbers, so the count never starts again.
+pub const FORMAT: u16 = 5;
 
 /// The paths of the two copies, and which one is written next.
 #[derive(Clone, Debug)]
@@ -46,8 +41,8 @@ pub struct Copies {
     pub valid: Vec<ValidCopy>,
     /// Number of files that are unreadable, or non-empty but invalid.
     pub damaged: usize,
-    /// Set if a copy has a format version that this program does not know.
-    pub newer_format: Option<u16>,
+    /// Set if a copy has another format.
+    pub unsupported_format: Option<u16>,
 }
 
 impl AbFile {
@@ -82,10 +77,10 @@ impl AbFile {
             // caller acts on the contents.
             files.sync_path(path, OpenMode::Write).await?;
             match decode(self.magic, &bytes) {
-                Decoded::Valid(copy) => copies.valid.push(copy),
-                Decoded::Newer(format) => copies.newer_format = Some(format),
-                Decoded::Damaged if bytes.is_empty() => {}
-                Decoded::Damaged => copies.damaged += 1,
+                Some((FORMAT, copy)) => copies.valid.push(copy),
+                Some((format, _)) => copies.unsupported_format = Some(format),
+                None if bytes.is_empty() => {}
+                None => copies.damaged += 1,
             }
         }
         files.sync_directory(self.paths[0].parent().expect("an A/B file must have a parent directory")).await?;
@@ -141,28 +136,20 @@ impl AbFile {
     }
 }
 
-fn decode(magic: u32, bytes: &[u8]) -> Decoded {
-    let mut fields = FieldReader::new(bytes);
-    let parsed = (|| {
-        let found = fields.u32()?;
-        let format = fields.u16()?;
-        fields.u16()?;
-        let generation = fields.u64()?;
-        let payload = fields.sized()?.to_vec();
-        let covered = bytes.len() - fields.left();
-        (fields.u32()? == crc32c(&bytes[..covered]) && found == magic).then_some((format, generation, payload))
-    })();
-    match parsed {
-        Some((FORMAT_OLDEST..=FORMAT, generation, payload)) => Decoded::Valid(ValidCopy { generation, payload }),
-        Some((format, ..)) => Decoded::Newer(format),
-        None => Decoded::Damaged,
-    }
+/// The format of one copy, or `None` if the copy is damaged.
+#[must_use]
+pub fn format_of(magic: u32, bytes: &[u8]) -> Option<u16> {
+    decode(magic, bytes).map(|(format, _)| format)
 }
 
-enum Decoded {
-    Valid(ValidCopy),
-    Newer(u16),
-    Damaged,
+fn decode(magic: u32, bytes: &[u8]) -> Option<(u16, ValidCopy)> {
+    let mut fields = FieldReader::new(bytes);
+    let found = fields.u32()?;
+    let format = fields.u16()?;
+    fields.u16()?;
+    let copy = ValidCopy { generation: fields.u64()?, payload: fields.sized()?.to_vec() };
+    let covered = bytes.len() - fields.left();
+    (fields.u32()? == crc32c(&bytes[..covered]) && found == magic).then_some((format, copy))
 }
 
 #[cfg(test)]
@@ -204,11 +191,11 @@ mod tests {
     }
 
     #[test]
-    fn reads_older_formats_and_reports_newer_ones_separately_from_damage() {
-        for format in FORMAT_OLDEST..=FORMAT {
-            assert_eq!(read_of_format(format).valid[0].payload, b"payload");
+    fn reports_another_format_separately_from_damage() {
+        assert_eq!(read_of_format(FORMAT).valid[0].payload, b"payload");
+        for format in [FORMAT - 1, FORMAT + 1] {
+            let other = read_of_format(format);
+            assert_eq!((other.valid.len(), other.damaged, other.unsupported_format), (0, 0, Some(format)));
         }
-        let newer = read_of_format(FORMAT + 1);
-        assert_eq!((newer.valid.len(), newer.damaged, newer.newer_format), (0, 0, Some(FORMAT + 1)));
     }
 }

@@ -17,6 +17,7 @@ mod records;
 #[cfg(test)]
 mod tests;
 
+pub use frame::FORMAT;
 pub use records::{decode_records, encode_records};
 
 use crate::io::disk::task::Files;
@@ -36,7 +37,7 @@ pub struct Record {
 pub enum MetadataError {
     Io(IoError),
     Corrupt(String),
-    NewerFormat(u16),
+    UnsupportedFormat(u16),
 }
 
 impl From<IoError> for MetadataError {
@@ -75,12 +76,12 @@ fn replacement_path(directory: &Path) -> PathBuf {
 /// Parses the frames of a whole journal file. Does no I/O.
 ///
 /// # Errors
-/// Fails if an acknowledged frame is corrupt or the file has a newer format.
+/// Fails if an acknowledged frame is corrupt or the file has another format.
 pub fn recover(bytes: &[u8]) -> Result<Recovered, MetadataError> {
     let mut recovered = Recovered { has_commit_marker: true, ..Recovered::default() };
     while (recovered.end as usize) < bytes.len() {
         let (header, records) = match frame::header_at(bytes, recovered.end) {
-            HeaderLookup::Newer(format) => return Err(MetadataError::NewerFormat(format)),
+            HeaderLookup::OtherFormat(format) => return Err(MetadataError::UnsupportedFormat(format)),
             HeaderLookup::Nothing => break,
             HeaderLookup::Header(header) => match frame::records_of(bytes, &header) {
                 Some(records) => (header, records),
@@ -117,7 +118,7 @@ fn find_later_commit_marker(bytes: &[u8], recovered: &Recovered) -> Option<u64> 
     positions
         .filter_map(|position| match frame::header_at(bytes, position) {
             HeaderLookup::Header(header) => Some(header),
-            HeaderLookup::Newer(_) | HeaderLookup::Nothing => None,
+            HeaderLookup::OtherFormat(_) | HeaderLookup::Nothing => None,
         })
         .find(|header| header.durable > recovered.last_sequence)
         .map(|header| header.sequence)
@@ -161,7 +162,7 @@ impl MetadataJournal {
     /// lost.
     ///
     /// # Errors
-    /// Fails if the file is missing, corrupt or of a newer format, or on an I/O error.
+    /// Fails if the file is missing, corrupt or of another format, or on an I/O error.
     pub async fn open(files: &Files, directory: &Path, is_fresh: bool) -> Result<(Self, Vec<Record>), MetadataError> {
         let mut journal = Self::unwritten(directory, 0);
         let Some(bytes) = files.read_file(&journal_path(directory)).await? else {

@@ -18,7 +18,7 @@ pub struct Identity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdentityError {
     Damaged,
-    NewerFormat(u16),
+    UnsupportedFormat(u16),
 }
 
 impl Identity {
@@ -48,8 +48,8 @@ impl Identity {
             (fields.u32()? == crc32c(&bytes[..covered]) && magic == MAGIC).then_some((format, durability, partition, ownership))
         })();
         let (format, durability, partition, ownership) = parsed.ok_or(IdentityError::Damaged)?;
-        if format > FORMAT {
-            return Err(IdentityError::NewerFormat(format));
+        if format != FORMAT {
+            return Err(IdentityError::UnsupportedFormat(format));
         }
         let durability = Durability::from_code(durability).ok_or(IdentityError::Damaged)?;
         Ok(Self { partition, durability, ownership })

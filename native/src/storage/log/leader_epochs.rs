@@ -170,7 +170,7 @@ impl LeaderEpochs {
     /// # Errors
     /// Fails on any input that `encode` could not have produced.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        let (_, mut fields) = open(bytes, MAGIC, VERSION)?;
+        let mut fields = open(bytes, MAGIC, VERSION)?;
         let mut epochs = Self { entries: Vec::with_capacity(fields.remaining() / ENTRY_SIZE) };
         while fields.remaining() > 0 {
             let entry = EpochStart { leader_epoch: fields.i32()?, start_offset: fields.i64()? };

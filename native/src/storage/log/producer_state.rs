@@ -48,7 +48,6 @@ const VISITOR_COUNTER_MASK: i64 = (1 << 28) - 1;
 const VISITOR_PRODUCERS_MAX: usize = 32;
 
 const MAGIC: [u8; 4] = *b"MRPS";
-/// Version 2 adds transactions and coordinator epochs. A state that has neither is still written as version 1.
 const VERSION: u16 = 2;
 const NO_COORDINATOR_EPOCH: i32 = -1;
 /// The sequence number that control batches carry.
@@ -536,10 +535,7 @@ impl ProducerState {
         self.durable_offset = offset;
         self.forget_ended_transactions();
         let mut body = offset.to_le_bytes().to_vec();
-        let has_markers = || self.producers.values().any(|producer| producer.coordinator_epoch != NO_COORDINATOR_EPOCH);
-        let transactions = self.transactions.below(Offset(offset as u64)).or_else(|| has_markers().then(Transactions::default));
-        transactions.iter().for_each(|transactions| transactions.encode(&mut body));
-        let version = if transactions.is_some() { VERSION } else { 1 };
+        self.transactions.below(Offset(offset as u64)).encode(&mut body);
         for (&producer_id, producer) in &mut self.producers {
             producer.drop_old_batches(offset, self.history_start);
             producer.batches.shrink_to(BATCHES_RETAINED + 1);
@@ -547,12 +543,10 @@ impl ProducerState {
             debug_assert!(durable_count <= HISTORY_MAX, "`decode` would reject this snapshot");
             if durable_count > 0 {
                 encode_producer(&mut body, producer_id, producer, durable_count);
-                if version > 1 {
-                    body.extend_from_slice(&producer.coordinator_epoch.to_le_bytes());
-                }
+                body.extend_from_slice(&producer.coordinator_epoch.to_le_bytes());
             }
         }
-        seal(MAGIC, version, &body)
+        seal(MAGIC, VERSION, &body)
     }
 
     /// Decodes a snapshot. If it has more than `count_max` producers because the limit was lowered, the oldest are evicted.
@@ -560,23 +554,19 @@ impl ProducerState {
     /// # Errors
     /// Fails on any input that `snapshot` could not have produced.
     pub fn decode(bytes: &[u8], count_max: usize) -> Result<Self, FormatError> {
-        let (version, mut fields) = open(bytes, MAGIC, VERSION)?;
+        let mut fields = open(bytes, MAGIC, VERSION)?;
         let mut state = Self::new(fields.i64()?, count_max);
         if !(0..=OFFSET_MAX + 1).contains(&state.end_offset) {
             return Err(FormatError::Invalid("end offset of producer state"));
         }
-        if version > 1 {
-            state.transactions = Transactions::decode(&mut fields, Offset(state.end_offset as u64))?;
-        }
+        state.transactions = Transactions::decode(&mut fields, Offset(state.end_offset as u64))?;
         if state.transactions.has_ended() {
             state.history_start = 0;
         }
         let mut claimed: Vec<(i64, i64)> = Vec::new();
         while fields.remaining() > 0 {
             let (producer_id, mut producer) = decode_producer(&mut fields, state.end_offset)?;
-            if version > 1 {
-                producer.coordinator_epoch = fields.i32()?;
-            }
+            producer.coordinator_epoch = fields.i32()?;
             let ascends = state.producers.last_key_value().is_none_or(|(&last, _)| last < producer_id);
             if producer_id < 0 || !ascends {
                 return Err(FormatError::Invalid("order of producer ids"));

@@ -129,11 +129,11 @@ impl Transactions {
         is_exact
     }
 
-    /// The state of the log below `offset`, or `None` if no transaction has left a trace there.
-    pub(super) fn below(&self, offset: Offset) -> Option<Self> {
+    /// The state of the log below `offset`.
+    pub(super) fn below(&self, offset: Offset) -> Self {
         let mut state = self.clone();
         assert!(state.truncate_to(offset), "a snapshot must not lie below a forgotten marker");
-        (state != Self::default()).then_some(state)
+        state
     }
 
     pub(super) fn encode(&self, body: &mut Vec<u8>) {

@@ -4,7 +4,8 @@
 use super::{describe, OpenError, Recovery};
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode};
-use crate::storage::journal::ab_file::{AbFile, Copies};
+use crate::storage::format::describe_format;
+use crate::storage::journal::ab_file::{AbFile, Copies, FORMAT};
 use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
 use crate::storage::journal::superblock::{Superblock, SUPERBLOCK_MAGIC};
 use crate::storage::log::identity::{Identity, IdentityError};
@@ -24,7 +25,7 @@ impl Recovery<'_> {
             let copies = ab_file.read(&files).await?;
             Ok((ab_file, copies))
         })?;
-        reject_newer_format(&copies, "the superblock")?;
+        reject_other_format(&copies, "the superblock")?;
         if let Some(copy) = copies.valid.first() {
             let superblock =
                 Superblock::decode(&copy.payload).ok_or_else(|| OpenError::Corrupt("the superblock cannot be decoded".into()))?;
@@ -59,7 +60,7 @@ impl Recovery<'_> {
                 let copies = ab_file.read(&files).await?;
                 Ok((ab_file, copies))
             })?;
-            reject_newer_format(&copies, "a checkpoint")?;
+            reject_other_format(&copies, "a checkpoint")?;
             // Without either file, a disk that is not mounted is more likely than damage.
             let may_heal = self.options.has_other_nodes && copies.valid.len() + copies.damaged > 0;
             let incarnations = copies.valid.iter().filter_map(|copy| Some(Checkpoint::decode(&copy.payload)?.incarnation.number));
@@ -185,8 +186,8 @@ impl Recovery<'_> {
                     uncheckpointed.push(id);
                     self.replays.insert(id, replay);
                 }
-                (Err(IdentityError::NewerFormat(format)), _) => {
-                    return Err(OpenError::NewerFormat(format!("{id:?} has format {format}")));
+                (Err(IdentityError::UnsupportedFormat(format)), _) => {
+                    return Err(OpenError::UnsupportedFormat(format!("{id:?} has format {format}")));
                 }
                 // The crash interrupted the partition's creation. Nothing in it was acknowledged, so it is safe to create it
                 // again.
@@ -222,9 +223,9 @@ impl Recovery<'_> {
     }
 }
 
-fn reject_newer_format(copies: &Copies, what: &str) -> Result<(), OpenError> {
-    match copies.newer_format {
-        Some(format) => Err(OpenError::NewerFormat(format!("{what} has format {format}"))),
+fn reject_other_format(copies: &Copies, what: &str) -> Result<(), OpenError> {
+    match copies.unsupported_format {
+        Some(format) => Err(OpenError::UnsupportedFormat(describe_format(what, format, FORMAT))),
         None => Ok(()),
     }
 }

@@ -23,7 +23,7 @@ impl Recovery<'_> {
             entries.retain(|(_, entry)| !replay.contains(entry));
             // After a truncation, for example, the segments no longer hold the prefix that replay has found.
             let only_appends = entries.iter().all(|(_, entry)| matches!(entry.kind, EntryKind::Batch | EntryKind::LogStart));
-            if !only_appends || !self.restorable.contains(&id) || self.catalog.trusts_restarted_replicas {
+            if !only_appends || !self.restorable.contains(&id) {
                 self.damaged.insert(id);
                 continue;
             }

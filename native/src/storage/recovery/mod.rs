@@ -65,8 +65,6 @@ pub struct OpenOptions {
 pub struct Catalog {
     pub live: HashMap<PartitionId, LogConfig>,
     pub deleted: HashSet<TopicId>,
-    /// Set if the controller may run an older release, which elects a restarted `fsync` replica without comparing logs.
-    pub trusts_restarted_replicas: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +75,7 @@ pub enum OpenError {
         error: IoError,
     },
     Corrupt(String),
-    NewerFormat(String),
+    UnsupportedFormat(String),
     /// This caller may not open the directory. It belongs to another node or a multi-node cluster, or its journal location
     /// is in use by another data directory.
     Rejected(String),
@@ -157,7 +155,7 @@ struct Recovery<'a> {
 /// Recovers the data directory and prepares it for `options.shards` shards.
 ///
 /// # Errors
-/// Fails if the directory is in use, unreadable, of a newer format or corrupt. Nothing that a later recovery needs has been
+/// Fails if the directory is in use, unreadable, of another format or corrupt. Nothing that a later recovery needs has been
 /// changed in that case.
 pub fn recover(io: &mut dyn Io, options: &OpenOptions, catalog: &Catalog) -> Result<Recovered, OpenError> {
     let paths = DataPaths::new(&options.data);

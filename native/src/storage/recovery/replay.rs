@@ -508,7 +508,7 @@ impl Replay {
         excess.map(|(name, range)| Source::of(paths.log(&self.id, name), range)).collect()
     }
 
-    /// Frees preallocated space in sealed segments that no checkpoint trimmed, or that an older version wrote.
+    /// Frees preallocated space in sealed segments that no checkpoint trimmed.
     async fn release_preallocated(&self, files: &Files, paths: &DataPaths) -> Result<(), ReplayError> {
         let sealed = self.segments.split_last().map_or(&[][..], |(_, sealed)| sealed);
         let overallocated = sealed.iter().filter(|segment| self.overallocated.contains(&segment.name()));

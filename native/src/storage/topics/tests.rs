@@ -129,54 +129,6 @@ fn append(disk: &SimDisk, record: &Record, in_entry: bool) {
     appended.expect("appended");
 }
 
-fn put_journal(disk: &SimDisk, records: &[TopicRecord]) {
-    let records: Vec<Record> = records.iter().map(TopicRecord::encode).collect();
-    let written = block_on(&mut SimIo::new(disk), |files| async move {
-        let (mut journal, _) = MetadataJournal::open(&files, Path::new("/data/metadata"), true).await.expect("fresh");
-        journal.append(&files, &records).await
-    });
-    written.expect("written");
-}
-
-/// The format that `log append` wrote before the consensus log existed.
-#[test]
-fn a_legacy_catalog_migrates_to_a_consensus_log_despite_a_crash_at_any_point() {
-    let created = |id: u8| TopicRecord::Created {
-        id: TopicId([id; 16]),
-        name: format!("topic-{id}"),
-        partitions_count: 2,
-        config: buffered(),
-    };
-    let before = disk(11);
-    put_journal(&before, &[created(1), created(2), TopicRecord::Deleted { id: TopicId([2; 16]) }]);
-    let before = before.snapshot();
-    let prepared = || {
-        let disk = disk(11);
-        disk.restore(&before);
-        disk
-    };
-    let work = |disk: &SimDisk| {
-        let mut io = SimIo::new(disk);
-        let Ok(mut topics) = Topics::open_as(&mut io, Path::new("/data"), false, Some(3)) else { return false };
-        topics.ensure(&mut io, "topic-1", 4, &buffered(), [9; 16]).is_ok()
-    };
-    let uninterrupted = prepared();
-    let start = uninterrupted.boundaries();
-    assert!(work(&uninterrupted));
-    for boundary in 0..uninterrupted.boundaries() - start {
-        let disk = prepared();
-        disk.crash_after(boundary);
-        let is_acknowledged = work(&disk);
-        disk.restart(boundary);
-        let read = Topics::read(&mut SimIo::new(&disk), Path::new("/data")).expect("readable").expect("there").topics;
-        let opened = open(&disk, false).expect("whole");
-        assert_eq!(listed(&read), listed(&opened));
-        let count = opened.get("topic-1").expect("never lost").partitions_count;
-        assert!(count == 4 || (count == 2 && !is_acknowledged), "{boundary}: {count}");
-        assert_eq!(opened.catalog().deleted.len(), 1);
-    }
-}
-
 #[test]
 fn a_directory_can_only_be_opened_by_the_node_that_claimed_it() {
     let disk = disk(12);
@@ -241,16 +193,6 @@ fn a_topic_that_changes_often_does_not_fill_the_disk() {
     let reopened = open(&disk, false).expect("whole");
     assert_eq!(listed(&reopened), listed(&topics));
     assert_eq!(reopened.catalog().deleted.len(), 1);
-}
-
-#[test]
-fn restarted_replicas_are_trusted_until_metadata_version_5() {
-    let disk = disk(1);
-    assert!(open(&disk, true).unwrap().catalog().trusts_restarted_replicas);
-    for (version, is_trusted) in [(4, true), (5, false)] {
-        append(&disk, &Record { kind: 15, bytes: vec![version, 0] }, true);
-        assert_eq!(open(&disk, false).unwrap().catalog().trusts_restarted_replicas, is_trusted);
-    }
 }
 
 #[test]

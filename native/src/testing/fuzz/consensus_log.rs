@@ -32,9 +32,7 @@ pub fn run(bytes: &[u8]) {
 /// A log that loads must round-trip through a rewrite and accept further proposals.
 fn check_log(records: &[Record]) {
     let Ok(stored) = StoredLog::from_records(records) else { return };
-    if !stored.is_legacy {
-        assert_eq!(StoredLog::from_records(&stored.encode()), Ok(stored.clone()));
-    }
+    assert_eq!(StoredLog::from_records(&stored.encode()), Ok(stored.clone()));
     let disk = SimDisk::seeded(0);
     disk.put_dir(data());
     let mut io = SimIo::new(&disk);
@@ -92,7 +90,6 @@ pub fn seeds() -> Vec<Seed> {
     let hard = |term, commit| EngineRecord::HardState(HardState { term, vote: 1, commit });
     let log = |records: &[EngineRecord]| encode_records(&records.iter().map(EngineRecord::encode).collect::<Vec<Record>>());
     vec![
-        seed("bare", content(&[created.clone(), changes[0].clone()])),
         seed("snapshot", log(&[snapshot(&[1]), hard(2, 7)])),
         seed("members", log(&[snapshot(&[1]), hard(2, 7), EngineRecord::OwnMember(9), promote])),
         seed("entries", log(&[snapshot(&[1]), hard(3, 7), entry(8, 3, Vec::new()), entry(9, 3, content(&changes))])),

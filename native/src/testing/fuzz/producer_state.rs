@@ -4,6 +4,7 @@ use super::leader_epochs::reseal;
 use super::{seed, Seed};
 use crate::protocol::records::batch::{Attributes, BatchHeader, OFFSET_MAX};
 use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
+use crate::storage::log::transactions::Transactions;
 use crate::storage::types::Offset;
 
 pub fn run(bytes: &[u8]) {
@@ -16,8 +17,8 @@ pub fn run(bytes: &[u8]) {
 fn check(bytes: &[u8]) {
     let Ok(mut state) = ProducerState::decode(bytes, PRODUCERS_MAX) else { return };
     let end_offset = state.end_offset();
-    // Version 2 can describe a state that version 1 is enough for, and one that keeps history for a truncation.
-    let has_transactions = bytes[4] > 1;
+    // A state with transactions may keep history for a truncation, which its next snapshot drops.
+    let has_transactions = state.transactions != Transactions::default();
     assert!(state.snapshot(end_offset) == bytes || has_transactions);
     assert!(state.transactions.last_stable(Offset(end_offset as u64 / 2)).signed() <= end_offset / 2);
     for producer_id in 0..8 {

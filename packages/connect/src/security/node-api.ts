@@ -67,8 +67,7 @@ export class NodeApi {
       if (count % gateways.length !== 0) continue;
       const isTransient = status === 0 || status === 429 || status >= 500;
       if (!isTransient || count === roundCount * gateways.length) {
-        const problem = status === 404 ? 'the node is older than this worker; upgrade the nodes first' : content.trim();
-        throw new RequestError(503, `the worker cannot check logins and permissions with the cluster: ${problem}`);
+        throw new RequestError(503, `the worker cannot check logins and permissions with the cluster: ${content.trim()}`);
       }
       await setTimeout(roundDelayMs);
     }

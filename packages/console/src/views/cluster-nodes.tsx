@@ -44,7 +44,7 @@ export function Nodes({ status, monitor, onDrain }: NodesProps) {
         ))}
       </Table>
       {nodes.length === 1 && <p class="muted">This cluster has a single node, so each partition has one copy.</p>}
-      {nodes.length > 1 && quorum?.voters && (
+      {nodes.length > 1 && quorum && (
         <p class="muted">
           Voters: {votersText(quorum.voters)}. To change them, run <code>millrace cluster voters</code>.
         </p>

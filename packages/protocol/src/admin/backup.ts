@@ -1,13 +1,6 @@
 // The types of the backup API, and the methods that a gateway can call on the backup service.
 
-import type {
-  AdminRequest,
-  BackupJob,
-  BackupList,
-  BackupSchedule,
-  BackupStatus,
-  RestoreState,
-} from './generated/api.js';
+import type { AdminRequest, BackupJob, BackupList, BackupSchedule, BackupStatus, RestoreState } from './generated/api.js';
 
 export type {
   BackupJob,

@@ -45,7 +45,7 @@ export function clockProblems({ nodeId, isConfirmed, skewed }: ClockStatus): rea
     const distance = `${durationText(Math.abs(skewMs) + 500)} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
     return `the clock of node ${nodeId} is ${distance} ${reference}; ${advice}`;
   });
-  const pause = `no majority of the nodes has confirmed the clock of node ${nodeId}, so it does not compact or expire anything by age; start or upgrade the other nodes, and check their clocks`;
+  const pause = `no majority of the nodes has confirmed the clock of node ${nodeId}, so it does not compact or expire anything by age; start the other nodes, and check their clocks`;
   return isConfirmed ? differences : [pause, ...differences];
 }
 

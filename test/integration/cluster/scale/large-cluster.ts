@@ -151,7 +151,13 @@ export class LargeCluster implements World {
         events.onView({ ...change, changed: [], rerouted: [] });
       },
       measureUsage: (done) =>
-        done({ diskSize: 2 ** 46, diskFree: 2 ** 45, diskHeadroom: 2 ** 45, replicas: this.#replicas.get(nodeId) ?? [] }),
+        done({
+          diskSize: 2 ** 46,
+          diskFree: 2 ** 45,
+          diskHeadroom: 2 ** 45,
+          replicas: this.#replicas.get(nodeId) ?? [],
+          drives: [],
+        }),
     };
   }
 }

@@ -1,4 +1,5 @@
 import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
+import type { TopicId } from '@millrace/protocol/ids';
 import { CoordinatorCounters, coordinatorMetrics } from '../../../../ts/coordinator/groups/metrics.js';
 import { GroupRuntime } from '../../../../ts/coordinator/groups/runtime.js';
 import { type CoordinatorSettings, coordinatorDefaults } from '../../../../ts/coordinator/groups/settings.js';
@@ -62,8 +63,8 @@ export class Harness {
     return pending;
   }
 
-  commit(groupId: string, offset: number, partition = 0, topic = 'orders'): PendingResponse<'commit'> {
-    const topics = [{ topic, partitions: [{ partition, offset, metadata: '' }] }];
+  commit(groupId: string, offset: number, partition = 0, topic = 'orders', topicId?: TopicId): PendingResponse<'commit'> {
+    const topics = [{ topic, topicId, partitions: [{ partition, offset, metadata: '' }] }];
     return this.send('commit', { groupId, memberId: '', generationId: -1, supportsGroupIdNotFound: true, topics });
   }
 

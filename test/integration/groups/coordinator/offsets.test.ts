@@ -103,20 +103,10 @@ test('offsets of a deleted topic do not apply to a new topic with the same name'
   expect(fetchOffset(scenario, 'orders', recreated)).toBeUndefined();
   expect(fetchOffset(scenario, 'orders', old)?.offset).toBe(5);
   expect(fetchOffset(scenario, 'orders')?.offset).toBe(5);
-  const deleted = { kind: 'topic-deleted', topic: 'orders', deletedAtMs: scenario.wallMs } as const;
+  const deleted = { kind: 'topic-deleted', topic: 'orders' } as const;
   scenario.apply({ ...deleted, topicId: recreated });
   expect(fetchOffset(scenario, 'orders')?.offset).toBe(5);
   scenario.apply({ ...deleted, topicId: old });
-  expect(fetchOffset(scenario, 'orders')).toBeUndefined();
-});
-
-test('an offset without a topic ID is removed if it was committed before the topic was deleted', () => {
-  const scenario = new Scenario();
-  commitAsNonMember(scenario, 'orders', 5, { retentionMs: 60_000 });
-  const deleted = { kind: 'topic-deleted', topic: 'orders', topicId: '1'.repeat(32) as TopicId } as const;
-  scenario.apply({ ...deleted, deletedAtMs: scenario.wallMs - 1 });
-  expect(fetchOffset(scenario, 'orders')?.offset).toBe(5);
-  scenario.apply({ ...deleted, deletedAtMs: scenario.wallMs });
   expect(fetchOffset(scenario, 'orders')).toBeUndefined();
 });
 

@@ -292,9 +292,10 @@ test.each([
 
 test('removes the offsets of a deleted topic even if the log fails at that moment', async () => {
   const harness = await loadedHarness();
-  harness.commit('g', 5);
+  const topicId = '1'.repeat(32) as TopicId;
+  harness.commit('g', 5, 0, 'orders', topicId);
   harness.log.settle();
-  harness.runtime.forgetTopic('orders', '1'.repeat(32) as TopicId);
+  harness.runtime.forgetTopic('orders', topicId);
   harness.log.fail(0);
   harness.clock.advance(1_000);
   await flushMicrotasks();

@@ -1,13 +1,11 @@
-// Freezes the current data directory format by creating test/fixtures/data-directory/NUMBER with the current build. An
-// existing directory is never regenerated: users may have data in that format, and every later version must be able to open
-// it. After an intentional, backward-compatible format change, freeze the next number alongside it.
+// Writes test/fixtures/data-directory again with the current build. Run it after an intentional change of a format:
 //
 // ```
-//   npm run build && node test/integration/storage/format/freeze.mjs NUMBER
+//   npm run build && node test/integration/storage/format/freeze.mjs
 // ```
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { pack } from './packed-directory.mjs';
@@ -69,7 +67,7 @@ async function freeze(scratch, packed) {
   const acked = await populate(data, join(scratch, 'survivors'));
   const verified = run([main, 'log', 'verify', data, '--json']);
   const dumped = run([main, 'log', 'dump', data, '--json', '--records']);
-  mkdirSync(packed, { recursive: true });
+  rmSync(packed, { recursive: true, force: true });
   pack(data, join(packed, 'files'));
   writeFileSync(join(packed, 'verify.json'), verified.stdout);
   writeFileSync(join(packed, 'dump.jsonl'), dumped.stdout);
@@ -78,11 +76,7 @@ async function freeze(scratch, packed) {
   );
 }
 
-const [number = ''] = process.argv.slice(2);
-const packed = path(`../../../fixtures/data-directory/${number}`);
-if (!/^[1-9]\d*$/.test(number))
-  throw new Error('usage: node test/integration/storage/format/freeze.mjs NUMBER, where NUMBER is the new format number');
-if (existsSync(packed)) throw new Error(`${packed} already exists and must not be regenerated; use the next number`);
+const packed = path('../../../fixtures/data-directory');
 mkdirSync(path('../../../../target'), { recursive: true });
 const scratch = mkdtempSync(path('../../../../target/freeze-'));
 try {

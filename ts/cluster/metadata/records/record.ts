@@ -149,7 +149,7 @@ const byKind: ReadonlyMap<number, Kind<MetadataRecord>> = new Map(
 );
 
 /** The highest kind that each metadata version has, from version 1. Higher kinds belong to the version after the last. */
-const lastKinds = [16, 18, 27, 27, 30, 30, 30, 41, 42];
+const lastKinds: readonly number[] = [];
 
 /** The lowest metadata version in which the record may be written. */
 export function metadataVersionOf({ type }: MetadataRecord): number {

@@ -178,20 +178,14 @@ export function forgetOffset(context: StepContext, topic: string, partition: num
 export interface DeletedTopic {
   readonly topic: string;
   readonly topicId: TopicId;
-  readonly deletedAtMs: number;
 }
 
-/**
- * Removes a deleted topic's offsets, so that consumers of a new topic with the same name start from its beginning. Offsets
- * are matched by topic ID. Some that an earlier release stored have no ID, and are matched by commit time.
- */
-export function forgetTopic(context: StepContext, { topic, topicId, deletedAtMs }: DeletedTopic): void {
+/** Removes a deleted topic's offsets, so that consumers of a new topic with the same name start from its beginning. */
+export function forgetTopic(context: StepContext, { topic, topicId }: DeletedTopic): void {
   const { offsets, pending } = context.group.stored;
   const inTransactions = [...pending.records()].filter((record) => record.topic === topic);
   const candidates = [...(offsets.get(topic) ?? []), ...inTransactions.map((each) => [each.partition, each.committed] as const)];
-  const belongsToDeleted = (committed: CommittedOffset | undefined) =>
-    committed === undefined ||
-    (committed.topicId === undefined ? committed.committedAtMs <= deletedAtMs : committed.topicId === topicId);
+  const belongsToDeleted = (committed: CommittedOffset | undefined) => committed === undefined || committed.topicId === topicId;
   // A tombstone would also remove a partition's offsets for the new topic. The old ones beside them are hidden by their ID.
   const kept = new Set(candidates.filter(([, committed]) => !belongsToDeleted(committed)).map(([partition]) => partition));
   for (const [partition] of candidates) if (!kept.has(partition)) forgetOffset(context, topic, partition);

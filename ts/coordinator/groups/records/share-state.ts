@@ -37,7 +37,6 @@ const valueCodec = new VersionedCodec(
     /** -1 if there is no state. */
     nextOffset: int64,
     logEpoch: int32,
-    // A release that does not know the tagged fields treats postponed and archiving records as available.
     unfinished: rows({
       first: int64,
       count: int32,

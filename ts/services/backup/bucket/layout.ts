@@ -2,7 +2,7 @@
 //
 //   manifests/ID.json.gz     a finished backup. It is written last, and never changes
 //   checkpoints/ID.json.gz   what an unfinished run has uploaded, for the next run to reuse
-//   data/ID/SHARE-N          chunks and pages that this run uploaded. Later backups refer to them too. Format 1 has data/ID/N
+//   data/ID/SHARE-N          chunks and pages that this run uploaded. Later backups refer to them too
 //   tiers/ID                 names the tiered storage in which the run holds segments
 //   leases/ID                exists while the run may still write its manifest
 //   heartbeats/ID            rewritten every few seconds while the run is alive
@@ -26,7 +26,7 @@ export interface RunObject extends ListedObject {
   readonly id: string;
 }
 
-const keyPattern = /^[a-z]+\/(\d{8}T\d{6}Z-[0-9a-f]{8})(?:\.json\.gz|\/(?:\d{1,9}-)?(?:0|[1-9]\d{0,14}))?$/;
+const keyPattern = /^[a-z]+\/(\d{8}T\d{6}Z-[0-9a-f]{8})(?:\.json\.gz|\/\d{1,9}-(?:0|[1-9]\d{0,14}))?$/;
 
 /** Yields the objects of a folder. It ignores objects that no run wrote, so pruning never deletes those. */
 export async function* scanFolder({ store, signal }: Job, folder: Folder): AsyncGenerator<RunObject> {
@@ -80,7 +80,7 @@ export class DataKeySet {
 const hasBit = (block: Uint8Array | undefined, bit: number) => ((block?.[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
 
 function splitKey(key: string): readonly [stem: string, number: number] {
-  const at = Math.max(key.lastIndexOf('/'), key.lastIndexOf('-')) + 1;
+  const at = key.lastIndexOf('-') + 1;
   return [key.slice(0, at), Number(key.slice(at))];
 }
 

@@ -1,5 +1,5 @@
 // Manifests and checkpoints. Both are gzipped JSON, which is then encrypted if there is a key. Otherwise gzip's CRC-32 is their
-// checksum. Format 1 is format 2 without pages, encryption and tiered segments, so the same code reads both.
+// checksum.
 
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
@@ -18,6 +18,7 @@ import { KeyError, Keyring, keyIdOf } from './encryption.js';
 import { listFolders, type RunObject } from './layout.js';
 import { type Page, recordsSizeOf, type StoredPart } from './pages.js';
 
+/** Development builds have used the lower number. */
 const format = 2;
 
 export interface BackupChunk extends StoredPart {
@@ -122,8 +123,14 @@ export async function readIndex({ store, signal, keyring }: Job, key: string): P
     const bytes = keyId === undefined ? stored : Keyring.require(keyring, keyId, store.urlOf(key)).open(key, stored);
     const index = bytes && (await decode(bytes).catch(() => undefined));
     if (index === undefined) continue;
-    if (index.format <= format) return { ...index, keyId };
-    throw new BackupError(`${store.urlOf(key)} has format ${index.format}; use a newer release of Millrace`);
+    if (index.format === format) return { ...index, keyId };
+    const advice =
+      index.format < format
+        ? 'an earlier development build wrote it: restore it with that build, and make new backups under another prefix'
+        : 'use a newer release of Millrace';
+    throw new BackupError(
+      `${store.urlOf(key)} has format ${index.format}, but this release reads only format ${format}; ${advice}`,
+    );
   }
   const check = keyId === undefined ? 'checksum' : 'authentication, so it was changed, truncated or replaced';
   throw new S3Error('damaged', `${store.urlOf(key)} is damaged: it fails its ${check}; delete it, and use another backup`);

@@ -6,8 +6,6 @@
 //! size of the payload u32 · records u32 · CRC of the payload u32 · CRC of all before u32   = 48 bytes
 //! then the payload, records (records.rs); then zeros up to a whole block
 //! ```
-//! Format 1 held only topic catalog records; format 2 holds consensus log records. The frame layout is the same, but a
-//! program that only knows format 1 must reject format 2 explicitly.
 
 use super::records::{decode_records, encode_records};
 use super::Record;
@@ -16,8 +14,8 @@ use crate::protocol::records::crc32c::crc32c;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
 
 const MAGIC: u32 = 0x4d52_4d4a;
-const FORMAT: u16 = 2;
-const FORMAT_OLDEST: u16 = 1;
+/// Development builds have used the lower numbers.
+pub const FORMAT: u16 = 3;
 const HEADER_SIZE: usize = 48;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +32,7 @@ pub(super) struct FrameHeader {
 pub(super) enum HeaderLookup {
     /// A header with a valid checksum. The payload has not been checked.
     Header(FrameHeader),
-    Newer(u16),
+    OtherFormat(u16),
     Nothing,
 }
 
@@ -86,8 +84,8 @@ pub(super) fn header_at(bytes: &[u8], position: u64) -> HeaderLookup {
         is_valid.then_some((format, found))
     })();
     match parsed {
-        Some((FORMAT_OLDEST..=FORMAT, header)) => HeaderLookup::Header(header),
-        Some((format, _)) => HeaderLookup::Newer(format),
+        Some((FORMAT, header)) => HeaderLookup::Header(header),
+        Some((format, _)) => HeaderLookup::OtherFormat(format),
         None => HeaderLookup::Nothing,
     }
 }

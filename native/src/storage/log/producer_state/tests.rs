@@ -221,13 +221,13 @@ fn decode_never_drops_or_reinterprets_corrupt_bytes() {
         for change in [1u8, 0x80, 0xff] {
             let mut changed = body.to_vec();
             changed[at] ^= change;
-            let sealed = seal(MAGIC, 1, &changed);
+            let sealed = seal(MAGIC, VERSION, &changed);
             if let Ok(mut decoded) = ProducerState::decode(&sealed, PRODUCERS_MAX) {
                 let end_offset = decoded.end_offset();
                 assert_eq!(decoded.snapshot(end_offset), sealed, "byte {at} changed by {change:#x}");
             }
         }
-        assert!(ProducerState::decode(&seal(MAGIC, 1, &body[..at]), PRODUCERS_MAX).is_err() || [8, 78].contains(&at));
+        assert!(ProducerState::decode(&seal(MAGIC, VERSION, &body[..at]), PRODUCERS_MAX).is_err() || [40, 114].contains(&at));
     }
 }
 
@@ -236,12 +236,13 @@ fn decode_never_drops_or_reinterprets_corrupt_bytes() {
 fn decode_rejects_two_batches_with_the_same_offset() {
     let mut state = replayed(&[batch(1, 0, 0, 0, 1), batch(2, 0, 0, 1, 1), batch(2, 0, 1, 2, 1)]);
     let mut body = state.snapshot(3)[crate::protocol::records::sealed::ENVELOPE_SIZE..].to_vec();
-    // Position of the base offset of producer 2's first batch: after the end offset, one producer with one batch, and 28 bytes.
-    let at = 8 + (18 + 26) + 18 + 10;
+    // Position of the base offset of producer 2's first batch: after the end offset and the transactions, one producer with
+    // one batch, and 28 bytes.
+    let at = 40 + (18 + 26 + 4) + 18 + 10;
     assert_eq!(body[at], 1);
     body[at] = 0;
     let expected = Err(FormatError::Invalid("offset that two batches claim"));
-    assert_eq!(ProducerState::decode(&seal(MAGIC, 1, &body), PRODUCERS_MAX), expected);
+    assert_eq!(ProducerState::decode(&seal(MAGIC, VERSION, &body), PRODUCERS_MAX), expected);
 }
 
 #[derive(Clone, Debug)]

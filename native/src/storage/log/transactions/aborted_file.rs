@@ -178,7 +178,7 @@ impl AbortedLookup {
 async fn read_page(files: &Files, file: FileId, page: u32) -> IoResult<Vec<AbortedEntry>> {
     let buffer = AlignedBuffer::new(PAGE_SIZE);
     let size = files.read(file, u64::from(page) * PAGE_SIZE as u64, buffer.io_slice(0, PAGE_SIZE)).await?;
-    let (_, mut fields) = open(&buffer.bytes()[..size], MAGIC, VERSION).map_err(|_| IoError::MEDIA)?;
+    let mut fields = open(&buffer.bytes()[..size], MAGIC, VERSION).map_err(|_| IoError::MEDIA)?;
     // The zeros after the last entry do not decode, because a marker follows its transaction's first offset.
     let entries: Vec<AbortedEntry> = std::iter::from_fn(|| AbortedEntry::decode(&mut fields, Offset::MAX).ok()).collect();
     Some(entries).filter(|entries| !entries.is_empty()).ok_or(IoError::MEDIA)

@@ -80,14 +80,6 @@ fn a_limited_list_does_not_end_among_aborted_batches_that_compaction_has_removed
     assert_eq!((list.transactions.len(), list.until), (5, end));
 }
 
-#[test]
-fn a_snapshot_without_transactions_keeps_the_format_of_earlier_releases() {
-    let mut log = Log::default();
-    log.push(&BatchBuilder::new().producer(1, 0, 0).value(b"v").finish());
-    log.state.transactions.aborted.forget_below(Offset(1));
-    assert_eq!(log.state.snapshot(1)[4], 1);
-}
-
 proptest! {
     /// Each step is a write, a commit or an abort by one of four producers.
     #[test]

@@ -200,15 +200,6 @@ fn a_replica_that_was_truncated_after_the_damaged_write_is_quarantined() {
 }
 
 #[test]
-fn a_replica_keeps_no_prefix_if_the_controller_may_take_it_for_the_whole_log() {
-    let mut fixture = with_journaled_batches(6, |_| {});
-    damage_batch(&fixture, 13);
-    fixture.harness.catalog.trusts_restarted_replicas = true;
-    fixture.open();
-    assert!(fixture.partition(id(1)).lifecycle().is_quarantined());
-}
-
-#[test]
 fn a_replica_whose_truncation_entry_is_unreadable_has_the_records_that_it_reports_or_knows_that_it_does_not() {
     for point in 0.. {
         let mut fixture = follower(point, small_log());

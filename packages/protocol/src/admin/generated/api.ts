@@ -49,7 +49,7 @@ export interface QuorumStatus {
   readonly commitIndex: number;
   readonly members: ReadonlyArray<QuorumMemberStatus>;
   /** The voters, and how they are chosen. */
-  readonly voters?: VoterStatus | undefined;
+  readonly voters: VoterStatus;
 }
 
 export interface TopicSummary {
@@ -296,10 +296,10 @@ export interface ScrubStatus {
   readonly damaged: ReadonlyArray<DamagedReplica>;
   /** Replicas that were repaired or replaced since the node started. */
   readonly repairedCount: number;
-  /** Files of dropped records. A node of the previous release does not report them. */
-  readonly droppedCount?: number | undefined;
+  /** Files of dropped records. */
+  readonly droppedCount: number;
   /** At most 20 of the files with dropped records. */
-  readonly dropped?: ReadonlyArray<DroppedFile> | undefined;
+  readonly dropped: ReadonlyArray<DroppedFile>;
 }
 
 export interface NodeScrubStatus {

@@ -43,7 +43,7 @@ const quorum = is.named(
     epoch: is.integer("Raft's term. It increases with each controller election"),
     commitIndex: is.integer(),
     members: is.array(quorumMember),
-    voters: is.optional(voterStatus),
+    voters: voterStatus,
   },
   'The state of the metadata quorum. Absent if there is no controller, or if it did not respond within a second',
 );
@@ -150,8 +150,8 @@ const scrubStatus = is.named('ScrubStatus', {
   damagedCount: is.integer('Replicas with damage that has not been repaired yet'),
   damaged: is.array(damagedReplica, 'At most 20 of the damaged replicas'),
   repairedCount: is.integer('Replicas that were repaired or replaced since the node started'),
-  droppedCount: is.optional(is.integer('Files of dropped records. A node of the previous release does not report them')),
-  dropped: is.optional(is.array(droppedFile, 'At most 20 of the files with dropped records')),
+  droppedCount: is.integer('Files of dropped records'),
+  dropped: is.array(droppedFile, 'At most 20 of the files with dropped records'),
 });
 
 const scrubs = is.object(
