@@ -136,7 +136,6 @@ export function planOf(seed) {
       'checkpoint-interval-ms': random.pick([500, 3000, 10_000]),
       'direct-append-size-min': random.pick(['32KiB', '384KiB']),
       sync: random.pick(['linked', 'dsync']),
-      'fast-path': random.chance(0.75),
       'follower-reads': random.chance(0.75),
       'replica-lag-time-max-ms': random.pick([2000, 5000]),
       'replica-stall-time-max-ms': random.pick([0, 0, 100]),

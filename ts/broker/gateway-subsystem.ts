@@ -1,3 +1,4 @@
+import { assert } from '@millrace/common/assert';
 import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import { MetricsRegistry } from '@millrace/common/metrics/registry';
 import { formatAddress } from '@millrace/common/quantities';
@@ -84,7 +85,7 @@ export class GatewaySubsystem {
   readonly #log: ThreadLog;
   readonly #settings: GatewaySettings;
   readonly #links: ReturnType<typeof openGatewayLinks>;
-  readonly #kafka: KafkaListener | undefined;
+  readonly #kafka: KafkaListener;
   readonly #webSockets: WebSocketListener;
   readonly #clock: SystemClock;
   #httpPorts: Result<readonly number[], string> | undefined;
@@ -126,15 +127,16 @@ export class GatewaySubsystem {
       largeSizeMax,
       largeReadSizeMax: settings.largeReadSizeMax,
       onCopy: options.onCopy,
-      hold: (shard, isHeld) => this.#kafka?.fastPath?.fastPath.setShardPaused(shard, isHeld),
+      hold: (shard, isHeld) => this.#kafka.fastPath.native.setShardPaused(shard, isHeld),
       onRecall: (file) => this.#gateway.web.server.revokeFile(file),
     });
     const startedMs = clock.monotonicMs();
-    this.#kafka = settings.kafka && new KafkaListener(settings.kafka, connectionLimiter, loop, clock);
-    if (settings.kafka?.hasFastPath === true) this.#openFastPath(wiring, options);
+    const shard = options.localShard(wiring.gateway);
+    assert(shard !== undefined, 'a gateway runs on the thread of the shard with its number');
     const context = { directory: node.dataDirectory, connectionLimiter, loop, clock };
-    this.#webSockets = new WebSocketListener(settings, this.#kafka?.fastPath, context);
-    const reason = this.#kafka?.net.fallbackReason;
+    this.#kafka = new KafkaListener(settings, wiring, shard, context);
+    this.#webSockets = new WebSocketListener(settings, this.#kafka.fastPath, context);
+    const reason = this.#kafka.net.fallbackReason;
     if (reason !== undefined) log.info({ reason }, 'io_uring is unavailable; Kafka sockets fall back to epoll');
     this.#gateway = new Gateway(settings, {
       gateway: wiring.gateway,
@@ -175,25 +177,16 @@ export class GatewaySubsystem {
       metricsBuffer: wiring.metricsBuffer,
       library: http.value.library,
       onFault: exitOnFailure,
-      ...(this.#kafka === undefined ? {} : { kafka: this.#kafka }),
+      kafka: this.#kafka,
       webSockets: this.#webSockets,
     });
     this.#webSockets.serve(this.#gateway.web.server);
-    if (this.#gateway.kafkaServer !== undefined) this.#kafka?.serve(this.#gateway.kafkaServer);
+    this.#kafka.serve(this.#gateway.kafkaServer);
     const sweep = () => {
       this.#gateway.sweepIfDue();
       return false;
     };
     loop.add({ tick: sweep }, []);
-  }
-
-  /**
-   * Opens the fast path between this thread's sockets and the shards. The shard on this thread has the same number as the
-   * gateway.
-   */
-  #openFastPath(wiring: GatewayWiring, { localShard, settings }: GatewaySubsystemOptions): void {
-    const subsystem = localShard(wiring.gateway);
-    if (subsystem !== undefined) this.#kafka?.openFastPath(subsystem, wiring, settings);
   }
 
   /** The gateway's operations, for other listeners on this thread. */
@@ -230,7 +223,7 @@ export class GatewaySubsystem {
   /** Starts listening. Returns the bound addresses, or an error message. */
   async listen(purpose: ListenPurpose): Promise<Result<GatewayAddresses, string>> {
     this.#isStarting = purpose === 'status';
-    const kafka = this.#isStarting ? undefined : this.#kafka?.listen();
+    const kafka = this.#isStarting ? undefined : this.#kafka.listen();
     if (kafka?.ok === false) return kafka;
     this.#httpPorts ??= await this.#gateway.listen();
     const ports = this.#httpPorts;
@@ -269,7 +262,7 @@ export class GatewaySubsystem {
   }
 
   async close(): Promise<void> {
-    this.#kafka?.close();
+    this.#kafka.close();
     this.#gateway.close();
     await this.#webSockets.close(this.#gateway);
     for (const link of this.#links) link.close();

@@ -9,29 +9,31 @@ import type { KafkaServer } from '../gateway/kafka/server.js';
 import type { GatewaySettings, KafkaSettings } from '../gateway/settings.js';
 import { fetchResponseSizeMax } from '../gateway/settings.js';
 import type { FastPathSockets } from '../gateway/sockets/fast-path-results.js';
-import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { Net } from '../native/net.js';
 import { allocateShared, ringBytes } from '../rpc/ring/memory.js';
 import type { ShardSubsystem } from './shard-subsystem.js';
 import type { TickLoop } from './threads/tick-loop.js';
 import type { GatewayWiring } from './threads/wiring.js';
+import type { ListenerContext } from './websocket-listener.js';
 
 /** Read errors, in the order in which native code expects their codes. */
 const readFailures = ['unknown-partition', 'offset-out-of-range', 'corrupt-log', 'storage-failed', 'not-leader'] as const;
 
-/** Owns this thread's Kafka sockets and drives the Kafka server from the tick loop. */
+/** Owns this thread's Kafka sockets and its fast path, and drives the Kafka server from the tick loop. */
 export class KafkaListener {
   readonly net: Net;
   readonly wake: () => void;
+  readonly fastPath: FastPathSockets;
   readonly #settings: KafkaSettings;
   readonly #loop: TickLoop;
   readonly #clock: Clock;
   readonly #watches: { close(): void }[] = [];
-  #fastPath: FastPathSockets | undefined;
   #isClosed = false;
 
-  constructor(settings: KafkaSettings, connectionLimiter: BindingConnectionLimiter, loop: TickLoop, clock: Clock) {
-    const { poolSize, requestSizeMax, idleMs, tls } = settings;
+  /** `shard` runs on this thread, and has the gateway's number. */
+  constructor(settings: GatewaySettings, wiring: GatewayWiring, shard: ShardSubsystem, context: ListenerContext) {
+    const { connectionLimiter, loop, clock } = context;
+    const { poolSize, requestSizeMax, idleMs, tls } = settings.kafka;
     const opened = Net.open({
       pool: allocateShared(poolSize),
       limiter: connectionLimiter,
@@ -42,20 +44,21 @@ export class KafkaListener {
     assert(opened.ok, opened.ok ? '' : `could not open the Kafka socket layer: ${opened.error.message}`);
     this.net = opened.value;
     this.wake = () => loop.wakeSoon();
-    this.#settings = settings;
+    this.#settings = settings.kafka;
     this.#loop = loop;
     this.#clock = clock;
     this.#watches.push(this.net.watch(() => loop.wake()));
+    this.fastPath = this.#openFastPath(shard, wiring, settings);
   }
 
-  /** Opens the fast path between these sockets and the shards. This thread's shard has the gateway's number. */
-  openFastPath(
+  /** Opens the fast path between these sockets and the shards. */
+  #openFastPath(
     { shard, store, replication }: ShardSubsystem,
     { gateway, links, hotRings }: GatewayWiring,
     settings: GatewaySettings,
-  ): void {
+  ): FastPathSockets {
     const rings = hotRings.map((ofShard) => ofShard.map(ringBytes));
-    const fastPath = this.net.openFastPath(store, rings, {
+    const native = this.net.openFastPath(store, rings, {
       shard: gateway,
       doorbells: links.map(({ doorbell }) => doorbell),
       responseSizeMax: Math.min(fetchResponseSizeMax, settings.fetchMemoryMax / 4),
@@ -69,16 +72,12 @@ export class KafkaListener {
       bounds: latencyBounds,
       forwardedMax: { countMax: settings.waitingCallsMax, sizeMax: settings.waitingSizeMax },
     });
-    this.#watches.push(...fastPath.watch(() => this.#loop.wake()));
-    this.#fastPath = {
-      fastPath,
+    this.#watches.push(...native.watch(() => this.#loop.wake()));
+    return {
+      native,
       failureOf: (reason) => shard.failureOf(reason),
       dialLink: (leader, onLinked) => replication.dialLink(leader, onLinked),
     };
-  }
-
-  get fastPath(): FastPathSockets | undefined {
-    return this.#fastPath;
   }
 
   /** Registers the server so that each tick receives requests first and sends all completed responses last. */

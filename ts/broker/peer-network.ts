@@ -41,11 +41,11 @@ export function createPeerListener(
   return new PeerListener(
     {
       greet: (hello) => controlPlane.greet(hello),
-      accept: (socket, hello, version) => {
+      accept: (socket, hello) => {
         const { from, plane } = hello;
         if (plane.kind === 'control') return controlPlane.accept(hello, channelOf(socket));
         const detached = detach(socket);
-        if (detached !== undefined) adopt({ ...detached, from, plane, version });
+        if (detached !== undefined) adopt({ ...detached, from, plane });
       },
       onRejected,
     },

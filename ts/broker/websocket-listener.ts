@@ -52,16 +52,16 @@ export class WebSocketListener implements WebSocketSockets {
   readonly sharesPort: boolean;
   readonly socketBuffers: SocketBuffers;
   readonly socketPath: string;
-  readonly fastPath: FastPathSockets | undefined;
+  readonly fastPath: FastPathSockets;
   readonly #loop: TickLoop;
   readonly #clock: Clock;
   readonly #directory: number;
-  #stopWatching: () => void = () => undefined;
+  readonly #watch: { close(): void };
   #isClosed = false;
 
   constructor(
     settings: GatewaySettings,
-    fastPath: FastPathSockets | undefined,
+    fastPath: FastPathSockets,
     { directory, connectionLimiter, loop, clock }: ListenerContext,
   ) {
     const { webSockets, limits } = settings;
@@ -77,12 +77,13 @@ export class WebSocketListener implements WebSocketSockets {
     assert(opened.ok, opened.ok ? '' : `could not open the WebSocket socket layer: ${opened.error.message}`);
     this.net = opened.value;
     this.fastPath = fastPath;
-    if (this.fastPath !== undefined) this.net.joinFastPath(this.fastPath.fastPath, messageLimits(settings));
+    this.net.joinFastPath(fastPath.native, messageLimits(settings));
     this.sharesPort = webSockets.sharesPort;
     this.socketBuffers = webSockets.socketBuffers;
     this.wake = () => loop.wakeSoon();
     this.#loop = loop;
     this.#clock = clock;
+    this.#watch = this.net.watch(() => loop.wake());
     // Unix socket paths are limited in length, so refer to the directory through its file descriptor.
     this.#directory = openSync(socketDirectory(directory), 'r');
     this.socketPath = `/proc/self/fd/${this.#directory}/millrace-${randomUUID()}.sock`;
@@ -90,11 +91,6 @@ export class WebSocketListener implements WebSocketSockets {
 
   /** Registers the server so that each tick receives messages first. */
   serve(server: NativeWebSocketServer): void {
-    const watch = this.net.watch(() => {
-      server.onWoken();
-      this.#loop.wake();
-    });
-    this.#stopWatching = () => watch.close();
     this.#loop.addFirst({
       tick: () => !this.#isClosed && server.receive(this.#clock.monotonicMs()),
       deadlineMs: () => (this.#isClosed ? undefined : server.deadlineMs),
@@ -104,8 +100,13 @@ export class WebSocketListener implements WebSocketSockets {
   /** Call after closing the gateway. Waits until the clients have read their final messages. */
   async close(gateway: Gateway): Promise<void> {
     await gateway.waitUntilClosed();
+    this.shut();
+  }
+
+  /** Closes the sockets at once. */
+  shut(): void {
     this.#isClosed = true;
-    this.#stopWatching();
+    this.#watch.close();
     this.net.shut();
     closeSync(this.#directory);
   }

@@ -96,7 +96,6 @@ export const startSections: readonly HelpSection[] = [
   ]),
   advanced('CPU and network tuning', [
     'cores',
-    'fast-path',
     'fetch-strategy',
     'http-server',
     'socket.receive.buffer.bytes',

@@ -44,7 +44,7 @@ export class Gateway {
   /** The share partitions of this thread's shard, exposed for the gateways of other threads. */
   readonly sharePartitions: SharePartitions;
   readonly queueEvents: QueueEvents;
-  readonly kafkaServer: KafkaServer | undefined;
+  readonly kafkaServer: KafkaServer;
   readonly web: WebClients;
   readonly #context: ServerContext;
   readonly #proxyServer: ProxyServer;
@@ -74,13 +74,13 @@ export class Gateway {
     this.#subscriptions = createSubscriptions(context);
     this.#proxyServer = createProxyServer(context);
     this.kafkaServer = createKafkaServer(context, this.#proxyServer);
-    this.web = new WebClients(context, this.#subscriptions, this.kafkaServer?.fastPath, () => this.#metricsSampler.sample());
-    this.#traffic = new TrafficSampler(clock, () => [this.kafkaServer, this.web.server].filter((server) => server !== undefined));
+    this.web = new WebClients(context, this.#subscriptions, this.kafkaServer.fastPath, () => this.#metricsSampler.sample());
+    this.#traffic = new TrafficSampler(clock, () => [this.kafkaServer, this.web.server]);
     this.#metricsSampler = new MetricsSampler({
       metrics,
       shards: partitions.shards,
       kafkaServer: this.kafkaServer,
-      isFallback: ports.kafka?.net.fallbackReason !== undefined,
+      isFallback: ports.kafka.net.fallbackReason !== undefined,
       webSocketServer: this.web.server,
       sendBudget: this.#subscriptions.sendBudget,
       subscriptions: this.#subscriptions,
@@ -123,7 +123,7 @@ export class Gateway {
    */
   async drain(reason: string, options: { readonly reconnectAfterMs: number; readonly waitMs: number }): Promise<boolean> {
     this.web.drain(reason, options.reconnectAfterMs);
-    this.kafkaServer?.drain();
+    this.kafkaServer.drain();
     this.#proxyServer.drain();
     this.operations.leaders.drain();
     this.operations.fetch.completeAll();
@@ -142,7 +142,7 @@ export class Gateway {
   /** Called when a node condition that blocks writes starts or ends. */
   onHealthChanged(): void {
     const rejection = this.#context.ports.node.produceRejection();
-    this.kafkaServer?.fastPath?.setAcceptsWrites(rejection === undefined);
+    this.kafkaServer.fastPath.setAcceptsWrites(rejection === undefined);
     if (rejection !== undefined) for (const calls of this.#context.partitions.shards) calls.rejectAppends(rejection);
   }
 
@@ -154,7 +154,7 @@ export class Gateway {
     this.#auditWriter?.close();
     this.sharePartitions.close();
     this.web.close();
-    this.kafkaServer?.close();
+    this.kafkaServer.close();
     this.operations.leaders.drain();
     this.#proxyServer.close();
     this.#context.partitions.proxyClient.close();
@@ -184,7 +184,7 @@ export class Gateway {
     const rejection = this.#context.ports.node.clientRejection();
     if (rejection !== undefined) this.#closeClients(rejection);
     this.web.onTime(nowMs);
-    this.kafkaServer?.closeStalled();
+    this.kafkaServer.closeStalled();
     if (this.operations.followerReads.sampleIsolation()) this.#subscriptions.moveFeeds();
     this.#context.partitions.tails.sweep();
     this.#metricsSampler.sample();
@@ -193,11 +193,11 @@ export class Gateway {
 
   #closeClients(failure: Failure): void {
     this.web.endSessions(failure);
-    this.kafkaServer?.endSessions(failure.message ?? failure.error);
+    this.kafkaServer.endSessions(failure.message ?? failure.error);
   }
 
   #hasRequestsInFlight(): boolean {
-    if ((this.kafkaServer?.connectionsCount ?? 0) > 0) return true;
+    if (this.kafkaServer.connectionsCount > 0) return true;
     return this.#proxyServer.hasWrites || this.web.hasRequests;
   }
 

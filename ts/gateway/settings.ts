@@ -55,11 +55,6 @@ export interface KafkaSettings {
   readonly requestSizeMax: number;
   readonly idleMs: number;
   readonly socketBuffers: SocketBuffers;
-  /**
-   * Enables the fast path, on which native code handles eligible requests without JavaScript. A fetch is eligible only if
-   * its partitions are hosted on its connection's thread.
-   */
-  readonly hasFastPath: boolean;
   /** Memory budget for in-flight fast-path requests. */
   readonly fastPathMemoryMax: number;
 }
@@ -104,8 +99,7 @@ export interface GatewaySettings {
   readonly webSockets: WebSocketSettings;
   /** The HTTP server. `auto` means uWebSockets.js where it loads, and node:http elsewhere. */
   readonly httpServer: 'auto' | 'library' | 'node';
-  /** If absent, there is no Kafka listener. */
-  readonly kafka?: KafkaSettings;
+  readonly kafka: KafkaSettings;
   readonly listeners: readonly GatewayListenerSettings[];
   /** Host names by which clients know this node, with or without a port. */
   readonly advertised: readonly string[];
@@ -176,6 +170,19 @@ export const defaultSettings: GatewaySettings = {
     socketBuffers: { receive: undefined, send: undefined },
   },
   httpServer: 'auto',
+  kafka: {
+    listeners: [],
+    tls: undefined,
+    sharesPort: false,
+    poolSize: mebibyte,
+    oversizeMemoryMax: mebibyte,
+    requestMemoryMax: mebibyte,
+    fastPathMemoryMax: 32 * mebibyte,
+    fetchSessions: { countMax: 1000, sizeMax: mebibyte },
+    requestSizeMax: mebibyte,
+    idleMs: 600_000,
+    socketBuffers: { receive: undefined, send: undefined },
+  },
   listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],
   advertised: [],
   origins: [],

@@ -64,12 +64,12 @@ export class NativeReplication {
 
   /** Takes over the connection, even on failure. `isLeader` is true if the other end dialled. Returns an error message. */
   adopt(
-    { descriptor, tlsSession, version }: { readonly descriptor: number; readonly tlsSession?: number; readonly version: number },
+    { descriptor, tlsSession }: { readonly descriptor: number; readonly tlsSession?: number },
     isLeader: boolean,
     peer: PeerShard,
     brokerEpoch: number,
   ): string | undefined {
-    return this.#native.adopt(descriptor, tlsSession, isLeader, peer, brokerEpoch, version) ?? undefined;
+    return this.#native.adopt(descriptor, tlsSession, isLeader, peer, brokerEpoch) ?? undefined;
   }
 
   takeNotices(): readonly ReplicationNotice[] {

@@ -13,7 +13,7 @@ export interface LeaderDialerPorts {
   /** The shards that lead partitions of this one and have no link. */
   readonly missingLinks: () => readonly PeerShard[];
   /** Takes over the socket. Returns an error message on failure. */
-  readonly adopt: (socket: PeerSocket, leader: PeerShard, brokerEpoch: number, version: number) => string | undefined;
+  readonly adopt: (socket: PeerSocket, leader: PeerShard, brokerEpoch: number) => string | undefined;
 }
 
 type Cluster = Pick<RoleUpdate, 'clusterId' | 'nodeId' | 'nodes'>;
@@ -103,8 +103,7 @@ export class LeaderDialer {
 
   #adopt({ socket, welcome }: DialedConnection, { leader, leaderBrokerEpoch }: Attempts): string | undefined {
     // Another run may have another number of shards. It cannot lead until this node has seen it register.
-    if (welcome.from.brokerEpoch === leaderBrokerEpoch)
-      return this.#ports.adopt(socket, leader, leaderBrokerEpoch, welcome.version);
+    if (welcome.from.brokerEpoch === leaderBrokerEpoch) return this.#ports.adopt(socket, leader, leaderBrokerEpoch);
     socket.destroy();
     return `it runs with broker epoch ${welcome.from.brokerEpoch} and is registered with ${leaderBrokerEpoch}`;
   }

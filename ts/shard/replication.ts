@@ -70,10 +70,10 @@ export class Replication {
       ...ports,
       dial: (address, hello) => dialPeer(address, hello, ports.peerTls, ports.timeouts.dialMs),
       missingLinks: () => [...(this.#native?.missingLinks() ?? []), ...this.#wanted],
-      adopt: (socket, leader, brokerEpoch, version) => {
+      adopt: (socket, leader, brokerEpoch) => {
         const connection = detach(socket);
         if (connection === undefined) return 'the connection was lost';
-        const problem = this.#open().adopt({ ...connection, version }, false, leader, brokerEpoch);
+        const problem = this.#open().adopt(connection, false, leader, brokerEpoch);
         if (problem === undefined) this.#onLinked(leader);
         return problem;
       },

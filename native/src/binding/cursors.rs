@@ -1,5 +1,5 @@
-//! Exports a thread's cursors (`push/`). With a fast path, they run with it. Without one, JavaScript calls `run`, supplies all
-//! tails and sends all pushes. `push/cursors.rs` describes the calls, and `push/mod.rs` their arguments.
+//! Exports a thread's cursors (`push/`), which run with its fast path. `push/cursors.rs` describes the calls, and `push/mod.rs`
+//! their arguments.
 
 use super::codec::latin1;
 use super::fast_path::{BindingFastPath, FastPathDriver};
@@ -11,17 +11,15 @@ use crate::protocol::records::key_set::KeySet;
 use crate::push::filter::Filter;
 use crate::push::walk::{self, Input};
 use crate::push::{
-    CaughtUp, Chunk, CursorId, Cursors, Ends, Event, FeedId, FeedSpec, MatcherSpec, NoHost, OutletId, Payload, Position, Quota,
-    Sampling, Scan, ScanStep, SelectionSpec, Settings, SubscriptionId, SubscriptionSpec,
+    CaughtUp, Chunk, CursorId, Cursors, Ends, Event, FeedId, FeedSpec, MatcherSpec, OutletId, Payload, Position, Quota, Sampling,
+    Scan, ScanStep, SelectionSpec, Settings, SubscriptionId, SubscriptionSpec,
 };
 use crate::replication::frame::Fetch;
 use crate::storage::types::{Offset, PartitionId, TopicId};
-use crate::storage::Now;
-use napi::bindgen_prelude::{Either, Uint8Array};
+use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
-use std::sync::Arc;
 
 #[napi(object, js_name = "CursorSettings")]
 pub struct BindingCursorSettings {
@@ -192,12 +190,7 @@ fn at(offset: i64) -> Offset {
 
 #[napi]
 pub struct BindingCursors {
-    owner: Either<Box<Cursors>, Rc<FastPathDriver>>,
-}
-
-#[napi]
-pub fn open_cursors(settings: BindingCursorSettings) -> BindingCursors {
-    guarded(|| BindingCursors { owner: Either::A(Box::new(Cursors::new(settings.into(), Arc::default(), None))) })
+    driver: Rc<FastPathDriver>,
 }
 
 #[napi]
@@ -208,25 +201,21 @@ impl BindingFastPath {
         guarded(|| {
             let FastPath { env, messages, .. } = &mut *self.driver.fast_path.borrow_mut();
             messages.feeds = Some(Feeds::new(env, settings.into(), unsent_size_max as usize));
-            BindingCursors { owner: Either::B(Rc::clone(&self.driver)) }
+            BindingCursors { driver: Rc::clone(&self.driver) }
         })
     }
 }
 
 impl BindingCursors {
     fn with<T>(&mut self, act: impl FnOnce(&mut Cursors) -> T) -> T {
-        guarded(|| match &mut self.owner {
-            Either::A(cursors) => act(cursors),
-            Either::B(driver) => act(&mut driver.fast_path.borrow_mut().messages.feeds.as_mut().expect("open cursors").cursors),
-        })
+        guarded(|| act(&mut self.driver.fast_path.borrow_mut().messages.feeds.as_mut().expect("open cursors").cursors))
     }
 
-    /// Returns `None` if there is no fast path, or it has stopped.
+    /// Returns `None` if the fast path has stopped.
     fn with_feeds<T>(&self, act: impl FnOnce(&FastPathDriver, &mut Feeds, &mut Environment) -> Option<T>) -> Option<T> {
-        let Either::B(driver) = &self.owner else { return None };
         guarded(|| {
-            let FastPath { env, messages, .. } = &mut *driver.fast_path.borrow_mut();
-            act(driver, messages.feeds.as_mut().filter(|_| env.has_links())?, env)
+            let FastPath { env, messages, .. } = &mut *self.driver.fast_path.borrow_mut();
+            act(&self.driver, messages.feeds.as_mut().filter(|_| env.has_links())?, env)
         })
     }
 }
@@ -411,16 +400,6 @@ impl BindingCursors {
         BindingScan {
             scan: Some(self.with(|cursors| cursors.scan_for_cursor(CursorId(cursor as u64), size_max as usize, sampling))),
         }
-    }
-
-    /// Only for cursors without a fast path. Returns when it must be called again, if at all: `now_ms` means that work is left.
-    #[napi]
-    pub fn run(&mut self, now_ms: f64, room: i64) -> Option<f64> {
-        let now = Now { monotonic_ms: now_ms as u64, wall_ms: 0 };
-        self.with(|cursors| {
-            let has_more = cursors.run(&mut NoHost, now, room.max(0) as usize, &mut Vec::new());
-            has_more.then_some(now_ms).or(cursors.deadline_ms().map(|due_ms| due_ms as f64))
-        })
     }
 
     #[napi]

@@ -41,7 +41,7 @@ pub type DriverSlot = Rc<RefCell<Option<Rc<FastPathDriver>>>>;
 
 pub struct FastPathDriver {
     pub net: Rc<RefCell<Option<ThreadNet>>>,
-    /// The sockets of WebSocket clients, if the native WebSocket implementation is in use.
+    /// The sockets of WebSocket clients, once they have joined.
     pub web_sockets: RefCell<Rc<RefCell<Option<ThreadNet>>>>,
     pub store: Rc<RefCell<Option<Store>>>,
     pub clocks: Rc<Cell<Clocks>>,

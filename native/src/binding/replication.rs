@@ -40,13 +40,11 @@ struct ReplicationDriver {
 }
 
 impl ReplicationSlot {
-    /// Call this after using the store, on a thread whose fast path is not running. Returns true if the store may have new events
-    /// or an earlier deadline.
-    pub fn run(&self, store: &mut Store, now: Now) -> bool {
-        let has_informed_store = self.run_with(store, now, Replicator::run);
-        // Such a thread has offered no window for forwarded batches, or is about to close its links.
+    /// Call this after using the store, before the fast path has opened or after its sockets have closed.
+    pub fn run(&self, store: &mut Store, now: Now) {
+        self.run_with(store, now, Replicator::run);
+        // The thread has offered no window for forwarded batches yet, or is about to close its links.
         self.exchange(&mut ForwardedFrames::default());
-        has_informed_store
     }
 
     /// Starts a run of the fast path. `run_after_clients` must follow.
@@ -103,16 +101,6 @@ impl ReplicationSlot {
             self.run_with(store, now, Replicator::run_without_receiving);
             self.with(|driver| driver.arm_timer(0, now));
         }
-    }
-
-    /// Like `run`, for a thread without the fast path. Returns true if JavaScript must tick the store.
-    pub fn run_for_js(&self, store: &mut Store, now: Now) -> bool {
-        if self.0.borrow().is_none() {
-            return false;
-        }
-        let deadline_ms = store.deadline_ms().unwrap_or(u64::MAX);
-        self.run(store, now)
-            && (store.has_events() || store.has_isr_proposals() || store.deadline_ms().is_some_and(|due_ms| due_ms < deadline_ms))
     }
 
     fn with<T>(&self, call: impl FnOnce(&mut ReplicationDriver) -> T) -> Option<T> {
@@ -242,10 +230,7 @@ impl BindingReplication {
     fn on_wake(&self, prepare: impl FnOnce(&mut ReplicationDriver)) -> bool {
         self.slot.with(prepare);
         let fast_path = self.fast_path.borrow().clone();
-        let has_js_work = match fast_path {
-            Some(fast_path) => fast_path.run(),
-            None => self.store.borrow_mut().as_mut().is_some_and(|store| self.slot.run_for_js(store, self.clocks.get().now())),
-        };
+        let has_js_work = fast_path.is_none_or(|fast_path| fast_path.run());
         has_js_work || self.slot.with(|driver| driver.replicator.needs_owner()) == Some(true)
     }
 }
@@ -336,7 +321,6 @@ impl BindingReplication {
         is_leader: bool,
         peer: BindingPeerShard,
         broker_epoch: f64,
-        version: u32,
     ) -> Option<String> {
         guarded(|| {
             // SAFETY: the caller owns the open descriptor and does not use it again.
@@ -346,7 +330,7 @@ impl BindingReplication {
                 session => session.flatten(),
             };
             let side = if is_leader { Side::Leader } else { Side::Follower };
-            let peer = Peer { node: peer.node_id, broker_epoch: broker_epoch as u64, shard: peer.shard, version };
+            let peer = Peer { node: peer.node_id, broker_epoch: broker_epoch as u64, shard: peer.shard };
             let adopted = self.change(|replicator, store, now| {
                 let socket = replicator.sockets().adopt(descriptor)?;
                 let number = replicator.add_link(store, now, side, socket, peer)?;

@@ -601,17 +601,12 @@ impl BindingStore {
                 return Either::B("the store has no completion descriptor to watch".to_owned());
             };
             let (store, clocks, driver) = (Rc::downgrade(&self.store), Rc::clone(&self.clocks), Rc::clone(&self.driver));
-            let replication = self.replication.clone();
             let poll_io = move || {
                 let now = clocks.get().now();
                 let is_needed =
                     store.upgrade().is_some_and(|store| store.borrow_mut().as_mut().is_some_and(|store| store.poll_io(now)));
                 let driver = driver.borrow().clone();
-                let replicate = |store: &mut Store| replication.run_for_js(store, now);
-                match (driver, store.upgrade()) {
-                    (Some(driver), _) => driver.run(),
-                    (None, store) => store.is_some_and(|store| store.borrow_mut().as_mut().is_some_and(replicate)) || is_needed,
-                }
+                driver.map_or(is_needed, |driver| driver.run())
             };
             BindingWakeup::on_event(env, descriptor, callback, Box::new(poll_io))
         })

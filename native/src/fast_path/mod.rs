@@ -1,5 +1,8 @@
-//! The fast path: serves Produce and Fetch requests of Kafka clients from frame to response in native code, without entering
-//! JavaScript.
+//! The fast path: serves routine requests from frame to response in native code, without entering JavaScript. These are:
+//!
+//! - the Produce and Fetch requests of Kafka clients, which the diagram shows;
+//! - the produce and credit messages of WebSocket clients (`messages.rs`), and the pushes to their subscriptions (`feeds.rs`);
+//! - the appends and fetches that nodes send each other for those clients (`forwarder.rs`, `forwarded.rs`, `served_feeds.rs`).
 //!
 //! TypeScript makes its decisions in advance and installs them as per-topic policies (`routing.rs`): which partitions are
 //! served here, and which batches may be appended without slow-path validation. A request that no policy covers goes to
@@ -11,9 +14,8 @@
 //!                 │                └─► JavaScript                              ▼
 //!   sockets ◄─────┴── sending.rs ◄── response.rs: encoded bytes, plus records left in place
 //! ```
-//! A connection's responses must be sent in request order, so at any moment a connection is served either here or by
-//! JavaScript, never by both. `client.rs` describes the handover. See decision 0024 for the
-//! rationale.
+//! A Kafka connection's responses must be sent in request order, so at any moment it is served either here or by JavaScript,
+//! never by both. `client.rs` describes the handover. See decision 0024 for the rationale.
 //!
 //! Runs on a data thread, next to that thread's sockets and store. The caller supplies the time. No ring memory or file
 //! lease is held between calls: records that a socket does not accept are looked up again by offset, so a slow consumer

@@ -191,24 +191,14 @@ pub struct Counters {
 /// The log cannot be followed any further. See `Event::FeedUnwatched`.
 pub struct Broken;
 
-/// The logs and sockets of a thread. The defaults describe one that has none: TypeScript then supplies all tails with `on_tail`.
+/// The logs and sockets of a thread. TypeScript supplies the tails of any other log with `on_tail`.
 pub trait Host {
     /// Returns the feed's newest offsets if it has them, and arranges for `Cursors::wake_feed` or `on_tail` when they change.
-    fn watch(&mut self, _feed: FeedId, _end: Offset) -> Result<Option<Ends>, Broken> {
-        Ok(None)
-    }
+    fn watch(&mut self, feed: FeedId, end: Offset) -> Result<Option<Ends>, Broken>;
 
     /// The batches from the one that contains `from`, if they are in memory and none is aborted. The first may exceed `size_max`.
-    fn read(&mut self, _feed: FeedId, _from: Offset, _size_max: usize) -> Option<Payload> {
-        None
-    }
+    fn read(&mut self, feed: FeedId, from: Offset, size_max: usize) -> Option<Payload>;
 
     /// Whether the socket accepts more bytes. After returning false, the host calls `Cursors::on_writable` later.
-    fn is_writable(&self, _socket: ConnectionNumber) -> bool {
-        false
-    }
+    fn is_writable(&self, socket: ConnectionNumber) -> bool;
 }
-
-pub struct NoHost;
-
-impl Host for NoHost {}

@@ -4,6 +4,7 @@
 use super::filter::Filter;
 use super::walk::Input;
 use super::*;
+use crate::net::ConnectionNumber;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::decode::Records;
 use crate::protocol::records::key_set::KeySet;
@@ -44,6 +45,10 @@ impl Host for Log {
 
     fn read(&mut self, _: FeedId, from: Offset, _: usize) -> Option<Payload> {
         (from.0 + HOT_COUNT * RECORDS_PER_BATCH >= self.0.len() as u64).then(|| self.batch_at(from))
+    }
+
+    fn is_writable(&self, _: ConnectionNumber) -> bool {
+        false
     }
 }
 

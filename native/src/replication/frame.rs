@@ -20,15 +20,14 @@
 //! 12 Fetched     leader    id u64 │ log start u64 │ high watermark u64 │ last stable u64 │ base u64 │ next u64 │
 //!                          leader epoch i32 │ record batches as stored, or none
 //! ```
-//! The flags are `RESET` and `REBUILD` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. From version 3
-//! of the peer protocol, an `Ack` may have `HAS_CONSUMERS`. Frames have no checksum, because every record batch has its own.
+//! The flags are `RESET` and `REBUILD` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. An `Ack` may
+//! have `HAS_CONSUMERS`. Frames have no checksum, because every record batch has its own.
 //!
-//! Kinds 8 to 10 exist from version 4, and forward a client's batch (`fast_path/forwarder.rs`). Their "follower" is the
-//! node that dialled, which need not have a replica. `Appended` may have the flags `BUFFERED` and `DUPLICATE`.
+//! Kinds 8 to 10 forward a client's batch (`fast_path/forwarder.rs`). Their "follower" is the node that dialled, which need not
+//! have a replica. `Appended` may have the flags `BUFFERED` and `DUPLICATE`.
 //!
-//! Kinds 11 and 12 bring new batches to the subscribers of a node without a replica (`fast_path/served_feeds.rs`), if the
-//! leader's proxy window allows it. A `Fetch` may have the flag `COMMITTED`. With only an id, a `Fetch` cancels and a `Fetched`
-//! refuses.
+//! Kinds 11 and 12 bring new batches to the subscribers of a node without a replica (`fast_path/served_feeds.rs`). A `Fetch` may
+//! have the flag `COMMITTED`. With only an id, a `Fetch` cancels and a `Fetched` refuses.
 
 use crate::protocol::records::batch::OFFSET_MAX;
 use crate::storage::log::leader_epochs::LeaderEpochs;
@@ -68,11 +67,6 @@ const REBUILD: u16 = 16;
 const HAS_CONSUMERS: u16 = 32;
 const DUPLICATE: u16 = 64;
 const COMMITTED: u16 = 128;
-
-/// The first version of the peer protocol whose leaders accept `HAS_CONSUMERS`.
-pub const HAS_CONSUMERS_SINCE: u32 = 3;
-/// The first version of the peer protocol with `Append`.
-pub const APPEND_SINCE: u32 = 4;
 
 /// Identifies one attempt to follow one partition. The follower chooses it, and the ids on a link ascend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

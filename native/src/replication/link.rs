@@ -29,8 +29,6 @@ pub struct Peer {
     pub node: NodeId,
     pub broker_epoch: u64,
     pub shard: u32,
-    /// The version of the peer protocol that the handshake chose.
-    pub version: u32,
 }
 
 /// Why a link was closed.

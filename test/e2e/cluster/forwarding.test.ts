@@ -107,13 +107,13 @@ test('a batch for a frozen leader fails with an unknown outcome, and the next go
   await eventually(async () => expect(outcomeOf(await send(client, topic))).toBe(1));
 });
 
-test('a leader that restarts without the fast path gets its batches on the proxy connection, and sends its own there', async () => {
+test('a node that has restarted receives and forwards batches on new links', async () => {
   const client = await connectTo(1);
   await cluster.kill(2);
-  await cluster.restart(2, ['--fast-path', 'false']);
+  await cluster.restart(2);
   for (const [topic, leader, entry] of [
-    ['to-slow', 2, client],
-    ['from-slow', 1, await connectTo(2)],
+    ['to-restarted', 2, client],
+    ['from-restarted', 1, await connectTo(2)],
   ] as const) {
     await cluster.createTopic(topic, [leader, 3 - leader]);
     for (let offset = 0; offset < 3; offset++) expect(outcomeOf(await send(entry, topic))).toBe(offset);

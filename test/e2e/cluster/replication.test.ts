@@ -10,7 +10,7 @@ import { metricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
 
 // What the Rust simulation of replication cannot reach: the binding, real sockets and the TypeScript half of a shard. The
-// fast path is off, because every other cluster test has it on. The tests share one cluster and run in order.
+// tests share one cluster and run in order.
 
 let cluster: KafkaCluster;
 const largeSize = 5 << 20;
@@ -18,7 +18,7 @@ const largeSize = 5 << 20;
 removeDirectoriesAfterwards();
 afterAll(killAll);
 beforeAll(async () => {
-  cluster = await KafkaCluster.start(['--fast-path', 'false']);
+  cluster = await KafkaCluster.start();
   await cluster.createTopic('t', [1, 2, 3], { 'max.message.bytes': String(largeSize + 1000), 'min.insync.replicas': '3' });
 });
 

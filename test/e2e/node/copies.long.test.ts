@@ -5,6 +5,7 @@ import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
+import { onPath } from '../../support/request-path.js';
 import { batchOf, count, produceTo, totalsOf } from './copy-counters.js';
 
 // Counts the copies of a batch on the slow path.
@@ -25,7 +26,7 @@ async function fetchedSize(socket: KafkaSocket, topic: string, fetchOffset: numb
 }
 
 test('on the slow path, a produced batch is copied with one call, and fetched batches are copied out of ring memory', async () => {
-  const node = await startNode(join(await newDirectory(), 'data'), ['--shards', '2', '--fast-path', 'false']);
+  const node = await startNode(join(await newDirectory(), 'data'), ['--shards', '2'], onPath('slow'));
   const client = await connect(node.url);
   await client.admin.createTopic('large', { partitions: 1 });
   await client.admin.createTopic('small', { partitions: 1 });

@@ -11,6 +11,7 @@ import { batchAround, type CodecName, codecIds, encodedRecord, sealed } from '..
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf } from '../../support/metrics.js';
 import { type RunningNode, startNode } from '../../support/node-process.mjs';
+import { onPath, type RequestPath } from '../../support/request-path.js';
 
 /** The test topic's partitions. Consecutive partitions are on consecutive shards, so every shard has one. */
 export const partitions = [0, 1, 2];
@@ -72,12 +73,12 @@ async function fastPathCount(node: RunningNode): Promise<number> {
   return series.reduce((sum, [, value]) => sum + value, 0);
 }
 
-/** Defines the tests for a node with these options. `isFast` says which protocols then use the fast path. */
-export function testFalseBatches(options: readonly string[], isFast: Readonly<Record<'Kafka' | 'WebSocket', boolean>>): void {
+/** Defines the tests for a node whose routine requests take this path. */
+export function testFalseBatches(path: RequestPath): void {
   let node: RunningNode;
   beforeAll(async () => {
     // This much memory gives rings of 8 MiB.
-    node = await startNode(await newDirectory(), ['--shards', '3', '--memory', '512MiB', ...options]);
+    node = await startNode(await newDirectory(), ['--shards', '3', '--memory', '512MiB'], onPath(path));
   });
   afterAll(() => node.kill('SIGKILL'));
 
@@ -98,7 +99,7 @@ export function testFalseBatches(options: readonly string[], isFast: Readonly<Re
         }
       }
       // Other threads publish their counters with a delay.
-      await expect.poll(async () => (await fastPathCount(node)) > before, { timeout: 15_000 }).toBe(isFast[protocol]);
+      await expect.poll(async () => (await fastPathCount(node)) > before, { timeout: 15_000 }).toBe(path === 'fast');
     });
 
     test('a false batch too large for a ring is rejected', async () => {

@@ -8,6 +8,7 @@ import { Client } from '../../support/gateway/client.js';
 import { RawWebSocket } from '../../support/gateway/raw-websocket.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { onPath, type RequestPath } from '../../support/request-path.js';
 import { batchOf } from '../../support/store.js';
 import { exchange, type Message, next, produceMessage } from './raw-messages.js';
 
@@ -27,9 +28,8 @@ class Variant {
     this.reader = reader;
   }
 
-  static async open(isFastPath: boolean): Promise<Variant> {
-    const options = ['--shards', '2', '--fast-path', String(isFastPath)];
-    const node = await startNode(join(await newDirectory(), 'data'), options);
+  static async open(path: RequestPath): Promise<Variant> {
+    const node = await startNode(join(await newDirectory(), 'data'), ['--shards', '2'], onPath(path));
     const port = Number(new URL(node.url).port);
     const [writer, reader] = await Promise.all([RawWebSocket.open(port), RawWebSocket.open(port)]);
     const variant = new Variant(node, writer, reader);
@@ -51,7 +51,7 @@ const topics: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 
 let variants: readonly [fastPath: Variant, slowPath: Variant];
 beforeAll(async () => {
-  variants = await Promise.all([Variant.open(true), Variant.open(false)]);
+  variants = await Promise.all([Variant.open('fast'), Variant.open('slow')]);
 });
 
 afterAll(killAll);

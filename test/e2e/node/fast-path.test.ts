@@ -16,6 +16,7 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 import { toWireBytes } from '../../support/kafka/messages.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { onPath, type RequestPath } from '../../support/request-path.js';
 import { batchOf } from '../../support/store.js';
 
 // Differential test of two nodes. One handles eligible Kafka requests on the native fast path, the other in TypeScript.
@@ -45,9 +46,8 @@ let variants: Variants;
 /** The same pair of nodes, with two data threads each. */
 let twoShardVariants: Variants;
 beforeAll(async () => {
-  const open = async (shards: string, isFastPath: boolean): Promise<Variant> => {
-    const options = ['--shards', shards, '--fast-path', String(isFastPath)];
-    const node = await startNode(join(await newDirectory(), 'data'), options);
+  const open = async (shards: string, path: RequestPath): Promise<Variant> => {
+    const node = await startNode(join(await newDirectory(), 'data'), ['--shards', shards], onPath(path));
     const client = await KafkaSocket.open(node.kafka);
     const wanted = Object.entries(topics).map(([name, configs]) => ({
       name,
@@ -60,8 +60,8 @@ beforeAll(async () => {
     const known = await client.request(metadata, 12, { topics: null });
     return { node, client, topicIds: new Map(known.topics.map(({ name, topicId }) => [name ?? '', topicId])) };
   };
-  variants = [await open('1', true), await open('1', false)];
-  twoShardVariants = [await open('2', true), await open('2', false)];
+  variants = [await open('1', 'fast'), await open('1', 'slow')];
+  twoShardVariants = [await open('2', 'fast'), await open('2', 'slow')];
 });
 afterAll(killAll);
 
@@ -92,6 +92,7 @@ async function expectSameResponse<Request extends Fields>(
     responses.push(response);
   }
   expect(responses[0]).toBe(responses[1]);
+  expect(await fastPathCount(both[1].node.url)).toBe(0);
   return { response: responses[0] ?? '', isFastPath: (await fastPathCount(both[0].node.url)) > before };
 }
 

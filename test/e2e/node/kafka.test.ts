@@ -13,6 +13,7 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { currentMetricsOf, metricsOf, totalOf, valuesBy } from '../../support/metrics.js';
 import { killAll, type RunningNode, startFailingNode, startNode } from '../../support/node-process.mjs';
+import { onPath, type RequestPath, requestPaths } from '../../support/request-path.js';
 
 // Tests the Kafka listener of a real node over raw sockets, with behaviour that well-behaved clients never show.
 
@@ -28,8 +29,8 @@ beforeAll(async () => {
 });
 
 /** Starts a node that lives only as long as the current test. */
-async function startOwnNode(options: readonly string[]): Promise<RunningNode> {
-  const own = await startNode(await newDirectory(), options);
+async function startOwnNode(options: readonly string[], path: RequestPath = 'fast'): Promise<RunningNode> {
+  const own = await startNode(await newDirectory(), options, onPath(path));
   onTestFinished(async () => void (await own.kill('SIGKILL')));
   return own;
 }
@@ -74,7 +75,7 @@ function checkBatches(records: Uint8Array, from: number, size: number): number {
 }
 
 test('responses keep request order when the first request is a long poll', async () => {
-  const node = await startOwnNode(['--shards', '2', '--fast-path', 'false']);
+  const node = await startOwnNode(['--shards', '2'], 'slow');
   const [client, other] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   await append(other, 'late', batchOf(0, 100));
   const order: string[] = [];
@@ -105,9 +106,9 @@ test('a fast-path long poll returns early when another request is queued after i
   expect(order).toEqual(['fetch', 'metadata']);
 });
 
-test.each(['true', 'false'])('a slow reader gets intact evicted batches and blocks no others (fast path: %s)', async (mode) => {
+test.each(requestPaths)('on the %s path, a slow reader gets intact evicted batches and blocks no others', async (path) => {
   // One shard, because each thread has its own fetch memory and both readers must share it.
-  const node = await startOwnNode(['--memory', '64MiB', '--shards', '1', '--fast-path', mode]);
+  const node = await startOwnNode(['--memory', '64MiB', '--shards', '1'], path);
   const [slow, quick] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   const size = 200_000;
   let appended = 0;
@@ -133,7 +134,7 @@ test.each(['true', 'false'])('a slow reader gets intact evicted batches and bloc
 });
 
 test('on the slow path, stalled readers that hold all fetch memory are disconnected so that others can fetch', async () => {
-  const node = await startOwnNode(['--memory', '64MiB', '--shards', '1', '--fast-path', 'false']);
+  const node = await startOwnNode(['--memory', '64MiB', '--shards', '1'], 'slow');
   const quick = await KafkaSocket.open(node.kafka);
   const size = 200_000;
   for (let number = 0; number < 5; number++) await append(quick, 'large', batchOf(number, size));

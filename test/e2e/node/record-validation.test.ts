@@ -1,6 +1,7 @@
 import { afterAll, describe } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
+import { requestPaths } from '../../support/request-path.js';
 import { testFalseBatches } from './false-batches.js';
 
 // A batch with a valid CRC and false contents is rejected on every path into the log. Nodes have three shards and each
@@ -9,6 +10,4 @@ import { testFalseBatches } from './false-batches.js';
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
-describe('with the fast path', () => testFalseBatches([], { Kafka: true, WebSocket: true }));
-
-describe('with the slow path', () => testFalseBatches(['--fast-path', 'false'], { Kafka: false, WebSocket: false }));
+describe.each(requestPaths)('with the %s path', testFalseBatches);

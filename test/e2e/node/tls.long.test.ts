@@ -16,6 +16,7 @@ import { batchOf } from '../../support/gateway/test-gateway.js';
 import { connectTo, KafkaSocket } from '../../support/kafka/socket.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
+import { onPath, type RequestPath } from '../../support/request-path.js';
 import { connectWithTls, rejectionOf } from '../../support/tls-clients.js';
 
 // TLS with slow readers, floods of connections, shutdowns and several nodes.
@@ -30,10 +31,16 @@ const count = 200;
 const startedMs = Date.now();
 const textOf = (number: number) => `${number}:${String.fromCharCode(97 + (number % 26)).repeat(100_000)}`;
 
-async function securedNode(...options: readonly string[]) {
+const securedNode = (...options: readonly string[]) => securedNodeOn('fast', options);
+
+async function securedNodeOn(path: RequestPath, options: readonly string[]) {
   const directory = await newDirectory();
   const listeners = ['--kafka', 'SSL://127.0.0.1:0', '--gateway', '127.0.0.1:0,https://127.0.0.1:0'];
-  const node = await startNode(join(directory, 'data'), [...listeners, ...authority.writeFiles(directory), ...options]);
+  const node = await startNode(
+    join(directory, 'data'),
+    [...listeners, ...authority.writeFiles(directory), ...options],
+    onPath(path),
+  );
   const https = node.urls[1] ?? '';
   const openKafka = async () => new KafkaSocket(await connectWithTls(node.kafka, { ca }));
   return { node, https, openKafka, openWebSocket: () => Client.open(Number(new URL(https).port), { tls: { ca } }) };
@@ -58,10 +65,14 @@ async function fetchSlowly(client: KafkaSocket): Promise<void> {
   }
 }
 
-test.each(['--shards 1', '--shards 3', '--fast-path false'])(
-  'with %s, slow readers get every byte from memory and from files',
+test.each([
+  ['fast', '1'],
+  ['fast', '3'],
+  ['slow', '3'],
+] as const)(
+  'on the %s path with --shards %s, slow readers get every byte from memory and from files',
   { timeout: 120_000 },
-  async (option) => {
+  async (path, shards) => {
     const storage = [
       '--memory',
       '192MiB',
@@ -72,7 +83,7 @@ test.each(['--shards 1', '--shards 3', '--fast-path false'])(
       '--socket-send-buffer-bytes',
       '128KiB',
     ];
-    const { node, openKafka, openWebSocket } = await securedNode(...storage, ...option.split(' '));
+    const { node, openKafka, openWebSocket } = await securedNodeOn(path, [...storage, '--shards', shards]);
     const [kafka, live] = [await openKafka(), await openWebSocket()];
     await live.request({ createTopic: { name: topic, partitions: 1, configs: { 'segment.bytes': String(4 << 20) } } });
     const subscribe = { subscriptionId: 1, topic, credit: 1 << 30, start: { beginning: {} } };
@@ -93,8 +104,7 @@ test.each(['--shards 1', '--shards 3', '--fast-path false'])(
     }
     const metrics = await currentMetricsOf(node.url);
     // The slow path copies the records of a Kafka fetch.
-    if (option !== '--fast-path false')
-      expect(totalOf('millrace_gateway_kafka_zero_copy_bytes_total', metrics)).toBeGreaterThan(5_000_000);
+    if (path === 'fast') expect(totalOf('millrace_gateway_kafka_zero_copy_bytes_total', metrics)).toBeGreaterThan(5_000_000);
     expect(totalOf('millrace_gateway_websocket_zero_copy_bytes_total', metrics)).toBeGreaterThan(0);
     expect(await node.kill('SIGTERM')).toBe(0);
     await late.until(() => late.closed !== undefined);

@@ -23,6 +23,7 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
+import { onPath, type RequestPath, requestPaths } from '../../support/request-path.js';
 
 // Tests zero-copy fetches from segment files to Kafka clients (decision 0044).
 
@@ -45,9 +46,9 @@ function batchOf(number: number): Uint8Array {
 }
 
 /** Starts a node, writes far more data than its rings hold, and returns it with a client. */
-async function filledNode(options: readonly string[] = [], segmentSize = 4 * mebibyte) {
+async function filledNode(options: readonly string[] = [], requestPath: RequestPath = 'fast', segmentSize = 4 * mebibyte) {
   const data = join(await newDirectory(), 'data');
-  const node = await startNode(data, ['--memory', '192MiB', '--journal', '8MiB', ...options]);
+  const node = await startNode(data, ['--memory', '192MiB', '--journal', '8MiB', ...options], onPath(requestPath));
   const client = await KafkaSocket.open(node.kafka);
   const configs = [{ name: 'segment.bytes', value: String(segmentSize) }];
   const wanted = { name: topic, numPartitions: 1, replicationFactor: 1, assignments: [], configs };
@@ -90,8 +91,8 @@ async function byteCounter(url: string, name: string): Promise<number> {
 
 const sentFromFiles = (url: string) => byteCounter(url, 'zero_copy');
 
-async function untilRecordsAreSent(url: string, isFastPath: string): Promise<void> {
-  const counter = isFastPath === 'true' ? 'zero_copy' : 'sent';
+async function untilRecordsAreSent(url: string, requestPath: RequestPath): Promise<void> {
+  const counter = requestPath === 'fast' ? 'zero_copy' : 'sent';
   await expect.poll(() => byteCounter(url, counter), { timeout: 20_000 }).toBeGreaterThan(batchSize);
 }
 
@@ -156,18 +157,16 @@ test('data from a previous run is verified on the first read and sent with sendf
 const dropAllPages = (path: string) => execFileSync('dd', [`if=${path}`, 'iflag=nocache', 'count=0', 'status=none']);
 
 /** A freshly started node with one segment that has never been read and is not in the page cache. */
-async function coldNode(options: readonly string[], whileStopped?: (path: string) => void) {
-  const filled = await filledNode([], 64 * mebibyte);
+async function coldNode(options: readonly string[], whileStopped?: (path: string) => void, requestPath: RequestPath = 'fast') {
+  const filled = await filledNode([], 'fast', 64 * mebibyte);
   filled.client.close();
   expect(await filled.node.kill('SIGTERM')).toBe(0);
   const [path] = segmentsIn(filled.data) as [string];
   whileStopped?.(path);
   dropAllPages(path);
-  const node = await startNode(filled.data, ['--memory', '192MiB', '--journal', '8MiB', ...options]);
+  const node = await startNode(filled.data, ['--memory', '192MiB', '--journal', '8MiB', ...options], onPath(requestPath));
   return { node, path, client: await KafkaSocket.open(node.kafka) };
 }
-
-const pathOptions = (isFastPath: string) => ['--shards', '2', '--fast-path', isFastPath];
 
 /** The fraction of the file that a full read fetches from the device. Afterwards the whole file is cached. */
 function shareNotInMemory(path: string): number {
@@ -223,8 +222,8 @@ async function expectAllButCorruptBatch(client: KafkaSocket): Promise<void> {
   for (next++; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
 }
 
-test.each(['true', 'false'])('a corrupt batch found by read-ahead is never sent (fast path: %s)', async (isFastPath) => {
-  const { client } = await coldNode(pathOptions(isFastPath), corrupt);
+test.each(requestPaths)('a corrupt batch found by read-ahead is never sent (%s path)', async (requestPath) => {
+  const { client } = await coldNode(['--shards', '2'], corrupt, requestPath);
   await expectAllButCorruptBatch(client);
 });
 
@@ -236,10 +235,10 @@ test('a batch corrupted after it was verified and evicted is never sent', async 
   await expectAllButCorruptBatch(client);
 });
 
-test.each(['true', 'false'])(
-  'DeleteRecords removes files under a stalled reader, which never gets wrong data (fast path: %s)',
-  async (isFastPath) => {
-    const { node, client, data } = await filledNode(['--page-cache', 'buffered', ...pathOptions(isFastPath)]);
+test.each(requestPaths)(
+  'DeleteRecords removes files under a stalled reader, which never gets wrong data (%s path)',
+  async (requestPath) => {
+    const { node, client, data } = await filledNode(['--page-cache', 'buffered', '--shards', '2'], requestPath);
     const slow = await KafkaSocket.open(node.kafka);
     slow.socket.pause();
     // More than the socket buffers hold, so a response stays partly sent.
@@ -249,7 +248,7 @@ test.each(['true', 'false'])(
         () => 'closed',
       ),
     );
-    await untilRecordsAreSent(node.url, isFastPath);
+    await untilRecordsAreSent(node.url, requestPath);
     const before = segmentsIn(data);
     const partitions = [{ partitionIndex: 0, offset: 150 }];
     await client.request(deleteRecords, 2, { topics: [{ name: topic, partitions }], timeoutMs: 10_000 });
@@ -263,22 +262,19 @@ test.each(['true', 'false'])(
   },
 );
 
-test.each(['true', 'false'])(
-  'a response resumes after a full socket, and later ones follow it (fast path: %s)',
-  async (isFastPath) => {
-    const { node } = await filledNode(['--page-cache', 'buffered', ...pathOptions(isFastPath)]);
-    const slow = await KafkaSocket.open(node.kafka);
-    slow.socket.pause();
-    const offsets = Array.from({ length: 40 }, (_, index) => (index % 15) * 10);
-    const pending = Promise.all(offsets.map((offset) => fetched(slow, offset)));
-    await untilRecordsAreSent(node.url, isFastPath);
-    slow.socket.resume();
-    for (const [index, { records }] of (await pending).entries()) {
-      const offset = offsets[index] ?? 0;
-      expect(checkBatches(records, offset)).toBeGreaterThan(offset);
-    }
-  },
-);
+test.each(requestPaths)('a response resumes after a full socket, and later ones follow it (%s path)', async (requestPath) => {
+  const { node } = await filledNode(['--page-cache', 'buffered', '--shards', '2'], requestPath);
+  const slow = await KafkaSocket.open(node.kafka);
+  slow.socket.pause();
+  const offsets = Array.from({ length: 40 }, (_, index) => (index % 15) * 10);
+  const pending = Promise.all(offsets.map((offset) => fetched(slow, offset)));
+  await untilRecordsAreSent(node.url, requestPath);
+  slow.socket.resume();
+  for (const [index, { records }] of (await pending).entries()) {
+    const offset = offsets[index] ?? 0;
+    expect(checkBatches(records, offset)).toBeGreaterThan(offset);
+  }
+});
 
 test('a closed connection releases its leases, so a concurrent shutdown completes', async () => {
   const { node } = await filledNode(['--page-cache', 'buffered']);

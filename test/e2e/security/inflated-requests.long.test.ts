@@ -10,6 +10,7 @@ import * as hostile from '../../../bench/load/hostile/requests.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';
 import type { RunningNode } from '../../support/node-process.mjs';
+import { onPath } from '../../support/request-path.js';
 import { aclOf } from '../../support/security/kafka-acls.js';
 import { connectAs, password, startSecuredNode } from '../../support/security/secured-node.js';
 import { authorization, rest, tokenFor, userAuth } from '../../support/security/web-clients.js';
@@ -60,11 +61,14 @@ function testInflatedRequests({ elementsMax, isComplete }: Campaign): void {
       // Otherwise most of these requests would be rejected or throttled before they reach a handler.
       ...['--quota-request-element-rate', '1000000000'],
       ...['--auto-create-topics-enable', 'false'],
-      // The fast path's limit is fixed at the default.
-      ...['--fast-path', `${isComplete}`],
       ...['--group-initial-rebalance-delay-ms', '0', '--offsets-topic-num-partitions', '2'],
     ];
-    node = await startSecuredNode(options, undefined, isComplete ? { NODE_OPTIONS: `--import ${turnMeter}` } : {});
+    // The fast path's limit is fixed at the default, so a lower one is tested on the slow path.
+    node = await startSecuredNode(
+      options,
+      undefined,
+      isComplete ? { NODE_OPTIONS: `--import ${turnMeter}` } : onPath('slow').env,
+    );
     const topic = 'app-wide';
     await rest(node.url, admin, 'POST /api/v1/topics', { name: topic, partitions: partitionsCount });
     const records = Array.from({ length: partitionsCount }, (_, partition) => ({ partition, value: 'x'.repeat(2000) }));

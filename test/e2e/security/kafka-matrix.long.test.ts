@@ -1,9 +1,10 @@
 import { afterAll, describe } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
+import { requestPaths } from '../../support/request-path.js';
 import { testKafkaMatrix } from './kafka-matrix.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
-describe.each(['true', 'false'])('on three shards with --fast-path %s', (value) => testKafkaMatrix(['--fast-path', value]));
+describe.each(requestPaths)('on three shards and the %s path', (path) => testKafkaMatrix([], path));

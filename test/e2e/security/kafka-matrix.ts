@@ -3,6 +3,7 @@ import type { Acl, ResourceType } from '@millrace/protocol/security/acl';
 import { beforeAll, expect, test } from 'vitest';
 import { connectWith } from '../../support/kafka/sasl.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
+import { onPath, type RequestPath } from '../../support/request-path.js';
 import { aclOf, denialsIn, keyLimitedScope, recordsNeedOf, setAcls } from '../../support/security/kafka-acls.js';
 import { type KafkaCase, kafkaCases, type Resources } from '../../support/security/kafka-cases.js';
 import { createResources } from '../../support/security/kafka-resources.js';
@@ -30,7 +31,7 @@ function expectDenied({ title, needs, lists, secret }: KafkaCase, need: Acl, ver
 }
 
 /** Defines the tests, for a node that is started with these options. */
-export function testKafkaMatrix(options: readonly string[]): void {
+export function testKafkaMatrix(options: readonly string[], path: RequestPath = 'fast'): void {
   let admin: KafkaSocket;
   let alice: KafkaSocket;
   let anonymous: KafkaSocket;
@@ -40,7 +41,7 @@ export function testKafkaMatrix(options: readonly string[]): void {
 
   beforeAll(async () => {
     const small = ['--offsets-topic-num-partitions', '2', '--transaction-state-log-num-partitions', '2'];
-    const { kafka, listeners, url } = await startSecuredNode([...options, ...small]);
+    const { kafka, listeners, url } = await startSecuredNode([...options, ...small], undefined, onPath(path).env);
     [admin, alice, anonymous] = await Promise.all([
       connectAs(kafka, 'admin'),
       connectAs(kafka, 'alice'),

@@ -6,4 +6,4 @@ import { testWebMatrix } from './web-matrix.js';
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
-testWebMatrix(['--fast-path', 'false', '--shards', '3']);
+testWebMatrix(['--shards', '3']);

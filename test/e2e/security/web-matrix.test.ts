@@ -6,4 +6,4 @@ import { testWebMatrix } from './web-matrix.js';
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
-testWebMatrix(['--fast-path', 'true', '--shards', '1']);
+testWebMatrix(['--shards', '1']);

@@ -10,6 +10,7 @@ import { kcat } from '../../conformance/kafka-clients.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { FaultyDisk } from '../../support/faulty-disk.mjs';
 import { killAll, startNode } from '../../support/node-process.mjs';
+import { requestPaths } from '../../support/request-path.js';
 import { holdOpen } from '../../support/transactions.js';
 import { numbered, patience, SmallCluster } from './full-cluster.js';
 
@@ -18,10 +19,10 @@ removeDirectoriesAfterwards();
 const linesOf = (output: string) => output.split('\n').filter((line) => line !== '');
 const settings = (...pairs: string[]) => pairs.flatMap((pair) => ['-X', pair]);
 
-test.each(['true', 'false'])(
-  'with --fast-path %s, librdkafka keeps its producer epoch and stores each record once while all disks fill and are freed',
-  async (fastPath) => {
-    const cluster = await SmallCluster.start(['--fast-path', fastPath]);
+test.each(requestPaths)(
+  'on the %s path, librdkafka keeps its producer epoch and stores each record once while all disks fill and are freed',
+  async (path) => {
+    const cluster = await SmallCluster.start([], path);
     await cluster.client.admin.createTopic('t', { partitions: 6 });
     // librdkafka has several batches in flight only while they hold fewer than five records.
     const options = settings('enable.idempotence=true', 'batch.num.messages=1', 'sticky.partitioning.linger.ms=0');

@@ -5,6 +5,7 @@ import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory } from '../../support/directory.js';
 import { FaultyDisk } from '../../support/faulty-disk.mjs';
 import { killAll } from '../../support/node-process.mjs';
+import { onPath, type RequestPath } from '../../support/request-path.js';
 
 export const patience = { timeout: 60_000, interval: 200 };
 
@@ -26,7 +27,7 @@ export class SmallCluster {
     this.client = client;
   }
 
-  static async start(options: readonly string[] = []): Promise<SmallCluster> {
+  static async start(options: readonly string[] = [], path: RequestPath = 'fast'): Promise<SmallCluster> {
     const processes = await ProcessCluster.plan(await newDirectory(), { options: ['--journal', '8MiB', ...options] });
     const disks = processes.nodeIds.map(() => new FaultyDisk(diskSizeMiB));
     let client: Client | undefined;
@@ -36,7 +37,7 @@ export class SmallCluster {
       for (const disk of disks) await disk.remove();
     });
     for (const [index, disk] of disks.entries()) symlinkSync(disk.path, processes.dataOf(index + 1));
-    await Promise.all(processes.nodeIds.map((nodeId) => processes.start(nodeId)));
+    await Promise.all(processes.nodeIds.map((nodeId) => processes.start(nodeId, onPath(path))));
     client = await connect(processes.gateways);
     return new SmallCluster(processes, disks, client);
   }

@@ -72,6 +72,19 @@ async function dial(gateway = 7): Promise<RawEnd> {
 
 const call = (fields: object) => ({ kind: 'call', id: 1, target, ...fields });
 
+/** Makes a call from node 1, which must be connected. Returns the name of its error, or `ok`. */
+function findOffset(timestampMs = 0): Promise<string> {
+  const found = nodes.node(1).test.gateway.operations.leaders.find('t', 0);
+  if (!found.ok) throw new Error(found.error.error);
+  const { calls, route } = found.value;
+  return new Promise((resolve) =>
+    calls.call<unknown>(
+      (port, done) => port.find(route.handle, timestampMs, done),
+      (result) => resolve(result.ok ? 'ok' : result.error.error),
+    ),
+  );
+}
+
 test('a malformed message, or one beyond the window, closes its connection and no other', async () => {
   nodes = await MemoryNodes.start([2], { waitingSizeMax: 12_000, waitingCallsMax: 64 });
   const client = await nodes.connect(1);
@@ -94,9 +107,6 @@ test('a malformed message, or one beyond the window, closes its connection and n
     (end) => end.send(call({ method: 'describe', target: { ...target, partition: 'length' } })),
     (end) => {
       for (let id = 0; id < 17; id++) end.send(call({ id, method: 'describe', target: waiting }));
-    },
-    (end) => {
-      for (let id = 0; id < 2; id++) end.send(call({ id, method: 'append', target: waiting }), new Uint8Array(2000));
     },
   ];
   for (const attack of attacks) {
@@ -192,20 +202,23 @@ test.each<[string, (id: unknown) => object]>([
     void end.closed.then(() => clearInterval(heartbeats));
   };
   const client = await nodes.connect(1);
-  expect([await write(client, 'a'), await write(client, 'b')]).toEqual(['leader-changed', 0]);
+  expect([await write(client, 'a'), await findOffset()]).toEqual([0, 'leader-not-available']);
+  const listed = await client.request({ listOffsets: { topic: 't', at: { end: {} } } });
+  expect(listed).toMatchObject({ listOffsets: { offsets: [{ offset: 1, error: null }] } });
 });
 
 test('a gateway replaces a silent connection, and its subscriptions continue', async () => {
   nodes = await MemoryNodes.start([2]);
+  nodes.node(2).acceptsLinks = false;
   const client = await nodes.connect(1);
   await subscribe(client, { end: {} });
   const [socket] = nodes.node(2).sockets;
   // Nothing that the leader sends on this connection arrives any more.
   Object.assign(socket as Socket, { write: () => true });
-  const written = write(client, 'a');
-  await poll(() => nodes.logOf(0).length).toBe(1);
+  const found = findOffset();
+  await write(await nodes.connect(2), 'a');
   nodes.node(1).test.clock.advance(defaultFailureTimeouts.peerMs + heartbeatMs);
-  expect(await written).toBe('leader-changed');
+  expect(await found).toBe('leader-not-available');
   await client.until(() => client.values.length === 1);
   expect([client.values, client.events()]).toEqual([['a'], []]);
 });
@@ -233,11 +246,12 @@ test('a leader expects no heartbeats from an idle gateway, until its next call',
   expect(nodes.node(2).shard.partition(0).watcher).toBeUndefined();
 });
 
-test("a gateway's new connection ends its earlier one, whose waiting writes are then never stored", async () => {
+test("a gateway's new connection ends its earlier one, whose waiting calls then never start", async () => {
   nodes = await MemoryNodes.start([2]);
   nodes.elect(0, 2, { behind: [2] });
   const [earlier, otherGateway] = [await dial(7), await dial(8)];
-  earlier.send(call({ method: 'append', target: { ...target, leaderEpoch: 2 } }), batchOf(['old']));
+  const raised = vi.spyOn(nodes.node(2).shard, 'raiseLogStart');
+  earlier.send(call({ method: 'raiseLogStart', target: { ...target, leaderEpoch: 2 } }));
   earlier.send(call({ id: 2, method: 'describe', target: { ...target, partition: 0, leaderEpoch: 2 } }));
   const served = async () => valuesBy('role', 'millrace_gateway_proxy_requests_total', await metricsOf(nodes.node(2).test.url));
   await poll(served).toEqual({ served: 2 });
@@ -245,7 +259,23 @@ test("a gateway's new connection ends its earlier one, whose waiting writes are 
   nodes.node(2).catchUp();
   expect(await write(await nodes.connect(2), 'new')).toBe(0);
   await earlier.closed;
+  expect(raised).not.toHaveBeenCalled();
   expect(otherGateway.socket.destroyed).toBe(false);
+});
+
+test('a write that waits at the leader is never stored once its link has closed', async () => {
+  nodes = await MemoryNodes.start([2]);
+  nodes.elect(0, 2, { behind: [2] });
+  const leader = nodes.node(2);
+  const client = await nodes.connect(1);
+  const written = write(client, 'old');
+  await poll(() => leader.test.fastPathCounters.served).toBe(1);
+  for (const link of leader.links) link.destroy();
+  expect(await written).toBe('leader-changed');
+  const next = write(client, 'new');
+  await poll(() => leader.test.fastPathCounters.served).toBe(2);
+  leader.catchUp();
+  expect(await next).toBe(0);
 });
 
 test('a call for an unknown topic fails once the leader has waited to learn of it', async () => {
@@ -367,10 +397,10 @@ test('an exception while a call is sent fails only that call', async () => {
   expect(await write(client, 'first')).toBe(0);
   const { send } = Channel.prototype;
   const spy = vi.spyOn(Channel.prototype, 'send').mockImplementation(function (this: Channel, header, batches) {
-    if (batches !== undefined && Buffer.concat(batches).includes('unlucky')) throw new TypeError('a bug');
+    if ('timestampMs' in header && header.timestampMs === 13) throw new TypeError('a bug');
     send.call(this, header, batches);
   });
-  expect([await write(client, 'unlucky'), await write(client, 'second')]).toEqual(['internal', 1]);
+  expect([await findOffset(13), await findOffset(14)]).toEqual(['internal', 'ok']);
   spy.mockRestore();
   expect(nodes.node(1).test.faults.splice(0)).toEqual([{ nodeId: 2, error: expect.stringContaining('a bug') }]);
   client.close();

@@ -20,7 +20,8 @@ const callOf = (operation: OperationCall['operation'], groupId = 'g'): Operation
 });
 
 function connectedShard() {
-  const shard = new RemoteShard(new Deadlines(new ManualClock()));
+  // Only appends use the link.
+  const shard = new RemoteShard(undefined as never);
   const window = { callsMax: 8, appendSizeMax: 1000, readSizeMax: 1000, batchSizeMax: 1000 };
   const connect = () => shard.onConnected({ window, send: () => undefined });
   /** Returns `sent`, or the error with which the call failed at once. */

@@ -3,7 +3,7 @@ import { topicIdBytes } from '@millrace/protocol/ids';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { leaderWaitMs } from '../../../ts/gateway/partitions/leader-waits.js';
-import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/remote-shard.js';
+import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/leader-link.js';
 import { noNode } from '../../../ts/model/cluster.js';
 import { adminMessage, adminResponseOf } from '../../support/gateway/admin-message.js';
 import type { Client } from '../../support/gateway/client.js';
@@ -121,8 +121,9 @@ describe('two leader changes in a row are not taken for a truncation', () => {
   });
 });
 
-test('all subscribers of a gateway share one watch, whose tails carry the batches', async () => {
+test('while it has no link, all subscribers of a gateway share one watch, whose tails carry the batches', async () => {
   const clients = [await start([2]), await nodes.connect(1), await nodes.connect(1)];
+  nodes.node(2).acceptsLinks = false;
   for (const client of clients) await subscribe(client, { end: {} });
   const sent = async () => valuesBy('role', 'millrace_gateway_proxy_requests_total', await metricsOf(nodes.node(1).test.url));
   // One watch, and one lookup of the end for each subscriber.
@@ -389,7 +390,8 @@ test('REST reports too few in-sync replicas once the wait for a leader is over',
   leader.isShardResponding = false;
   const posted = post();
   await pendingOn(2).toEqual(['append']);
-  advance(leaderWaitMs + 100);
+  // No timer fires, or the connection to the leader would count as silent.
+  nodes.node(1).test.clock.skip(leaderWaitMs + 100);
   leader.resumeShard();
   expect(await posted).toMatchObject({ error: { name: 'not-enough-replicas' } });
 });

@@ -1,13 +1,15 @@
 import { setImmediate, setTimeout } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { noNode } from '../../../ts/model/cluster.js';
 import type { Client } from '../../support/gateway/client.js';
-import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
+import { MemoryNodes, type TestNode } from '../../support/gateway/memory-nodes.js';
+import { StoredNodes } from '../../support/gateway/stored-nodes.js';
 import { randomRuns } from '../../support/random-runs.js';
 import { subscribe, write } from './requests.js';
 
 // Moves leaders, delays views and shards, and cuts connections under producers and subscribers on three gateways. A seed fixes
-// the steps, but not how real sockets interleave them.
+// the steps, but not how real sockets interleave them. With stored partitions, records take the fast path all the way. Scripted
+// ones add the rare states of a shard, such as a new leader whose high watermark lags.
 
 const partitions = [0, 1];
 const stepsCount = 300;
@@ -21,6 +23,13 @@ function randomOf(seed: number): (bound: number) => number {
   };
 }
 
+/** A stalled shard completes no call if it is scripted, and replicates nothing if it is real. */
+function setStalled({ test }: TestNode, isStalled: boolean): void {
+  test.thread.shard.replication.setPaused(isStalled);
+  if (isStalled) test.isShardResponding = false;
+  else test.resumeShard();
+}
+
 interface Write {
   readonly producer: number;
   readonly partition: number;
@@ -29,13 +38,13 @@ interface Write {
 }
 
 class Run {
-  readonly nodes: MemoryNodes;
+  readonly nodes: MemoryNodes | StoredNodes;
   readonly producers: Client[] = [];
   readonly subscribers: Client[] = [];
   readonly writes: Write[] = [];
   readonly #random: (bound: number) => number;
 
-  constructor(nodes: MemoryNodes, seed: number) {
+  constructor(nodes: MemoryNodes | StoredNodes, seed: number) {
     this.nodes = nodes;
     this.#random = randomOf(seed);
   }
@@ -61,8 +70,8 @@ class Run {
       this.nodes.elect(partition, random(6) === 0 ? noNode : node.nodeId, { lagCount: random(4), behind });
     } else if (choice < 57) node.backlog.shift()?.();
     else if (choice < 60) node.cutConnections();
-    else if (choice < 62) node.test.isShardResponding = false;
-    else if (choice < 70) node.test.resumeShard();
+    else if (choice < 62) setStalled(node, true);
+    else if (choice < 70) setStalled(node, false);
     else if (choice < 73) node.shard.commit(partition);
     else if (choice < 75) node.shard.partition(partition).tailHasBatches = random(2) === 0;
     else if (choice < 85) this.grant(1 + random(600));
@@ -85,7 +94,7 @@ class Run {
   /** Ends all faults, and waits until every subscriber has the last record. */
   async heal(): Promise<void> {
     for (const partition of partitions) this.nodes.elect(partition, 1 + this.#random(3));
-    for (const node of this.nodes.all) node.test.resumeShard();
+    for (const node of this.nodes.all) setStalled(node, false);
     this.grant(1 << 24);
     await Promise.all(this.writes.map(({ outcome }) => outcome));
     for (const partition of partitions) {
@@ -121,15 +130,27 @@ class Run {
 
 const seeds = Array.from({ length: randomRuns(3) }, (_, index) => index + 1);
 
-test.each(seeds)('seed %i: each write has the outcome it reports, in order, and every subscriber gets the log', async (seed) => {
-  const nodes = await MemoryNodes.start([1, 2]);
-  try {
-    const run = new Run(nodes, seed);
-    await run.connect();
-    for (let count = 0; count < stepsCount; count++) await run.step();
-    await run.heal();
-    for (const partition of partitions) await run.check(partition);
-  } finally {
-    nodes.stop();
-  }
+describe.each([
+  ['stored', StoredNodes],
+  ['scripted', MemoryNodes],
+])('with %s partitions', (kind, Nodes) => {
+  test.each(seeds)(
+    'seed %i: each write has the outcome it reports, in order, and every subscriber gets the log',
+    async (seed) => {
+      const nodes = await Nodes.start([1, 2]);
+      try {
+        const run = new Run(nodes, seed);
+        await run.connect();
+        for (let count = 0; count < stepsCount; count++) await run.step();
+        await run.heal();
+        for (const partition of partitions) await run.check(partition);
+        const total = (name: 'messages' | 'forwarded' | 'served' | 'copiedSize') =>
+          nodes.all.reduce((sum, node) => sum + node.test.fastPathCounters[name], 0);
+        expect(Math.min(total('messages'), total('forwarded'), total('served'))).toBeGreaterThan(0);
+        expect(total('copiedSize') > 0).toBe(kind === 'stored');
+      } finally {
+        nodes.stop();
+      }
+    },
+  );
 });

@@ -11,7 +11,7 @@ import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import { Tails } from '../../../ts/gateway/partitions/tails.js';
 import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import type { ReadResult, SubmitStatus } from '../../../ts/model/ports.js';
-import { keyReads } from '../../support/gateway/cursor-options.js';
+import { keyReads } from '../../support/gateway/key-reads.js';
 import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';

@@ -20,9 +20,9 @@ import { selectionOf } from '../../../ts/gateway/subscriptions/selection.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import type { KeyQuery, KeyRead, ShardPort } from '../../../ts/model/ports.js';
 import { crc32c } from '../../../ts/native/codec.js';
-import { cursorOptions } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
-import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
+import { ManualFastPath } from '../../support/gateway/manual-fast-path.js';
+import { type ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { recordsIn, storeMarker, storeValues } from '../../support/gateway/transactional-batches.js';
 
@@ -192,9 +192,12 @@ export interface HarnessOptions {
   readonly alwaysYields?: boolean;
 }
 
+/** The fast path may scan for several runs before it has an event. */
+const idleRunsCount = 50;
+
 export class FilterHarness {
   readonly shard = new MemoryShard();
-  readonly clock = new ManualClock();
+  readonly clock: ManualClock;
   readonly cluster = new MemoryCluster();
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
@@ -202,6 +205,7 @@ export class FilterHarness {
   readonly records = new Map<number, ModelRecord>();
   readonly #open = new Map<number, readonly ModelRecord[]>();
   readonly #paused: (() => void)[] = [];
+  readonly #fastPath: ManualFastPath;
   readonly #handle: number;
   isCompacted = false;
   /** The end of the stand-in for the key index. */
@@ -215,6 +219,8 @@ export class FilterHarness {
     pushSizeMax = 1 << 20,
     alwaysYields = false,
   }: HarnessOptions = {}) {
+    this.#fastPath = new ManualFastPath({ pushSizeMax, latestValuesSizeMax, stepCost: alwaysYields ? 8 : 16_384 });
+    this.clock = this.#fastPath.clock;
     const { clock, cluster, shard } = this;
     const deadlines = new Deadlines(clock);
     cluster.add('t', 1);
@@ -240,7 +246,7 @@ export class FilterHarness {
     };
     const framer = new Framer(() => undefined);
     this.subscriptions = new Subscriptions({
-      ...cursorOptions({ pushSizeMax, latestValuesSizeMax, stepCost: alwaysYields ? 8 : 16_384 }),
+      ...this.#fastPath.options,
       ...{ leaders, deadlines, tails: new Tails(), sendBudget: this.sendBudget },
       followerReads: quietFollowerReads(leaders.routing),
       limits: { subscriptionsMax: 1, partitionsMax: 1, creditMax: 2 ** 40, readsMax: 3 },
@@ -354,11 +360,12 @@ export class FilterHarness {
 
   takeTurn(): void {
     this.#paused.shift()?.();
+    this.#fastPath.run();
   }
 
   /** Runs everything that is pending, without letting time pass. */
   async settle(): Promise<void> {
-    for (let [idleCount, count] = [0, 0]; idleCount < 3; count++) {
+    for (let [idleCount, count] = [0, 0]; idleCount < idleRunsCount; count++) {
       if (count > 100_000) throw new Error('the work never ends');
       idleCount = this.shard.pending.length + this.#paused.length === 0 ? idleCount + 1 : 0;
       this.shard.runOne(0);

@@ -27,10 +27,11 @@ import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.
 import { noServices } from '../../../ts/model/services.js';
 import { adminMessage } from '../../support/gateway/admin-message.js';
 import { quietAuthorization } from '../../support/gateway/authorization.js';
-import { cursorOptions, keyReads } from '../../support/gateway/cursor-options.js';
+import { keyReads } from '../../support/gateway/key-reads.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { quietLoginOperations } from '../../support/gateway/login.js';
-import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
+import { ManualFastPath } from '../../support/gateway/manual-fast-path.js';
+import { MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { newProduce } from '../../support/gateway/produce-operation.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
@@ -50,7 +51,8 @@ const limits = {
 
 class Harness implements Socket {
   readonly transport = { host: '192.0.2.7', isTls: false, certificate: undefined };
-  readonly clock = new ManualClock();
+  readonly #fastPath = new ManualFastPath({ pushSizeMax: limits.fetchSizeMax }, 20_000);
+  readonly clock = this.#fastPath.clock;
   readonly cluster = new MemoryCluster();
   readonly shard = new MemoryShard();
   readonly deadlines = new Deadlines(this.clock);
@@ -80,7 +82,7 @@ class Harness implements Socket {
     const framer = new Framer(() => undefined);
     const leaders = localLeaders(routing, deadlines, clock);
     this.subscriptions = new Subscriptions({
-      ...cursorOptions({ pushSizeMax: limits.fetchSizeMax }),
+      ...this.#fastPath.options,
       leaders,
       followerReads: quietFollowerReads(routing),
       tails,
@@ -132,6 +134,8 @@ class Harness implements Socket {
     );
     this.connection = new Connection(this, {
       routePortsFor: () => ({ operations: this.connection.operations, sizeMax: 1 << 20 }) as never,
+      // Only a connection with a native socket uses this.
+      fastPath: undefined as never,
       heldMessages: new Semaphore(0),
       scheduler: quietScheduler({ cluster, clock }),
       operations: {

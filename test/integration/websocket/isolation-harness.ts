@@ -12,9 +12,10 @@ import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import { type Frame, frameOf } from '../../../ts/gateway/sockets/frame.js';
 import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
-import { cursorOptions, keyReads } from '../../support/gateway/cursor-options.js';
+import { keyReads } from '../../support/gateway/key-reads.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
-import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
+import { ManualFastPath } from '../../support/gateway/manual-fast-path.js';
+import { MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { recordsIn, storeMarker, storeValues } from '../../support/gateway/transactional-batches.js';
 
@@ -103,6 +104,7 @@ export class Fetcher extends Consumer {
 }
 
 export class IsolationHarness {
+  readonly #fastPath = new ManualFastPath({ pushSizeMax: frameSizeMax });
   readonly shard = new MemoryShard();
   readonly tails = new Tails();
   readonly leaders: Leaders;
@@ -118,7 +120,8 @@ export class IsolationHarness {
   readonly #handle: number;
 
   constructor() {
-    const [clock, cluster] = [new ManualClock(), new MemoryCluster()];
+    const { clock } = this.#fastPath;
+    const cluster = new MemoryCluster();
     const deadlines = new Deadlines(clock);
     cluster.add('t', 1);
     this.#handle = cluster.topics.get('t')?.partitions[0]?.handle ?? -1;
@@ -130,7 +133,7 @@ export class IsolationHarness {
     const memory = new Semaphore(1 << 20);
     this.fetch = new Fetch({ tails, deadlines, memory, sizeMax: frameSizeMax, waitingMax: 100 });
     this.subscriptions = new Subscriptions({
-      ...cursorOptions({ pushSizeMax: frameSizeMax }),
+      ...this.#fastPath.options,
       ...{ leaders, tails, sendBudget, deadlines },
       followerReads: quietFollowerReads(leaders.routing),
       limits: { subscriptionsMax: 1, partitionsMax: 1, creditMax: 1 << 30, readsMax: 3 },
@@ -186,6 +189,7 @@ export class IsolationHarness {
   async settle(): Promise<void> {
     for (let idleCount = 0; idleCount < 3; idleCount = this.shard.pending.length === 0 ? idleCount + 1 : 0) {
       this.shard.runAll();
+      this.#fastPath.run();
       await undefined;
     }
   }

@@ -388,12 +388,14 @@ test('rejects requests over the limit, and closes on a request id that is in fli
 });
 
 test('closes idle connections both before and after hello', async () => {
-  const limits = (await import('../../../ts/gateway/settings.js')).defaultLimits;
-  const server = await start({ limits: { ...limits, helloMsMax: 10, idleMsMax: 10 } });
+  const { idleMsMax } = (await import('../../../ts/gateway/settings.js')).defaultLimits;
+  const server = await start();
   const mute = new Client(server.port);
   clients.push(mute);
   await mute.connected();
   const idle = await open(server);
+  // The sockets themselves close without a code, after twice this time.
+  server.clock.advance(1.5 * idleMsMax);
   await mute.until(() => mute.closed !== undefined);
   await idle.until(() => idle.closed !== undefined);
   expect([mute.closed?.code, idle.closed?.code]).toEqual([4005, 4005]);

@@ -11,9 +11,9 @@ import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscri
 import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
-import { cursorOptions } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
-import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
+import { ManualFastPath } from '../../support/gateway/manual-fast-path.js';
+import { type ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 
 // Model-based test of subscriptions. For any order of tails, shard responses, credit, full sockets and topic changes, each
@@ -170,10 +170,10 @@ class Client implements SocketWriter {
 }
 
 class Harness {
-  readonly clock = new ManualClock();
+  readonly clock: ManualClock;
   readonly cluster = new MemoryCluster();
   readonly shard = new MemoryShard();
-  readonly deadlines = new Deadlines(this.clock);
+  readonly deadlines: Deadlines;
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
   readonly tails = new Tails();
@@ -186,13 +186,16 @@ class Harness {
     readonly budget: number;
     readonly round: number;
   }) {
+    const fastPath = new ManualFastPath({ pushSizeMax: frameSizeMax }, options.budget);
+    this.clock = fastPath.clock;
+    this.deadlines = new Deadlines(this.clock);
     this.cluster.add('t', options.partitions);
     const calls = new ShardCalls(this.shard, { sizeMax: 1 << 20, countMax: 1000 });
     const settings = { sizeMax: options.budget, roundSizeMax: options.round, stallMsMin: 1000, unreadSizeMax: 4000 };
     this.sendBudget = new SendBudget(settings, this.clock, this.deadlines);
     const routing = new Routing(this.cluster, [calls]);
     this.subscriptions = new Subscriptions({
-      ...cursorOptions({ pushSizeMax: frameSizeMax }),
+      ...fastPath.options,
       leaders: localLeaders(routing, this.deadlines, this.clock),
       followerReads: quietFollowerReads(routing),
       tails: this.tails,

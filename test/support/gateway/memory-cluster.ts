@@ -300,6 +300,7 @@ export class ManualClock implements SystemClock {
   nowMs = 0;
   /** How far the wall clock lags behind. */
   behindMs = 0;
+  onAdvanced: () => void = () => undefined;
   readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
 
   monotonicMs(): number {
@@ -334,5 +335,6 @@ export class ManualClock implements SystemClock {
       next.callback();
     }
     this.nowMs = end;
+    this.onAdvanced();
   }
 }

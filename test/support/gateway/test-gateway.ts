@@ -1,6 +1,3 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
 import { MetricsRegistry } from '@millrace/common/metrics/registry';
 import { failed, ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -8,19 +5,18 @@ import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { Gateway } from '../../../ts/gateway/gateway.js';
 import { decodeRecords } from '../../../ts/gateway/http/record-views.js';
-import { defaultSettings, type GatewaySettings, receivedSizeMax, type TlsSettings } from '../../../ts/gateway/settings.js';
-import { slowFrameMs } from '../../../ts/gateway/websocket/message-assembler.js';
-import type { NativeWebSocketServer, WebSocketSockets } from '../../../ts/gateway/websocket/native/server.js';
+import { defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
 import type { LogLevel } from '../../../ts/model/config/log-level.js';
 import type { SystemClock } from '../../../ts/model/ports.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
-import { Net } from '../../../ts/native/net.js';
+import type { FastPath } from '../../../ts/native/fast-path.js';
 import { MemoryCluster } from './memory-cluster.js';
 import { MemoryShard } from './memory-shard.js';
+import { TestThread } from './test-thread.js';
 import { library, type Transport } from './transports.js';
 
-// Test fixture: a gateway on a real port, with an in-memory shard and cluster.
+// Test fixture: a gateway on a real port, with the real fast path and an in-memory cluster.
 
 /** A real-time clock that a test can also jump forward. */
 class SkippingClock implements SystemClock {
@@ -75,64 +71,20 @@ export const large = new Uint8Array(32 * 1024 * 1024);
 
 export const page = new TextEncoder().encode('<!doctype html>');
 
-/** Native sockets, driven on the test's thread. */
-class NativeSockets implements WebSocketSockets {
-  readonly net: Net;
-  readonly sharesPort = false;
-  readonly socketBuffers = { receive: undefined, send: undefined };
-  readonly socketPath = join(mkdtempSync(join(tmpdir(), 'millrace-gateway-')), 'http.sock');
-  readonly #watch: { close(): void };
-  readonly #clock: SystemClock;
-  #server: NativeWebSocketServer | undefined;
-  #isScheduled = false;
-  #isShut = false;
+/**
+ * Where a gateway's partitions are. The test scripts those in a `MemoryShard`, so the fast path is told that none is local, and
+ * leaves their appends and tails to TypeScript. It still reads every frame, forwards to other nodes and sends the pushes.
+ */
+export type Partitions = 'scripted' | 'stored';
 
-  constructor(
-    messageSizeMax: number,
-    connectionLimiter: ReturnType<typeof createConnectionLimiter>,
-    clock: SystemClock,
-    tls?: TlsSettings,
-  ) {
-    this.#clock = clock;
-    const pool = new Uint8Array(new SharedArrayBuffer(16 << 20));
-    const frameSizeMax = receivedSizeMax(messageSizeMax);
-    const opened = Net.open({ pool, limiter: connectionLimiter, framing: 'websocket', frameSizeMax, slowFrameMs, ...tls });
-    if (!opened.ok) throw new Error(opened.error.message);
-    this.net = opened.value;
-    this.#watch = this.net.watch(() => {
-      this.#server?.onWoken();
-      this.#tick();
-    });
-  }
-
-  serve(server: NativeWebSocketServer): void {
-    this.#server = server;
-  }
-
-  readonly wake = () => {
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    setImmediate(() => {
-      this.#isScheduled = false;
-      this.#tick();
-    });
-  };
-
-  #tick(): void {
-    if (!this.#isShut && this.#server?.receive(this.#clock.monotonicMs()) === true) this.wake();
-  }
-
-  shut(): void {
-    if (this.#isShut) return;
-    this.#isShut = true;
-    this.#watch.close();
-    this.net.shut();
-    rmSync(dirname(this.socketPath), { recursive: true, force: true });
-  }
+function withholdLocalPartitions(fastPath: FastPath): void {
+  const setPolicies = fastPath.setPolicies.bind(fastPath);
+  fastPath.setPolicies = (policies) => setPolicies(policies.map((policy) => ({ ...policy, partitions: [] })));
 }
 
 export class TestGateway {
   readonly clock = new SkippingClock();
+  readonly thread = new TestThread(this.clock);
   readonly cluster: MemoryCluster;
   readonly shard: MemoryShard;
   readonly gateway: Gateway;
@@ -149,92 +101,100 @@ export class TestGateway {
   /** If false, shard calls stay pending until `resumeShard` is called. */
   isShardResponding = true;
   #isScheduled = false;
-  readonly #sockets: NativeSockets;
+  #isStopped = false;
+  readonly #listeners: ReturnType<TestThread['openListeners']>;
 
   constructor(
-    settings: Partial<GatewaySettings> = {},
+    changes: Partial<GatewaySettings> = {},
     connectionLimiter = createConnectionLimiter(10_000),
     transport: Transport = 'native',
     { cluster, shard } = { cluster: new MemoryCluster(), shard: new MemoryShard() },
+    partitions: Partitions = 'scripted',
   ) {
     this.cluster = cluster;
     this.shard = shard;
-    const { messageSizeMax } = settings.limits ?? defaultSettings.limits;
-    const tls = settings.webSockets?.tls;
-    this.#sockets = new NativeSockets(messageSizeMax, connectionLimiter, this.clock, tls);
-    this.gateway = new Gateway(
-      { ...defaultSettings, listeners: [{ protocol: 'http', host: '127.0.0.1', port: 0, clientAuth: undefined }], ...settings },
-      {
-        gateway: 0,
-        shardOf: () => 0,
-        shards: [this.shard],
-        coordinators: [],
-        transactionCoordinators: [],
-        shareHosts: [],
-        commands: this.cluster.commands,
-        nodeCommands: {
-          listConnections: async () => ok([]),
-          scrub: async () => ok([]),
-          describeHealth: async () => failed({ error: 'overloaded' } as const),
-          describeHistory: async () => failed({ error: 'overloaded' } as const),
-          setLogLevel: async (level) => {
-            this.logLevel = level;
-            return ok(undefined);
-          },
-        },
-        log: {
-          debug: () => undefined,
-          info: (...line) => void this.logged.push(line),
-          error: (fields) => void this.faults.push(fields),
-        },
-        cluster: this.cluster,
-        clock: this.clock,
-        copy: (target, at, source) => target.set(source, at),
-        nextTurn: setImmediate,
-        recordWork,
-        connectionLimiter,
-        webSockets: this.#sockets,
-        library: transport === 'native' ? undefined : library,
-        metrics: new MetricsRegistry(),
-        onFault: (error) => void this.faults.push(error),
-        node: {
-          version: '0.0.0-test',
-          uptimeMs: () => performance.now(),
-          produceRejection: () => this.rejection,
-          clientRejection: () => undefined,
-          isStarting: () => false,
-          clocks: () => undefined,
-          offlineCounts: () => ({ partitions: 2, coordinators: 1 }),
-          notReadyReasons: () => this.reasons,
-          dataSize: () => 7,
-          diskFree: () => 8,
-          drives: () => [{ id: 1, path: '/data', state: 'online', shardsCount: 1, totalSize: 16, freeSize: 8, headroomSize: 8 }],
-          settings: [],
-          logLevel: () => this.logLevel,
-          configsOf: (topic) =>
-            Object.entries(this.cluster.configs.get(topic) ?? {}).map(([name, value]) => ({
-              name,
-              value,
-              source: 'topic',
-              documentation: 'd',
-              isReadOnly: false,
-            })),
-        },
-        records: {
-          decode: async (batches, from, limits) =>
-            decodeRecords(batches, from, limits, () => failed({ message: 'no codecs in this test' })),
-          scan: async () => failed({ error: 'overloaded', message: 'no searches in this test' }),
-        },
-        files: {
-          find: (path) => {
-            if (path === '/large.js') return { bytes: large, etag: '"2"' };
-            return path === '/index.html' ? { bytes: page, etag: '"1"' } : undefined;
-          },
+    const listener = { protocol: 'http', host: '127.0.0.1', port: 0, clientAuth: undefined } as const;
+    const settings = { ...defaultSettings, listeners: [listener], ...changes };
+    this.#listeners = this.thread.openListeners(settings, connectionLimiter);
+    const { kafka, webSockets } = this.#listeners;
+    if (partitions === 'scripted') withholdLocalPartitions(kafka.fastPath.native);
+    this.gateway = new Gateway(settings, {
+      gateway: 0,
+      shardOf: () => 0,
+      shards: partitions === 'scripted' ? [this.shard] : this.thread.openLinks(kafka.fastPath.native),
+      coordinators: [],
+      transactionCoordinators: [],
+      shareHosts: [],
+      commands: this.cluster.commands,
+      nodeCommands: {
+        listConnections: async () => ok([]),
+        scrub: async () => ok([]),
+        describeHealth: async () => failed({ error: 'overloaded' } as const),
+        describeHistory: async () => failed({ error: 'overloaded' } as const),
+        setLogLevel: async (level) => {
+          this.logLevel = level;
+          return ok(undefined);
         },
       },
-    );
+      log: {
+        debug: () => undefined,
+        info: (...line) => void this.logged.push(line),
+        error: (fields) => void this.faults.push(fields),
+      },
+      cluster: this.cluster,
+      clock: this.clock,
+      copy: (target, at, source) => target.set(source, at),
+      nextTurn: setImmediate,
+      recordWork,
+      connectionLimiter,
+      kafka,
+      webSockets,
+      library: transport === 'native' ? undefined : library,
+      metrics: new MetricsRegistry(),
+      onFault: (error) => void this.faults.push(error),
+      node: {
+        version: '0.0.0-test',
+        uptimeMs: () => performance.now(),
+        produceRejection: () => this.rejection,
+        clientRejection: () => undefined,
+        isStarting: () => false,
+        clocks: () => undefined,
+        offlineCounts: () => ({ partitions: 2, coordinators: 1 }),
+        notReadyReasons: () => this.reasons,
+        dataSize: () => 7,
+        diskFree: () => 8,
+        drives: () => [{ id: 1, path: '/data', state: 'online', shardsCount: 1, totalSize: 16, freeSize: 8, headroomSize: 8 }],
+        settings: [],
+        logLevel: () => this.logLevel,
+        configsOf: (topic) =>
+          Object.entries(this.cluster.configs.get(topic) ?? {}).map(([name, value]) => ({
+            name,
+            value,
+            source: 'topic',
+            documentation: 'd',
+            isReadOnly: false,
+          })),
+      },
+      records: {
+        decode: async (batches, from, limits) =>
+          decodeRecords(batches, from, limits, () => failed({ message: 'no codecs in this test' })),
+        scan: async () => failed({ error: 'overloaded', message: 'no searches in this test' }),
+      },
+      files: {
+        find: (path) => {
+          if (path === '/large.js') return { bytes: large, etag: '"2"' };
+          return path === '/index.html' ? { bytes: page, etag: '"1"' } : undefined;
+        },
+      },
+    });
     this.shard.onPending = () => this.#schedule();
-    this.#sockets.serve(this.gateway.web.server);
+    webSockets.serve(this.gateway.web.server);
+    kafka.serve(this.gateway.kafkaServer);
+    this.gateway.onHealthChanged();
+  }
+
+  get fastPathCounters() {
+    return this.gateway.kafkaServer.fastPath.counters();
   }
 
   #schedule(): void {
@@ -264,8 +224,12 @@ export class TestGateway {
   }
 
   stop(): void {
-    this.gateway.close();
-    void this.gateway.waitUntilClosed().then(() => this.#sockets.shut());
+    if (!this.#isStopped) {
+      this.#isStopped = true;
+      this.#listeners.kafka.close();
+      this.gateway.close();
+      void this.thread.closeAfter(this.#listeners.webSockets.close(this.gateway));
+    }
     if (this.faults.length > 0) throw this.faults[0];
   }
 }

@@ -7,11 +7,12 @@ import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field'
 import { systemClock } from '../../../ts/broker/clock.js';
 import { ViewWatch } from '../../../ts/broker/cluster-watch.js';
 import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
-import { type MemoryPlan, planMemory } from '../../../ts/broker/config/memory.js';
+import { planMemory } from '../../../ts/broker/config/memory.js';
+import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { type ShardSubsystem, startShard } from '../../../ts/broker/shard-subsystem.js';
 import { openGatewayLinks } from '../../../ts/broker/threads/gateway-links.js';
 import { TickLoop } from '../../../ts/broker/threads/tick-loop.js';
-import { type GatewayWiring, wire } from '../../../ts/broker/threads/wiring.js';
+import { wire } from '../../../ts/broker/threads/wiring.js';
 import { ControlPlane } from '../../../ts/cluster/control-plane.js';
 import { singleNodeEvents, singleNodeOptions } from '../../../ts/cluster/single-node.fixture.js';
 import { coordinatorDefaults } from '../../../ts/coordinator/groups/settings.js';
@@ -36,19 +37,19 @@ import { ProducerSequenceGuard } from '../../../ts/gateway/partitions/sequence-g
 import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import { Tails } from '../../../ts/gateway/partitions/tails.js';
 import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
-import { defaultSettings } from '../../../ts/gateway/settings.js';
+import { defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
 import { noGrants } from '../../../ts/gateway/sockets/fast-path-grants.js';
-import type { BrokerConfig } from '../../../ts/model/config/broker-config.js';
 import { readBrokerConfig } from '../../../ts/model/config/broker-config-reader.js';
 import { nodeSettings } from '../../../ts/model/config/node-settings.js';
 import { topicDefaultsOf } from '../../../ts/model/config/topic-defaults.js';
 import type { ShareHost } from '../../../ts/model/groups/share-records.js';
 import type { ClusterWatch, SystemClock } from '../../../ts/model/ports.js';
 import { noServices } from '../../../ts/model/services.js';
+import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { watchDoorbell } from '../../../ts/native/wakeup.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
 import { quietAuthorization } from '../gateway/authorization.js';
-import { keyReads } from '../gateway/cursor-options.js';
+import { keyReads } from '../gateway/key-reads.js';
 import { localLeaders, quietFollowerReads } from '../gateway/local-leaders.js';
 import { quietLoginOperations } from '../gateway/login.js';
 import { newProduce } from '../gateway/produce-operation.js';
@@ -56,7 +57,7 @@ import { openDirectory, opened } from '../store.js';
 import { toWireBytes } from './messages.js';
 import { type Peer, sendRequest } from './send-request.js';
 
-/** A doorbell is destroyed when it is garbage collected, but the fast path opens it later by its ID. */
+/** Native code uses the rings and doorbells until the garbage collector frees the fast path, which may be after the test. */
 const keepAlive: unknown[] = [];
 
 const batchSizeMax = 1 << 20;
@@ -64,15 +65,11 @@ const sizePrefixLength = 4;
 
 /** What a listener needs from its thread, apart from the operations. */
 interface HarnessThread {
-  readonly config: BrokerConfig;
-  readonly memory: MemoryPlan;
+  readonly settings: GatewaySettings;
   readonly clock: SystemClock;
-  readonly duty: TickLoop;
   readonly watch: ClusterWatch;
-  readonly gateway: GatewayWiring;
-  readonly shardSubsystems: readonly ShardSubsystem[];
-  /** Held so that it is not garbage-collected, because native code refers to it only by ID. */
-  readonly doorbell: object;
+  /** It has opened the fast path, and does not listen yet. */
+  readonly kafka: KafkaListener;
 }
 
 /**
@@ -86,6 +83,8 @@ export class KafkaHarness implements Peer {
   /** If set, the node rejects writes with this failure. */
   rejection: Failure | undefined;
   autoCreateTopics = true;
+  /** Each request comes on a connection of its own. */
+  #connectionsCount = 0;
   readonly #closing: (() => void)[] = [];
 
   private constructor(data: string, options: Readonly<Record<string, string>>, onReady: () => void) {
@@ -99,7 +98,7 @@ export class KafkaHarness implements Peer {
     const memory = planMemory(64 << 20, 1, shardsCount);
     const { threads, doorbells } = wire([{ gateways: [0], shards: [...Array(shardsCount).keys()] }], memory);
     const [thread, doorbell] = [threads[0], doorbells[0]];
-    keepAlive.push(doorbell);
+    keepAlive.push(thread, doorbell);
     const gateway = thread?.gateways[0];
     if (thread === undefined || gateway === undefined || doorbell === undefined) throw new Error('no thread');
     const duty = new TickLoop(clock, () => undefined);
@@ -118,6 +117,9 @@ export class KafkaHarness implements Peer {
     const groupOptions = { coordinators: coordinatorDefaults, cluster: new FakeGroupCluster(), onGroupsProblem: fatal };
     const common = { ...here, ...groupOptions, onOffline: fatal, onNoSpace: none };
     const shardSubsystems = thread.shards.map((shard) => startShard(shard, common));
+    const settings = gatewaySettings(config.value, memory, 1);
+    const listenerContext = { directory: data, connectionLimiter: createConnectionLimiter(100), loop: duty, clock };
+    const kafka = new KafkaListener(settings, gateway, shardSubsystems[0] as ShardSubsystem, listenerContext);
     const links = openGatewayLinks(gateway, {
       clock,
       loop: duty,
@@ -151,7 +153,7 @@ export class KafkaHarness implements Peer {
       },
     );
     const { commands } = controlPlane;
-    this.thread = { config: config.value, memory, clock, duty, watch, gateway, shardSubsystems, doorbell };
+    this.thread = { settings, clock, watch, kafka };
     const limits = { ...defaultSettings.limits, batchSizeMax };
     const routing = new Routing(
       watch,
@@ -188,7 +190,7 @@ export class KafkaHarness implements Peer {
       leaders,
       followerReads: quietFollowerReads(routing),
       commands,
-      ...quietAuthorization(watch.view.security, commands, gatewaySettings(config.value, memory, 1).authorization),
+      ...quietAuthorization(watch.view.security, commands, settings.authorization),
       services: noServices,
       nodeCommands: {
         setLogLevel: async () => ok(undefined),
@@ -221,6 +223,8 @@ export class KafkaHarness implements Peer {
       counts: () => ({ connections: 0, subscriptions: 0 }),
     };
     this.#closing.push(() => {
+      kafka.close();
+      kafka.net.shut();
       deadlines.close();
       controlPlane.close();
       for (const link of links) link.close();
@@ -272,7 +276,7 @@ export class KafkaHarness implements Peer {
         grants: noGrants,
         assignment: new VisibleAssignment(),
         runInOrder,
-        fetchSession: new FetchSession(undefined, 0),
+        fetchSession: new FetchSession(this.thread.kafka.fastPath.native, ++this.#connectionsCount),
         shareSessions: new ShareSessions(operations.localShares, new ShareSessionBudget()),
         sequenceGuard,
       };

@@ -1,12 +1,10 @@
 import { parseAddress } from '@millrace/common/quantities';
 import { Semaphore } from '@millrace/common/semaphore';
 import { kafkaAnonymous } from '@millrace/protocol/security/principal';
-import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
-import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
+import type { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
 import { KafkaServer as Server } from '../../../ts/gateway/kafka/server.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
-import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { quietScheduler } from '../gateway/quiet-scheduler.js';
 import { KafkaHarness } from './harness.js';
 
@@ -22,35 +20,28 @@ export class SecuredListener {
   readonly #server: Server;
 
   private constructor(harness: KafkaHarness, advertised: string | undefined) {
-    const { config, memory, clock, duty, watch, gateway, shardSubsystems } = harness.thread;
-    const settings = gatewaySettings(config, memory, 1);
+    const { settings, clock, watch, kafka } = harness.thread;
     const { kafka: kafkaSettings, limits, stallMsMin } = settings;
-    const [subsystem] = shardSubsystems;
-    if (kafkaSettings === undefined || subsystem === undefined) throw new Error('the node has no Kafka listener or no shard');
     this.#harness = harness;
-    this.#kafka = new KafkaListener(kafkaSettings, createConnectionLimiter(100), duty, clock);
-    this.#kafka.openFastPath(subsystem, gateway, settings);
+    this.#kafka = kafka;
     const listening = this.#kafka.listen();
     if (!listening.ok) throw new Error(listening.error);
     this.address = listening.value[0] ?? '';
     const advertisedAddress = parseAddress(advertised ?? this.address);
     if (advertisedAddress === undefined) throw new Error(`${advertised} is not a valid address`);
-    const { fastPath: sockets } = this.#kafka;
     const noMetrics = { countRejected: () => undefined };
     const { batchSizeMax } = limits;
-    const fastPath =
-      sockets &&
-      new KafkaFastPath({
-        ...sockets,
-        ...noMetrics,
-        cluster: watch,
-        batchSizeMax,
-        followerReads: harness.operations.followerReads,
-        authorizer: harness.operations.authorizer,
-        quotaEnforcer: harness.operations.quotaEnforcer,
-        wake: this.#kafka.wake,
-      });
-    fastPath?.setAcceptsWrites(true);
+    const fastPath = new KafkaFastPath({
+      ...kafka.fastPath,
+      ...noMetrics,
+      cluster: watch,
+      batchSizeMax,
+      followerReads: harness.operations.followerReads,
+      authorizer: harness.operations.authorizer,
+      quotaEnforcer: harness.operations.quotaEnforcer,
+      wake: this.#kafka.wake,
+    });
+    fastPath.setAcceptsWrites(true);
     this.#server = new Server({
       scheduler: quietScheduler({ cluster: watch, clock }),
       ...kafkaSettings,
@@ -92,7 +83,7 @@ export class SecuredListener {
 
   /** The number of requests handled on the fast path. */
   get fastPathCount(): number {
-    return this.#server.fastPath?.counters().requests ?? 0;
+    return this.#server.fastPath.counters().requests;
   }
 
   close(): void {

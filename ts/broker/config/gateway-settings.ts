@@ -69,7 +69,7 @@ export function gatewaySettings(
       sharesPort: gatewaysCount > 1,
       poolSize: memory.kafkaPoolSize,
       oversizeMemoryMax: memory.kafkaPoolSize,
-      requestMemoryMax: config['fast-path'] ? memory.kafkaRequestMemoryMax / 2 : memory.kafkaRequestMemoryMax,
+      requestMemoryMax: memory.kafkaRequestMemoryMax / 2,
       fastPathMemoryMax: memory.kafkaRequestMemoryMax / 2,
       fetchSessions: {
         countMax: Math.ceil(config['max.incremental.fetch.session.cache.slots'] / gatewaysCount),
@@ -78,7 +78,6 @@ export function gatewaySettings(
       requestSizeMax: config['socket.request.max.bytes'],
       idleMs: config['connections.max.idle.ms'],
       socketBuffers,
-      hasFastPath: config['fast-path'],
     },
     listeners: listeners.map(withClientAuth),
     advertised: (config['gateway-advertised'] ?? []).map(formatAddress),

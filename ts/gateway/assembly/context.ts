@@ -58,8 +58,8 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   /** The node-wide registry. The gateway adds its own metrics to it and serves /metrics from it. */
   readonly metrics: MetricsRegistry;
   readonly metricsBuffer?: MetricsBuffer;
-  /** Sockets for Kafka clients. The caller that supplies them must tick the gateway's `kafkaServer`. */
-  readonly kafka?: KafkaSockets;
+  /** Sockets for Kafka clients. The caller must tick the gateway's `kafkaServer`. */
+  readonly kafka: KafkaSockets;
   /** Sockets for WebSocket and HTTP clients. The caller must tick the gateway's `web.server`. */
   readonly webSockets: WebSocketSockets;
   /** uWebSockets.js. If `undefined`, node:http serves HTTP. */
@@ -98,6 +98,6 @@ export function createContext(settings: GatewaySettings, ports: GatewayPorts): G
 /** The ports that both ends of a proxy connection need. */
 export function proxyPortsOf({ settings, ports, metrics, deadlines }: GatewayContext) {
   const { clock, copy, log, kafka } = ports;
-  const forwarding = kafka?.fastPath && { ...kafka.fastPath, native: kafka.fastPath.fastPath.forwarding, wake: kafka.wake };
+  const forwarding = { ...kafka.fastPath, native: kafka.fastPath.native.forwarding, wake: kafka.wake };
   return { clock, copy, log, forwarding, deadlines, count: metrics.proxy, timeouts: settings.timeouts };
 }

@@ -9,6 +9,7 @@ import { DeadLetterWriter } from '../share/dead-letters.js';
 import type { QueueEvents } from '../share/queue-events.js';
 import { hostLimitsWithin, SharePartitions } from '../share/share-partitions.js';
 import { SendBudget } from '../subscriptions/backpressure.js';
+import { Cursors } from '../subscriptions/cursors.js';
 import { Framer } from '../subscriptions/framer.js';
 import { Scanner } from '../subscriptions/scanner.js';
 import { Subscriptions } from '../subscriptions/subscriptions.js';
@@ -47,7 +48,7 @@ export function createSubscriptions({ settings, ports, metrics, deadlines, parti
   const { limits, readsMax, partitionsPerConnectionMax, unsentSizeMax } = settings;
   const { leaders, followerReads, tails } = partitions;
   const { fastPath, wake } = ports.webSockets;
-  const cursors = cursorSettings(settings);
+  const cursors = new Cursors(fastPath.native.openCursors(cursorSettings(settings), unsentSizeMax), wake);
   const sendBudget = new SendBudget(sendBudgetSettings(settings), ports.clock, deadlines);
   const framer = new Framer((routed, batches, done) => operations.fetch.reread(routed, batches, done));
   return new Subscriptions({
@@ -70,8 +71,8 @@ export function createSubscriptions({ settings, ports, metrics, deadlines, parti
     frame: (routed, batches, ends, tag) => framer.push(routed, batches, ends, tag),
     records: ports.recordWork,
     turns: nodeQueue(scheduler),
-    settings: cursors,
-    fastPath: fastPath && { native: fastPath.fastPath.openCursors(cursors, unsentSizeMax), wake },
+    pushSizeMax: limits.fetchSizeMax,
+    cursors,
   });
 }
 
@@ -91,10 +92,9 @@ export function createProxyServer(context: ServerContext): ProxyServer {
   });
 }
 
-export function createKafkaServer(context: ServerContext, proxyServer: ProxyServer): KafkaServer | undefined {
+export function createKafkaServer(context: ServerContext, proxyServer: ProxyServer): KafkaServer {
   const { settings, metrics, fetchMemory, partitions, operations, scheduler } = context;
   const { kafka, cluster, clock, log } = context.ports;
-  if (kafka === undefined || settings.kafka === undefined) return undefined;
   const { listeners, oversizeMemoryMax, requestMemoryMax } = settings.kafka;
   const { batchSizeMax } = settings.limits;
   const countRejected = metrics.produce.rejected;
@@ -104,7 +104,7 @@ export function createKafkaServer(context: ServerContext, proxyServer: ProxyServ
     partitions.proxyClient.handleLinkEvents();
     proxyServer.handleLinkEvents();
   };
-  const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, ...fastPathPorts, onForwardingEvents });
+  const fastPath = new KafkaFastPath({ ...kafka.fastPath, ...fastPathPorts, onForwardingEvents });
   return new KafkaServer({
     ...kafka,
     fastPath,

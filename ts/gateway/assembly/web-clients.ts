@@ -28,12 +28,7 @@ export class WebClients {
   readonly #connections = new Set<Connection>();
   #isAccepting = true;
 
-  constructor(
-    context: ServerContext,
-    subscriptions: Subscriptions,
-    fastPath: KafkaFastPath | undefined,
-    beforeMetrics: () => void,
-  ) {
+  constructor(context: ServerContext, subscriptions: Subscriptions, fastPath: KafkaFastPath, beforeMetrics: () => void) {
     const { settings, ports, metrics, deadlines, operations, scheduler } = context;
     const { clock, log } = ports;
     this.#context = context;
@@ -41,8 +36,7 @@ export class WebClients {
     this.#connectionPorts = {
       operations,
       scheduler,
-      grants: fastPath?.grants,
-      allowanceOf: (number) => fastPath?.allowanceOf({ protocol: 'websocket', number }),
+      fastPath,
       heldMessages: new Semaphore(settings.waitingSizeMax),
       subscriptions,
       members: new Members(

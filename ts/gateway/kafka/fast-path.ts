@@ -51,11 +51,11 @@ export class KafkaFastPath {
 
   constructor(ports: FastPathPorts) {
     this.#ports = ports;
-    const { fastPath, cluster, batchSizeMax } = ports;
-    this.grants = new FastPathGrants(fastPath, ports.authorizer, ports.wake);
+    const { native, cluster, batchSizeMax } = ports;
+    this.grants = new FastPathGrants(native, ports.authorizer, ports.wake);
     const { quotaEnforcer } = ports;
-    fastPath.requireAllowances(quotaEnforcer.isActive);
-    quotaEnforcer.onChange(() => fastPath.requireAllowances(quotaEnforcer.isActive));
+    native.requireAllowances(quotaEnforcer.isActive);
+    quotaEnforcer.onChange(() => native.requireAllowances(quotaEnforcer.isActive));
     const racksOf = ({ partitions }: TopicRoute) =>
       partitions.flatMap((route) =>
         route.handle < 0 ? [] : ports.followerReads.followersOf(route).flatMap(({ rack }) => rack ?? []),
@@ -65,39 +65,39 @@ export class KafkaFastPath {
         const topic = cluster.view.topic(name);
         return topic === undefined ? [] : topicPolicyOf(topic, batchSizeMax, racksOf(topic));
       });
-    fastPath.setPolicies(policiesOf([...cluster.view.topics()].map(({ name }) => name)));
+    native.setPolicies(policiesOf([...cluster.view.topics()].map(({ name }) => name)));
     cluster.onChange((changed) => {
-      for (const { topicId } of changed) fastPath.removePolicy(topicId);
-      fastPath.setPolicies(policiesOf(changed.map(({ name }) => name)));
+      for (const { topicId } of changed) native.removePolicy(topicId);
+      native.setPolicies(policiesOf(changed.map(({ name }) => name)));
     });
   }
 
   /** Serves WebSocket connections too. */
   allowanceOf(connection: FastPathConnection): ReplaceAllowance {
-    return (access, size) => this.#ports.fastPath.replaceAllowance(connection, access, size);
+    return (access, size) => this.#ports.native.replaceAllowance(connection, access, size);
   }
 
   fetchSessionOf(connection: number): FetchSession {
-    return new FetchSession(this.#ports.fastPath, connection);
+    return new FetchSession(this.#ports.native, connection);
   }
 
   /** Enables or disables writes on the fast path, according to the node's health. */
   setAcceptsWrites(acceptsWrites: boolean): void {
-    this.#ports.fastPath.setAcceptsWrites(acceptsWrites);
+    this.#ports.native.setAcceptsWrites(acceptsWrites);
   }
 
   /** Marks a listener as requiring authentication. Its connections use the fast path only after `admit`. */
   requireAuthentication(listener: number): void {
-    this.#ports.fastPath.requireAuthentication(listener);
+    this.#ports.native.requireAuthentication(listener);
   }
 
   admit(connection: number): void {
-    this.#ports.fastPath.admit(connection);
+    this.#ports.native.admit(connection);
   }
 
   /** Routes the connection's produce requests to the slow path until `admit` is called again. */
   forceSlowPath(connection: number): void {
-    this.#ports.fastPath.forceSlowPath(connection);
+    this.#ports.native.forceSlowPath(connection);
   }
 
   /**
@@ -105,15 +105,15 @@ export class KafkaFastPath {
    * is closed instead.
    */
   respondToRejections(connections: RejectedConnections): void {
-    const { fastPath } = this.#ports;
-    for (let rejection = fastPath.takeRejection(); rejection !== undefined; rejection = fastPath.takeRejection()) {
+    const { native } = this.#ports;
+    for (let rejection = native.takeRejection(); rejection !== undefined; rejection = native.takeRejection()) {
       this.#respond(rejection, connections);
     }
     this.#ports.onForwardingEvents?.();
   }
 
   #respond(rejection: FastPathRejection, { contextOf, close }: RejectedConnections): void {
-    const { fastPath, cluster, failureOf, countRejected } = this.#ports;
+    const { native, cluster, failureOf, countRejected } = this.#ports;
     const { connection, outline, outcomes } = rejection;
     const reader = new Reader(outline);
     const { version, correlationId, clientId } = readRequestHeader(reader);
@@ -124,22 +124,22 @@ export class KafkaFastPath {
     const response = listener === undefined ? plain : runToEnd(withLeaderHints(plain, version, cluster.view, listener));
     if (request.acks === 0) {
       closeOnError({ clientId, close: (reason) => close(connection, reason) }, response, () =>
-        fastPath.respondToRejected(rejection, noBytes),
+        native.respondToRejected(rejection, noBytes),
       );
-    } else fastPath.respondToRejected(rejection, encodeResponse(produce, version, correlationId, response).bytes);
+    } else native.respondToRejected(rejection, encodeResponse(produce, version, correlationId, response).bytes);
   }
 
   counters(): FastPathCounters {
-    return this.#ports.fastPath.counters();
+    return this.#ports.native.counters();
   }
 
   /** See `FastPath.stalled`. */
   stalled(stalledMs: number): number | undefined {
-    return this.#ports.fastPath.stalled(stalledMs);
+    return this.#ports.native.stalled(stalledMs);
   }
 
   /** Called at shutdown. The fast path starts no more requests, and fetches stop waiting for data. */
   stop(): void {
-    this.#ports.fastPath.stop();
+    this.#ports.native.stop();
   }
 }

@@ -28,14 +28,13 @@ interface FetchContext {
 
 /**
  * The slow path's access to a connection's fetch session. Native code keeps the session and its rules
- * (native/src/fast_path/fetch_sessions.rs), so consecutive requests may take different paths. Without a fast path there are no
- * sessions, and clients send full requests.
+ * (native/src/fast_path/fetch_sessions.rs), so consecutive requests may take different paths.
  */
 export class FetchSession {
-  readonly #fastPath: FastPath | undefined;
+  readonly #fastPath: FastPath;
   readonly #connection: number;
 
-  constructor(fastPath: FastPath | undefined, connection: number) {
+  constructor(fastPath: FastPath, connection: number) {
     this.#fastPath = fastPath;
     this.#connection = connection;
   }
@@ -62,7 +61,7 @@ export class FetchSession {
     const { sessionId, sessionEpoch, topics, forgottenTopicsData } = request;
     // A long name that is not valid UTF-8 grows when it is decoded, and might not be encodable again.
     const hasOverlongName = [...topics, ...forgottenTopicsData].some(({ topic }) => topic.length > topicNameLengthMax);
-    if (this.#fastPath === undefined || hasOverlongName) return notFound;
+    if (hasOverlongName) return notFound;
     // The session ignores the wait time and the sizes.
     const changes = { maxWaitMs: 0, minBytes: 0, sessionId, sessionEpoch, topics, forgottenTopicsData };
     const { bytes } = encodeRequest(fetch, version, { correlationId: 0, clientId: null }, changes);
@@ -74,8 +73,8 @@ export class FetchSession {
     const { sessionId } = accepted;
     const all = responses.flatMap(({ partitions }) => partitions);
     if (sessionId === 0 || all.length === 0) return { sessionId, responses };
-    const indexes = this.#fastPath?.recordFetchResponse(this.#connection, accepted, Float64Array.from(all.flatMap(reportOf)));
-    const unchanged = new Set(indexes?.map((index) => all[index]));
+    const indexes = this.#fastPath.recordFetchResponse(this.#connection, accepted, Float64Array.from(all.flatMap(reportOf)));
+    const unchanged = new Set(indexes.map((index) => all[index]));
     const changed = responses.map((topic) => ({ ...topic, partitions: topic.partitions.filter((each) => !unchanged.has(each)) }));
     return { sessionId, responses: changed.filter(({ partitions }) => partitions.length > 0) };
   }

@@ -15,7 +15,6 @@ import type { RequestScheduler } from '../requests/scheduler.js';
 import { receivedSizeMax, visitorLimitsOf } from '../settings.js';
 import { rejectionReasons } from '../sockets/client-addresses.js';
 import { logHandshakeFailure, transportOf } from '../sockets/client-transport.js';
-import { noGrants } from '../sockets/fast-path-grants.js';
 import type { FastPathSockets } from '../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../sockets/oversize-buffers.js';
 import { busiestMax, type TrafficSource } from '../sockets/traffic.js';
@@ -33,7 +32,6 @@ import {
 import { type ConnectionPorts, KafkaConnection } from './connection.js';
 import { FailoverWaits } from './failover-waits.js';
 import type { KafkaFastPath } from './fast-path.js';
-import { FetchSession } from './fetch-session.js';
 import { RequestMemoryLimiter } from './request-memory.js';
 import { ShareSessionBudget, ShareSessions } from './share-sessions.js';
 import { KafkaThrottle } from './throttle.js';
@@ -52,8 +50,7 @@ export interface KafkaSockets {
   readonly net: Net;
   /** Schedules a tick. Called when responses are ready and no tick is in progress to send them. */
   readonly wake: () => void;
-  /** If absent, every request takes the slow path through this server. */
-  readonly fastPath?: FastPathSockets | undefined;
+  readonly fastPath: FastPathSockets;
 }
 
 /** Settings that a listener applies to its connections. */
@@ -66,7 +63,7 @@ export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
   readonly operations: Operations;
   readonly scheduler: RequestScheduler;
   readonly cluster: ClusterWatch;
-  readonly fastPath: KafkaFastPath | undefined;
+  readonly fastPath: KafkaFastPath;
   /** Indexed by listener number. */
   readonly listeners: readonly ListenerConfig[];
   readonly login: LoginSettings;
@@ -138,7 +135,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       for (const { context } of this.#connections.values()) context.throttle?.onQuotasChanged();
     });
     for (const [listener, { protocol }] of ports.listeners.entries()) {
-      if (protocol !== 'PLAINTEXT') ports.fastPath?.requireAuthentication(listener);
+      if (protocol !== 'PLAINTEXT') ports.fastPath.requireAuthentication(listener);
       if (usesSasl(protocol)) ports.net.requireLogin(listener, ports.login.requestSizeMax);
     }
   }
@@ -155,9 +152,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
     return this.#postponed.size;
   }
 
-  /** The native fast path, or `undefined` if it is disabled or the server is closed. */
-  get fastPath(): KafkaFastPath | undefined {
-    return this.#isClosed ? undefined : this.#ports.fastPath;
+  get fastPath(): KafkaFastPath {
+    return this.#ports.fastPath;
   }
 
   /** Socket counters, or `undefined` if the server is closed. */
@@ -197,7 +193,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const { net, fastPath } = this.#ports;
     const hasMore = net.tick(nowMs, this);
     if (net.rejectionsCount > 0) {
-      fastPath?.respondToRejections({
+      fastPath.respondToRejections({
         contextOf: (number) => this.#connections.get(number)?.context,
         close: (number, reason) => this.#closeRejected(number, reason),
       });
@@ -275,7 +271,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     }
     const identity = this.#identityOf(number, protocol, transport);
     const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
-      isBroken ? this.fastPath?.forceSlowPath(number) : this.fastPath?.admit(number),
+      isBroken ? this.fastPath.forceSlowPath(number) : this.fastPath.admit(number),
     );
     // A request may continue after its connection has closed. A grant that it made then would never be removed.
     const principalOf = () => (this.#connections.has(number) ? identity.principal : undefined);
@@ -284,10 +280,10 @@ export class KafkaServer implements NetEvents, TrafficSource {
       listener: { protocol, index, advertised },
       clientHost: transport.host,
       identity,
-      grants: this.fastPath?.grants.of({ protocol: 'kafka', number }, principalOf) ?? noGrants,
+      grants: this.fastPath.grants.of({ protocol: 'kafka', number }, principalOf),
       throttle: this.#throttleOf(number),
       assignment: new VisibleAssignment(),
-      fetchSession: this.fastPath?.fetchSessionOf(number) ?? new FetchSession(undefined, number),
+      fetchSession: this.fastPath.fetchSessionOf(number),
       shareSessions: new ShareSessions(operations.localShares, this.#shareSessionBudget),
       failoverWaits: this.#failoverWaits,
       sequenceGuard,
@@ -298,7 +294,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
 
   #throttleOf(number: number): KafkaThrottle {
     const { net, operations, clock, wake } = this.#ports;
-    const quota = new ConnectionQuota(operations.quotaEnforcer, this.fastPath?.allowanceOf({ protocol: 'kafka', number }));
+    const quota = new ConnectionQuota(operations.quotaEnforcer, this.fastPath.allowanceOf({ protocol: 'kafka', number }));
     const setMuted = (isMuted: boolean) => {
       net.setMuted(number, isMuted);
       wake();
@@ -327,7 +323,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
             return this.#abort(number, 'rejected', rejectionReasons['too-many-connections']);
           if (principal.visitor)
             net.limitVisitor(number, receivedSizeMax(visitorLimitsOf(operations.limits, principal.visitor).messageSizeMax));
-          this.fastPath?.admit(number);
+          this.fastPath.admit(number);
           this.#countLogin(number);
         },
         onEnd: (cause, reason) => this.#endSession(number, cause, reason),
@@ -438,7 +434,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
    * stopped reading.
    */
   closeStalled(): void {
-    const stalled = this.#ports.fastPath?.stalled(this.#ports.stallMsMin);
+    const stalled = this.#ports.fastPath.stalled(this.#ports.stallMsMin);
     if (stalled !== undefined)
       this.#abort(
         stalled,
@@ -512,7 +508,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
    * response.
    */
   drain(): void {
-    this.#ports.fastPath?.stop();
+    this.#ports.fastPath.stop();
     this.#ports.net.drain();
     this.#ports.wake();
   }

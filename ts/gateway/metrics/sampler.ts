@@ -12,7 +12,7 @@ import type { GatewayMetrics } from './metrics.js';
 export interface MetricsSources {
   readonly metrics: GatewayMetrics;
   readonly shards: readonly ShardCalls[];
-  readonly kafkaServer: KafkaServer | undefined;
+  readonly kafkaServer: KafkaServer;
   /** True if the Kafka sockets use epoll instead of io_uring. */
   readonly isFallback: boolean;
   readonly webSocketServer: NativeWebSocketServer;
@@ -34,9 +34,9 @@ export class MetricsSampler {
 
   sample(): void {
     const { metrics, kafkaServer, webSocketServer } = this.#sources;
-    const fastPath = kafkaServer?.fastPath?.counters();
-    if (fastPath !== undefined) metrics.fastPath(fastPath);
-    const sockets = kafkaServer?.counters;
+    const fastPath = kafkaServer.fastPath.counters();
+    metrics.fastPath(fastPath);
+    const sockets = kafkaServer.counters;
     if (sockets !== undefined) metrics.kafkaSockets(sockets, this.#sources.isFallback);
     // Read the getter only once, because it scans all connections.
     const { counters } = webSocketServer;
@@ -52,19 +52,15 @@ export class MetricsSampler {
     return this.#sources.shards.reduce((total, calls) => total + select(calls), 0);
   }
 
-  #sampleCopies(
-    fastPath: FastPathCounters | undefined,
-    sockets: NetCounters | undefined,
-    webSockets: NetCounters | undefined,
-  ): void {
+  #sampleCopies(fastPath: FastPathCounters, sockets: NetCounters | undefined, webSockets: NetCounters | undefined): void {
     const { metrics, kafkaServer, webSocketServer } = this.#sources;
     metrics.copied({
       'kafka-receive': sockets?.movedSize ?? 0,
       waiting: this.#sum(({ copied }) => copied.waiting),
-      shard: this.#sum(({ copied }) => copied.sent) + (fastPath?.copiedSize ?? 0),
+      shard: this.#sum(({ copied }) => copied.sent) + fastPath.copiedSize,
       frame: webSocketServer.copiedSize,
       library: webSockets?.bufferedSize ?? 0,
-      'kafka-send': kafkaServer?.copiedSize ?? 0,
+      'kafka-send': kafkaServer.copiedSize,
     });
   }
 
@@ -86,19 +82,19 @@ export class MetricsSampler {
     this.#stalledSeen = sendBudget.terminatedCount;
   }
 
-  #sampleGauges(fastPath: FastPathCounters | undefined): void {
+  #sampleGauges(fastPath: FastPathCounters): void {
     const { metrics, kafkaServer, sendBudget, subscriptions, fetch, connectionsCount } = this.#sources;
     metrics.set('connections', connectionsCount());
     metrics.set('subscriptions', subscriptions.count);
     metrics.set('followerFeeds', [...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
     metrics.set('unsent', sendBudget.used);
     metrics.set('stalled', sendBudget.stalledCount);
-    metrics.set('kafkaRequestMemory', kafkaServer?.requestMemorySize ?? 0);
-    metrics.set('kafkaMemoryBlocked', kafkaServer?.postponedCount ?? 0);
-    metrics.set('kafkaFetchSessions', fastPath?.sessions ?? 0);
-    metrics.set('kafkaFetchSessionsSize', fastPath?.sessionsSize ?? 0);
+    metrics.set('kafkaRequestMemory', kafkaServer.requestMemorySize);
+    metrics.set('kafkaMemoryBlocked', kafkaServer.postponedCount);
+    metrics.set('kafkaFetchSessions', fastPath.sessions);
+    metrics.set('kafkaFetchSessionsSize', fastPath.sessionsSize);
     metrics.set('sharePartitions', this.#sources.sharePartitions.count);
-    metrics.set('delayedFetches', fetch.waiting.size + (fastPath?.waiting ?? 0));
+    metrics.set('delayedFetches', fetch.waiting.size + fastPath.waiting);
     metrics.set(
       'queuedAppends',
       this.#sum(({ waiting }) => waiting.count),

@@ -76,8 +76,8 @@ export class ProxyClient implements RemoteRouting {
 
   handleLinkEvents(): void {
     let link: LeaderLink | undefined;
-    for (const event of this.#ports.forwarding?.native.takeForwarderEvents() ?? []) {
-      if (link?.id !== event.link) link = [...this.#connections.values()].find((each) => each.link?.id === event.link)?.link;
+    for (const event of this.#ports.forwarding.native.takeForwarderEvents()) {
+      if (link?.id !== event.link) link = [...this.#connections.values()].find((each) => each.link.id === event.link)?.link;
       link?.onEvent(event);
     }
   }

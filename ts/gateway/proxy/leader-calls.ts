@@ -10,10 +10,8 @@ import type { AppendFields, Target } from './protocol.js';
 
 export interface LeaderPorts {
   readonly routing: Routing;
-  readonly produce: Produce;
   /** Calls for a leader epoch that this node has not reached yet. */
   readonly waits: LeaderWaits;
-  isDraining(): boolean;
 }
 
 /** How long a call waits for this node to learn that it leads the partition, and to open it. */
@@ -23,7 +21,7 @@ const appendTimeoutMs = 60_000;
 
 const notLeader: Failure = { error: 'not-leader', message: 'the leader of the partition has changed' };
 const notLeaderYet: Failure = { error: 'leader-not-available', message: 'the leader has not opened the partition yet' };
-const stopping: Failure = { error: 'leader-not-available', message: 'the leader is shutting down' };
+export const stopping: Failure = { error: 'leader-not-available', message: 'the leader is shutting down' };
 
 type Found = Result<RoutedPartition, Failure>;
 
@@ -60,23 +58,17 @@ function findTarget(routing: Routing, { topicId, partition, leaderEpoch }: Targe
 }
 
 export function appendForwarded(
-  ports: LeaderPorts,
+  produce: Produce,
   { topic, route }: RoutedPartition,
   { transaction, expectedEnd }: AppendFields,
   batch: Uint8Array,
   done: (result: Result<Appended, Failure>) => void,
 ): void {
-  if (ports.isDraining()) {
-    done(failed(stopping));
-    return;
-  }
   const entries = [{ topic: topic.name, partition: route.partition, batch }];
   const request = { acks: 'all', timeoutMs: appendTimeoutMs, minDurability: undefined, createsTopics: false, entries } as const;
   const asImport = expectedEnd === undefined ? undefined : { expectedEnd };
   // The other node has already rejected its clients' writes to internal topics. Only acks=none gives a result without a value.
-  ports.produce.start({ ...request, isFromNode: true, transaction, asImport }, ([result]) =>
-    done(result as Result<Appended, Failure>),
-  );
+  produce.start({ ...request, isFromNode: true, transaction, asImport }, ([result]) => done(result as Result<Appended, Failure>));
 }
 
 /** `shutting-down` would tell the client to leave the other gateway, which is not the one that is stopping. */

@@ -18,8 +18,7 @@ export interface LeaderConnectionPorts extends ChannelPorts {
   readonly deadlines: Deadlines;
   /** Absent if nodes do not use TLS. */
   readonly peerTls?: PeerTls | undefined;
-  /** Absent without the fast path. */
-  readonly forwarding: Forwarding | undefined;
+  readonly forwarding: Forwarding;
   onConnected(): void;
 }
 
@@ -35,7 +34,7 @@ const frameSizeMax = 2 ** 30 + headerSizeMax;
 export class LeaderConnection {
   readonly node: ClusterNode;
   readonly port: RemoteShard;
-  readonly link: LeaderLink | undefined;
+  readonly link: LeaderLink;
   readonly calls: ShardCalls;
   readonly #shard: number;
   readonly #ports: LeaderConnectionPorts;
@@ -44,7 +43,6 @@ export class LeaderConnection {
   #redialAtMs = 0;
   #redialDelayMs = redialMs.min;
   #idleCount = 0;
-  #allowsIdle = false;
   /** When the first and the last request found no connection, since the connection was last up. */
   #missed: { readonly firstMs: number; readonly lastMs: number } | undefined;
 
@@ -52,8 +50,8 @@ export class LeaderConnection {
     this.node = node;
     const { forwarding, deadlines, count } = ports;
     const linkPorts = { deadlines, retryWaiting: () => this.port.retryWaiting(), countLost: () => count.lost() };
-    this.link = forwarding && new LeaderLink({ nodeId: node.nodeId, shard }, { ...forwarding, ...linkPorts });
-    this.port = new RemoteShard(deadlines, this.link);
+    this.link = new LeaderLink({ nodeId: node.nodeId, shard }, { ...forwarding, ...linkPorts });
+    this.port = new RemoteShard(this.link);
     this.calls = new ShardCalls(this.port, queueLimits, (error) =>
       ports.log.error?.(
         { nodeId: node.nodeId, error: stackOfContained(error) },
@@ -113,10 +111,10 @@ export class LeaderConnection {
     this.#send({ kind: 'start', gateway: this.#ports.gateway });
   }
 
-  #send(message: ToLeader, batches?: readonly Uint8Array[]): void {
+  #send(message: ToLeader): void {
     if (message.kind === 'call') this.#ports.count.request('sent');
     this.#onUse();
-    this.#channel?.send(message, batches);
+    this.#channel?.send(message);
   }
 
   #onMessage(header: Header, batches: Uint8Array): boolean {
@@ -129,10 +127,9 @@ export class LeaderConnection {
 
   #onWindow(window: ProxyLimits): void {
     this.#state = 'up';
-    this.#allowsIdle = window.allowsIdle === true;
     this.#missed = undefined;
     this.#redialDelayMs = redialMs.min;
-    this.port.onConnected({ window, send: (message, batches) => this.#send(message, batches) });
+    this.port.onConnected({ window, send: (message) => this.#send(message) });
     this.#ports.onConnected();
   }
 
@@ -144,7 +141,7 @@ export class LeaderConnection {
   #onHeartbeat(): void {
     this.#idleCount = this.port.isInUse ? 0 : this.#idleCount + 1;
     if (this.#idleCount * heartbeatMs >= idleMsMax) this.#channel?.close('the connection is idle');
-    else if (this.#idleCount > 1 && this.#allowsIdle && this.#state === 'up' && this.#channel?.isSilent === false) {
+    else if (this.#idleCount > 1 && this.#state === 'up' && this.#channel?.isSilent === false) {
       this.#channel.send({ kind: 'idle' } satisfies ToLeader);
       this.#channel.pause(idleMsMax);
     }

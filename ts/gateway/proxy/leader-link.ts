@@ -8,7 +8,7 @@ import type { Deadlines } from '../requests/deadlines.js';
 import { type FastPathSockets, resultOf } from '../sockets/fast-path-results.js';
 import type { AppendFields, ProxyLimits, Target } from './protocol.js';
 
-/** What a thread with a fast path needs to forward batches on its replication links. */
+/** What a thread needs to forward batches on its replication links. */
 export interface Forwarding extends Pick<FastPathSockets, 'failureOf' | 'dialLink'> {
   readonly native: NativeForwarding;
   /** Schedules the tick that sends what has been queued. */
@@ -23,6 +23,9 @@ interface LeaderLinkPorts extends Forwarding {
 }
 
 type Done = (result: Result<Appended, Failure>) => void;
+
+/** How long a former leader that is not fenced gets to report the outcome of the writes that it was sent. */
+export const formerLeaderWaitMs = 250;
 
 /** Shared by all instances, because a link can outlive one and still have its batches in flight. */
 let lastRequestId = 0;

@@ -5,7 +5,7 @@
 //   gateway                                    leader
 //     start                              ──►
 //                                        ◄──   window
-//     call (an append has its batch)     ──►
+//     call                               ──►
 //                                        ◄──   result (a read has its batches), or failure
 //                                        ◄──   tail …, ended        after the result of a `watch` call, under its ID
 //     unwatch                            ──►
@@ -13,19 +13,10 @@
 //
 // The gateway stays within the window, so the leader never has to stop reading. Unknown header fields are ignored.
 //
-// Appends use this connection only if one of the two nodes has no fast path, or runs a release before peer version 4.
+// Appends take the replication link instead (leader-link.ts), whose limits the window states too.
 
 import type { ByteString } from '@millrace/protocol/record-filter';
-import type {
-  Appended,
-  Batches,
-  FoundOffset,
-  KeyQuery,
-  KnownProducer,
-  PartitionDescription,
-  ReadResult,
-  Tail,
-} from '../../model/ports.js';
+import type { Batches, FoundOffset, KeyQuery, KnownProducer, PartitionDescription, ReadResult, Tail } from '../../model/ports.js';
 import {
   anything,
   array,
@@ -71,19 +62,12 @@ export type Target = TypeOf<typeof target>;
 /** What one connection may have in flight. A single call may exceed the sizes. */
 const window = object({
   callsMax: count,
+  /** The appends on the replication link may have this size together, and number half of `callsMax`. */
   appendSizeMax: count,
   /** The sum of the reads' `sizeMax`. */
   readSizeMax: count,
   /** The largest batch that the leader accepts. */
   batchSizeMax: count,
-  /** Appends may take the replication link instead, within the same limits. See leader-link.ts. */
-  hasLinkAppends: optional(boolean),
-  /** Subscribers' feeds may fetch on the replication link instead of watching here. */
-  hasLinkFetches: optional(boolean),
-  /** The leader understands `idle`. */
-  allowsIdle: optional(boolean),
-  /** The leader understands `select`. */
-  hasSelect: optional(boolean),
 });
 export type ProxyLimits = TypeOf<typeof window>;
 
@@ -156,18 +140,6 @@ export type AppendFields = TypeOf<typeof appendContext>;
 
 /** The methods of `ShardPort` that cross the connection. The fields of a request are in the header, beside `method`. */
 const shardCalls = {
-  append: {
-    request: appendContext,
-    response: typed<Appended>({
-      base: offset,
-      next: offset,
-      logStart: offset,
-      leaderEpoch: number,
-      timestampMs: number,
-      durability: oneOf('fsync', 'buffered'),
-      isDuplicate: boolean,
-    }),
-  },
   read: { request: object({ offset: offset, sizeMax: between(1, readSizeMax), isolation }), response: readHeader },
   select: { request: object({ query: keyQuery }), response: union(nothing, keyReadHeader) },
   watch: { request: noArguments, response: readHeader },
@@ -231,7 +203,7 @@ const toGateway = union(
 export type ToGateway = TypeOf<typeof toGateway>;
 
 /** Everything that crosses the connection. tools/stable-surface.ts guards these schemas against incompatible changes. */
-export const proxySchemas = { callHeader, notCall, toGateway, ...calls, ...operationCalls };
+export const proxySchemas = { callHeader, notCall, toGateway, appendContext, ...calls, ...operationCalls };
 
 /** Finds the schemas of a call, and the part of its header that is the request. An unknown call has no schemas. */
 function findCall(header: unknown): readonly [CallSchemas<unknown, unknown> | undefined, unknown] {

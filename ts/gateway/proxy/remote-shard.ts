@@ -24,8 +24,7 @@ import { PendingRequests } from '../../rpc/pending-requests.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
 import { offsetsOf } from '../partitions/isolation.js';
 import type { ForwardedCall, RemoteShardPort } from '../partitions/remote-calls.js';
-import type { Deadlines } from '../requests/deadlines.js';
-import type { LeaderLink } from './leader-link.js';
+import { formerLeaderWaitMs, type LeaderLink } from './leader-link.js';
 import {
   headerSizeMax,
   isMethod,
@@ -46,14 +45,13 @@ type Done<T> = (result: Result<T, Failure>) => void;
 /** An open connection to the shard. */
 export interface ShardConnection {
   readonly window: ProxyLimits;
-  send(message: ToLeader, batches?: readonly Uint8Array[]): void;
+  send(message: ToLeader): void;
 }
 
 interface PendingCall {
   readonly handle: number;
-  readonly method: Method['method'];
   readonly request: Method;
-  /** The bytes that the call takes of the window for appends, or of that for reads. */
+  /** The bytes that the call takes of the window for reads. */
   readonly size: number;
   /** Cleared if the call has failed early. It still occupies the window until the leader responds. */
   done: Done<unknown> | undefined;
@@ -67,9 +65,6 @@ interface Watch {
   isOpen: boolean;
 }
 
-/** How long a former leader that is not fenced gets to report the outcome of the writes that it was sent. */
-export const formerLeaderWaitMs = 250;
-
 const moved: Failure = { error: 'not-leader', message: 'the leader of the partition has changed' };
 const disconnected: Failure = { error: 'leader-not-available', message: 'this node has no connection to the leader' };
 const tooManyPolls: Failure = { error: 'limit-exceeded', message: 'too many group members are waiting for this shard' };
@@ -78,28 +73,26 @@ const tooManyPartitions: Failure = {
   error: 'limit-exceeded',
   message: 'the request names too many partitions; add fewer at a time',
 };
-const unknownOutcome: Failure = { error: 'leader-changed' };
 
 /**
  * A shard of another node. Each handle stands for one partition in one leader epoch, and the calls of each kind stay in order.
  * Nothing is ever sent twice: a write without a response fails with `leader-changed`, and one that was not sent fails as not
- * stored. Appends always use acks=all, and take the replication link if both nodes can use it.
+ * stored. Appends take the replication link, and always use acks=all.
  */
 export class RemoteShard implements RemoteShardPort {
-  readonly #deadlines: Deadlines;
-  readonly #link: LeaderLink | undefined;
+  readonly #link: LeaderLink;
   readonly #targets = new Map<number, Target>();
   readonly #pending = new PendingRequests<PendingCall>();
   readonly #watchesByHandle = new Map<number, Watch>();
   readonly #watchesById = new Map<number, Watch>();
-  readonly #inFlightSize = { append: 0, read: 0 };
   #connection: ShardConnection | undefined;
+  /** The sum of the pending calls' sizes. */
+  #inFlightSize = 0;
   #longPollsCount = 0;
   #waiting: (() => void)[] = [];
 
-  constructor(deadlines: Deadlines, link?: LeaderLink) {
+  constructor(link: LeaderLink) {
     this.#link = link;
-    this.#deadlines = deadlines;
   }
 
   get isInUse(): boolean {
@@ -116,26 +109,21 @@ export class RemoteShard implements RemoteShardPort {
 
   /** Called when these partitions have a new leader or leader epoch, or no longer exist. */
   removeTargets(handles: readonly number[]): void {
-    this.#link?.removeTargets(
+    this.#link.removeTargets(
       handles.flatMap((handle) => this.#targets.get(handle) ?? []),
       formerLeaderWaitMs,
     );
     for (const handle of handles) this.#targets.delete(handle);
     const calls = this.#pending.all().filter(({ handle }) => !this.#targets.has(handle));
-    const writes = calls.filter(({ method }) => method === 'append');
-    const onDeadline = () => {
-      for (const write of writes) complete(write, failed(unknownOutcome));
-    };
-    if (writes.length > 0) this.#deadlines.add(formerLeaderWaitMs, { onDeadline });
     for (const handle of handles) this.#endWatch(this.#watchesByHandle.get(handle), moved);
-    for (const call of calls) if (call.method !== 'append') complete(call, failed(moved));
+    for (const call of calls) complete(call, failed(moved));
     this.retryWaiting();
   }
 
   /** Called when the other node has stopped or was fenced, or this one stops. A lost proxy connection leaves the link in use. */
   closeLink(): void {
-    this.#link?.removeTargets([...this.#targets.values()], 0);
-    this.#link?.disconnect();
+    this.#link.removeTargets([...this.#targets.values()], 0);
+    this.#link.disconnect();
   }
 
   onConnected(connection: ShardConnection): void {
@@ -145,12 +133,10 @@ export class RemoteShard implements RemoteShardPort {
   onDisconnected(): void {
     this.#connection = undefined;
     const calls = this.#pending.takeAll();
-    this.#inFlightSize.append = 0;
-    this.#inFlightSize.read = 0;
+    this.#inFlightSize = 0;
     this.#longPollsCount = 0;
     for (const watch of [...this.#watchesById.values()]) this.#endWatch(watch, disconnected);
-    for (const call of calls) complete(call, failed(call.method === 'append' ? unknownOutcome : disconnected));
-    // Queued writes fail now. On the next connection they could be stored although an earlier one was lost.
+    for (const call of calls) complete(call, failed(disconnected));
     this.retryWaiting();
   }
 
@@ -167,9 +153,9 @@ export class RemoteShard implements RemoteShardPort {
     if (call === undefined || (message.kind === 'result' && !isResultOf(call.request, message.value, batches.length)))
       return false;
     this.#pending.take(message.id);
-    this.#inFlightSize[poolOf(call)] -= call.size;
+    this.#inFlightSize -= call.size;
     if (isLongPoll(call.request)) this.#longPollsCount -= 1;
-    if (call.method === 'watch') this.#onWatchResult(message.id, message.kind === 'result');
+    if (call.request.method === 'watch') this.#onWatchResult(message.id, message.kind === 'result');
     if (message.kind !== 'result') complete(call, failed(message.failure));
     else complete(call, ok(resultOf(call.request, message.value, batches)));
     this.retryWaiting();
@@ -181,12 +167,11 @@ export class RemoteShard implements RemoteShardPort {
       context !== undefined && 'expectedEnd' in context ? { expectedEnd: context.expectedEnd } : { transaction: context };
     const window = this.#connection?.window;
     const target = this.#targets.get(handle);
-    if (window !== undefined && batch.length > window.batchSizeMax) {
+    if (target === undefined || window === undefined) return reject(done, target === undefined ? moved : disconnected);
+    if (batch.length > window.batchSizeMax) {
       const message = `a batch of ${batch.length} bytes is larger than the maximum for its leader, ${window.batchSizeMax} bytes`;
       return reject(done, { error: 'batch-too-large', message });
     }
-    if (this.#link === undefined || window?.hasLinkAppends !== true || target === undefined)
-      return this.#call(handle, { method: 'append', ...fields }, done, batch.length, [batch]);
     const status = this.#link.append(target, fields, batch, window, done);
     return status === 'disconnected' ? reject(done, disconnected) : status;
   }
@@ -215,10 +200,7 @@ export class RemoteShard implements RemoteShardPort {
 
   select(handle: number, query: KeyQuery, done: Done<KeyRead | undefined>): SubmitStatus {
     const sizeMax = Math.max(1, Math.min(Math.floor(query.sizeMax), readSizeMax));
-    if (this.#connection?.window.hasSelect === true)
-      return this.#call(handle, { method: 'select', query: { ...query, sizeMax } }, done, sizeMax);
-    queueMicrotask(() => done(ok(undefined)));
-    return 'accepted';
+    return this.#call(handle, { method: 'select', query: { ...query, sizeMax } }, done, sizeMax);
   }
 
   find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>, isolation?: Isolation): SubmitStatus {
@@ -266,7 +248,7 @@ export class RemoteShard implements RemoteShardPort {
 
   linkForFeeds(): PeerShard | undefined {
     const window = this.#connection?.window;
-    return window?.hasLinkFetches === true ? this.#link?.connect(window) : undefined;
+    return window && this.#link.connect(window);
   }
 
   unwatch(handle: number): void {
@@ -278,26 +260,23 @@ export class RemoteShard implements RemoteShardPort {
     this.#waiting.push(callback);
   }
 
-  #call<T>(handle: number, method: Method, done: Done<T>, size = 0, batches?: readonly Uint8Array[]): SubmitStatus {
+  #call<T>(handle: number, method: Method, done: Done<T>, size = 0): SubmitStatus {
     const target = this.#targets.get(handle);
     const connection = this.#connection;
     if (target === undefined || connection === undefined) return reject(done, target === undefined ? moved : disconnected);
-    const call: PendingCall = { handle, method: method.method, request: method, size, done: done as Done<unknown> };
-    if (!this.#fits(call, connection.window)) return 'full';
+    const call: PendingCall = { handle, request: method, size, done: done as Done<unknown> };
+    if (!this.#fits(size, connection.window)) return 'full';
     // The call is sent first, so that it takes no part of the window if encoding it throws.
-    connection.send({ kind: 'call', id: this.#pending.lastId + 1, target, ...method }, batches);
+    connection.send({ kind: 'call', id: this.#pending.lastId + 1, target, ...method });
     this.#pending.add(call);
-    this.#inFlightSize[poolOf(call)] += size;
+    this.#inFlightSize += size;
     if (isLongPoll(method)) this.#longPollsCount += 1;
     return 'accepted';
   }
 
-  /** Appends may take only half of the calls, so that writes that wait for a slow follower leave room for reads. */
-  #fits(call: PendingCall, { callsMax, appendSizeMax, readSizeMax }: ProxyLimits): boolean {
-    const isAppend = call.method === 'append';
-    if (this.#pending.count >= (isAppend ? callsMax / 2 : callsMax)) return false;
-    const used = this.#inFlightSize[poolOf(call)];
-    return call.size === 0 || used === 0 || used + call.size <= (isAppend ? appendSizeMax : readSizeMax);
+  #fits(size: number, { callsMax, readSizeMax }: ProxyLimits): boolean {
+    if (this.#pending.count >= callsMax) return false;
+    return size === 0 || this.#inFlightSize === 0 || this.#inFlightSize + size <= readSizeMax;
   }
 
   #onWatchResult(id: number, isOpen: boolean): void {
@@ -339,10 +318,6 @@ function resultOf(call: Method, value: unknown, batches: Uint8Array): unknown {
 function isLongPoll(call: Method): boolean {
   if (call.method === 'share') return call.call.operation === 'wait';
   return call.method === 'groupOperation' && call.operation === 'awaitChange';
-}
-
-function poolOf({ method }: PendingCall): 'append' | 'read' {
-  return method === 'append' ? 'append' : 'read';
 }
 
 function complete(call: PendingCall, result: Result<unknown, Failure>): void {

@@ -10,7 +10,7 @@ import type { TransactionRouting } from '../operations/transaction-routing.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import type { Tails } from '../partitions/tails.js';
 import { Channel, type ChannelPorts, idleMsMax } from './channel.js';
-import { appendForwarded, forOtherNode, type LeaderPorts, whenLeading } from './leader-calls.js';
+import { forOtherNode, type LeaderPorts, whenLeading } from './leader-calls.js';
 import { type Call, type Header, headerSizeMax, isToLeader, type ProxyLimits, type ToGateway } from './protocol.js';
 import { readHeaderOf, ServedWatches } from './served-watches.js';
 import { splitFetched } from './share-calls.js';
@@ -32,6 +32,8 @@ const tooLarge: Failure = {
   message: "the response is too large to pass between nodes; send the request to the coordinator's node",
 };
 
+const noBatch = new Uint8Array(0);
+
 let connectionsCount = 0;
 
 /** The leader's end of one proxy connection. Starts each partition's calls in the order in which they arrive. */
@@ -45,8 +47,6 @@ export class ServedGateway {
   readonly #channel: Channel;
   readonly #watches: ServedWatches;
   #callsCount = 0;
-  /** Bytes of batches in the appends that have no response yet. */
-  #appendSize = 0;
   #isClosed = false;
 
   constructor(socket: PeerSocket, nodeId: number, window: ProxyLimits, ports: ServedGatewayPorts) {
@@ -63,10 +63,6 @@ export class ServedGateway {
       onClose: (reason) => this.#onClosed(reason),
     });
     this.#watches = new ServedWatches(ports.tails, this.#channel, window.readSizeMax);
-  }
-
-  get hasWrites(): boolean {
-    return this.#appendSize > 0;
   }
 
   close(reason: string): void {
@@ -88,10 +84,10 @@ export class ServedGateway {
   }
 
   #onMessage(header: Header, batch: Uint8Array): boolean {
-    if (!isToLeader(header) || (header.kind === 'start') !== (this.gateway === undefined)) return false;
+    if (batch.length > 0 || !isToLeader(header) || (header.kind === 'start') !== (this.gateway === undefined)) return false;
     // A busy connection may never drain completely.
     this.#watches.sendPostponed();
-    if (header.kind === 'call') return this.#onCall(header, batch);
+    if (header.kind === 'call') return this.#onCall(header);
     if (header.kind === 'unwatch') this.#watches.remove(header.id);
     // The gateway closes first, unless it is gone.
     else if (header.kind === 'idle') this.#channel.pause(2 * idleMsMax);
@@ -103,21 +99,15 @@ export class ServedGateway {
     return true;
   }
 
-  #onCall(call: Call, batch: Uint8Array): boolean {
-    const { callsMax, appendSizeMax } = this.#window;
-    if (batch.length > 0 !== (call.method === 'append') || this.#callsCount >= callsMax) return false;
-    if (batch.length > 0 && this.#appendSize > 0 && this.#appendSize + batch.length > appendSizeMax) return false;
+  #onCall(call: Call): boolean {
+    if (this.#callsCount >= this.#window.callsMax) return false;
     this.#callsCount += 1;
-    this.#appendSize += batch.length;
     this.#ports.count.request('served');
-    const size = batch.length;
-    const respond = (result: Result<unknown, Failure>) => this.#respond(call, size, result);
-    whenLeading(this.#ports, this.#name, call.target, batch, (found, bytes) => {
+    whenLeading(this.#ports, this.#name, call.target, noBatch, (found) => {
       if (this.#isClosed) return;
       this.#guard(call, () => {
-        if (!found.ok) respond(found);
-        else if (call.method === 'append') appendForwarded(this.#ports, found.value, call, bytes, respond);
-        else this.#start(call, found.value);
+        if (found.ok) this.#start(call, found.value);
+        else this.#respond(call, found);
         return true;
       });
     });
@@ -126,7 +116,7 @@ export class ServedGateway {
 
   #start(call: Call, routed: RoutedPartition): void {
     const { handle } = routed.route;
-    const respond = (result: Result<unknown, Failure>) => this.#respond(call, 0, result);
+    const respond = (result: Result<unknown, Failure>) => this.#respond(call, result);
     const respondIfSendable = (result: Result<unknown, Failure>) => respond(this.#ifSendable(result));
     const forward = (start: (port: ShardPort, done: typeof respond) => SubmitStatus) => routed.calls.call(start, respond);
     if (call.method === 'watch') this.#watches.add(call.id, routed, respond);
@@ -176,13 +166,13 @@ export class ServedGateway {
   #share(call: Call, shareCall: ShareCall, routed: RoutedPartition): void {
     const acquires = shareCall.operation === 'acquire';
     if (acquires && this.#channel.unsentSize > 2 * this.#window.readSizeMax) {
-      this.#respond(call, 0, failed(unread));
+      this.#respond(call, failed(unread));
       return;
     }
     this.#ports.shares.hostOf(routed).send(shareCall, (result) => {
-      if (!acquires || !result.ok) return this.#respond(call, 0, result);
+      if (!acquires || !result.ok) return this.#respond(call, result);
       const { header, batches } = splitFetched(result.value as readonly FetchedShare[]);
-      this.#respond(call, 0, { ok: true, value: header }, batches);
+      this.#respond(call, { ok: true, value: header }, batches);
     });
   }
 
@@ -191,15 +181,14 @@ export class ServedGateway {
     result: Result<T, Failure>,
     headerOf: (read: T) => unknown,
   ): void {
-    if (!result.ok) this.#respond(call, 0, result);
+    if (!result.ok) this.#respond(call, result);
     // The window does not bound this, because a read returns at least one batch, however small its `sizeMax`.
-    else if (this.#channel.unsentSize > 3 * this.#window.readSizeMax) this.#respond(call, 0, failed(unread));
-    else this.#respond(call, 0, { ok: true, value: headerOf(result.value) }, result.value?.batches?.parts);
+    else if (this.#channel.unsentSize > 3 * this.#window.readSizeMax) this.#respond(call, failed(unread));
+    else this.#respond(call, { ok: true, value: headerOf(result.value) }, result.value?.batches?.parts);
   }
 
-  #respond({ id }: Call, appendSize: number, result: Result<unknown, Failure>, batches?: readonly Uint8Array[]): void {
+  #respond({ id }: Call, result: Result<unknown, Failure>, batches?: readonly Uint8Array[]): void {
     this.#callsCount -= 1;
-    this.#appendSize -= appendSize;
     if (result.ok) this.#send({ kind: 'result', id, value: result.value }, batches);
     else this.#send({ kind: 'failure', id, failure: forOtherNode(result.error) });
   }

@@ -17,7 +17,7 @@ export interface ConnectionGrants {
   revoke(): void;
 }
 
-/** For a connection without a fast path, or with security off. */
+/** For an in-process connection, or with security off. */
 export const noGrants: ConnectionGrants = { offer: () => undefined, offerVisitor: () => undefined, revoke: () => undefined };
 
 /**

@@ -7,9 +7,9 @@ import { decodeRejectionReason, type RejectionReason } from '../../native/log-ev
 import type { PeerShard } from '../../native/replication.js';
 import { failure as failureSchema, parseJson } from '../../rpc/schema.js';
 
-/** What the hosting thread provides to a server that uses the fast path. */
+/** What the hosting thread provides to a server, for the fast path. */
 export interface FastPathSockets {
-  readonly fastPath: FastPath;
+  readonly native: FastPath;
   /** Converts a shard's rejection reason to the error for the client. */
   readonly failureOf: (reason: RejectionReason) => Failure;
   /** Dials a replication link to a shard of another node, until there is one or the returned function is called. */

@@ -141,10 +141,6 @@ export class SendBudget implements Deadline {
     return this.#used;
   }
 
-  get left(): number {
-    return Math.max(0, this.#settings.sizeMax - this.#used);
-  }
-
   get flowsCount(): number {
     return this.#flows.size;
   }
@@ -179,7 +175,7 @@ export class SendBudget implements Deadline {
    */
   grantUpTo(flow: Flow, sizeMax: number, sizeMin: number): number {
     if (!this.#isWritable(flow, sizeMax)) return 0;
-    const { left } = this;
+    const left = Math.max(0, this.#settings.sizeMax - this.#used);
     const size = Math.min(sizeMax, Math.max(this.#roundSize, Math.floor(left / remainingBudgetDivisor)));
     if (size > left && this.#used > 0) return 0;
     flow.readReservation = Math.max(size, sizeMin);

@@ -102,7 +102,8 @@ export function feedName(routed: RoutedPartition, isolation: Isolation, isFilter
  * feed.
  *
  * It opens by watching the partition, which checks the replica's role, and then lets the fast path follow the log. Until that is
- * possible, as with a leader of an earlier release, it passes each tail on. It also makes the reads that the cursors ask for.
+ * possible, for example while the link to the leader connects, it passes each tail on. It also makes the reads that the cursors
+ * ask for.
  */
 export class Feed implements TailFollower, CursorEventTarget {
   readonly id: number;
@@ -222,7 +223,7 @@ export class Feed implements TailFollower, CursorEventTarget {
   #retryFastPath(delayMs: number): void {
     this.#cancelRetry?.();
     const isWanted = () => this.#state === 'passing-tails' && this.routed.route.shard === remoteShard;
-    if (!isWanted() || !this.ports.cursors.hasFastPath || delayMs > retryMs.max) return;
+    if (!isWanted() || delayMs > retryMs.max) return;
     this.#cancelRetry = this.ports.clock.after(delayMs, () => {
       if (isWanted()) this.#tryFastPath();
       this.#retryFastPath(2 * delayMs);
@@ -241,7 +242,7 @@ export class Feed implements TailFollower, CursorEventTarget {
   #tryFastPath(): void {
     const { cursors, tails, clock } = this.ports;
     const { route, calls } = this.routed;
-    if (!cursors.hasFastPath || clock.monotonicMs() < this.#rewatchAtMs) return;
+    if (clock.monotonicMs() < this.#rewatchAtMs) return;
     if (route.shard === remoteShard) {
       const leader = (calls.port as RemoteShardPort).linkForFeeds();
       if (leader === undefined || !cursors.change().watchRemote(this.id, this.partition, leader)) return;

@@ -12,7 +12,7 @@ import type { Deadlines } from '../requests/deadlines.js';
 import { runningQueue } from '../requests/queue.js';
 import type { Frame } from '../sockets/frame.js';
 import type { Flow, SendBudget } from './backpressure.js';
-import { Cursors, type CursorsOptions } from './cursors.js';
+import type { Cursors } from './cursors.js';
 import { Feed, type FeedPorts, feedName } from './feed.js';
 import { FilteredFeed } from './filtered-feed.js';
 import type { Framer } from './framer.js';
@@ -40,7 +40,13 @@ export interface SubscriptionLimits {
   readonly readsMax: number;
 }
 
-export interface SubscriptionsOptions extends CursorsOptions {
+export interface SubscriptionsOptions {
+  readonly cursors: Cursors;
+  readonly pushSizeMax: number;
+  /** Runs the work that serves all subscribers of a partition. */
+  readonly turns: FeedPorts['turns'];
+  readonly sendBudget: SendBudget;
+  readonly deadlines: Deadlines;
   /** The shard of this thread. */
   readonly shard: number;
   readonly leaders: Leaders;
@@ -88,16 +94,13 @@ export class Subscriptions implements SubscriptionsPorts {
     this.limits = options.limits;
     this.readScheduler = new ReadScheduler(options.sendBudget, options.limits.readsMax);
     const { clock } = options.leaders;
-    this.cursors = new Cursors(options, clock);
+    this.cursors = options.cursors;
     const scanner = new Scanner(options.records);
-    const { pushSizeMax } = options.settings;
     this.feedPorts = {
       ...options,
       clock,
       scanner,
       keptFeeds: new Semaphore(keptFeedsMax),
-      pushSizeMax,
-      cursors: this.cursors,
       findReplica: (topic, partition) => this.findReplica(topic, partition),
       release: (feed) => this.release(feed),
     };

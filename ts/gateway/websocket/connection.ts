@@ -12,6 +12,7 @@ import {
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Batches, DebugLog } from '../../model/ports.js';
+import type { FastPathConnection } from '../../native/fast-path.js';
 import { Access } from '../authorization/access.js';
 import { isUntrusted } from '../authorization/caller.js';
 import type { RoutePorts } from '../http/route.js';
@@ -87,7 +88,7 @@ export interface Socket extends SocketWriter {
   /** Lifts the transport's limits on connections that have not logged in. Returns false if the node has no room for it. */
   onLogin?(isVisitor: boolean): boolean;
   limitVisitor?(messageSizeMax: number): void;
-  /** Absent if there is no fast path, in which case every message reaches `onMessage`. */
+  /** Absent for an in-process connection, all of whose messages reach `onMessage`. */
   readonly fastPath?: ConnectionFastPath | undefined;
 }
 
@@ -107,10 +108,8 @@ export interface ConnectionPorts {
   readonly subscriptions: Subscriptions;
   readonly members: Members;
   readonly responses: ResponseBatcher;
-  /** Absent if there is no fast path. */
-  readonly grants?: FastPathGrants | undefined;
-  /** Takes a connection's number in native code. */
-  allowanceOf?(number: number): ReplaceAllowance | undefined;
+  /** Issues the grants and allowances of the connections that have a native socket. */
+  readonly fastPath: { readonly grants: FastPathGrants; allowanceOf(connection: FastPathConnection): ReplaceAllowance };
   /** Memory for requests that wait for their quota. */
   readonly heldMessages: Semaphore;
   /** Server name and version, such as "millrace/0.1.0". */
@@ -141,6 +140,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   readonly grants: ConnectionGrants;
   readonly subscriptions: ConnectionSubscriptions;
   readonly #socket: Socket;
+  /** How the fast path names this connection, unless it is in-process. */
+  readonly #native: FastPathConnection | undefined;
   readonly #ports: ConnectionPorts;
   readonly #session: Session;
   readonly #requests: RequestQueue;
@@ -160,9 +161,9 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#session = new Session(ports.operations.limits, ports.operations.clock.monotonicMs());
     this.#requests = new RequestQueue(ports.scheduler, this);
     this.identity = new ConnectionIdentity(ports.operations, socket.transport, this);
-    const native = socket.fastPath && ({ protocol: 'websocket', number: socket.fastPath.number } as const);
+    this.#native = socket.fastPath && { protocol: 'websocket', number: socket.fastPath.number };
     const principalOf = () => (this.#session.isOpen ? this.identity.caller.principal : undefined);
-    this.grants = (native && ports.grants?.of(native, principalOf)) ?? noGrants;
+    this.grants = this.#native === undefined ? noGrants : ports.fastPath.grants.of(this.#native, principalOf);
     this.flow = new Flow(socket, this);
     this.subscriptions = new ConnectionSubscriptions(ports.subscriptions, this.flow, this);
     ports.subscriptions.sendBudget.open(this.flow);
@@ -310,8 +311,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   #applyQuotas(isOpen: boolean): Failure | undefined {
     const { quotaEnforcer, clock } = this.operations;
     if (!quotaEnforcer.isActive || this.flow.isClosed || this.transport.isInProcess) return undefined;
-    const { fastPath } = this.#socket;
-    const quota = new ConnectionQuota(quotaEnforcer, fastPath && this.#ports.allowanceOf?.(fastPath.number));
+    const quota = new ConnectionQuota(quotaEnforcer, this.#native && this.#ports.fastPath.allowanceOf(this.#native));
     this.#throttle = new MessageThrottle(quota, {
       clock,
       count: quotaEnforcer.count,

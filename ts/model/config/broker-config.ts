@@ -231,11 +231,6 @@ export const brokerSettings = {
     default: 'auto',
     help: 'HTTP server for REST, the console and health checks. library uses uWebSockets.js and node uses node:http. auto means library where its binary loads, and node elsewhere.',
   },
-  'fast-path': {
-    kind: 'flag',
-    default: true,
-    help: 'Serve routine requests on the native fast path. It handles Kafka produce and fetch requests and WebSocket messages without entering JavaScript. Turn it off to compare performance or to isolate a bug.',
-  },
   sync: {
     kind: 'choice',
     choices: ['linked', 'dsync'],

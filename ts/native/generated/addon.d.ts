@@ -93,7 +93,6 @@ export interface Addon {
   notifySystemd(socket: string, message: string): string | null
   /** Opens a limiter created by another thread. Returns `None` once all its holders are gone. */
   openConnectionLimiter(id: number): BindingConnectionLimiter | null
-  openCursors(settings: CursorSettings): BindingCursors
   /** Opens and recovers a data directory. Blocks until recovery has finished. */
   openDataDirectory(options: BindingOpenOptions, trace?: BindingTrace | undefined | null): BindingDataDirectory | Failure
   /** Opens another thread's doorbell. Returns `None` once all its holders are gone. */
@@ -274,8 +273,6 @@ export interface BindingCursors {
   closeCursor(id: number): CursorPosition
   scanForFeed(feed: number): BindingScan
   scanForCursor(cursor: number, sizeMax: number, sampleMs: number, sampledUntil: number): BindingScan
-  /** Only for cursors without a fast path. Returns when it must be called again, if at all: `now_ms` means that work is left. */
-  run(nowMs: number, room: number): number | null
   takeEvents(): ReadonlyArray<CursorEvent>
   takeCounters(): CursorCounters
 }
@@ -652,7 +649,7 @@ export interface BindingReplication {
    * Takes over a connection with its detached TLS session, if it has one, and closes both on failure. `is_leader` is true if
    * the other end dialled. Returns an error message on failure.
    */
-  adopt(descriptor: number, tlsSession: number | undefined | null, isLeader: boolean, peer: PeerShard, brokerEpoch: number, version: number): string | null
+  adopt(descriptor: number, tlsSession: number | undefined | null, isLeader: boolean, peer: PeerShard, brokerEpoch: number): string | null
   takeNotices(): ReadonlyArray<ReplicationNotice>
   /** Whether a partition has been found without a link since the last call of `missingLinks`. */
   mayLackLinks(): boolean

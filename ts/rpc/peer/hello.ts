@@ -92,7 +92,6 @@ export interface DetachedConnection {
 export interface AcceptedConnection extends DetachedConnection {
   readonly from: PeerIdentity;
   readonly plane: Exclude<Plane, { kind: 'control' }>;
-  readonly version: number;
 }
 
 const magic = Buffer.from('MRPP');

@@ -19,7 +19,7 @@ export interface PeerListenerEvents {
   /** Decides whether to accept a connection. */
   greet(hello: Hello): Omit<Welcome, 'version'> | Rejection;
   /** Takes over a paused socket to which the welcome has been written. */
-  accept(socket: PeerSocket, hello: Hello, version: number): void;
+  accept(socket: PeerSocket, hello: Hello): void;
   /** Reports a connection that was closed because it is not from a node, or that was rejected. */
   onRejected(host: string, reason: string): void;
 }
@@ -99,7 +99,7 @@ export class PeerListener {
       reject(response);
     } else if (version !== undefined) {
       socket.write(encodeHandshake({ ...response, version }));
-      this.#events.accept(socket, hello, version);
+      this.#events.accept(socket, hello);
     }
   }
 }

@@ -2,7 +2,7 @@
 
 mod session;
 
-use super::frame::{BatchesHeader, FollowerTerms, Frame, Open, SessionId, APPEND_SINCE, HAS_CONSUMERS_SINCE};
+use super::frame::{BatchesHeader, FollowerTerms, Frame, Open, SessionId};
 use super::link::{Link, LinkError, LinkId, Peer, RECEIVES_MAX};
 use super::receive_memory::ReceiveMemory;
 use super::{request_id, Context, LinkEvent, NodeInfo, Notice, ReplicationSettings, REQUEST_BIT};
@@ -99,7 +99,7 @@ impl Follower {
     }
 
     pub fn link_for_appends(&self, node: NodeId, shard: u32) -> Option<LinkId> {
-        let is_wanted = |peer: Peer| (peer.node, peer.shard) == (node, shard) && peer.version >= APPEND_SINCE;
+        let is_wanted = |peer: Peer| (peer.node, peer.shard) == (node, shard);
         self.links.iter().find(|(_, leader)| is_wanted(leader.link.peer)).map(|(id, _)| *id)
     }
 
@@ -218,8 +218,7 @@ impl Follower {
             return self.open(cx, partition);
         }
         let leader = self.links.get_mut(&session.link).expect("a link outlives its sessions");
-        let has_consumers = leader.link.peer.version >= HAS_CONSUMERS_SINCE
-            && cx.store.partition(partition).is_some_and(|state| state.readers().has_consumers());
+        let has_consumers = cx.store.partition(partition).is_some_and(|state| state.readers().has_consumers());
         let Some((ack, size)) = session.acknowledge(&status, has_consumers) else { return };
         *is_failing &= size == 0;
         leader.settled_size += size as u64;

@@ -46,11 +46,6 @@ impl Store {
         Some(roles::status(&self.env, self.partitions.get(partition)?, self.ops.is_running(partition)))
     }
 
-    #[must_use]
-    pub fn has_isr_proposals(&self) -> bool {
-        !self.env.replicas.proposals.is_empty()
-    }
-
     /// The proposals to send to the controller, at most one per partition.
     pub fn take_isr_proposals(&mut self) -> Vec<IsrProposal> {
         std::mem::take(&mut self.env.replicas.proposals).into_values().collect()

@@ -239,7 +239,7 @@ impl World {
         }
         let [dialled, accepted] =
             [(Side::Follower, follower, leader), (Side::Leader, leader, follower)].map(|(side, id, node)| {
-                let peer = Peer { node, broker_epoch: self.metadata.broker_epochs[&node], shard: 0, version: 3 };
+                let peer = Peer { node, broker_epoch: self.metadata.broker_epochs[&node], shard: 0 };
                 let (process, _) = self.nodes[id as usize - 1].wake(self.now_ms);
                 let (socket, end) = process.sockets.open();
                 process.connections.push((side, socket, peer));

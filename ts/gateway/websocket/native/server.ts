@@ -28,7 +28,7 @@ import { evaluateHandshake, type HandshakeRejection, rejectMalformed, rejectUpgr
 import { PassthroughStream } from './passthrough.js';
 import { Relay } from './relay.js';
 import { Sender } from './sender.js';
-import { NativeSocket, type SocketFastPathPorts, type SocketPorts } from './socket.js';
+import { NativeSocket, type SocketPorts } from './socket.js';
 
 /** What the hosting thread provides to the native WebSocket server. */
 export interface WebSocketSockets {
@@ -37,8 +37,7 @@ export interface WebSocketSockets {
   readonly wake: () => void;
   /** Whether other gateway threads of this node listen on the same port. */
   readonly sharesPort: boolean;
-  /** The fast path, if enabled. */
-  readonly fastPath?: FastPathSockets | undefined;
+  readonly fastPath: FastPathSockets;
   readonly socketBuffers: SocketBuffers;
   /** Path of the Unix socket on which the backend HTTP server listens. */
   readonly socketPath: string;
@@ -91,7 +90,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
   readonly #sender: Sender;
   #nowMs = 0;
   #tickCount = 0;
-  #isWoken = false;
+  #hasMoreWork = false;
   #isClosed = false;
   #onEmpty: (() => void) | undefined;
 
@@ -118,7 +117,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
       sender: this.#sender,
       closingBudget: new Semaphore(options.oversizeMemoryMax),
       allowsZeroCopy: options.allowsZeroCopy,
-      fastPath: this.#fastPath(),
+      inFlight: (number, requestId) => options.fastPath.native.messagesInFlight(number, requestId),
       onLogin: ({ number, assembler }, isVisitor) => {
         assembler.messageSizeMax = ports.messageSizeMax;
         assembler.isUntrusted = false;
@@ -137,11 +136,6 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     const frameSizeMax = ports.helloSizeMax && Math.max(ports.helloSizeMax, headSizeMax);
     if (frameSizeMax !== undefined)
       for (const listener of ports.listeners.keys()) options.net.requireLogin(listener, frameSizeMax);
-  }
-
-  #fastPath(): SocketFastPathPorts | undefined {
-    const { fastPath } = this.#options;
-    return fastPath && { inFlight: (connection, requestId) => fastPath.fastPath.messagesInFlight(connection, requestId) };
   }
 
   async listen(): Promise<Result<readonly number[], string>> {
@@ -167,42 +161,30 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     return this.#isClosed ? undefined : this.#net.deadlineMs;
   }
 
-  /** Called when the sockets have events pending. */
-  onWoken(): void {
-    this.#isWoken = true;
-  }
-
   /** Dispatches socket events. Returns true if more work is ready immediately. */
   receive(nowMs: number): boolean {
     this.#nowMs = nowMs;
-    // With the fast path enabled, poll on every tick, because whatever woke the thread may have left work for these sockets.
-    const isDue =
-      this.#isWoken || this.#options.fastPath !== undefined || (this.#net.deadlineMs ?? Number.POSITIVE_INFINITY) <= nowMs;
-    if (!isDue || this.#isClosed) return false;
-    this.#isWoken = false;
+    if (this.#isClosed) return false;
+    this.#hasMoreWork = false;
     this.#tickCount += 1;
-    // Responses sent during this tick may set `#isWoken` again.
-    if (this.#net.tick(nowMs, this)) this.#isWoken = true;
+    // Responses sent during this tick may set `#hasMoreWork` again.
+    if (this.#net.tick(nowMs, this)) this.#hasMoreWork = true;
     // Defer until after this tick. If the log has failed, it will have reported the cause by then.
     if (this.#net.rejectionsCount > 0)
       queueMicrotask(() => {
         this.#respondToRejections();
         this.#guard(this.#options.onCursorEvents);
       });
-    return this.#isWoken;
+    return this.#hasMoreWork;
   }
 
   /** Sends the error responses for messages that the fast path started and rejected. */
   #respondToRejections(): void {
     const { fastPath, countRejected } = this.#options;
     if (this.#isClosed) return;
-    for (
-      let next = fastPath?.fastPath.takeMessageRejection();
-      next !== undefined;
-      next = fastPath?.fastPath.takeMessageRejection()
-    ) {
+    for (let next = fastPath.native.takeMessageRejection(); next !== undefined; next = fastPath.native.takeMessageRejection()) {
       const { connection, requestId, requiresSync, outcomes } = next;
-      const results = resultsOf(outcomes, (fastPath as FastPathSockets).failureOf, countRejected);
+      const results = resultsOf(outcomes, fastPath.failureOf, countRejected);
       const checked = requiresSync ? results.map(requireSynced) : results;
       if (requestId !== undefined)
         this.#guard(() => this.#sockets.get(connection)?.events?.onFastPathRejection(requestId, checked));
@@ -210,7 +192,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
   }
 
   #scheduleTick(): void {
-    this.#isWoken = true;
+    this.#hasMoreWork = true;
     this.#options.wake();
   }
 
@@ -446,7 +428,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
   }
 
   get hasRequests(): boolean {
-    return this.#http.hasRequests || (this.#options.fastPath?.fastPath.messagesCount ?? 0) > 0;
+    return this.#http.hasRequests || this.#options.fastPath.native.messagesCount > 0;
   }
 
   drain(reconnectAfterMs: number): void {

@@ -18,16 +18,11 @@ export interface SocketPorts {
   readonly closingBudget: Semaphore;
   /** Allows batches to be sent zero-copy from files. */
   readonly allowsZeroCopy: boolean;
-  /** Set if the fast path handles some messages without JavaScript. */
-  readonly fastPath: SocketFastPathPorts | undefined;
+  inFlight(connection: number, requestId: number): Incoming['fastPath'];
   onLogin(socket: NativeSocket, isVisitor: boolean): boolean;
   limitVisitor(socket: NativeSocket, messageSizeMax: number): void;
   addressOf(connection: number): string | undefined;
   lastReceivedMs(connection: number): number;
-}
-
-export interface SocketFastPathPorts {
-  inFlight(connection: number, requestId: number): Incoming['fastPath'];
 }
 
 /** One WebSocket connection on a native socket. */
@@ -57,7 +52,6 @@ export class NativeSocket implements Socket, ConnectionFastPath {
    */
   bufferedTick = -1;
 
-  readonly #fastPath: SocketFastPathPorts | undefined;
   /** The slow path's state as the session reported it, and as last sent to native code. */
   #slowPathState: SlowPathState = 'busy';
   #reportedState: SlowPathState = 'busy';
@@ -65,9 +59,8 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   readonly #ports: SocketPorts;
 
   constructor(number: number, transport: ClientTransport, assembler: MessageAssembler, ports: SocketPorts) {
-    const { sender, closingBudget, allowsZeroCopy, fastPath } = ports;
+    const { sender, closingBudget, allowsZeroCopy } = ports;
     this.#ports = ports;
-    this.#fastPath = fastPath;
     this.number = number;
     this.transport = transport;
     this.#allowsZeroCopy = allowsZeroCopy;
@@ -81,12 +74,12 @@ export class NativeSocket implements Socket, ConnectionFastPath {
     return this.#allowsZeroCopy && this.#file === undefined;
   }
 
-  get fastPath(): ConnectionFastPath | undefined {
-    return this.#fastPath && this;
+  get fastPath(): ConnectionFastPath {
+    return this;
   }
 
-  get nativeNumber(): number | undefined {
-    return this.#fastPath && this.number;
+  get nativeNumber(): number {
+    return this.number;
   }
 
   get address(): string | undefined {
@@ -103,7 +96,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   }
 
   inFlight(requestId: number): Incoming['fastPath'] {
-    return this.#fastPath?.inFlight(this.number, requestId);
+    return this.#ports.inFlight(this.number, requestId);
   }
 
   lastReceivedMs(): number {
@@ -121,7 +114,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
    */
   reportSlowPathState(): void {
     const state = this.assembler.isMidMessage ? 'busy' : this.#slowPathState;
-    if (this.#fastPath === undefined || state === this.#reportedState) return;
+    if (state === this.#reportedState) return;
     this.#reportedState = state;
     this.#sender.setSlowPathState(this.number, state);
   }

@@ -19,7 +19,7 @@ fn attack(side: Side, bytes: &[u8]) -> Vec<Notice> {
     let mut world = three_nodes(Durability::Fsync);
     let (victim, impersonated) = if side == Side::Leader { (1, 2) } else { (2, 1) };
     world.run_for(100);
-    let peer = Peer { node: impersonated, broker_epoch: world.metadata.broker_epochs[&impersonated], shard: 0, version: 3 };
+    let peer = Peer { node: impersonated, broker_epoch: world.metadata.broker_epochs[&impersonated], shard: 0 };
     let (Process { running, replicator, sockets, .. }, now) = world.nodes[victim as usize - 1].wake(world.now_ms);
     let (socket, attacker) = sockets.open();
     attacker.write(bytes);
