@@ -51,7 +51,7 @@ describe.each(httpTransports)('%s', (transport) => {
     ] as const;
     const webSockets = {
       tls: { credentialsId: credentials.value.id, handshakeMs: 10_000 },
-      poolSize: 0,
+      poolSize: 16 << 20,
       sharesPort: false,
       socketBuffers: { receive: undefined, send: undefined },
     };

@@ -9,7 +9,7 @@ import { keyReads } from './key-reads.js';
 import { ManualClock } from './memory-cluster.js';
 import { TestThread } from './test-thread.js';
 
-const poolSize = 128 << 10;
+const poolSize = 512 << 10;
 const settings = {
   ...defaultSettings,
   kafka: { ...defaultSettings.kafka, poolSize },

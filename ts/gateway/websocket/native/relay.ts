@@ -12,11 +12,18 @@ import { type HandshakeRejection, tooManyHttpConnections, tooManyHttpFromAddress
 /** Linux's O_PATH, which Node does not export. It opens a file only as a reference, without read or write access. */
 const pathOnly = 0o10000000;
 
+/**
+ * How many connections to the HTTP server start in one turn of the event loop, which is when it accepts them. Connecting to a
+ * Unix socket fails at once if its backlog is full, and that of uWebSockets.js is fixed at 512.
+ */
+const connectsPerTurnMax = 128;
+
 const evicted = 'anonymous clients and visitors have too many HTTP connections, so this one was closed to make room';
 
 interface Pair {
   readonly client: Duplex;
-  readonly server: Socket;
+  /** Absent while the connection waits for its turn. */
+  server?: Socket;
   /** Bytes transferred as of the last sweep. `sinceMs` is when that count last changed. */
   transferred: number;
   sinceMs: number | undefined;
@@ -46,6 +53,8 @@ export class Relay {
   readonly #pairs = new Set<Pair>();
   readonly #poolOf: PoolOf;
   #onEmpty: (() => void) | undefined;
+  #connectsInTurn = 0;
+  readonly #waitingConnects: (() => void)[] = [];
 
   constructor(socketPath: string, ports: RelayPorts) {
     this.#socketPath = socketPath;
@@ -82,8 +91,7 @@ export class Relay {
       this.#reject(client, transport, release);
       return;
     }
-    const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
-    const pair: Pair = { client, server, transferred: 0, sinceMs: undefined };
+    const pair: Pair = { client, transferred: 0, sinceMs: undefined };
     this.#pairs.add(pair);
     const onSender = ({ host }: ClientTransport, isUser: boolean) => {
       if (client.destroyed) return;
@@ -92,14 +100,14 @@ export class Relay {
       if (isUser) pool.reserveForUser(holder, host, 1);
       else pool.reserveForUntrusted(holder, host, 1);
     };
-    const header = this.#ports.clients.add({ transport, onSender, stopReading: () => client.unpipe(server) });
+    const header = this.#ports.clients.add({ transport, onSender, stopReading: () => client.unpipe() });
     const destroyBoth = () => {
       client.destroy();
-      server.destroy();
+      pair.server?.destroy();
       release();
     };
     client.once('close', () => {
-      server.destroy();
+      pair.server?.destroy();
       this.#pairs.delete(pair);
       this.#ports.clients.remove(header);
       release();
@@ -107,11 +115,32 @@ export class Relay {
     });
     // An error on either side closes both, so that the other side does not keep waiting.
     client.on('error', destroyBoth);
-    server.on('error', destroyBoth);
-    server.once('close', () => client.end(() => client.destroy()));
-    server.write(Buffer.concat([header, ...received]));
-    client.pipe(server);
-    server.pipe(client);
+    const head = Buffer.concat([header, ...received]);
+    this.#connectInTurn(() => {
+      if (client.destroyed) return;
+      const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
+      pair.server = server;
+      server.on('error', destroyBoth);
+      server.once('close', () => client.end(() => client.destroy()));
+      server.write(head);
+      client.pipe(server);
+      server.pipe(client);
+    });
+  }
+
+  #connectInTurn(start: () => void): void {
+    if (this.#connectsInTurn === connectsPerTurnMax) {
+      this.#waitingConnects.push(start);
+      return;
+    }
+    if (this.#connectsInTurn === 0) setImmediate(() => this.#onTurnEnd());
+    this.#connectsInTurn += 1;
+    start();
+  }
+
+  #onTurnEnd(): void {
+    this.#connectsInTurn = 0;
+    for (const start of this.#waitingConnects.splice(0)) this.#connectInTurn(start);
   }
 
   /** Counts a connection against every limit. Returns the function that undoes this, or the rejection. */
@@ -152,6 +181,7 @@ export class Relay {
     this.#poolOf({}).makeRoom(0);
     for (const pair of this.#pairs) {
       const { client, server, transferred, sinceMs = nowMs } = pair;
+      if (server === undefined) continue;
       const now = server.bytesRead + server.bytesWritten;
       pair.transferred = now;
       pair.sinceMs = now === transferred ? sinceMs : nowMs;
