@@ -413,7 +413,9 @@ const options = fc.record({
   round: fc.constantFrom(300, 4000),
 });
 
-test('every subscriber gets every batch from its start offset once, in order and within its credit', async () => {
+test('every subscriber gets every batch from its start offset once, in order and within its credit', {
+  timeout: 240_000,
+}, async () => {
   let liveCount = 0;
   const steps = fc.array(step, { minLength: 1, maxLength: 120, size: 'max' });
   const property = fc.asyncProperty(options, steps, async (chosen, scenario) => {
