@@ -4,6 +4,8 @@ import type { TopicRoute, VisitorRules } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { FastPath, FastPathConnection } from '../../native/fast-path.js';
 
+export type { FastPathConnection };
+
 export type TopicAccess = 'read' | 'write';
 export type GrantedTopic = Pick<TopicRoute, 'name' | 'topicId'>;
 

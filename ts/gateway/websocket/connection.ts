@@ -12,7 +12,6 @@ import {
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Batches, DebugLog } from '../../model/ports.js';
-import type { FastPathConnection } from '../../native/fast-path.js';
 import { Access } from '../authorization/access.js';
 import { isUntrusted } from '../authorization/caller.js';
 import type { RoutePorts } from '../http/route.js';
@@ -33,7 +32,7 @@ import {
 } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import { visitorLimitsOf } from '../settings.js';
-import { type ConnectionGrants, type FastPathGrants, noGrants } from '../sockets/fast-path-grants.js';
+import { type ConnectionGrants, type FastPathConnection, type FastPathGrants, noGrants } from '../sockets/fast-path-grants.js';
 import { type Frame, frameOf } from '../sockets/frame.js';
 import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
 import { withBatches } from '../subscriptions/framer.js';

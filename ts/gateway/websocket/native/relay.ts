@@ -133,7 +133,7 @@ export class Relay {
       this.#waitingConnects.push(start);
       return;
     }
-    if (this.#connectsInTurn === 0) setImmediate(() => this.#onTurnEnd());
+    if (this.#connectsInTurn === 0) this.#ports.clock.after(0, () => this.#onTurnEnd());
     this.#connectsInTurn += 1;
     start();
   }
