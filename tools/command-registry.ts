@@ -8,7 +8,7 @@ import { root } from '#paths';
 /** The order in which `millrace --help` lists the commands, by their first word. Other words take the place of `*`. */
 const firstWords = (
   'start init certificate profile topic produce consume table get group txn streams mirror connect connector schema user acl token ' +
-  'quota cluster reassignment shard backup * doctor tune qualify load log completion bench'
+  'quota cluster reassignment shard backup * doctor tune qualify load log completion'
 ).split(' ');
 
 /** Commands with a file of their own that are listed among those of another file, each after the command that is named here. */

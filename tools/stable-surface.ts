@@ -177,7 +177,7 @@ async function commands(add: Add): Promise<void> {
   const connection = optionItems(connectionOptions);
   add('cli connection options', ...connection);
   const settingOptions = new Set(describeSettings().map(({ option }) => option));
-  for (const { commandName, load } of registry.filter(({ commandName }) => !commandName.startsWith('bench'))) {
+  for (const { commandName, load } of registry) {
     const { positionals, options } = await load();
     const own = Object.entries(options).filter(([name]) => commandName !== 'start' || !settingOptions.has(`--${name}`));
     let items = optionItems(Object.fromEntries(own));

@@ -88,9 +88,12 @@ test('anomaly 27: a timestamp lookup during DeleteRecords returns the first rema
 test('anomaly 28: rejects a fetch with a stale or future leader epoch, and knows the end offset of each epoch across restarts', async () => {
   const data = join(await newDirectory(), 'data');
   const ends: { epoch: number; end: number }[] = [];
+  // A new partition has epoch 0, and no epoch is older than that.
+  const creating = await startNode(data);
+  await createTopic(creating.gateway, 'restarts');
+  await creating.kill('SIGKILL');
   for (const count of [3, 0, 5]) {
     const node = await startNode(data);
-    if (ends.length === 0) await createTopic(node.gateway, 'restarts');
     const socket = await KafkaSocket.open(node.kafka);
     const first = ends.at(-1)?.end ?? 0;
     if (count > 0) await append(socket, 'restarts', first, count);

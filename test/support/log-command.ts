@@ -32,15 +32,6 @@ export interface AckLine {
   readonly crc: number;
 }
 
-export function parseAcks(stdout: string): readonly AckLine[] {
-  return lines(stdout).map((line) => {
-    const [word = '', topic = '', ...numbers] = line.split(' ');
-    const [partition = -1, base = -1, last = -1, crc = -1] = numbers.map(Number);
-    if (word !== 'ack' || numbers.length !== 4) throw new Error(`not an ack: ${line}`);
-    return { topic, partition, base, last, crc };
-  });
-}
-
 export interface DumpLine extends AckLine {
   readonly epoch: number;
   readonly segment: number;
@@ -55,9 +46,4 @@ export function parseDump(stdout: string): readonly DumpLine[] {
 
 function lines(text: string): readonly string[] {
   return text.split('\n').slice(0, -1);
-}
-
-/** Generates `count` numbered lines. */
-export function numbered(count: number, from = 0): string {
-  return Array.from({ length: count }, (_, index) => `line ${from + index}\n`).join('');
 }

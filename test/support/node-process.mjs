@@ -42,11 +42,16 @@ const anyPorts = { '--gateway': '127.0.0.1:0', '--kafka': '127.0.0.1:0' };
 const severalShards = { '--shards': '3' };
 
 /**
+ * Starts a node without waiting for it to be ready.
  * @param {string} data
  * @param {readonly string[]} options
  * @param {ProcessOptions} [processOptions]
  */
-function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain, env, logFile, launcher = [] } = {}) {
+export function spawnNode(
+  data,
+  options,
+  { filesMax, choosesShards = false, main = currentMain, env, logFile, launcher = [] } = {},
+) {
   // A config file has its own addresses.
   const defaults = {
     ...(!options.includes('--config') && anyPorts),
@@ -95,8 +100,16 @@ export async function startFailingNode(data, options = []) {
  * @param {ProcessOptions} [processOptions]
  * @returns {Promise<RunningNode>}
  */
-export async function startNode(data, options = [], processOptions = {}) {
-  const { child, exited, log } = spawnNode(data, options, processOptions);
+export function startNode(data, options = [], processOptions = {}) {
+  return readyNode(spawnNode(data, options, processOptions));
+}
+
+/**
+ * Waits for the ready line of a node that `spawnNode` has started.
+ * @param {ReturnType<typeof spawnNode>} spawned
+ * @returns {Promise<RunningNode>}
+ */
+export async function readyNode({ child, exited, log }) {
   const lines = createInterface({ input: child.stdout });
   const ready = await Promise.race([once(lines, 'line').then(([line]) => String(line)), exited.then(() => undefined)]);
   if (ready === undefined) throw new Error(`the node exited before it was ready:\n${log.join('\n')}`);

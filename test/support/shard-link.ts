@@ -14,9 +14,10 @@ import type { ShardAssignment } from '../../ts/model/assignment.js';
 import type { Appended, AppendSubmitStatus, ShardPort } from '../../ts/model/ports.js';
 import type { PartitionRole } from '../../ts/model/replication.js';
 import { watchDoorbell } from '../../ts/native/wakeup.js';
+import { ensureTopic } from './catalog.mjs';
 import { newDirectory } from './directory.js';
 import { FakeGroupCluster } from './fake-group-cluster.js';
-import { openDirectory, opened } from './store.js';
+import { openDirectory } from './store.js';
 
 export const settings = {
   durability: 'fsync',
@@ -38,7 +39,7 @@ export async function startLink(memory = 64 << 20, gatewaysCount = 1) {
   const clock = systemClock();
   const data = await newDirectory();
   const directory = openDirectory(data, { batchSizeMax: 8 << 20 });
-  const topic = opened(directory.ensureTopic('t', 2, settings));
+  const topic = ensureTopic(directory, 't', 2, settings);
   const plan = planMemory(memory, gatewaysCount, 1);
   const { threads, doorbells } = wire([{ gateways: [0], shards: [0] }], plan);
   const [thread, doorbell] = [threads[0], doorbells[0]];

@@ -17,6 +17,7 @@ import {
 import { initialiseRing } from '../../ts/native/ring.js';
 import { allocateRing, ringBytes } from '../../ts/rpc/ring/memory.js';
 import { RingWriter } from '../../ts/rpc/ring/writer.js';
+import { ensureTopic } from './catalog.mjs';
 
 /** Records every store event. */
 export class EventRecorder implements LogEvents {
@@ -72,7 +73,7 @@ export function openDirectory(data: string, options: Partial<DataDirectoryOption
 export function openLog(data: string, options: Partial<DataDirectoryOptions> = {}) {
   const directory = openDirectory(data, options);
   const store = opened(LogStore.open(directory.id, 0, clock));
-  const topic = opened(directory.ensureTopic('t', 1, { batchSizeMax: 1 << 20 }));
+  const topic = ensureTopic(directory, 't', 1, { batchSizeMax: 1 << 20 });
   const events = new EventRecorder();
   const leaderEpoch = directory.report.incarnation;
   const known = store.partitions()[0]?.handle;

@@ -58,13 +58,13 @@ const simTargets: readonly Target[] = [
   example('crashes', 'sim', '--target', 'crashes'),
   // Whole nodes and their clients on simulated machines, under every kind of fault.
   script('nodes', 'test/simulation/campaign.mjs'),
-  // Kills real processes that use the real disk.
+  // Kills a node at any moment, also during recovery, and inspects its directory.
   script('kill', 'test/fault/crash/kill/campaign.mjs'),
   // Kills a whole node under load from the SDK.
   script('node-kill', 'test/fault/crash/node/campaign.mjs'),
   // Checks the crash images that a power cut could have left of real runs on the real disk.
   example('images', 'images'),
-  // The same, but the installed command produces and recovers the images.
+  // The same, but real nodes produce and recover the images.
   example('shipped-images', 'images', '--binary', 'node_modules/.bin/millrace'),
   // Real nodes in network namespaces, under load from three client libraries. It needs root, Java and Python.
   { ...script('cluster', 'test/fault/cluster/campaign.mjs'), isOptIn: true },

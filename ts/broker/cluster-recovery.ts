@@ -96,7 +96,6 @@ function openDirectories({ directories, quarantineCorrupt }: RecoveryOptions): R
       clock: systemClock(),
       quarantineCorrupt,
       mustExist: true,
-      allowsReplicated: true,
     });
     if (!result.ok) {
       for (const { directory } of opened) directory.close();

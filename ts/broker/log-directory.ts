@@ -236,6 +236,7 @@ function openDirectory(
     batchSizeMax: config['message-size-max'],
     clock,
     io: config.io,
+    ...(config['io-trace'] !== undefined && { ioTrace: config['io-trace'] }),
     pageCache: config['page-cache'],
     sync: config.sync,
     tuning: {

@@ -23,7 +23,7 @@ export async function completionScript(shell: (typeof shells)[number], registry:
   const commands = await Promise.all(registry.map(async ({ commandName, load }) => ({ commandName, ...(await load()) })));
   const rules: readonly Rule[] = [
     ...subcommandRules(commands),
-    // The first match wins, so "bench compare" must come before "bench".
+    // The first match wins, so "load compare" must come before "load".
     ...commands.toSorted((a, b) => b.commandName.length - a.commandName.length).flatMap(argumentRules),
     { pattern: '-', offers: [['--help'], ['--version']] },
     { pattern: '*-', offers: [['--help']] },

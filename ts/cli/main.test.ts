@@ -1,8 +1,8 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 
@@ -34,39 +34,18 @@ test('reports a full stdout device and exits with 1', () => {
   closeSync(full);
 });
 
-test('reports unreadable stdin and exits with 1', () => {
-  const data = mkdtempSync(join(tmpdir(), 'millrace-'));
-  const unreadable = openSync(join(data, 'input'), 'w');
-  const args = [main, 'log', 'append', '--data', join(data, 'data')];
-  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', stdio: [unreadable, 'pipe', 'pipe'] });
-  closeSync(unreadable);
-  rmSync(data, { recursive: true });
-  expect({ status, stderr }).toEqual({ status: 1, stderr: 'millrace: stdin: EBADF: bad file descriptor, read\n' });
-});
-
 test('an offline command resolves the data directory the same way as a node', () => {
   const folder = mkdtempSync(join(tmpdir(), 'millrace-'));
   writeFileSync(join(folder, 'millrace.config.json'), '{ "data": "./of-file" }');
-  const append = (env: NodeJS.ProcessEnv, ...options: readonly string[]) => {
-    const args = [main, 'log', 'append', '--journal', '1MiB', ...options];
-    expect(spawnSync(process.execPath, args, { cwd: folder, env: { ...process.env, ...env }, input: 'a line\n' }).status).toBe(0);
+  const examined = (env: NodeJS.ProcessEnv, ...options: readonly string[]) => {
+    const args = [main, 'doctor', '--json', ...options];
+    const { stdout } = spawnSync(process.execPath, args, { cwd: folder, env: { ...process.env, ...env }, encoding: 'utf8' });
+    return basename(JSON.parse(stdout).facts.dataDirectory);
   };
-  append({});
-  append({ MILLRACE_DATA: 'of-environment' });
-  append({ MILLRACE_DATA: 'of-environment' }, '--data', 'of-option');
-  const created = readdirSync(folder);
+  const environment = { MILLRACE_DATA: 'of-environment' };
+  const named = [examined({}), examined(environment), examined(environment, '--data', 'of-option')];
   rmSync(folder, { recursive: true });
-  expect(created.sort()).toEqual(['millrace.config.json', 'of-environment', 'of-file', 'of-option']);
-});
-
-test('a broken invariant exits with 13 and prints a stack trace', () => {
-  const data = mkdtempSync(join(tmpdir(), 'millrace-'));
-  // Set the clock to before year 0, which is not a valid record timestamp.
-  const clock = ['--import', 'data:text/javascript,Date.now = () => -1e14'];
-  const args = [...clock, main, 'log', 'append', '--journal', '1MiB', '--data', join(data, 'data')];
-  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', input: 'a line\n' });
-  rmSync(data, { recursive: true });
-  expect({ status, stderr }).toEqual({ status: 13, stderr: expect.stringMatching(/BrokenInvariant: a timestamp .*\n +at /) });
+  expect(named).toEqual(['of-file', 'of-environment', 'of-option']);
 });
 
 test('Ctrl-C exits with 130', async () => {

@@ -31,14 +31,6 @@ test('a flag can be set to false, and a setting flag is undefined unless given',
   expect([insecure(), insecure('--insecure'), insecure('--insecure=false')]).toEqual([undefined, true, false]);
 });
 
-test('an option with an optional value does not consume the following option', () => {
-  const outputs = { output: { kind: 'text', value: '[FILE]', bare: '-', help: '' }, quick: { kind: 'flag', help: '' } } as const;
-  const { options } = parseArguments(outputs, ['--output', '--quick']);
-  expect(options).toEqual({ output: '-', quick: true });
-  expect(parseArguments(outputs, ['--output']).options.output).toBe('-');
-  expect(parseArguments(outputs, ['--output', 'file']).options.output).toBe('file');
-});
-
 test('a short option takes its value as the next argument or attached', () => {
   const shorts = {
     max: { kind: 'count', short: 'n', value: 'N', help: '' },

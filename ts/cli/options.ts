@@ -17,8 +17,7 @@ interface WithValue<T> extends WithHelp {
 export type OptionSpec =
   /** With `isSetting`, an absent flag is undefined instead of false, so that other configuration sources apply. */
   | (WithHelp & { readonly kind: 'flag'; readonly isSetting?: true })
-  /** `bare` is the value used when the option is given without one. */
-  | (WithValue<string> & { readonly kind: 'text'; readonly bare?: string })
+  | (WithValue<string> & { readonly kind: 'text' })
   /** May be given more than once. */
   | (WithHelp & { readonly kind: 'list'; readonly value: string })
   | (WithValue<number> & { readonly kind: 'count'; readonly min?: number; readonly max?: number })
@@ -100,7 +99,7 @@ function parseOption(table: OptionTable, arg: string, rest: string[], values: Va
     values[name] = equals < 0 || parseFlag(name, arg.slice(equals + 1));
     return;
   }
-  const text = equals < 0 ? nextValue(name, spec, rest) : arg.slice(equals + 1);
+  const text = equals < 0 ? nextValue(name, rest) : arg.slice(equals + 1);
   if (spec.kind === 'list') values[name] = [...((values[name] as string[] | undefined) ?? []), text];
   else values[name] = parseValue(name, spec, text);
 }
@@ -114,10 +113,9 @@ function parseFlag(name: string, text: string): boolean {
  * Takes an option's value from the next argument, unless that looks like an option. Otherwise a forgotten value would
  * silently swallow the next option.
  */
-function nextValue(name: string, spec: OptionSpec, rest: string[]): string {
+function nextValue(name: string, rest: string[]): string {
   const [text] = rest;
   if (text !== undefined && !/^--[a-z]/.test(text)) return rest.shift() ?? '';
-  if (spec.kind === 'text' && spec.bare !== undefined) return spec.bare;
   const asValue = text === undefined ? '' : ` (to pass ${text} as the value, write --${name}=${text})`;
   throw new UsageError(`--${name} requires a value${asValue}`);
 }

@@ -113,12 +113,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'load', load: async () => (await import('./commands/load.js')).command },
   { commandName: 'load compare', load: async () => (await import('./commands/load.js')).loadCompare },
   { commandName: 'load qualify', load: async () => (await import('./commands/load.js')).loadQualify },
-  { commandName: 'log append', load: async () => (await import('./commands/log-append.js')).command },
   { commandName: 'log dump', load: async () => (await import('./commands/log-dump.js')).command },
   { commandName: 'log verify', load: async () => (await import('./commands/log-verify.js')).command },
   { commandName: 'completion', load: async () => (await import('./commands/completion.js')).command },
-  { commandName: 'bench', load: async () => (await import('./commands/bench.js')).command },
-  { commandName: 'bench compare', load: async () => (await import('./commands/bench.js')).benchCompare },
-  { commandName: 'bench report', load: async () => (await import('./commands/bench.js')).benchReport },
-  { commandName: 'bench save-baseline', load: async () => (await import('./commands/bench.js')).benchSaveBaseline },
 ];

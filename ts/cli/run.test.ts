@@ -37,12 +37,6 @@ test('--help lists every command', async () => {
   for (const { commandName } of registry) expect(out).toContain(`\n  ${commandName} `);
 });
 
-test('--help lists the bench commands last, with bench before its subcommands', async () => {
-  const { out } = await millrace('--help');
-  const names = [...out.matchAll(/^ {2}([a-z]\S*(?: \S+)?) {2}/gm)].map(([, name]) => name);
-  expect(names.slice(-4)).toEqual(['bench', 'bench compare', 'bench report', 'bench save-baseline']);
-});
-
 test('-h shows help unless it is the value of an option', async () => {
   const help = await millrace('log', 'verify', '-h');
   expect(help.reason).toBe('done');
@@ -122,11 +116,4 @@ test('the registry has every command that the files in commands/ export, each on
   const registered = await Promise.all(registry.map(({ load }) => load()));
   expect(exported.filter((command) => !registered.includes(command))).toEqual([]);
   expect(registered).toHaveLength(exported.length);
-});
-
-test('bench explains how to run it when the benchmark is not installed', async () => {
-  // There is no compiled benchmark next to these sources, just as in an installed package.
-  const { reason, error } = await millrace('bench', '--quick');
-  expect(reason).toBe('failed');
-  expect(error).toContain('run "npm run bench" in a clone of the Millrace repository');
 });

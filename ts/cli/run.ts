@@ -68,7 +68,7 @@ function takesValue(word = '', options: OptionTable): boolean {
 }
 
 async function find(args: readonly string[]): Promise<{ commandName: string; command: Command; rest: readonly string[] }> {
-  // Commands are matched by prefix, so "bench compare" must be tried before "bench".
+  // Commands are matched by prefix, so "load compare" must be tried before "load".
   const longestFirst = registry.toSorted((a, b) => b.commandName.length - a.commandName.length);
   for (const { commandName, load } of longestFirst) {
     const words = commandName.split(' ');

@@ -86,6 +86,7 @@ export const startSections: readonly HelpSection[] = [
     'journal',
     'sync',
     'io',
+    'io-trace',
     'page-cache',
     'journal-writes-max',
     'journal-write-size-min',

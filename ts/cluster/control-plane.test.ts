@@ -265,9 +265,9 @@ test('createTopic resolves only after the shards host the topic and the gateways
   expect(route).toMatchObject({ ok: true, value: { name: 'a', durability: 'fsync', batchSizeMax: 1_048_588 } });
   const partitions = route.ok ? route.value.partitions : [];
   expect(partitions.map(({ handle, leaderEpoch }) => [handle, leaderEpoch])).toEqual([
-    [10, 5],
-    [11, 5],
-    [12, 5],
+    [10, 0],
+    [11, 0],
+    [12, 0],
   ]);
   expect(node.view.topic('a')).toEqual(route.ok && route.value);
 });
@@ -475,14 +475,14 @@ test('across random crashes, IDs are never reused, acknowledged changes survive 
       const producers: number[] = [];
       const topicIds: string[] = [];
       const names = new Map<string, boolean>();
-      let lastEpoch = 0;
+      const usedEpochs = new Map<string, number>();
       for (const [number, { writes, steps }] of runs.entries()) {
         disk.writesLeft = writes;
         const node = started(disk, number * 2 + 1);
-        for (const { topicId, partition } of node.hosted.values())
-          expect(node.leaderEpochs.get(`${topicId}-${partition}`)).toBe(number * 2 + 1);
-        if (node.hosted.size > 0) expect(number * 2 + 1).toBeGreaterThan(lastEpoch);
-        lastEpoch = number * 2 + 1;
+        for (const { topicId, partition } of node.hosted.values()) {
+          const key = `${topicId}-${partition}`;
+          expect(node.leaderEpochs.get(key)).toBeGreaterThan(usedEpochs.get(key) ?? 0);
+        }
         for (const [name, exists] of names) {
           if (node.recorded.fatal.length === 0) expect(node.view.topic(name) !== undefined, name).toBe(exists);
         }
@@ -515,6 +515,7 @@ test('across random crashes, IDs are never reused, acknowledged changes survive 
             );
           }
         }
+        for (const [key, leaderEpoch] of node.leaderEpochs) usedEpochs.set(key, leaderEpoch);
       }
       expect(new Set(producers).size).toBe(producers.length);
       expect(new Set(topicIds).size).toBe(topicIds.length);

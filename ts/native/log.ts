@@ -36,7 +36,6 @@ import { NativeReplication } from './replication.js';
 import { decodeFileRegion, decodeSlice, type FileRegion, type HotSlice, logSliceWords } from './slices.js';
 import { type TailCallback, TailReader, type TailRequest } from './tails.js';
 import type { StoreTiering } from './tiering.js';
-import type { IoTrace } from './trace.js';
 import { StoreTransactions } from './transactions.js';
 import { wakeupOrThrow } from './wakeup.js';
 
@@ -70,8 +69,6 @@ export interface LogClock {
 export interface DataDirectoryOptions {
   /** Path of the data directory. Created if it does not exist. */
   readonly data: string;
-  /** Directory for the journals. Defaults to the data directory. */
-  readonly journals?: string;
   /** Another open data directory of the same node, whose metadata log lists the topics. This one then opens no such log. */
   readonly catalog?: string;
   readonly shards: number;
@@ -89,9 +86,8 @@ export interface DataDirectoryOptions {
   readonly tuning?: LogTuning;
   /** Id of the opening node. An unowned directory is assigned to it. If absent, any owner is accepted. */
   readonly nodeId?: number;
-  /** Without `nodeId`, also open a directory that belongs to a node of a cluster. The caller must not append to it. */
-  readonly allowsReplicated?: boolean;
-  readonly trace?: IoTrace;
+  /** Path of a file that receives a trace of all I/O on the directory. An existing file is replaced. */
+  readonly ioTrace?: string;
 }
 
 // Native code holds only the addresses of ring memory, and garbage collecting an unreferenced store would act like a crash
@@ -118,7 +114,6 @@ export class DataDirectory {
 
   static open(options: DataDirectoryOptions): Result<DataDirectory, Failure> {
     const {
-      trace,
       clock,
       io = 'auto',
       pageCache = 'auto',
@@ -137,7 +132,7 @@ export class DataDirectory {
       nonce: randomBytes(16),
       wallMs: clock.wallMs(),
     };
-    const opened = resultOf(loadAddon().openDataDirectory(complete, trace?.native));
+    const opened = resultOf(loadAddon().openDataDirectory(complete));
     return opened.ok ? ok(new DataDirectory(opened.value)) : opened;
   }
 
@@ -156,19 +151,12 @@ export class DataDirectory {
     return this.#native.recoveredLogs();
   }
 
+  /** The topics as recovery read them. */
   topics(): readonly Topic[] {
     return this.#native.topics();
   }
 
-  /**
-   * Creates or updates the named topic so that it has at least `partitions` partitions and these settings. The change is
-   * durable on return.
-   */
-  ensureTopic(name: string, partitions: number, settings: TopicSettings): Result<Topic, Failure> {
-    return resultOf(this.#native.ensureTopic(name, partitions, settings, randomBytes(16)));
-  }
-
-  /** Hands over the metadata log. Can be called once. Later topic changes go through that log, and `ensureTopic` fails. */
+  /** Hands over the metadata log. Can be called once. */
   takeConsensus(): Result<Consensus, Failure> {
     const taken = resultOf(this.#native.takeConsensus());
     return taken.ok ? ok(new Consensus(taken.value)) : taken;
@@ -266,7 +254,7 @@ export class LogStore {
 
   /**
    * `directory` is the id of an open data directory. Each shard is opened once. With `needsRoles`, a partition does nothing
-   * until `setRole` is called. Without it, as in offline tools, the store leads every partition alone.
+   * until `setRole` is called. Without it, as in tests, the store leads every partition alone.
    */
   static open(directory: number, shard: number, clock: LogClock, { needsRoles = false } = {}): Result<LogStore, Failure> {
     const opened = resultOf(loadAddon().openStore(directory, shard, clock.monotonicMs(), clock.wallMs(), needsRoles));

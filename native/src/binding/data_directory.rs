@@ -14,7 +14,6 @@ use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
 use super::handover::MovedPartitions;
 use super::key_index::KeyIndexThreads;
-use super::trace::BindingTrace;
 use super::tuning::BindingTuning;
 use crate::consensus::Consensus;
 use crate::io::disk::task::{block_on, Files};
@@ -40,8 +39,6 @@ pub struct BindingOpenOptions {
     pub data: String,
     /// Fail if no node has initialized the directory, which suggests that the expected disk is not mounted.
     pub must_exist: bool,
-    /// Directory for the journals. Defaults to the data directory.
-    pub journals: Option<String>,
     /// Another open data directory of the same node, whose metadata log lists the topics. This one then opens no such log.
     pub catalog: Option<String>,
     pub shards: u32,
@@ -55,8 +52,8 @@ pub struct BindingOpenOptions {
     pub quarantine_corrupt: bool,
     /// Id of the opening node, 1 or greater. An unowned directory is assigned to it. If absent, any owner is accepted.
     pub node_id: Option<u32>,
-    /// Without a node id, also open a directory that belongs to a node of a cluster. The caller must not append to it.
-    pub allows_replicated: Option<bool>,
+    /// Path of a file that receives a trace of all I/O on the directory. An existing file is replaced.
+    pub io_trace: Option<String>,
     #[napi(ts_type = "'auto' | 'uring' | 'fallback'")]
     pub io: String,
     /// Page cache mode for large segment writes. `auto` avoids the page cache where the kernel and the filesystem allow it.
@@ -108,7 +105,7 @@ pub struct BindingRecoveryReport {
     pub torn_writes: Vec<String>,
     pub quarantined: Vec<String>,
     pub damaged: Vec<String>,
-    /// Number of times the directory has been opened. Used as the leader epoch of appends made without a broker.
+    /// Number of times the directory has been opened.
     pub incarnation: f64,
     /// The random id that the directory got when it was created, as 32 hexadecimal digits.
     pub directory_id: String,
@@ -247,11 +244,8 @@ pub struct BindingDataDirectory {
 
 /// Opens and recovers a data directory. Blocks until recovery has finished.
 #[napi]
-pub fn open_data_directory(
-    options: BindingOpenOptions,
-    trace: Option<&BindingTrace>,
-) -> Either<BindingDataDirectory, BindingFailure> {
-    guarded(|| match open(&options, trace.map(BindingTrace::share)) {
+pub fn open_data_directory(options: BindingOpenOptions) -> Either<BindingDataDirectory, BindingFailure> {
+    guarded(|| match open(&options) {
         Ok(directory) => Either::A(directory),
         Err(failure) => Either::B(failure),
     })
@@ -281,7 +275,9 @@ pub fn check_data_format(data: String) -> Option<BindingFailure> {
     })
 }
 
-fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDataDirectory, BindingFailure> {
+fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFailure> {
+    let create_trace = |path: &str| Trace::create(Path::new(path)).map_err(|error| BindingFailure::io(path, error));
+    let trace = options.io_trace.as_deref().map(create_trace).transpose()?;
     let choice = io_choice(&options.io)?;
     let core = core_options(options)?;
     let (mut io, why_not_uring) = open_traced(choice, PageCache::Buffered, trace.as_ref(), Io::forbid_inline_writes)?;
@@ -359,9 +355,6 @@ fn recover_with(io: &mut dyn Io, options: &OpenOptions, given: &BindingOpenOptio
         let fresh = is_fresh(io, &options.data)?;
         Topics::open_as(io, &options.data, fresh, given.node_id.map(u64::from))?
     };
-    if given.node_id.is_none() && given.allows_replicated != Some(true) && topics.is_replicated() {
-        return Err(OpenError::Rejected("it belongs to a node of a cluster; produce through the running cluster instead".into()));
-    }
     let recovered = recover(io, &OpenOptions { has_other_nodes: topics.is_replicated(), ..options.clone() }, &topics.catalog())?;
     Ok((topics, recovered))
 }
@@ -463,7 +456,7 @@ fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFail
     }
     Ok(OpenOptions {
         data: PathBuf::from(&options.data),
-        journals: journals_of(options).map_err(|error| invalid(&error.to_string()))?,
+        journals: None,
         shards: options.shards,
         journal: journal_config(options.journal_size as u64, sync),
         batch_size_max: options.batch_size_max as u64,
@@ -472,17 +465,6 @@ fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFail
         nonce,
         wall_ms: options.wall_ms as i64,
     })
-}
-
-/// Resolves the journal directory. The superblock stores this path and the next process may have another working directory,
-/// so it is made absolute, or expressed through the data directory if it lies inside it.
-fn journals_of(options: &BindingOpenOptions) -> std::io::Result<Option<PathBuf>> {
-    let Some(journals) = &options.journals else { return Ok(None) };
-    let (data, journals) = (std::path::absolute(&options.data)?, std::path::absolute(journals)?);
-    Ok(Some(match journals.strip_prefix(data) {
-        Ok(inside) => Path::new(&options.data).join(inside),
-        Err(_) => journals,
-    }))
 }
 
 /// Scales the growth step and the write size down for a small journal, because several writes must fit before a checkpoint
@@ -545,44 +527,13 @@ impl BindingDataDirectory {
         })
     }
 
+    /// The topics as recovery read them.
     #[napi]
     pub fn topics(&self) -> Vec<BindingTopic> {
         guarded(|| self.topics.list().map(describe).collect())
     }
 
-    /// Creates or updates the named topic so that it has at least `partitions` partitions and these settings. The change is
-    /// durable on return.
-    #[napi]
-    pub fn ensure_topic(
-        &mut self,
-        name: String,
-        partitions: u32,
-        config: BindingTopicConfig,
-        fresh_id: Uint8Array,
-    ) -> Either<BindingTopic, BindingFailure> {
-        guarded(|| match self.ensure(&name, partitions, &config, &fresh_id) {
-            Ok(topic) => Either::A(topic),
-            Err(failure) => Either::B(failure),
-        })
-    }
-
-    fn ensure(
-        &mut self,
-        name: &str,
-        partitions: u32,
-        config: &BindingTopicConfig,
-        fresh_id: &[u8],
-    ) -> Result<BindingTopic, BindingFailure> {
-        let directory = self.directory.as_ref().ok_or_else(BindingFailure::closed)?;
-        let fresh_id =
-            fresh_id.try_into().map_err(|_| BindingFailure::new(FailureCode::WrongSetting, "a topic id must be 16 bytes"))?;
-        let known = self.topics.get(name).map_or_else(LogConfig::default, |topic| topic.config);
-        let config = log_config(config, known)?;
-        self.topics.ensure(locked(&directory.io).0.as_mut(), name, partitions, &config, fresh_id)?;
-        Ok(describe(self.topics.get(name).expect("the topic was just ensured")))
-    }
-
-    /// Hands over the metadata log. Can be called once, and all later topic changes go through that log.
+    /// Hands over the metadata log. Can be called once.
     #[napi]
     pub fn take_consensus(&mut self) -> Either<BindingConsensus, BindingFailure> {
         guarded(|| {

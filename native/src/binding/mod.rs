@@ -41,7 +41,6 @@ mod store_counters;
 pub mod tiering;
 pub mod tls;
 pub mod tls_session;
-pub mod trace;
 pub mod transactions;
 pub mod tuning;
 mod typed_array;

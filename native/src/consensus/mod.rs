@@ -119,7 +119,7 @@ const UNCOMMITTED_SIZE_MAX: u64 = 64 << 20;
 const MESSAGES_IN_FLIGHT_MAX: usize = 256;
 
 /// One node of the metadata Raft group. Only the methods that take an `Io` block. They are for startup, shutdown and
-/// offline tools, and no write may be running when they are called.
+/// `cluster recover`, and no write may be running when they are called.
 pub struct Consensus {
     node: RawNode<LogStorage>,
     /// The members as of the last delivered entry.
@@ -558,29 +558,6 @@ impl Consensus {
             output.outgoing.extend(outgoing);
         }
         Ok(output)
-    }
-
-    /// Proposes and commits an entry synchronously, then closes the file. For tools that change metadata without a running
-    /// broker.
-    ///
-    /// # Errors
-    /// Same as `process_ready`. Also fails if the cluster has other members.
-    pub fn commit_offline(&mut self, io: &mut dyn Io, content: Vec<u8>) -> Result<(), ConsensusError> {
-        if !self.stored().is_standalone() {
-            return Err(ConsensusError::Rejected(
-                "its metadata is replicated across several nodes and cannot be changed offline; start the broker instead".into(),
-            ));
-        }
-        if !self.state().is_leader {
-            self.campaign()?;
-        }
-        let proposed_at = self.propose(content)?;
-        let turn = self.process_ready(io)?;
-        assert!(
-            turn.committed.iter().any(|entry| (entry.index, entry.term) == proposed_at),
-            "a single voter commits immediately"
-        );
-        self.close(io)
     }
 
     /// Writes all that the journal lacks and its commit marker. Then closes the file, so that a different `Io` can continue.

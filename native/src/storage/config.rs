@@ -38,7 +38,7 @@ pub struct StoreConfig {
     pub read_ahead_stride: u64,
     /// How long the journal must be idle before a commit marker is written for its last write.
     pub commit_marker_delay_ms: u64,
-    /// Partitions do nothing until `Store::set_role` gives them a role, as on a running node. If false, as in offline tools, the
+    /// Partitions do nothing until `Store::set_role` gives them a role, as on a running node. If false, as in tests, the
     /// store is the only replica and the leader of every partition.
     pub needs_roles: bool,
     /// Maximum number of acknowledgements that wait for followers. Further ones time out at once.

@@ -1,18 +1,16 @@
-//! The topic catalog: the names, ids and settings of topics in the metadata log, as read by recovery, `log append` and
-//! inspection. A topic is durable in the log before any of its directories is created (durability.md rule 12), and a
-//! deletion is durable before any is renamed (rule 10). The cluster's reducer reads the same log, including the records that
-//! are not about topics.
+//! The topic catalog: the names, ids and settings of topics, as recovery and inspection read them from the metadata log. Only
+//! the controller writes that log. A topic is durable in it before any of its directories is created (durability.md rule 12),
+//! and a deletion is durable before any is renamed (rule 10).
 
-mod record;
+pub(crate) mod record;
 #[cfg(test)]
 mod tests;
 
 use super::format::describe_metadata_format;
 use super::{Catalog, OpenError};
-use crate::consensus::{Compaction, Consensus, ConsensusError, StoredLog};
+use crate::consensus::{Consensus, ConsensusError, StoredLog};
 use crate::io::{Io, IoResult};
 use crate::storage::journal::ab_file::AbFile;
-use crate::storage::journal::metadata::{encode_records, Record};
 use crate::storage::journal::superblock::{SUPERBLOCK_MAGIC, SUPERBLOCK_NAME};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::DataPaths;
@@ -38,10 +36,6 @@ pub struct ReadTopics {
     pub torn_size: u64,
 }
 
-/// The journal is rewritten when it exceeds four times its snapshot by this many bytes, so that a frequently changed topic
-/// cannot fill the disk.
-const JOURNAL_GROWTH_MAX: u64 = 1 << 20;
-
 pub struct Topics {
     /// `None` if the catalog is read-only or the log was handed to the control plane.
     consensus: Option<Consensus>,
@@ -58,8 +52,8 @@ struct CatalogState {
 }
 
 impl Topics {
-    /// Opens the catalog for modification without a broker. `is_fresh` means no superblock exists, so a missing catalog is
-    /// new rather than lost. The data directory must exist.
+    /// Opens the metadata log, whichever node owns it. `is_fresh` means no superblock exists, so a missing log is new rather
+    /// than lost. The data directory must exist.
     ///
     /// # Errors
     /// Fails if the catalog is corrupt, missing, unreadable or of another format.
@@ -93,52 +87,15 @@ impl Topics {
         Ok(Some(ReadTopics { topics, torn_size }))
     }
 
-    /// Whether the directory belongs to a node of a cluster, whose replicas no offline tool may change.
+    /// Whether the directory belongs to a cluster of several nodes.
     #[must_use]
     pub fn is_replicated(&self) -> bool {
         self.state.is_replicated
     }
 
-    /// Hands the log to the control plane, which makes all topic changes from then on. Only the first call returns it.
+    /// Hands the log to the control plane. Only the first call returns it. The catalog does not follow later changes.
     pub fn take_consensus(&mut self) -> Option<Consensus> {
         self.consensus.take()
-    }
-
-    /// Ensures that the topic exists with at least this many partitions and with these settings. Any change is durable when
-    /// this returns. A new topic gets `fresh_id` as its id.
-    ///
-    /// # Errors
-    /// Fails on an I/O error, after which the catalog must be reopened.
-    pub fn ensure(
-        &mut self,
-        io: &mut dyn Io,
-        name: &str,
-        partitions_count: u32,
-        config: &LogConfig,
-        fresh_id: [u8; 16],
-    ) -> Result<TopicId, OpenError> {
-        let Some(topic) = self.get(name) else {
-            let id = TopicId(fresh_id);
-            assert!(!self.state.topics.by_id.contains_key(&id), "a new topic id must be unused");
-            self.change(io, &[TopicRecord::Created { id, name: name.to_owned(), partitions_count, config: *config }])?;
-            return Ok(id);
-        };
-        let id = topic.id;
-        let grown = (topic.partitions_count < partitions_count).then_some(TopicRecord::Grown { id, partitions_count });
-        let configured = (topic.config != *config).then_some(TopicRecord::Configured { id, config: *config });
-        let changes: Vec<TopicRecord> = grown.into_iter().chain(configured).collect();
-        self.change(io, &changes)?;
-        Ok(id)
-    }
-
-    /// Durably records the topic's deletion. Returns false if there is no such topic.
-    ///
-    /// # Errors
-    /// Fails on an I/O error, after which the catalog must be reopened.
-    pub fn delete(&mut self, io: &mut dyn Io, name: &str) -> Result<bool, OpenError> {
-        let Some(id) = self.get(name).map(|topic| topic.id) else { return Ok(false) };
-        self.change(io, &[TopicRecord::Deleted { id }])?;
-        Ok(true)
     }
 
     /// The live partitions and deleted topics, as recovery needs them.
@@ -154,12 +111,6 @@ impl Topics {
         Catalog { live: partitions, deleted: deleted.into_iter().map(|topic| topic.id).collect() }
     }
 
-    /// The live topic with this name.
-    #[must_use]
-    pub fn get(&self, name: &str) -> Option<&Topic> {
-        self.list().find(|topic| topic.name == name)
-    }
-
     /// The name of a topic, including a deleted one.
     #[must_use]
     pub fn name_of(&self, id: &TopicId) -> Option<&str> {
@@ -170,34 +121,6 @@ impl Topics {
     pub fn list(&self) -> impl Iterator<Item = &Topic> {
         self.state.topics.by_id.values().filter(|topic| !topic.is_deleted)
     }
-
-    fn change(&mut self, io: &mut dyn Io, changes: &[TopicRecord]) -> Result<(), OpenError> {
-        if changes.is_empty() {
-            return Ok(());
-        }
-        let records: Vec<Record> = changes.iter().map(TopicRecord::encode).collect();
-        let consensus = self.consensus.as_mut().ok_or_else(|| OpenError::Rejected("its metadata is open read-only".into()))?;
-        consensus.commit_offline(io, encode_records(&records)).map_err(open_error)?;
-        for change in changes {
-            change.apply(&mut self.state.topics).map_err(OpenError::Corrupt)?;
-        }
-        rewrite_if_long(consensus, io)
-    }
-}
-
-/// Rewrites the journal if it has grown too large. All records are kept, unchanged and in order, because only the cluster's
-/// reducer knows which can be dropped. It infers which settings were set explicitly from the differences between successive
-/// records, so even superseded settings matter.
-fn rewrite_if_long(consensus: &mut Consensus, io: &mut dyn Io) -> Result<(), OpenError> {
-    let log_state = consensus.state();
-    if log_state.journal_size <= JOURNAL_GROWTH_MAX + 4 * log_state.snapshot_size {
-        return Ok(());
-    }
-    let records = consensus.stored().records().map_err(OpenError::Corrupt)?;
-    let records: Vec<Record> = records.into_iter().map(|(_, record)| record).collect();
-    consensus
-        .write_now(io, Some(Compaction { index: log_state.commit_index, content: encode_records(&records) }))
-        .map_err(open_error)
 }
 
 /// Whether the directory never had a superblock, which means nothing in it was ever acknowledged.
@@ -215,8 +138,7 @@ pub fn is_fresh(io: &mut dyn Io, data: &Path) -> Result<bool, OpenError> {
     Ok(true)
 }
 
-/// Whether a node or `log append` has ever started in this directory. They create the lock file first, but a copied
-/// directory may lack it.
+/// Whether a node has ever started in this directory. It creates the lock file first, but a copied directory may lack it.
 ///
 /// # Errors
 /// Fails if the directory is missing or cannot be read.

@@ -1,6 +1,7 @@
 //! Test harnesses that drive the shipped code. They are compiled for `cargo test` and with the `testing` feature, never into
 //! the addon.
 
+pub mod catalog;
 pub mod cleaner;
 #[cfg(test)]
 mod cluster;

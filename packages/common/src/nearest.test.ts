@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { suggestion } from './nearest.js';
 
-const commands = ['doctor', 'log append', 'log dump', 'log verify', 'start'];
+const commands = ['doctor', 'log dump', 'log verify', 'start'];
 
 test.each([
   ['docter', 'doctor'],
   ['log verfy', 'log verify'],
   ['strat', 'start'],
-  ['log apend', 'log append'],
+  ['log verfy', 'log verify'],
 ])('%s means %s', (typed, meant) => {
   expect(suggestion(typed, commands)).toBe(`; did you mean ${meant}?`);
 });

@@ -29,7 +29,7 @@ const rowKeys = [
   ...['index', 'partitionIndex', 'partition', 'apiKey', 'batchIndex', 'transactionalId', 'firstOffset'],
 ];
 
-/** Epochs are compared relative to that of a new partition, because Kafka starts at 0 and Millrace counts node starts. */
+/** Epochs are compared relative to that of a new partition. */
 const epochs = new Set(['leaderEpoch', 'epoch']);
 /** Likewise for groups. Clients only compare positive epochs with each other. */
 const groupEpochs = new Set(['memberEpoch', 'groupEpoch', 'assignmentEpoch']);

@@ -1,6 +1,4 @@
-import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { connect } from '@millrace/client';
 import { afterAll, expect, test } from 'vitest';
 import { registry } from '../../../ts/cli/registry.js';
@@ -77,17 +75,12 @@ const withoutNode = [
   'profile list',
   'profile delete',
   'completion',
-  'log append',
   'log dump',
   'log verify',
-  'bench compare',
-  'bench report',
 ];
 /**
- * Commands tested elsewhere. `start` does not exit, and readme.test.ts runs it. `bench` takes minutes and compiles its
- * clients. `bench save-baseline` writes into the source tree, so bench/report/subcommands.test.ts runs it with another
- * destination. `tune` measures for half a minute, so it has its own test below. security.long.test.ts runs
- * the commands that need a secured node, and reassignment.long.test.ts the one that needs several nodes. load.long.test.ts
+ * Commands tested elsewhere. `start` does not exit, and readme.test.ts runs it. `tune` measures for half a minute, so it has its
+ * own test below. security.long.test.ts runs the commands that need a secured node, and reassignment.long.test.ts the one that needs several nodes. load.long.test.ts
  * runs the `load` commands, and qualify.long.test.ts runs `qualify`.
  */
 const elsewhere = [
@@ -95,12 +88,8 @@ const elsewhere = [
   'tune',
   'qualify',
   'reassignment start',
-  'bench',
-  'bench save-baseline',
   ...registry.map(({ commandName }) => commandName).filter((name) => /^((user|acl|token) |load)/.test(name)),
 ];
-/** Results of an earlier benchmark run. */
-const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
 /**
  * CLI commands that need several nodes. Their --help examples run in cluster-resize.test.ts, recover.long.test.ts and
  * rolling-restart.long.test.ts.
@@ -133,7 +122,6 @@ test('the example in every --help runs successfully', { timeout: 300_000 }, asyn
     ].sort(),
   ).toEqual(registry.map(({ commandName }) => commandName).sort());
   const directory = await newDirectory();
-  for (const name of ['before.json', 'after.json']) copyFileSync(results, join(directory, name));
   const port = await freePort();
   installCommandWrapper(join(directory, 'bin'), port);
   const node = await startNode(join(directory, 'data'), ['--gateway', `127.0.0.1:${port}`, ...smallInternalTopics]);

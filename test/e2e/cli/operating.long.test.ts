@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
 import { writeProgramTree } from '../../../tools/release/program-tree.js';
 import { exitCodes } from '../../../ts/model/exit-codes.js';
+import { writeThroughNode } from '../../support/batch-writer.mjs';
 import { root } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 
@@ -76,14 +77,14 @@ test('the documented backup procedure produces a complete backup each time', asy
   const [, block = ''] = /```sh\n(copy=[\s\S]*?)```/.exec(page('backup.md')) ?? [];
   const backup = block.replaceAll('/var/lib/millrace', `${folder}/data`).replaceAll('=/backup', `=${folder}/backup`);
   const millrace = `"${process.execPath}" "${join(root, 'dist/cli/main.js')}"`;
-  const append = `echo line | millrace log append --journal 1MiB --data "${folder}/data" > /dev/null`;
-  // Sleep so that the second backup gets a different timestamped name.
-  const lines = ['systemctl() { :; }', `millrace() { ${millrace} "$@"; }`, append, backup, append, 'sleep 1', backup];
-  const { stdout, stderr, status } = spawnSync('bash', ['-ec', `mkdir "${folder}/backup"\n${lines.join('\n')}`], {
-    encoding: 'utf8',
-  });
-  expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
-  expect(stdout).toMatch(/^\S+: clean, 1 batches\n\S+: clean, 2 batches\n$/);
+  const lines = ['systemctl() { :; }', `millrace() { ${millrace} "$@"; }`, `mkdir -p "${folder}/backup"`, backup];
+  for (const count of [1, 2]) {
+    await writeThroughNode(`${folder}/data`, [['line']]);
+    // Sleep so that the second backup gets a different timestamped name.
+    const { stdout, stderr, status } = spawnSync('bash', ['-ec', `sleep 1\n${lines.join('\n')}`], { encoding: 'utf8' });
+    expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
+    expect(stdout).toMatch(new RegExp(`^\\S+: clean, ${count} batches\n$`));
+  }
   // Copying twice to the same name nests the second copy inside the first.
   const again = `cp -a "${folder}/data" "${folder}/copy"`;
   const script = `${again}; ${again}; ${millrace} log verify "${folder}/copy"`;

@@ -25,7 +25,6 @@ test('a survivor with two drives recovers the cluster, and a drive that is away 
   const verified = await runCommand(['log', 'verify', `${a},${b}`]);
   expect(verified.stdout.match(/, 2 batches\n/g)).toHaveLength(2);
   expect((await runCommand(['log', 'dump', `${a},${b}`, '--only-records'])).stdout.match(/kept/g)).toHaveLength(4);
-  expect((await runCommand(['log', 'append', '--data', a, '--topic', 'x'])).stderr).toContain('has several drives');
 
   // Either drive leads to the other.
   const recovered = await runCommand(['cluster', 'recover', '--data', b, '--gone', '2,3', '--json']);

@@ -129,8 +129,6 @@ test('a clean stop hands over the controller, and a node restored from an older 
   ).not.toContain(`"controllerId":${controllerId}`);
   const alone = await startFailingNode(data, ['--node-id', String(controllerId), '--shards', '1']);
   expect(alone).toEqual({ code: 2, log: expect.stringContaining('start this node with --peer') });
-  const appending = millrace(['log', 'append', '--data', data, '--topic', 'offline'], 'record\n');
-  expect(appending).toMatchObject({ status: 2, stdout: '', stderr: expect.stringContaining('belongs to a node of a cluster') });
   cpSync(data, copy, { recursive: true });
   await (await cluster.start(controllerId)).kill('SIGKILL');
   cluster.wipe(controllerId);

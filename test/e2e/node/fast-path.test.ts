@@ -47,8 +47,8 @@ let variants: Variants;
 let twoShardVariants: Variants;
 beforeAll(async () => {
   const open = async (shards: string, path: RequestPath): Promise<Variant> => {
-    const node = await startNode(join(await newDirectory(), 'data'), ['--shards', shards], onPath(path));
-    const client = await KafkaSocket.open(node.kafka);
+    const data = join(await newDirectory(), 'data');
+    const creating = await startNode(data, ['--shards', shards]);
     const wanted = Object.entries(topics).map(([name, configs]) => ({
       name,
       numPartitions: partitionsCount,
@@ -56,7 +56,11 @@ beforeAll(async () => {
       assignments: [],
       configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
     }));
-    await client.request(createTopics, 7, { topics: wanted });
+    await (await KafkaSocket.open(creating.kafka)).request(createTopics, 7, { topics: wanted });
+    // The restart raises the leader epochs to 1, so that a request can have an older one.
+    await creating.kill('SIGTERM');
+    const node = await startNode(data, ['--shards', shards], onPath(path));
+    const client = await KafkaSocket.open(node.kafka);
     const known = await client.request(metadata, 12, { topics: null });
     return { node, client, topicIds: new Map(known.topics.map(({ name, topicId }) => [name ?? '', topicId])) };
   };

@@ -11,7 +11,7 @@ import type { ShardAssignment } from '../../../ts/model/assignment.js';
 import { DataDirectory, type DataDirectoryOptions, LogStore } from '../../../ts/native/log.js';
 import type { Consensus } from '../../../ts/native/raft.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { millrace, numbered, parseAcks, parseDump } from '../../support/log-command.js';
+import { millrace } from '../../support/log-command.js';
 import { EventRecorder, opened, tickUntil } from '../../support/store.js';
 
 function accepted<T>(result: Result<T, unknown>): T {
@@ -126,7 +126,7 @@ async function created(run: BrokerRun, name: string, configs: Record<string, str
   return accepted(await run.controlPlane.commands.createTopic({ name, configs }, false)).topicId;
 }
 
-test('topics, configs and partitions survive a restart, and leader epochs follow the start count', async () => {
+test('topics, configs and partitions survive a restart, under new leader epochs', async () => {
   const data = join(await newDirectory(), 'data');
   const first = new BrokerRun(data);
   await first.ready;
@@ -147,68 +147,13 @@ test('topics, configs and partitions survive a restart, and leader epochs follow
   expect(second.directory.report).toMatchObject({ incarnation: 2, quarantined: [] });
   expect(second.view.topic('clicks')).toMatchObject({
     topicId: id,
-    partitions: Array.from({ length: 4 }, () => ({ leaderEpoch: 2 })),
+    partitions: Array.from({ length: 4 }, () => ({ leaderEpoch: 1 })),
   });
   expect(second.view.configsOf('clicks')).toEqual({ 'flush.messages': '9223372036854775807', 'retention.ms': '5000' });
   expect([second.view.topic('gone'), second.view.clusterId]).toEqual([undefined, clusterId]);
   expect(accepted(await second.controlPlane.commands.allocateProducer()).producerId).toBe(producer.producerId + 1000);
   second.kill();
   expect(millrace(['log', 'verify', data])).toMatchObject({ status: 0, stderr: '' });
-});
-
-test('log append and a broker can alternate on one data directory', async () => {
-  const data = join(await newDirectory(), 'data');
-  const append = (topic: string, ...options: readonly string[]) => {
-    const args = ['log', 'append', '--data', data, '--topic', topic, '--batch', '5', '--journal', '1MiB', ...options];
-    const { status, stdout, stderr } = millrace(args, numbered(20));
-    expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
-    return parseAcks(stdout);
-  };
-  const acked = [...append('mine', '--partitions', '3', '--durability', 'buffered')];
-  // The configs that log append sets on a topic that it creates.
-  const appendDefaults = { 'max.message.bytes': '16777216', 'retention.ms': '-1' };
-  const first = new BrokerRun(data);
-  await first.ready;
-  expect(first.view.topic('mine')).toMatchObject({
-    durability: 'buffered',
-    partitions: [{ leaderEpoch: 2 }, { leaderEpoch: 2 }, { leaderEpoch: 2 }],
-  });
-  expect(first.view.configsOf('mine')).toEqual({ ...appendDefaults, 'flush.messages': '9223372036854775807' });
-  await created(first, 'theirs', { 'segment.ms': '60000' });
-  first.kill();
-  acked.push(...append('theirs'), ...append('mine', '--durability', 'fsync'));
-  const { status, stdout } = millrace(['log', 'dump', data, '--json']);
-  expect(status).toBe(0);
-  const dumped = parseDump(stdout).map(({ topic, partition, base, crc }) => `${topic} ${partition} ${base} ${crc}`);
-  expect(dumped.sort()).toEqual(acked.map(({ topic, partition, base, crc }) => `${topic} ${partition} ${base} ${crc}`).sort());
-  const second = new BrokerRun(data);
-  await second.ready;
-  expect(second.view.configsOf('theirs')).toEqual({ 'segment.ms': '60000' });
-  // The value is stored although it is the default, because a node may have a different broker-wide default.
-  expect([second.view.topic('mine')?.durability, second.view.configsOf('mine')]).toEqual([
-    'fsync',
-    { ...appendDefaults, 'flush.messages': '1' },
-  ]);
-});
-
-test('a directory with two colliding topic names opens and keeps both, but rejects new collisions', async () => {
-  const data = join(await newDirectory(), 'data');
-  for (const topic of ['a.b', 'a_b']) {
-    expect(millrace(['log', 'append', '--data', data, '--topic', topic, '--journal', '1MiB'], numbered(5)).status).toBe(0);
-  }
-  const run = new BrokerRun(data);
-  await run.ready;
-  expect([...run.view.topics()].map(({ name }) => name).sort()).toEqual(['a.b', 'a_b']);
-  const rejected = await run.controlPlane.commands.createTopic({ name: 'a.b', configs: {} }, false);
-  expect(rejected).toMatchObject({ ok: false, error: { error: 'topic-exists' } });
-  accepted(await run.controlPlane.commands.deleteTopic('a.b'));
-  expect(await run.controlPlane.commands.createTopic({ name: 'a.b', configs: {} }, false)).toMatchObject({
-    ok: false,
-    error: { error: 'invalid-topic', message: expect.stringContaining('collides with existing topic: a_b') },
-  });
-  accepted(await run.controlPlane.commands.deleteTopic('a_b'));
-  await created(run, 'a.b');
-  run.kill();
 });
 
 test('shardOf agrees with native recovery', async () => {
@@ -235,7 +180,6 @@ test('a data directory is bound to its node ID, and its metadata log has one own
   const run = new BrokerRun(data, { nodeId: 1 });
   await run.ready;
   expect(run.directory.takeConsensus()).toMatchObject({ ok: false, error: { code: 'busy' } });
-  expect(run.directory.ensureTopic('a', 1, {})).toMatchObject({ ok: false, error: { code: 'wrong-setting' } });
   run.kill();
   const other = DataDirectory.open({ data, shards: 1, journalSize: 1 << 20, batchSizeMax: 1 << 20, clock, nodeId: 2 });
   expect(other).toMatchObject({ ok: false, error: { code: 'wrong-setting', message: expect.stringContaining('node 1') } });

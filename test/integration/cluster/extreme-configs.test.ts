@@ -3,6 +3,7 @@ import { checkTopicConfigs, longMax } from '@millrace/protocol/topic-config';
 import { expect, test } from 'vitest';
 import { settingsOf } from '../../../ts/model/config/topic-settings.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
+import { ensureTopic } from '../../support/catalog.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchOf, clock, EventRecorder, opened, tickUntil } from '../../support/store.js';
 
@@ -31,8 +32,7 @@ test.each([
   const open = () => opened(DataDirectory.open({ data, shards: 1, journalSize: 1 << 20, batchSizeMax: 1 << 20, clock }));
   const directory = open();
   const settings = settingsOf(configs.ok ? configs.value : {}, {});
-  const topic = opened(directory.ensureTopic('t', 1, settings));
-  expect(topic.settings).toEqual(settings);
+  const topic = ensureTopic(directory, 't', 1, settings);
   const store = opened(LogStore.open(directory.id, 0, clock));
   const events = new EventRecorder();
   const [handle = -1] = opened(store.createPartitions(0, [{ topic: topic.id, index: 0, leaderEpoch: 1, config: settings }]));
@@ -54,7 +54,7 @@ test.each([
 test('a topic with max.message.bytes=0 rejects every batch', async () => {
   const data = join(await newDirectory(), 'data');
   const directory = opened(DataDirectory.open({ data, shards: 1, journalSize: 1 << 20, batchSizeMax: 1 << 20, clock }));
-  const topic = opened(directory.ensureTopic('t', 1, settingsOf({ 'max.message.bytes': '0' }, {})));
+  const topic = ensureTopic(directory, 't', 1, settingsOf({ 'max.message.bytes': '0' }, {}));
   const store = opened(LogStore.open(directory.id, 0, clock));
   const events = new EventRecorder();
   const [handle = -1] = opened(

@@ -119,6 +119,9 @@ test('OFFSET_OUT_OF_RANGE takes precedence over a diverging epoch', async () => 
 
 test('rejects a stale or unknown current leader epoch', async () => {
   await create('led', {}, 4);
+  // A new partition has epoch 0, and no epoch is older than that.
+  harness.close();
+  harness = await KafkaHarness.open(data);
   const now = epochOf('led');
   const fetched = await read(
     'led',

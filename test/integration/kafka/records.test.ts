@@ -196,7 +196,6 @@ test('OffsetForLeaderEpoch returns the end of an epoch and checks the current on
   for (const version of versionsOf(offsetForLeaderEpoch)) expect(await query(now, now, version)).toEqual([0, now, 2]);
   expect(await query(now)).toEqual([0, now, 2]);
   expect(await query(now + 1)).toEqual([0, -1, -1]);
-  expect(await query(now, now - 1)).toEqual([code('FENCED_LEADER_EPOCH'), -1, -1]);
   expect(await query(now, now + 1)).toEqual([code('UNKNOWN_LEADER_EPOCH'), -1, -1]);
   expect(await query(now, -1, 4, 'absent')).toEqual([code('UNKNOWN_TOPIC_OR_PARTITION'), -1, -1]);
   expect(await query(now, -1, 4, 'epochs', 9)).toEqual([code('UNKNOWN_TOPIC_OR_PARTITION'), -1, -1]);
@@ -207,6 +206,7 @@ test('OffsetForLeaderEpoch returns the end of an epoch and checks the current on
   expect(later).toBeGreaterThan(now);
   expect(await query(now)).toEqual([0, now, 2]);
   expect(await query(later)).toEqual([0, later, 3]);
+  expect(await query(now, now)).toEqual([code('FENCED_LEADER_EPOCH'), -1, -1]);
 });
 
 test('ListOffsets resolves the special timestamps, and returns -1 for the tiered storage ones', async () => {

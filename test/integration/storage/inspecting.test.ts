@@ -1,19 +1,20 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { runCommandLine } from '../../../ts/cli/run.js';
 import { Inspection } from '../../../ts/native/inspection.js';
-import { runInProcess } from '../../support/cli/in-process.js';
+import { numberedBatches, writeThroughNode } from '../../support/batch-writer.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { millrace, numbered } from '../../support/log-command.js';
+import { millrace } from '../../support/log-command.js';
 
 removeDirectoriesAfterwards();
 
-async function newLog(): Promise<string> {
-  const data = await newDirectory();
-  const lines = numbered(20_000);
-  expect((await runInProcess(['log', 'append', '--data', data, '--topic', 'lines', '--batch', '100'], lines)).status).toBe(0);
-  return data;
-}
+/** No test changes this directory. */
+let data: string;
+
+beforeAll(async () => {
+  data = await newDirectory();
+  await writeThroughNode(data, numberedBatches(20_000, 100));
+});
 
 /** Runs a command as if Ctrl-C were pressed as soon as it installs its handler. */
 async function interrupted(...args: readonly string[]) {
@@ -35,14 +36,12 @@ async function interrupted(...args: readonly string[]) {
 }
 
 test.each(['verify', 'dump'])('Ctrl-C stops log %s during the scan and releases the directory', async (subcommand) => {
-  const data = await newLog();
   const error = expect.stringMatching(/^millrace: stopped by Ctrl-C; \d+ MiB checked\n$/);
   expect(await interrupted('log', subcommand, data)).toEqual({ reason: 'interrupted', out: '', error });
   expect(millrace(['log', 'verify', data]).status).toBe(0);
 });
 
 test('reports scan progress without blocking the event loop', async () => {
-  const data = await newLog();
   const sizes: number[] = [];
   let ticks = 0;
   const counting = setInterval(() => {
@@ -67,7 +66,7 @@ test('a dump buffers little more than its reader has consumed', async () => {
     unread += text.length;
     expect(unread).toBeLessThan(1 << 18);
   };
-  const reason = await runCommandLine(['log', 'dump', await newLog(), '--json', '--records'], {
+  const reason = await runCommandLine(['log', 'dump', data, '--json', '--records'], {
     out,
     error: () => undefined,
     async bytes(chunk) {

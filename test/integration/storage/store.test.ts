@@ -5,17 +5,7 @@ import { loadAddon } from '../../../ts/native/load.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
 import { rejectionCodes, storeCodes } from '../../../ts/native/log-events.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import {
-  attachRing,
-  batchOf,
-  clock,
-  EventRecorder,
-  openDirectory,
-  opened,
-  openLog,
-  publish,
-  tickUntil,
-} from '../../support/store.js';
+import { attachRing, batchOf, clock, EventRecorder, openDirectory, openLog, publish, tickUntil } from '../../support/store.js';
 
 removeDirectoriesAfterwards();
 
@@ -186,7 +176,7 @@ test('the lock is held until the last holder closes, and closed objects fail wit
   expect(LogStore.open(directory.id, 1, clock)).toMatchObject({ ok: false, error: { code: 'wrong-setting' } });
   directory.close();
   directory.close();
-  expect(directory.ensureTopic('x', 1, {})).toMatchObject({ ok: false, error: { code: 'closed' } });
+  expect(directory.takeConsensus()).toMatchObject({ ok: false, error: { code: 'closed' } });
   expect(second()).toMatchObject({ ok: false, error: { code: 'in-use' } });
   store.appendLarge(handle, 1, batchOf(['x']));
   tickUntil(store, events, () => events.acks.length === 1);
@@ -209,22 +199,6 @@ test.each([
   const data = await newDirectory();
   const complete = { data, shards: 1, journalSize: 8 << 20, batchSizeMax: 1 << 20, clock, ...options };
   expect(DataDirectory.open(complete)).toMatchObject({ ok: false, error: { code } });
-});
-
-test('ensureTopic keeps the settings that are not specified again', async () => {
-  const data = await newDirectory();
-  const directory = openDirectory(data);
-  const requested = { durability: 'buffered', batchSizeMax: 12345, segmentSizeMax: 54321, retentionMs: -1 } as const;
-  const created = opened(directory.ensureTopic('t', 2, requested));
-  const expected = { durability: 'buffered', batchSizeMax: 12345, segmentSizeMax: 54321, retentionMs: -1 };
-  expect(created).toMatchObject({ name: 't', partitions: 2, settings: { ...expected, isLogAppendTime: false } });
-  expect(opened(directory.ensureTopic('t', 1, {}))).toEqual(created);
-  const changed = { ...created, partitions: 5, settings: { ...created.settings, durability: 'fsync' } };
-  expect(opened(directory.ensureTopic('t', 5, { durability: 'fsync' }))).toEqual(changed);
-  directory.close();
-  const again = openDirectory(data);
-  expect(again.topics()).toEqual([changed]);
-  again.close();
 });
 
 test('an event handler may append but not tick', async () => {

@@ -5,8 +5,6 @@ import type { Terminal } from '../command.js';
 const reasons: Readonly<Partial<Record<Failure['code'], ExitReason>>> = {
   'in-use': 'directoryInUse',
   corrupt: 'corruption',
-  offline: 'diskOffline',
-  'disk-failed': 'diskOffline',
   'wrong-setting': 'wrongUsage',
 };
 

@@ -31,7 +31,7 @@ test('a new topic gets the broker defaults for everything it does not set', () =
   expect(image.byName.get('clicks')).toMatchObject({
     configs: { 'flush.messages': '9223372036854775807' },
     settings: { durability: 'buffered', batchSizeMax: 1_048_588 },
-    partitions: [{ leader: 1, leaderEpoch: 1 }, {}, {}],
+    partitions: [{ leader: 1, leaderEpoch: 0 }, {}, {}],
   });
 });
 

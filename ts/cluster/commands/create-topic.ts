@@ -99,7 +99,7 @@ function decideCreateTopic(
     defaults.replicationFactor ??
     automaticReplicationFactor(image.nodes.values());
   if (image.byName.has(name)) return failed({ error: 'topic-exists', message: `Topic '${name}' already exists.` });
-  const [collision] = image.collisions.get(collisionKey(name) ?? '') ?? [];
+  const collision = image.collisions.get(collisionKey(name) ?? '');
   if (collision !== undefined) {
     return failed({
       error: 'invalid-topic',

@@ -126,7 +126,5 @@ function initialState({ nodes }: Image, replicas: readonly number[], isReadOnly:
   const active = replicas.filter((nodeId) => nodes.get(nodeId)?.state === 'active');
   const isr = active.length > 0 ? active : replicas.filter((nodeId) => nodes.get(nodeId)?.state === 'stopping').slice(0, 1);
   const [leader = unplaced.leader] = isr;
-  // The only node of a cluster uses its start count as the leader epoch, as `log append` does (durability.md rule 15).
-  const leaderEpoch = leaderEpochFrom(nodes.size === 1 ? (nodes.get(leader)?.startCount ?? 0) : 0, isReadOnly);
-  return { ...unplaced, replicas, isr, leader, leaderEpoch, partitionEpoch: 1 };
+  return { ...unplaced, replicas, isr, leader, leaderEpoch: leaderEpochFrom(0, isReadOnly), partitionEpoch: 1 };
 }

@@ -57,7 +57,7 @@ test('restarting a single node with 10,000 partitions writes a few hundred bytes
   const decision = registerNode(cluster.image, nextStart(cluster.image, 1));
   expect(decision.ok && encodeRecords(decision.value.records).length).toBeLessThan(300);
   cluster.commit(decision);
-  expect(new Set(cluster.partitions('t').map(({ leaderEpoch }) => leaderEpoch))).toEqual(new Set([2]));
+  expect(new Set(cluster.partitions('t').map(({ leaderEpoch }) => leaderEpoch))).toEqual(new Set([1]));
 });
 
 describe('topic defaults', () => {

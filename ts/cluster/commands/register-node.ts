@@ -73,7 +73,7 @@ export const registrationCommands = {
 export function registerNode(image: Image, registration: NodeRegistration): Decision<{ readonly brokerEpoch: number }> {
   const node = nodeImageOf(registration, lastBrokerEpoch(image) + 1);
   const previous = image.nodes.get(node.nodeId);
-  if (previous?.runId === node.runId && previous.memberId === node.memberId && previous.brokerEpoch > 0)
+  if (previous?.runId === node.runId && previous.memberId === node.memberId)
     return ok({ records: [], response: { brokerEpoch: previous.brokerEpoch } });
   const rejection = invalidField(node) ?? rejectionOf(image, previous, registration);
   if (rejection !== undefined) return failed(rejection);
@@ -126,12 +126,10 @@ function nodeImageOf(registration: NodeRegistration, brokerEpoch: number): NodeI
 }
 
 /**
- * Whether the node has the directory of its previous run, at most without its last writes. A node that has never registered ran
- * alone, so the metadata log that mentions it lies in its own directory. A new member ID alone means that the node's metadata log
- * has lost entries, which is no reason to give up its records.
+ * Whether the node has the directory of its previous run, at most without its last writes. A new member ID alone means
+ * that the node's metadata log has lost entries, which is no reason to give up its records.
  */
 function isSameDisk(previous: NodeImage, node: NodeRegistration): boolean {
-  if (previous.brokerEpoch === 0) return true;
   const isNoOlder = previous.memberId === node.memberId || node.startCount > previous.startCount || missedLastRun(previous, node);
   return previous.directoryId === node.directoryId && isNoOlder;
 }
@@ -187,10 +185,10 @@ function endPreviousRun(
   hasNewDefaults: boolean,
   isOnOfflineDrive?: (state: PartitionImage) => boolean,
 ): readonly MetadataRecord[] {
+  if (previous === undefined && image.nodes.size === 1) return [];
   const { nodeId, startCount, hasStoppedCleanly = false, mayHaveLostMetadata = false } = node;
   const isWiped = previous !== undefined && !isSameDisk(previous, node);
-  // A node that runs alone is elected everywhere, which one short record says for any number of partitions. That record also
-  // places the partitions that `log append` created, and keeps the leader epochs above those that it used.
+  // A node that runs alone is elected everywhere, which one short record says for any number of partitions.
   if (image.nodes.size === 1 && !isWiped && !hasEmptiedReplicas(image)) return [{ type: 'node-started', nodeId, startCount }];
   const changes = new PartitionChanges(image);
   const previousEpoch = previous?.brokerEpoch ?? 0;

@@ -99,16 +99,12 @@ function isEmpty(values: SettingValues): boolean {
 }
 
 /**
- * Returns records that bring the topics' log settings up to date. They can be stale because of changed defaults, another
- * release's built-in defaults, or `log append`.
+ * Returns records that bring the topics' log settings up to date. They can be stale because of changed defaults, or another
+ * release's built-in defaults.
  */
 export function reconcileSettings({ topics }: Image, defaults: TopicDefaults): readonly MetadataRecord[] {
   return [...topics.values()].flatMap(({ topicId, configs, settings }): readonly MetadataRecord[] => {
     const wanted = settingsOf(configs, defaults);
-    if (areSameSettings(wanted, settings)) return [];
-    return [
-      { type: 'topic-configured', topicId, settings: wanted },
-      { type: 'topic-configs-set', topicId, configs },
-    ];
+    return areSameSettings(wanted, settings) ? [] : [{ type: 'topic-configured', topicId, settings: wanted }];
   });
 }

@@ -15,7 +15,7 @@ export type SettingValues = Readonly<Record<string, string>>;
 
 /** The committed state of one partition. Immutable. commands/partition-rules.ts decides how it changes. */
 export interface PartitionImage {
-  /** Node IDs, with the preferred leader first. Empty for a partition that `log append` created, until a node starts. */
+  /** Node IDs, with the preferred leader first. */
   readonly replicas: readonly number[];
   /** The in-sync replicas. They hold every committed record. Empty exactly if there is no leader. */
   readonly isr: readonly number[];
@@ -45,7 +45,7 @@ export interface PartitionImage {
 /** Sanity limit. Partition counts are stored in 32 bits, but no real topic is larger than this. */
 export const topicPartitionsMax = 1_000_000;
 
-/** The state of a partition that has no replicas yet. */
+/** The state of a partition between the record that adds it and the one that gives it replicas, in the same entry. */
 export const unplaced: PartitionImage = {
   replicas: [],
   isr: [],
@@ -59,7 +59,7 @@ export const unplaced: PartitionImage = {
   uncleanEpoch: -1,
 };
 
-/** A node as of its last registration. One that last ran a release without registration has the broker epoch 0. */
+/** A node as of its last registration. */
 export interface NodeImage extends ClusterNode {
   /** Identifies the data directory. It changes when the disk is wiped. */
   readonly directoryId: string;
@@ -125,7 +125,7 @@ export interface Image {
   readonly topics: ReadonlyMap<TopicId, TopicImage>;
   readonly byName: ReadonlyMap<string, TopicImage>;
   /** Topic names that contain "." or "_", keyed by the name with every "." replaced by "_". Names with the same key collide. */
-  readonly collisions: ReadonlyMap<string, ReadonlySet<string>>;
+  readonly collisions: ReadonlyMap<string, string>;
   /** The IDs of the most recently deleted topics, oldest first, with their former names. IDs are never reused. */
   readonly deleted: ReadonlyMap<TopicId, string>;
   /** Total number of partitions across all topics. */

@@ -8,10 +8,10 @@ import { type PartitionImage, unplaced } from './image.js';
 /** Leader and partition epochs are int32 in the Kafka protocol. */
 export const epochMax = 2 ** 31 - 1;
 
-/** The next state of a partition whose only replica leads it. */
-export function ledAlone({ partitionEpoch }: PartitionImage, leader: number, leaderEpoch: number): PartitionImage {
+/** The state of a partition after its only replica has restarted. */
+export function ledAlone({ leaderEpoch, partitionEpoch }: PartitionImage, leader: number): PartitionImage {
   const replicas = [leader];
-  return { ...unplaced, replicas, isr: replicas, leader, leaderEpoch, partitionEpoch: partitionEpoch + 1 };
+  return { ...unplaced, replicas, isr: replicas, leader, leaderEpoch: leaderEpoch + 1, partitionEpoch: partitionEpoch + 1 };
 }
 
 /** Returns an error message if `after` is not a valid state, or cannot follow `before`. */

@@ -139,7 +139,7 @@ test('a snapshot plus the later records yields the same image as the whole log',
   );
 });
 
-test('a node start gives all its partitions a new leader epoch equal to the start count', () => {
+test('a node start gives all its partitions their next leader epoch', () => {
   fc.assert(
     fc.property(steps, (given) => {
       const image = history(given).images.at(-1) ?? emptyImage;
@@ -147,8 +147,8 @@ test('a node start gives all its partitions a new leader epoch equal to the star
       const started = startNode(image, 1, startCount);
       const after = reduced(image, started.ok ? started.value.records : []).after;
       for (const topic of after.topics.values()) {
-        for (const { leader, leaderEpoch } of topic.partitions)
-          expect({ leader, leaderEpoch }).toEqual({ leader: 1, leaderEpoch: startCount });
+        const before = image.topics.get(topic.topicId)?.partitions ?? [];
+        expect(topic.partitions).toMatchObject(before.map(({ leaderEpoch }) => ({ leader: 1, leaderEpoch: leaderEpoch + 1 })));
       }
     }),
   );
@@ -197,7 +197,7 @@ function changed(state: Partial<PartitionImage>): MetadataRecord {
 }
 
 const registration = startNode(emptyImage, 1, 1);
-const registered = registration.ok ? registration.value.records.filter(({ type }) => type === 'node-registered') : [];
+const registered = registration.ok ? registration.value.records.filter((record) => record.type === 'node-registered') : [];
 
 test.each<[string, readonly MetadataRecord[]]>([
   ['leader epoch 0 has two leaders', [created, changed({}), changed({ leader: 2, partitionEpoch: 2 })]],
@@ -232,26 +232,9 @@ test.each<[string, readonly MetadataRecord[]]>([
   ['does not exist', [{ type: 'topic-deleted', topicId }]],
   ['does not exist', [{ type: 'topic-grown', topicId, partitions: 3 }]],
   ['does not exist', [{ type: 'topic-configs-set', topicId, configs: {} }]],
-  [
-    'has no partition 2',
-    [created, { type: 'partitions-placed', topicId, first: 2, placements: [{ leader: 1, leaderEpoch: 1 }] }],
-  ],
-  [
-    'decreases to 3',
-    [
-      created,
-      { type: 'node-started', nodeId: 1, startCount: 4 },
-      { type: 'partitions-placed', topicId, first: 0, placements: [{ leader: 1, leaderEpoch: 3 }] },
-    ],
-  ],
-  [
-    'invalid start count 4 after 4',
-    [
-      { type: 'node-started', nodeId: 1, startCount: 4 },
-      { type: 'node-started', nodeId: 1, startCount: 4 },
-    ],
-  ],
-  ['invalid node ID 0', [{ type: 'node-started', nodeId: 0, startCount: 4 }]],
+  ['has no partition 2', [created, { type: 'partitions-changed', topicId, changes: [{ partition: 2, state: unplaced }] }]],
+  ['decreases to 3', [created, changed({ leaderEpoch: 4 }), changed({ leaderEpoch: 3, partitionEpoch: 2 })]],
+  ['invalid node ID 0', registered.map((record) => ({ ...record, node: { ...record.node, nodeId: 0 } }))],
   [
     'decreases from 6 to 5',
     [
@@ -269,58 +252,6 @@ test.each<[string, readonly MetadataRecord[]]>([
   ['partitions', [{ ...created, partitions: 2 ** 32 - 1 }]],
 ])('rejects inconsistent records: %s', (reason, records) => {
   expect(reduce(emptyImage, records)).toEqual({ ok: false, error: expect.stringContaining(reason) });
-});
-
-test('a topic created by log append gets configs from its settings, and a leader when a node starts', () => {
-  const image = reduced(emptyImage, [
-    created,
-    { type: 'topic-configured', topicId, settings: { ...logDefaults, retentionMs: 5 } },
-  ]).after;
-  expect(image.topics.get(topicId)).toMatchObject({
-    configs: { 'retention.ms': '5', 'flush.messages': '1' },
-    partitions: [{ leader: 0 }, { leader: 0 }],
-  });
-  const started = startNode(image, 7, 3);
-  const after = reduced(image, started.ok ? started.value.records : []).after;
-  expect(after.topics.get(topicId)?.partitions).toMatchObject([
-    { replicas: [7], isr: [7], leader: 7, leaderEpoch: 3 },
-    { replicas: [7], isr: [7], leader: 7, leaderEpoch: 3 },
-  ]);
-  expect(after.topics.get(topicId)).toMatchObject({
-    configs: { 'retention.ms': '5' },
-    settings: { retentionMs: 5, batchSizeMax: 1_048_588 },
-  });
-});
-
-test('a change by log append becomes a topic config, but broker defaults do not', () => {
-  const start = startNode(emptyImage, 1, 1, { 'log.retention.ms': '5' });
-  const started = reduced(emptyImage, start.ok ? start.value.records : []).after;
-  const result = createTopic(started, { name: 'a', configs: {}, topicId }, defaults);
-  const image = reduced(started, result.ok ? result.value.records : []).after;
-  const settings = image.topics.get(topicId)?.settings ?? logDefaults;
-  expect(settings.retentionMs).toBe(5);
-  const changed = reduced(image, [{ type: 'topic-configured', topicId, settings: { ...settings, durability: 'buffered' } }]);
-  expect(changed.after.topics.get(topicId)?.configs).toEqual({ 'flush.messages': '9223372036854775807' });
-});
-
-test('a log from a release without registration survives a snapshot, and its node keeps its partitions', () => {
-  const placements = [4, 4].map((leaderEpoch) => ({ leader: 1, leaderEpoch }));
-  const old = reduced(emptyImage, [
-    created,
-    { type: 'partitions-placed', topicId, first: 0, placements },
-    { type: 'node-known', nodeId: 1, startCount: 4 },
-    { type: 'node-started', nodeId: 1, startCount: 5 },
-    // `log append` has added a partition since.
-    { type: 'topic-grown', topicId, partitions: 3 },
-  ]).after;
-  expect(reduced(emptyImage, snapshotRecords(old)).after).toEqual(old);
-  expect(startNode(old, 1, 5)).toMatchObject({ ok: false });
-  const started = registerNode(old, { ...nextStart(old, 1), directoryId: 'directory', startCount: 9, shardsCount: 3 });
-  const after = reduced(old, started.ok ? started.value.records : []).after;
-  expect(after.topics.get(topicId)?.partitions).toMatchObject(
-    Array(3).fill({ isr: [1], leader: 1, leaderEpoch: 9, emptied: [] }),
-  );
-  expect(after.loads.get(1)).toEqual({ layout: { nodeId: 1, shardsCount: 3 }, replicas: [1, 1, 1], leaders: [1, 1, 1] });
 });
 
 test('only the 50,000 most recently deleted topics are remembered', () => {

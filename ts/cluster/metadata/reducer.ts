@@ -7,7 +7,6 @@ import type { TopicId } from '@millrace/protocol/ids';
 import { noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/config/group-config.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/config/topic-defaults.js';
-import { configsOf } from '../../model/config/topic-settings.js';
 import type { SecurityChange, SecurityTableName } from '../../model/security/tables.js';
 import {
   collisionKey,
@@ -19,7 +18,7 @@ import {
   unplaced,
 } from './image.js';
 import { LoadsDraft } from './loads.js';
-import { areSameNodes, epochMax, ledAlone, partitionContradiction, withPlacement } from './partition-state.js';
+import { areSameNodes, ledAlone, partitionContradiction, withPlacement } from './partition-state.js';
 import type { GroupConfigsSet, ProducerIdsTaken } from './records/cluster.js';
 import type { NodeDrivesSet, ReplicaDrivesSet } from './records/drives.js';
 import type {
@@ -31,7 +30,7 @@ import type {
   NodeStarted,
   NodeStateChanged,
 } from './records/nodes.js';
-import type { PartitionChange, PartitionsPlaced, ReplicaShardsSet } from './records/partitions.js';
+import type { PartitionChange, ReplicaShardsSet } from './records/partitions.js';
 import type { MetadataRecord } from './records/record.js';
 import type { TopicConfigured, TopicCreated, TopicDefaultsSet, TopicGrown } from './records/topics.js';
 
@@ -49,25 +48,6 @@ export interface Delta {
  */
 const deletedTopicsMax = 50_000;
 
-/** What is known about a node from a release without registration, apart from its ID and start count. */
-const unregistered: NodeImage = {
-  nodeId: noNode,
-  brokerEpoch: 0,
-  state: 'fenced',
-  rack: undefined,
-  shardsCount: 1,
-  version: '',
-  peer: undefined,
-  gateway: '',
-  kafka: [],
-  directoryId: '',
-  memberId: 0,
-  runId: '',
-  startCount: 0,
-  metadataVersions: { min: 1, max: 1 },
-  settings: {},
-};
-
 export function reduce(before: Image, records: readonly MetadataRecord[]): Result<Delta, string> {
   const draft = new Draft(before);
   const contradiction = draft.applyAll(records);
@@ -81,7 +61,7 @@ export class Draft {
   #image: Image;
   #topics: Map<TopicId, TopicImage> | undefined;
   #byName: Map<string, TopicImage> | undefined;
-  #collisions: Map<string, ReadonlySet<string>> | undefined;
+  #collisions: Map<string, string> | undefined;
   #deleted: Map<TopicId, string> | undefined;
   #groupConfigs: Map<string, GroupConfigs> | undefined;
   readonly #security: Partial<Record<SecurityTableName, Map<string, string>>> = {};
@@ -131,8 +111,6 @@ export class Draft {
         return this.#change(record.topicId, (topic) => ({ ...topic, configs: record.configs }));
       case 'topic-deleted':
         return this.#delete(record.topicId);
-      case 'partitions-placed':
-        return this.#place(record);
       case 'partitions-changed':
       case 'partitions-reassigned':
         return this.#changePartitions(record.topicId, record.changes);
@@ -146,8 +124,6 @@ export class Draft {
         return this.#setNodeConfigs(record);
       case 'node-started':
         return this.#start(record);
-      case 'node-known':
-        return this.#setStartCount(record.nodeId, record.startCount);
       case 'node-registered':
         return this.#register(record.node);
       case 'node-state-changed':
@@ -189,8 +165,9 @@ export class Draft {
     if (this.#names().has(name)) return `topic ${name} is created twice`;
     if (partitions > topicPartitionsMax) return `topic ${name} has too many partitions (${partitions})`;
     const placements = Array.from({ length: partitions }, () => unplaced);
-    this.#put({ topicId, name, settings, configs: configsOf(settings), bufferedUntilEpoch: 0, partitions: placements });
-    this.#updateCollisions(name, (names) => names.add(name));
+    this.#put({ topicId, name, settings, configs: {}, bufferedUntilEpoch: 0, partitions: placements });
+    const key = collisionKey(name);
+    if (key !== undefined) this.#mutableCollisions().set(key, name);
     this.#addPartitionsCount(partitions);
     return undefined;
   }
@@ -208,17 +185,8 @@ export class Draft {
     return this.#change(topicId, (topic) => {
       const endsBuffering = topic.settings.durability === 'buffered' && settings.durability === 'fsync';
       const bufferedUntilEpoch = endsBuffering ? lastBrokerEpoch(this.#image) : topic.bufferedUntilEpoch;
-      return { ...topic, settings, configs: configsOf(settings, topic), bufferedUntilEpoch };
+      return { ...topic, settings, bufferedUntilEpoch };
     });
-  }
-
-  #place({ topicId, first, placements }: PartitionsPlaced): string | undefined {
-    const known = this.#topic(topicId)?.partitions ?? [];
-    const changes = placements.map(({ leader, leaderEpoch }, index) => {
-      const partition = first + index;
-      return { partition, state: leader === noNode ? unplaced : ledAlone(known[partition] ?? unplaced, leader, leaderEpoch) };
-    });
-    return this.#changePartitions(topicId, changes);
   }
 
   #changePartitions(topicId: TopicId, changes: readonly PartitionChange[]): string | undefined {
@@ -289,7 +257,8 @@ export class Draft {
     if (topic === undefined) return unknownTopicError(topicId);
     this.#mutableTopics().delete(topicId);
     this.#mutableNames().delete(topic.name);
-    this.#updateCollisions(topic.name, (names) => names.delete(topic.name));
+    const key = collisionKey(topic.name);
+    if (key !== undefined) this.#mutableCollisions().delete(key);
     this.#deleted ??= new Map(this.#image.deleted);
     this.#deleted.set(topicId, topic.name);
     for (const oldest of this.#deleted.keys()) {
@@ -303,26 +272,17 @@ export class Draft {
     return undefined;
   }
 
-  #start({ nodeId, startCount }: NodeStarted): string | undefined {
-    const known = this.#image.nodes.get(nodeId)?.startCount ?? 0;
-    if (startCount <= known || startCount > epochMax)
-      return `node ${nodeId} has the invalid start count ${startCount} after ${known}`;
-    const invalid = this.#setStartCount(nodeId, startCount);
-    if (invalid !== undefined) return invalid;
+  #start({ nodeId }: NodeStarted): string | undefined {
     for (const { topicId, partitions } of this.#allTopics().values()) {
       const changes: PartitionChange[] = [];
       for (const [partition, before] of partitions.entries()) {
         if (before.replicas.some((replica) => replica !== nodeId)) continue;
-        changes.push({ partition, state: ledAlone(before, nodeId, Math.max(before.leaderEpoch + 1, startCount)) });
+        changes.push({ partition, state: ledAlone(before, nodeId) });
       }
       const contradiction = changes.length === 0 ? undefined : this.#changePartitions(topicId, changes);
       if (contradiction !== undefined) return contradiction;
     }
     return undefined;
-  }
-
-  #setStartCount(nodeId: number, startCount: number): string | undefined {
-    return this.#putNode({ ...(this.#image.nodes.get(nodeId) ?? unregistered), nodeId, startCount });
   }
 
   #register(node: NodeImage): string | undefined {
@@ -463,15 +423,9 @@ export class Draft {
     return this.#deleted ?? this.#image.deleted;
   }
 
-  /** Updates the collision map. A log from before the collision check may contain colliding names, so all of them are kept. */
-  #updateCollisions(name: string, change: (names: Set<string>) => void): void {
-    const key = collisionKey(name);
-    if (key === undefined) return;
+  #mutableCollisions(): Map<string, string> {
     this.#collisions ??= new Map(this.#image.collisions);
-    const names = new Set(this.#collisions.get(key));
-    change(names);
-    if (names.size === 0) this.#collisions.delete(key);
-    else this.#collisions.set(key, names);
+    return this.#collisions;
   }
 
   #mutableTopics(): Map<TopicId, TopicImage> {

@@ -33,9 +33,9 @@ export function snapshotRecords(image: Image): readonly MetadataRecord[] {
 }
 
 function nodeRecords(node: NodeImage): readonly MetadataRecord[] {
-  const { nodeId, startCount, brokerEpoch, departure, drainThrottle: throttle, drives, failingLinks } = node;
+  const { nodeId, departure, drainThrottle: throttle, drives, failingLinks } = node;
   return [
-    brokerEpoch === 0 ? { type: 'node-known', nodeId, startCount } : { type: 'node-registered', node },
+    { type: 'node-registered', node },
     ...(drives === undefined ? [] : [{ type: 'node-drives-set', nodeId, drives } as const]),
     ...(departure === undefined ? [] : [{ type: 'node-departure-set', nodeId, departure, throttle } as const]),
     ...(failingLinks === undefined ? [] : [{ type: 'node-links-set', nodeId, failingLinks } as const]),

@@ -25,6 +25,7 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
     return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
   if (config['remote-storage']?.startsWith('s3://') === false)
     return `remote-storage is ${config['remote-storage']}; write it as s3://BUCKET/PREFIX`;
+  if (config['io-trace'] !== undefined && config.data.includes(',')) return 'io-trace supports only one data directory';
   const [exposure] = config.insecure ? [] : exposures(config);
   if (exposure !== undefined) return `${exposure}: bind to 127.0.0.1, secure it (see millrace init --help), or pass --insecure`;
   return (

@@ -213,6 +213,11 @@ export const brokerSettings = {
     default: 'auto',
     help: 'File I/O backend. uring uses io_uring, and fallback uses a thread pool. auto means uring where the kernel allows it.',
   },
+  'io-trace': {
+    kind: 'text',
+    value: 'FILE',
+    help: 'For crash tests: record every disk operation of the logs in this file, with the bytes written. It slows the node, and the file grows without limit.',
+  },
   'page-cache': {
     kind: 'choice',
     choices: ['auto', 'direct', 'dontcache', 'buffered'],

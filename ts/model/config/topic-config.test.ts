@@ -3,15 +3,12 @@ import {
   checkTopicConfigs as check,
   checkTopicConfig,
   describeConfigs,
-  effectiveConfig,
   longMax,
   type TopicConfigKey,
-  type TopicConfigs,
   topicConfigs,
 } from '@millrace/protocol/topic-config';
-import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { areSameSettings, type CompleteSettings, configsOf, logDefaults, settingsOf } from './topic-settings.js';
+import { logDefaults, settingsOf } from './topic-settings.js';
 
 test('every default value is valid', () => {
   for (const [key, row] of Object.entries(topicConfigs)) {
@@ -97,50 +94,5 @@ test('logDefaults matches LogConfig::default', () => {
   );
   expect(source).toMatch(
     /is_log_append_time: false,\s+durability: Durability::Fsync,\s+retention_ms: Some\(7 \* DAY_MS\),\s+retention_size: None,/,
-  );
-});
-
-const settings: fc.Arbitrary<CompleteSettings> = fc.record({
-  durability: fc.constantFrom('fsync', 'buffered'),
-  batchSizeMax: fc.nat(2 ** 31 - 1),
-  segmentSizeMax: fc.integer({ min: 14, max: 2 ** 31 - 1 }),
-  segmentAgeMaxMs: fc.maxSafeNat().map((value) => Math.max(1, value)),
-  indexInterval: fc.nat(2 ** 31 - 1),
-  isLogAppendTime: fc.boolean(),
-  validatesRecords: fc.boolean(),
-  retentionMs: fc.integer({ min: -1, max: Number.MAX_SAFE_INTEGER }),
-  retentionSize: fc.integer({ min: -1, max: Number.MAX_SAFE_INTEGER }),
-});
-
-test('settings created offline round-trip through topic configs', () => {
-  fc.assert(
-    fc.property(settings, (desired) => {
-      const configs = configsOf(desired);
-      // A value equal to the log's own default counts as unset, and Kafka's default maximum batch size differs from the log's.
-      const batchSizeMax = desired.batchSizeMax === logDefaults.batchSizeMax ? 1_048_588 : desired.batchSizeMax;
-      expect(areSameSettings(settingsOf(configs, {}), { ...desired, batchSizeMax })).toBe(true);
-      for (const [key, value] of Object.entries(configs)) {
-        expect(effectiveConfig(configs, key as TopicConfigKey, {})).toBe(value);
-        expect(check({ [key]: value })).toEqual({ ok: true, value: { [key]: value } });
-      }
-    }),
-  );
-});
-
-const knownConfigs = fc.constantFrom<TopicConfigs>(
-  { 'segment.jitter.ms': '5' },
-  { 'segment.jitter.ms': '5', 'retention.ms': '77', 'flush.messages': '9' },
-  { 'segment.jitter.ms': '5', 'retention.ms': '77', 'cleanup.policy': 'compact' },
-);
-
-test('settings changed offline round-trip through topic configs and leave other configs intact', () => {
-  fc.assert(
-    fc.property(settings, knownConfigs, (desired, configs) => {
-      const known = { settings: settingsOf(configs, {}), configs };
-      expect(configsOf(known.settings, known)).toEqual(configs);
-      const changed = configsOf(desired, known);
-      expect(changed['segment.jitter.ms']).toBe('5');
-      expect(settingsOf(changed, {})).toEqual(desired);
-    }),
   );
 });

@@ -1,7 +1,6 @@
 import {
   effectiveConfig,
   listOf,
-  longMax,
   type TopicConfigKey,
   type TopicConfigs,
   type TopicDefaults,
@@ -125,46 +124,6 @@ export function tieringOf(configs: TopicConfigs, defaults: TopicDefaults): Tieri
 function numberOf(value: string): number {
   const number = BigInt(value);
   return number > BigInt(Number.MAX_SAFE_INTEGER) ? Number.MAX_SAFE_INTEGER : Number(number);
-}
-
-const integerKeys: readonly (readonly [TopicConfigKey, keyof CompleteSettings])[] = [
-  ['max.message.bytes', 'batchSizeMax'],
-  ['segment.bytes', 'segmentSizeMax'],
-  ['segment.ms', 'segmentAgeMaxMs'],
-  ['index.interval.bytes', 'indexInterval'],
-  ['retention.ms', 'retentionMs'],
-  ['retention.bytes', 'retentionSize'],
-];
-
-/** A topic's state before its settings are changed offline, without a running broker. */
-export interface KnownTopic {
-  readonly settings: CompleteSettings;
-  readonly configs: TopicConfigs;
-}
-
-/** The initial state of a topic that is being created. */
-const unknownTopic: KnownTopic = { settings: logDefaults, configs: {} };
-
-/**
- * Derives the configs of a topic whose settings were created or changed offline. An unchanged setting is not treated as
- * explicit: it may have come from the native log's defaults or the broker's topic defaults, and it keeps following them.
- */
-export function configsOf(settings: CompleteSettings, known: KnownTopic = unknownTopic): TopicConfigs {
-  const configs: Record<string, string> = { ...known.configs };
-  const isChanged = (name: keyof CompleteSettings) => settings[name] !== known.settings[name];
-  for (const [key, name] of integerKeys) {
-    if (isChanged(name)) configs[key] = String(settings[name]);
-  }
-  if (isChanged('durability')) configs['flush.messages'] = settings.durability === 'fsync' ? '1' : String(longMax);
-  if (isChanged('isLogAppendTime')) configs['message.timestamp.type'] = settings.isLogAppendTime ? 'LogAppendTime' : 'CreateTime';
-  if (isChanged('validatesRecords')) configs['record.validation'] = settings.validatesRecords ? 'full' : 'header';
-  const hidesRetention = !listOf(configs['cleanup.policy'] ?? 'delete').includes('delete');
-  if (hidesRetention && (isChanged('retentionMs') || isChanged('retentionSize'))) {
-    configs['cleanup.policy'] = 'delete';
-    configs['retention.ms'] = String(settings.retentionMs);
-    configs['retention.bytes'] = String(settings.retentionSize);
-  }
-  return configs;
 }
 
 export function areSameSettings(a: CompleteSettings, b: CompleteSettings): boolean {

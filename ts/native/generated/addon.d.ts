@@ -36,7 +36,6 @@ export interface Addon {
   createDoorbell(): BindingDoorbell | string
   /** Returns an error message if the files are unusable. */
   createTlsCredentials(files: PemFiles, allowsTls12: boolean): BindingTlsCredentials | string
-  createTrace(path: string): BindingTrace | Failure
   /** Called by the supervisor when the worker that produced into the ring has exited. */
   declareRingProducerDead(memory: SharedMemory): string | null
   /** Returns the uncompressed records of a whole batch. Fails if they exceed `size_max` bytes. */
@@ -94,7 +93,7 @@ export interface Addon {
   /** Opens a limiter created by another thread. Returns `None` once all its holders are gone. */
   openConnectionLimiter(id: number): BindingConnectionLimiter | null
   /** Opens and recovers a data directory. Blocks until recovery has finished. */
-  openDataDirectory(options: BindingOpenOptions, trace?: BindingTrace | undefined | null): BindingDataDirectory | Failure
+  openDataDirectory(options: BindingOpenOptions): BindingDataDirectory | Failure
   /** Opens another thread's doorbell. Returns `None` once all its holders are gone. */
   openDoorbell(id: number): BindingDoorbell | null
   /** Opens the socket layer. `pool` is all the memory that frames are received into, apart from oversize buffers. */
@@ -282,13 +281,9 @@ export interface BindingDataDirectory {
   report(): RecoveryReport
   /** The partitions of the shards that have not been opened as stores. */
   recoveredLogs(): ReadonlyArray<RecoveredLog>
+  /** The topics as recovery read them. */
   topics(): ReadonlyArray<Topic>
-  /**
-   * Creates or updates the named topic so that it has at least `partitions` partitions and these settings. The change is
-   * durable on return.
-   */
-  ensureTopic(name: string, partitions: number, config: BindingTopicConfig, freshId: Uint8Array): Topic | Failure
-  /** Hands over the metadata log. Can be called once, and all later topic changes go through that log. */
+  /** Hands over the metadata log. Can be called once. */
   takeConsensus(): BindingConsensus | Failure
   /** The shard that a partition belongs to. */
   shardOf(topic: string, index: number): number | Failure
@@ -591,8 +586,6 @@ export interface BindingOpenOptions {
   readonly data: string
   /** Fail if no node has initialized the directory, which suggests that the expected disk is not mounted. */
   readonly mustExist: boolean
-  /** Directory for the journals. Defaults to the data directory. */
-  readonly journals?: string
   /** Another open data directory of the same node, whose metadata log lists the topics. This one then opens no such log. */
   readonly catalog?: string
   readonly shards: number
@@ -605,8 +598,8 @@ export interface BindingOpenOptions {
   readonly quarantineCorrupt: boolean
   /** Id of the opening node, 1 or greater. An unowned directory is assigned to it. If absent, any owner is accepted. */
   readonly nodeId?: number
-  /** Without a node id, also open a directory that belongs to a node of a cluster. The caller must not append to it. */
-  readonly allowsReplicated?: boolean
+  /** Path of a file that receives a trace of all I/O on the directory. An existing file is replaced. */
+  readonly ioTrace?: string
   readonly io: 'auto' | 'uring' | 'fallback'
   /** Page cache mode for large segment writes. `auto` avoids the page cache where the kernel and the filesystem allow it. */
   readonly pageCache: 'auto' | 'direct' | 'dontcache' | 'buffered'
@@ -995,12 +988,6 @@ export interface BindingTopicName {
   /** The topic id as 32 hexadecimal digits. */
   readonly id: string
   readonly name: string
-}
-
-export interface BindingTrace {
-  /** Appends a marker to the trace, after all earlier I/O. The kernel has the marker on return. */
-  note(kind: number, bytes: Uint8Array): void
-  flush(): Failure | null
 }
 
 /** Result of probing io_uring. The other fields are valid only if `error` is empty. */
@@ -1565,7 +1552,7 @@ export interface RecoveryReport {
   readonly tornWrites: ReadonlyArray<string>
   readonly quarantined: ReadonlyArray<string>
   readonly damaged: ReadonlyArray<string>
-  /** Number of times the directory has been opened. Used as the leader epoch of appends made without a broker. */
+  /** Number of times the directory has been opened. */
   readonly incarnation: number
   /** The random id that the directory got when it was created, as 32 hexadecimal digits. */
   readonly directoryId: string

@@ -1,4 +1,4 @@
-//! Builds record batches the way a client would. Used by filtered pushes, visitors' writes, `log append`, benchmarks and tests.
+//! Builds record batches the way a client would. Used by filtered pushes, visitors' writes, benchmarks and tests.
 
 use super::batch::{Attributes, BatchHeader, HEADER_SIZE, NO_PRODUCER_ID, NO_TIMESTAMP, PREFIX_SIZE};
 use super::compression::{compress, Compression};

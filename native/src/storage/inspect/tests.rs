@@ -1,7 +1,9 @@
 use super::*;
 use crate::io::disk::sim::{Random, SimDisk, SimIo};
+use crate::storage::topics::TopicRecord;
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use crate::storage::Catalog;
+use crate::testing::catalog::CatalogWriter;
 use crate::testing::sim::audit::{read_all, Shutdown};
 use crate::testing::sim::harness::{handles, small_config, small_log, Harness, RunningShard};
 use crate::testing::sim::workload::{Workload, WorkloadOptions};
@@ -14,16 +16,20 @@ const DATA: &str = "/data";
 fn publish(disk: &SimDisk, catalog: &Catalog) {
     let mut io = SimIo::new(disk);
     let metadata = DataPaths::new(Path::new(DATA)).metadata();
-    let mut topics =
+    let topics =
         Topics::open(&mut io, Path::new(DATA), disk.file(&metadata.join("journal")).is_none()).expect("the catalog is intact");
-    for (id, config) in catalog.live.iter().collect::<BTreeMap<_, _>>() {
-        topics.ensure(&mut io, &id.topic.to_string(), id.index + 1, config, id.topic.0).expect("published");
+    let created = |id: TopicId| TopicRecord::Created { id, name: id.to_string(), partitions_count: 1, config: small_log() };
+    let ids: BTreeSet<TopicId> = catalog.live.keys().map(|id| id.topic).chain(catalog.deleted.iter().copied()).collect();
+    let mut changes: Vec<TopicRecord> = ids.into_iter().filter(|id| topics.name_of(id).is_none()).map(created).collect();
+    for (partition, &config) in catalog.live.iter().collect::<BTreeMap<_, _>>() {
+        changes.push(TopicRecord::Grown { id: partition.topic, partitions_count: partition.index + 1 });
+        changes.push(TopicRecord::Configured { id: partition.topic, config });
     }
-    for id in catalog.deleted.iter().collect::<BTreeSet<_>>() {
-        if topics.name_of(id).is_none() {
-            topics.ensure(&mut io, &id.to_string(), 1, &small_log(), id.0).expect("published");
-        }
-        topics.delete(&mut io, &id.to_string()).expect("published");
+    let deleted_before = topics.catalog().deleted;
+    let deleted: BTreeSet<TopicId> = catalog.deleted.difference(&deleted_before).copied().collect();
+    changes.extend(deleted.into_iter().map(|id| TopicRecord::Deleted { id }));
+    if !changes.is_empty() {
+        CatalogWriter::new(topics).commit(&mut io, &changes).expect("published");
     }
 }
 

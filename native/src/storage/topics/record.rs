@@ -15,14 +15,14 @@
 use super::Topic;
 use crate::storage::journal::metadata::Record;
 use crate::storage::log::config::LogConfig;
-use crate::storage::types::fields::{FieldReader, FieldWriter};
+use crate::storage::types::fields::FieldReader;
 use crate::storage::types::{Durability, TopicId};
 use std::collections::{BTreeMap, HashSet};
 
-const CREATED: u16 = 1;
-const GROWN: u16 = 2;
-const CONFIGURED: u16 = 3;
-const DELETED: u16 = 4;
+pub(crate) const CREATED: u16 = 1;
+pub(crate) const GROWN: u16 = 2;
+pub(crate) const CONFIGURED: u16 = 3;
+pub(crate) const DELETED: u16 = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TopicRecord {
@@ -33,35 +33,6 @@ pub enum TopicRecord {
 }
 
 impl TopicRecord {
-    #[must_use]
-    pub fn encode(&self) -> Record {
-        let mut fields = FieldWriter::default();
-        let kind = match self {
-            Self::Created { id, name, partitions_count, config } => {
-                fields.raw(&id.0);
-                fields.u32(*partitions_count);
-                encode_config(config, &mut fields);
-                fields.sized(name.as_bytes());
-                CREATED
-            }
-            Self::Grown { id, partitions_count } => {
-                fields.raw(&id.0);
-                fields.u32(*partitions_count);
-                GROWN
-            }
-            Self::Configured { id, config } => {
-                fields.raw(&id.0);
-                encode_config(config, &mut fields);
-                CONFIGURED
-            }
-            Self::Deleted { id } => {
-                fields.raw(&id.0);
-                DELETED
-            }
-        };
-        Record { kind, bytes: fields.bytes }
-    }
-
     /// Decodes a topic record. Returns `None` for other record kinds, which recovery does not read.
     ///
     /// # Errors
@@ -145,23 +116,10 @@ impl TopicTable {
     }
 }
 
-const NONE: u64 = u64::MAX;
+pub(crate) const NONE: u64 = u64::MAX;
 /// The bits of a config's flags byte.
-const LOG_APPEND_TIME: u8 = 1;
-const SKIPS_RECORD_VALIDATION: u8 = 2;
-
-fn encode_config(config: &LogConfig, fields: &mut FieldWriter) {
-    fields.u32(config.batch_size_max);
-    fields.u64(config.segment_size_max);
-    fields.u64(config.segment_age_max_ms);
-    fields.u32(config.index_interval);
-    let flag = |is_set, bit| if is_set { bit } else { 0 };
-    fields.u8(flag(config.is_log_append_time, LOG_APPEND_TIME) | flag(!config.validates_records, SKIPS_RECORD_VALIDATION));
-    fields.u8(config.durability.code());
-    fields.u64(config.retention_ms.unwrap_or(NONE));
-    fields.u64(config.retention_size.unwrap_or(NONE));
-    fields.u64(config.producer_expiration_ms as u64);
-}
+pub(crate) const LOG_APPEND_TIME: u8 = 1;
+pub(crate) const SKIPS_RECORD_VALIDATION: u8 = 2;
 
 fn decode_config(fields: &mut FieldReader<'_>) -> Option<LogConfig> {
     let (batch_size_max, segment_size_max, segment_age_max_ms) = (fields.u32()?, fields.u64()?, fields.u64()?);

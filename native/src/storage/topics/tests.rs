@@ -1,9 +1,9 @@
 use super::*;
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk, SimIo};
+use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::io::disk::task::block_on;
-use crate::io::IoError;
-use crate::storage::journal::metadata::{decode_records, MetadataJournal};
+use crate::storage::journal::metadata::{decode_records, encode_records, MetadataJournal, Record};
 use crate::storage::types::Durability;
+use crate::testing::catalog::CatalogWriter;
 use std::path::PathBuf;
 
 fn disk(seed: u64) -> SimDisk {
@@ -24,27 +24,36 @@ fn listed(topics: &Topics) -> Vec<Topic> {
     topics.list().cloned().collect()
 }
 
+fn created(id: u8, name: &str) -> TopicRecord {
+    TopicRecord::Created { id: TopicId([id; 16]), name: name.into(), partitions_count: 1, config: LogConfig::default() }
+}
+
+fn commit(disk: &SimDisk, topics: Topics, changes: &[TopicRecord]) {
+    CatalogWriter::new(topics).commit(&mut SimIo::new(disk), changes).expect("committed");
+}
+
 #[test]
 fn a_topic_can_be_created_grown_configured_deleted_and_recreated() {
     let disk = disk(1);
-    let mut io = SimIo::new(&disk);
-    let mut topics = open(&disk, true).expect("fresh");
-    let first = topics.ensure(&mut io, "clicks", 2, &LogConfig::default(), [1; 16]).expect("created");
-    assert_eq!(topics.ensure(&mut io, "clicks", 2, &LogConfig::default(), [2; 16]), Ok(first));
-    assert_eq!(topics.ensure(&mut io, "clicks", 3, &buffered(), [2; 16]), Ok(first));
-    assert_eq!(topics.ensure(&mut io, "clicks", 1, &buffered(), [2; 16]), Ok(first));
-    assert_eq!(topics.get("clicks").map(|topic| (topic.partitions_count, topic.config)), Some((3, buffered())));
-    assert_eq!(topics.delete(&mut io, "clicks"), Ok(true));
-    assert_eq!(topics.delete(&mut io, "clicks"), Ok(false));
-    let second = topics.ensure(&mut io, "clicks", 1, &LogConfig::default(), [2; 16]).expect("created");
-    assert_ne!(first, second);
+    let first = TopicId([1; 16]);
+    let second = TopicId([2; 16]);
+    let changes = [
+        created(1, "clicks"),
+        TopicRecord::Grown { id: first, partitions_count: 3 },
+        TopicRecord::Grown { id: first, partitions_count: 2 },
+        TopicRecord::Configured { id: first, config: buffered() },
+    ];
+    commit(&disk, open(&disk, true).expect("fresh"), &changes);
+    let topics = open(&disk, false).expect("whole");
+    assert_eq!(topics.list().map(|topic| (topic.partitions_count, topic.config)).collect::<Vec<_>>(), [(3, buffered())]);
+    commit(&disk, topics, &[TopicRecord::Deleted { id: first }, created(2, "clicks")]);
 
     disk.restart(9);
     for reopened in
         [open(&disk, false), Topics::read(&mut SimIo::new(&disk), Path::new("/data")).map(|found| found.expect("there").topics)]
     {
         let reopened = reopened.expect("whole");
-        assert_eq!(listed(&reopened), listed(&topics));
+        assert_eq!(reopened.list().map(|topic| (topic.id, topic.name.as_str())).collect::<Vec<_>>(), [(second, "clicks")]);
         assert_eq!(reopened.name_of(&first), Some("clicks"));
         let catalog = reopened.catalog();
         assert_eq!(catalog.live.keys().copied().collect::<Vec<_>>(), vec![PartitionId { topic: second, index: 0 }]);
@@ -57,10 +66,11 @@ fn acknowledged_topics_survive_a_crash_at_any_io_boundary() {
     let work = |disk: &SimDisk| {
         let mut io = SimIo::new(disk);
         let mut acknowledged = Vec::new();
-        let Ok(mut topics) = Topics::open(&mut io, Path::new("/data"), true) else { return acknowledged };
+        let Ok(topics) = Topics::open(&mut io, Path::new("/data"), true) else { return acknowledged };
+        let mut writer = CatalogWriter::new(topics);
         for id in 1..4u8 {
-            match topics.ensure(&mut io, &format!("topic-{id}"), u32::from(id), &buffered(), [id; 16]) {
-                Ok(id) => acknowledged.push(id),
+            match writer.commit(&mut io, &[created(id, &format!("topic-{id}"))]) {
+                Ok(()) => acknowledged.push(TopicId([id; 16])),
                 Err(_) => break,
             }
         }
@@ -86,15 +96,12 @@ fn acknowledged_topics_survive_a_crash_at_any_io_boundary() {
 fn a_missing_or_invalid_catalog_fails_to_open() {
     let disk = disk(1);
     assert!(matches!(open(&disk, false), Err(OpenError::Corrupt(_))));
-    let mut topics = open(&disk, true).expect("fresh");
-    let mut io = SimIo::new(&disk);
-    topics.ensure(&mut io, "a", 1, &LogConfig::default(), [1; 16]).expect("created");
+    commit(&disk, open(&disk, true).expect("fresh"), &[created(1, "a")]);
     let records = [
         Record { kind: 9, bytes: vec![0; 16] },
         Record { kind: 4, bytes: vec![3; 16] },
         Record { kind: 2, bytes: vec![1; 21] },
-        TopicRecord::Created { id: TopicId([2; 16]), name: "a".into(), partitions_count: 1, config: LogConfig::default() }
-            .encode(),
+        created(2, "a").encode(),
     ];
     let before = disk.snapshot();
     for record in records {
@@ -117,8 +124,8 @@ fn append(disk: &SimDisk, record: &Record, in_entry: bool) {
     let mut io = SimIo::new(disk);
     let directory = PathBuf::from("/data/metadata");
     if in_entry {
-        let mut consensus = Consensus::open(&mut io, &directory, false, None).expect("whole");
-        consensus.commit_offline(&mut io, encode_records(std::slice::from_ref(record))).expect("committed");
+        let mut writer = CatalogWriter::new(open(disk, false).expect("whole"));
+        writer.commit_records(&mut io, std::slice::from_ref(record)).expect("committed");
         return;
     }
     let record = record.clone();
@@ -133,77 +140,14 @@ fn append(disk: &SimDisk, record: &Record, in_entry: bool) {
 fn a_directory_can_only_be_opened_by_the_node_that_claimed_it() {
     let disk = disk(12);
     let open_as = |node| Topics::open_as(&mut SimIo::new(&disk), Path::new("/data"), false, node);
-    let mut io = SimIo::new(&disk);
-    let mut topics = open(&disk, true).expect("fresh");
-    topics.ensure(&mut io, "a", 1, &buffered(), [1; 16]).expect("created");
-    let claimed = open_as(Some(7)).expect("the directory is unclaimed so far");
-    assert_eq!(listed(&claimed), listed(&topics));
+    commit(&disk, open(&disk, true).expect("fresh"), &[created(1, "a")]);
+    assert_eq!(listed(&open_as(Some(7)).expect("the directory is unclaimed so far")).len(), 1);
     assert!(matches!(open_as(Some(8)), Err(OpenError::Rejected(_))));
-    let mut reopened = open_as(None).expect("opens without a node id");
-    reopened.ensure(&mut io, "b", 1, &buffered(), [2; 16]).expect("created");
+    commit(&disk, open_as(None).expect("opens without a node id"), &[created(2, "b")]);
     let mut own = open_as(Some(7)).expect("opens for the owning node");
-    assert_eq!(listed(&own), listed(&reopened));
+    assert_eq!(listed(&own).len(), 2);
     assert_eq!(own.take_consensus().map(|consensus| consensus.state().member), Some(7));
-    assert!(
-        matches!(own.ensure(&mut io, "c", 1, &buffered(), [3; 16]), Err(OpenError::Rejected(_))),
-        "the log was handed to the broker"
-    );
-}
-
-/// This includes superseded settings, because the cluster's reducer infers explicitly set values from the differences
-/// between records.
-#[test]
-fn a_rewrite_keeps_every_record_in_order() {
-    let disk = disk(13);
-    let mut io = SimIo::new(&disk);
-    let mut topics = open(&disk, true).expect("fresh");
-    topics.ensure(&mut io, "restless", 1, &buffered(), [1; 16]).expect("created");
-    append(&disk, &Record { kind: 77, bytes: b"of the cluster".to_vec() }, true);
-    let mut topics = open(&disk, false).expect("whole");
-    for round in 0..200 {
-        let config = LogConfig { batch_size_max: round, ..buffered() };
-        topics.ensure(&mut io, "restless", 1, &config, [1; 16]).expect("changed");
-    }
-    let stored = Consensus::read(&mut io, Path::new("/data/metadata")).expect("readable").expect("there").0;
-    assert!(stored.entries.len() < 200, "the journal was rewritten");
-    let records = stored.records().expect("whole");
-    let kinds: Vec<u16> = records.iter().map(|(_, record)| record.kind).take(3).collect();
-    assert_eq!(kinds, vec![1, 77, 3]);
-    let sizes = records.iter().filter_map(|(_, record)| match TopicRecord::decode(record) {
-        Ok(Some(TopicRecord::Configured { config, .. })) => Some(config.batch_size_max),
-        _ => None,
-    });
-    assert!(sizes.eq(0..200));
-}
-
-#[test]
-fn a_topic_that_changes_often_does_not_fill_the_disk() {
-    let disk = disk(2);
-    let mut io = SimIo::new(&disk);
-    let mut topics = open(&disk, true).expect("fresh");
-    topics.ensure(&mut io, "deleted", 1, &buffered(), [9; 16]).expect("created");
-    topics.delete(&mut io, "deleted").expect("deleted");
-    let mut largest = 0;
-    for round in 0..400 {
-        let config = LogConfig { batch_size_max: round, ..buffered() };
-        topics.ensure(&mut io, "restless", 1, &config, [1; 16]).expect("changed");
-        largest = largest.max(disk.file(&PathBuf::from("/data/metadata/journal")).expect("there").len());
-    }
-    assert!(disk.file(&PathBuf::from("/data/metadata/journal")).expect("there").len() < largest / 2);
-    let reopened = open(&disk, false).expect("whole");
-    assert_eq!(listed(&reopened), listed(&topics));
-    assert_eq!(reopened.catalog().deleted.len(), 1);
-}
-
-#[test]
-fn a_failed_change_is_not_applied() {
-    let disk = disk(3);
-    let mut io = SimIo::new(&disk);
-    let mut topics = open(&disk, true).expect("fresh");
-    disk.set_faults(FaultPlan::new().nth(OpKind::Sync, "journal", 1, Fault::Error(IoError::MEDIA)));
-    assert!(matches!(topics.ensure(&mut io, "a", 1, &buffered(), [1; 16]), Err(OpenError::Io { .. })));
-    assert_eq!(listed(&topics), vec![]);
-    assert!(topics.ensure(&mut io, "b", 1, &buffered(), [2; 16]).is_err(), "the journal must not be reused after a failure");
+    assert!(own.take_consensus().is_none(), "the log was handed to the control plane");
 }
 
 /// The TypeScript encoder is tested against the same golden file (ts/cluster/metadata/records/record.test.ts).

@@ -1,7 +1,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// Trace note kind for an ack. The note's bytes are the whole line as `log append` prints it.
+/// Trace note kind for an ack. The note's bytes are an `AckLine` as text.
 pub const ACK_NOTE: u32 = 1;
 /// Trace note kind for the name of a topic whose acks do not guarantee surviving a power loss (`durability=buffered`).
 pub const BUFFERED_TOPIC_NOTE: u32 = 2;

@@ -10,9 +10,10 @@ use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{Ack, AppendOrigin};
-use crate::storage::topics::Topics;
-use crate::storage::types::{Durability, Offset, PartitionId, RequestId};
+use crate::storage::topics::TopicRecord;
+use crate::storage::types::{Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{Event, StoreConfig};
+use crate::testing::catalog::CatalogWriter;
 use crate::testing::sim::harness::{Harness, RunningShard};
 use crate::testing::sim::scale::Scale;
 use std::collections::HashMap;
@@ -45,7 +46,7 @@ pub fn run(seed: u64, data: &Path, trace: &Path, omitted_sync: Option<OmittedSyn
     for (name, _, _) in TOPICS.iter().filter(|(_, _, durability)| *durability == Durability::Buffered) {
         trace.note(BUFFERED_TOPIC_NOTE, name.as_bytes());
     }
-    let names = ensure_topics(&mut harness, scale)?;
+    let names = create_topics(&mut harness, scale)?;
     let run_count = random.between(1, 3);
     for number in 1..=run_count {
         let mut run = ShardSession::start(&mut harness, scale, &names, &trace, &mut random, number)?;
@@ -74,17 +75,21 @@ fn config(scale: Scale, random: &mut Random) -> StoreConfig {
     config
 }
 
-fn ensure_topics(harness: &mut Harness, scale: Scale) -> Result<HashMap<PartitionId, &'static str>, String> {
-    let fail = |error| format!("topic catalog: {error:?}");
+fn create_topics(harness: &mut Harness, scale: Scale) -> Result<HashMap<PartitionId, &'static str>, String> {
     let mut io = (harness.io_factory)();
-    let mut topics: Topics = open_topics(io.as_mut(), &harness.data).map_err(fail)?;
+    let topics = open_topics(io.as_mut(), &harness.data).map_err(|error| format!("topic catalog: {error:?}"))?;
+    let mut writer = CatalogWriter::new(topics);
     let mut names = HashMap::new();
-    for (number, (name, partitions, durability)) in (1..).zip(TOPICS) {
+    for (number, (name, partitions_count, durability)) in (1..).zip(TOPICS) {
+        let id = TopicId([number; 16]);
         let config = LogConfig { durability, ..scale.log() };
-        let topic = topics.ensure(io.as_mut(), name, partitions, &config, [number; 16]).map_err(fail)?;
-        names.extend((0..partitions).map(|index| (PartitionId { topic, index }, name)));
+        let created = TopicRecord::Created { id, name: name.into(), partitions_count, config };
+        writer.commit(io.as_mut(), &[created]).map_err(|error| format!("topic {name}: {error:?}"))?;
+        for partition in (0..partitions_count).map(|index| PartitionId { topic: id, index }) {
+            names.insert(partition, name);
+            harness.catalog.live.insert(partition, config);
+        }
     }
-    harness.catalog = topics.catalog();
     Ok(names)
 }
 

@@ -7,8 +7,9 @@ use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::metadata::{journal_path, recover};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::DataPaths;
-use crate::storage::topics::{Topic, Topics};
-use crate::storage::types::Durability;
+use crate::storage::topics::{Topic, TopicRecord, Topics};
+use crate::storage::types::{Durability, TopicId};
+use crate::testing::catalog::CatalogWriter;
 use std::path::{Path, PathBuf};
 
 pub fn run(bytes: &[u8]) {
@@ -66,14 +67,16 @@ pub fn seeds() -> Vec<Seed> {
     let disk = SimDisk::seeded(0);
     disk.put_dir(data());
     let mut io = SimIo::new(&disk);
-    let mut topics = Topics::open(&mut io, data(), true).expect("a fresh directory");
+    let mut writer = CatalogWriter::new(Topics::open(&mut io, data(), true).expect("a fresh directory"));
+    let mut commit = |changes: &[TopicRecord]| writer.commit(&mut io, changes).expect("committed");
     let mut seeds = vec![seed("empty", disk.file(&path()).expect("made"))];
     let config = LogConfig { durability: Durability::Buffered, ..LogConfig::default() };
-    topics.ensure(&mut io, "clicks", 3, &LogConfig::default(), [1; 16]).expect("created");
+    let id = TopicId([1; 16]);
+    commit(&[TopicRecord::Created { id, name: "clicks".into(), partitions_count: 3, config: LogConfig::default() }]);
     seeds.push(seed("one-topic", disk.file(&path()).expect("there")));
-    topics.ensure(&mut io, "clicks", 5, &config, [2; 16]).expect("changed");
-    topics.delete(&mut io, "clicks").expect("deleted");
-    topics.ensure(&mut io, "clicks", 1, &config, [2; 16]).expect("created again");
+    commit(&[TopicRecord::Grown { id, partitions_count: 5 }, TopicRecord::Configured { id, config }]);
+    commit(&[TopicRecord::Deleted { id }]);
+    commit(&[TopicRecord::Created { id: TopicId([2; 16]), name: "clicks".into(), partitions_count: 1, config }]);
     seeds.push(seed("changes", disk.file(&path()).expect("there")));
     seeds
 }

@@ -1,5 +1,5 @@
-// Kills `millrace log append` at random moments and checks that no acknowledged batch is lost and no offset changes its
-// value.
+// Kills a node at random moments, also during recovery, and restarts it with other settings. After each run, `log verify` and
+// `log dump` must show that no acknowledged batch is lost and that no offset has changed its value.
 //
 // ```
 //   node test/fault/crash/kill/campaign.mjs --seed S --seconds N [--rounds N] [--directory DIR]

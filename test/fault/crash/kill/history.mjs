@@ -27,14 +27,8 @@ export class History {
     return this.#acked.size;
   }
 
-  /**
-   * Records an ack line from stdout. Pass only complete lines, since a kill may truncate the last one.
-   * @param {string} line
-   */
-  recordAck(line) {
-    const found = /^ack (\S+) (\d+) (\d+) (\d+) (\d+)$/.exec(line);
-    if (found === null) throw new Error(`not an ack: "${line}"`);
-    const [partition = 0, base = 0, last = 0, crc = 0] = found.slice(2).map(Number);
+  /** @param {Batch} batch */
+  recordAck({ partition, base, last, crc }) {
     const key = `${partition} ${base}`;
     if (this.#acked.has(key)) throw new Error(`partition ${partition}, offset ${base} was acknowledged twice`);
     this.#acked.set(key, { partition, base, last, crc });

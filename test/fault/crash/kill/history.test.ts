@@ -4,14 +4,14 @@ import { History } from './history.mjs';
 const first = { partition: 0, base: 0, last: 1, epoch: 1, crc: 7 };
 const second = { partition: 0, base: 2, last: 2, epoch: 1, crc: 8 };
 
-function acked(...lines: string[]): History {
+function acked(...batches: (typeof first)[]): History {
   const history = new History();
-  for (const line of lines) history.recordAck(line);
+  for (const batch of batches) history.recordAck(batch);
   return history;
 }
 
 test('accepts a log with all acknowledged batches, with or without unacknowledged ones', () => {
-  const history = acked('ack t 0 0 1 7');
+  const history = acked(first);
   history.check([first, second]);
   history.check([first]);
   expect(history.ackedCount).toBe(1);
@@ -25,17 +25,16 @@ test.each([
   ['where 0 belongs', [second]],
   ['epochs go back', [{ ...first, epoch: 2 }, second]],
 ])('detects a violation: %s', (what, batches) => {
-  expect(() => acked('ack t 0 0 1 7').check(batches)).toThrow(what);
+  expect(() => acked(first).check(batches)).toThrow(what);
 });
 
 test('detects two values for an offset in the same epoch across rounds, but allows them in different epochs', () => {
-  const history = acked('ack t 0 0 1 7');
+  const history = acked(first);
   history.check([first, second]);
   history.check([first, { ...second, crc: 9, epoch: 2 }]);
   expect(() => history.check([first, { ...second, crc: 9 }])).toThrow('two values');
 });
 
-test('rejects a duplicate ack and a malformed ack line', () => {
-  expect(() => acked('ack t 0 0 1 7', 'ack t 0 0 1 7')).toThrow('twice');
-  expect(() => acked('ack t 0 0')).toThrow('not an ack');
+test('rejects a duplicate ack', () => {
+  expect(() => acked(first, first)).toThrow('twice');
 });

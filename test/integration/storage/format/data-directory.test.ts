@@ -2,11 +2,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { DataDirectory, LogStore } from '../../../../ts/native/log.js';
+import { type DataDirectory, LogStore } from '../../../../ts/native/log.js';
 import { runInProcess } from '../../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../../support/directory.js';
-import { type AckLine, type DumpLine, numbered, parseAcks, parseDump } from '../../../support/log-command.js';
-import { EventRecorder, opened, tickUntil } from '../../../support/store.js';
+import { type AckLine, type DumpLine, parseDump } from '../../../support/log-command.js';
+import { batchOf, clock, EventRecorder, openDirectory, opened, tickUntil } from '../../../support/store.js';
 import { unpack } from './packed-directory.mjs';
 
 // The golden data directory was killed during its last run. A failure here means that a format has changed. If that is intended,
@@ -41,22 +41,13 @@ test('the golden directory verifies and dumps its original contents', async () =
 });
 
 test.each([
-  ['2', 'auto'],
-  ['1', 'fallback'],
-])('the golden directory accepts new appends with %s shards and the %s I/O backend', async (shards, io) => {
+  [2, 'auto'],
+  [1, 'fallback'],
+] as const)('the golden directory accepts new appends with %s shards and the %s I/O backend', async (shards, io) => {
   const data = await unpacked();
   const before = expectedDump();
   const lastEpoch = Math.max(...before.map(({ epoch }) => epoch));
-  const acks: AckLine[] = [];
-  for (const topic of ['synced', 'replicated']) {
-    const options = ['--data', data, '--topic', topic, '--shards', shards, '--io', io];
-    const { status, stdout, stderr } = await runInProcess(
-      ['log', 'append', ...options, '--batch', '10', '--journal', '1MiB'],
-      numbered(50),
-    );
-    expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
-    acks.push(...parseAcks(stdout));
-  }
+  const acks = appendToEach(openDirectory(data, { shards, io }), shards, ['synced', 'replicated']);
   expect(await runInProcess(['log', 'verify', data])).toMatchObject({ status: 0, stderr: '' });
   const after = await dump(data);
   expect(after.filter(({ epoch }) => epoch <= lastEpoch)).toMatchObject(before);
@@ -64,6 +55,28 @@ test.each([
   expect(sorted(added)).toEqual(sorted(acks));
   for (const ack of acks) expect(ack.base).toBeGreaterThan(lastOf(before, ack));
 });
+
+/** Appends five batches to each partition of the topics, and closes the directory. */
+function appendToEach(directory: DataDirectory, shards: number, names: readonly string[]): readonly AckLine[] {
+  const acks: AckLine[] = [];
+  const topics = directory.topics().filter(({ name }) => names.includes(name));
+  for (let shard = 0; shard < shards; shard++) {
+    const store = opened(LogStore.open(directory.id, shard, clock));
+    for (const { handle, index: partition, topic: id } of store.partitions()) {
+      const topic = topics.find((candidate) => candidate.id === id)?.name;
+      if (topic === undefined) continue;
+      const events = new EventRecorder();
+      for (let requestId = 0; requestId < 5; requestId++) store.appendLarge(handle, requestId, batchOf(['new', 'lines']));
+      tickUntil(store, events, () => events.acks.length + events.rejections.length === 5);
+      expect(events.rejections).toEqual([]);
+      acks.push(...events.acks.map(({ base, next, crc }) => ({ topic, partition, base, last: next - 1, crc })));
+    }
+    expect(store.close(new EventRecorder())).toBeUndefined();
+  }
+  directory.close();
+  expect(acks).toHaveLength(15);
+  return acks;
+}
 
 function sorted(batches: readonly AckLine[]): readonly string[] {
   return batches.map(({ topic, partition, base, last, crc }) => `${topic} ${partition} ${base} ${last} ${crc}`).sort();
@@ -81,9 +94,9 @@ test('the golden directory keeps its producer state, so resent batches get their
     .slice(-5);
   // Fix the clock at the time the directory was frozen, so that its producers do not expire.
   const frozenMs = Math.max(...expectedDump().flatMap(({ records = [] }) => records.map(({ timestamp }) => timestamp)));
-  const clock = { monotonicMs: () => performance.now(), wallMs: () => frozenMs };
-  const directory = opened(DataDirectory.open({ data, shards: 1, journalSize: 1 << 20, batchSizeMax: 1 << 20, clock }));
-  const store = opened(LogStore.open(directory.id, 0, clock));
+  const frozenClock = { ...clock, wallMs: () => frozenMs };
+  const directory = openDirectory(data, { clock: frozenClock });
+  const store = opened(LogStore.open(directory.id, 0, frozenClock));
   const topic = directory.topics().find(({ name }) => name === 'idempotent');
   const known = store.partitions().find((state) => state.topic === topic?.id);
   const events = new EventRecorder();

@@ -3,8 +3,7 @@
 // ```
 //   npm run build && node test/integration/storage/format/freeze.mjs
 // ```
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -13,33 +12,12 @@ import { pack } from './packed-directory.mjs';
 const path = (/** @type {string} */ relative) => fileURLToPath(new URL(relative, import.meta.url));
 const main = path('../../../../dist/cli/main.js');
 const runsScript = path('./workers/golden-runs.mjs');
-const journals = ['--shards', '2', '--journal', '1MiB'];
 
 /** @param {readonly string[]} args */
-function run(args, input = '') {
-  const { status, signal, stdout, stderr } = spawnSync(process.execPath, args, { input, encoding: 'utf8' });
+function run(args) {
+  const { status, signal, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
   if (stderr !== '') throw new Error(`${args.join(' ')}: ${stderr}`);
   return { status, signal, stdout };
-}
-
-/** @param {string} word @param {number} count */
-const lines = (word, count) => Array.from({ length: count }, (_, index) => `${word} ${index}\n`).join('');
-
-/**
- * Runs `log append` and kills it once all batches are acknowledged.
- * @param {string} data
- * @param {string} topic
- */
-async function appendAndDie(data, topic) {
-  const args = [main, 'log', 'append', '--data', data, '--topic', topic, '--batch', '10', ...journals];
-  const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] });
-  child.stdin.write(lines('killed', 40));
-  let acksCount = 0;
-  for await (const chunk of child.stdout) {
-    acksCount += String(chunk).split('\n').length - 1;
-    if (acksCount === 4) child.kill('SIGKILL');
-  }
-  if (child.exitCode === null && child.signalCode === null) await once(child, 'exit');
 }
 
 /**
@@ -49,11 +27,7 @@ async function appendAndDie(data, topic) {
  * @returns {Promise<readonly string[]>} the acks of the last run
  */
 async function populate(data, survivors) {
-  run([runsScript, 'first', data]);
-  for (const topic of ['synced', 'replicated']) {
-    run([main, 'log', 'append', '--data', data, '--topic', topic, '--batch', '7', ...journals], lines('whole', 250));
-  }
-  await appendAndDie(data, 'synced');
+  for (const name of ['first', 'clean', 'killed']) run([runsScript, name, data]);
   const { signal, stdout } = run([runsScript, 'last', data, survivors]);
   if (signal !== 'SIGKILL') throw new Error(`the last run ended with ${signal} instead of SIGKILL`);
   // Simulate a power loss by restoring the older segments, so that this fsync topic's latest appends exist only in the journals.

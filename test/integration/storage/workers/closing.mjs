@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { DataDirectory, LogStore } from '#ts/native/log';
+import { ensureTopic } from '../../../support/catalog.mjs';
 
 const [root = '', rounds = '1'] = process.argv.slice(2);
 
@@ -47,11 +48,13 @@ const worker = new URL('./appending.worker.mjs', import.meta.url);
 /** Each shard appends to the first partition that it owns. */
 const partitionsCount = 16;
 
-/** @param {import('../../../../ts/native/log.js').DataDirectory} directory @param {number} shard @param {string} end */
-function start(directory, shard, end) {
-  const topic = directory.ensureTopic('closing', partitionsCount, {});
-  if (!topic.ok) throw new Error(topic.error.message);
-  const { id } = topic.value;
+/**
+ * @param {import('../../../../ts/native/log.js').DataDirectory} directory
+ * @param {string} id The topic's ID.
+ * @param {number} shard
+ * @param {string} end
+ */
+function start(directory, id, shard, end) {
   const isOwn = (/** @type {number} */ candidate) => {
     const home = directory.shardOf(id, candidate);
     return home.ok && home.value === shard;
@@ -68,7 +71,8 @@ function start(directory, shard, end) {
  */
 async function closeWorkers(data, ends) {
   const directory = openDirectory(data);
-  const workers = ends.map((end, shard) => start(directory, shard, end));
+  const { id } = ensureTopic(directory, 'closing', partitionsCount);
+  const workers = ends.map((end, shard) => start(directory, id, shard, end));
   const exits = workers.map((thread) => once(thread, 'exit'));
   await Promise.all(workers.map((thread) => once(thread, 'message')));
   if (ends.includes('outlives the directory')) directory.close();

@@ -6,13 +6,14 @@ import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '#ts/native/codec';
 import { DataDirectory, LogStore } from '#ts/native/log';
 import { watchEvent } from '#ts/native/wakeup';
+import { ensureTopic } from '../../../support/catalog.mjs';
 
 const [data = '', how = ''] = process.argv.slice(2);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const directory = must(DataDirectory.open({ data, shards: 2, journalSize: 4 << 20, batchSizeMax: 1 << 20, clock }));
 const partitionsCount = 16;
-const topic = must(directory.ensureTopic('leaving', partitionsCount, {})).id;
+const topic = ensureTopic(directory, 'leaving', partitionsCount).id;
 const leaderEpoch = directory.report.incarnation;
 
 /**

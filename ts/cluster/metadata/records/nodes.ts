@@ -86,8 +86,8 @@ export const nodeRegistered: Kind<NodeRegistered> = {
 
 /**
  * The cluster's only node has started, with the start count from its superblock. It becomes the leader of every partition
- * that no other node has a replica of, under a new leader epoch (durability.md rule 15): the larger of the start count and the
- * old epoch plus one. Layout: node u32 · start count u64.
+ * that no other node has a replica of, under a new leader epoch (durability.md rule 15).
+ * Layout: node u32 · start count u64.
  */
 export interface NodeStarted {
   readonly type: 'node-started';
@@ -102,26 +102,6 @@ export const nodeStarted: Kind<NodeStarted> = {
   },
   decode(fields) {
     return { type: 'node-started', nodeId: fields.u32(), startCount: fields.safeU64() };
-  },
-};
-
-/**
- * Records, in a snapshot, the start count of a node that has never registered. Unlike `NodeStarted`, it changes no leader
- * epoch. Layout: node u32 · start count u64.
- */
-export interface NodeKnown {
-  readonly type: 'node-known';
-  readonly nodeId: number;
-  readonly startCount: number;
-}
-
-export const nodeKnown: Kind<NodeKnown> = {
-  kind: 8,
-  encode({ nodeId, startCount }, fields) {
-    fields.u32(nodeId).u64(startCount);
-  },
-  decode(fields) {
-    return { type: 'node-known', nodeId: fields.u32(), startCount: fields.safeU64() };
   },
 };
 

@@ -32,17 +32,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
     topicId,
     configs: { 'segment.ms': '5', 'flush.messages': '9223372036854775807' },
   },
-  'partitions-placed': {
-    type: 'partitions-placed',
-    topicId,
-    first: 3,
-    placements: [
-      { leader: 1, leaderEpoch: 9 },
-      { leader: 0, leaderEpoch: 0 },
-    ],
-  },
   'node-started': { type: 'node-started', nodeId: 1, startCount: 12 },
-  'node-known': { type: 'node-known', nodeId: 2, startCount: 13 },
   'producer-ids-taken': { type: 'producer-ids-taken', nodeId: 1, end: 3000 },
   'cluster-named': { type: 'cluster-named', clusterId: 'AAECAwQFBgcICQoLDA0ODw' },
   'node-registered': {

@@ -30,7 +30,6 @@ import {
   type NodeConfigsSet,
   type NodeDepartureSet,
   type NodeDiskChanged,
-  type NodeKnown,
   type NodeLinksSet,
   type NodeRegistered,
   type NodeRemoved,
@@ -39,7 +38,6 @@ import {
   nodeConfigsSet,
   nodeDepartureSet,
   nodeDiskChanged,
-  nodeKnown,
   nodeLinksSet,
   nodeRegistered,
   nodeRemoved,
@@ -48,10 +46,8 @@ import {
 } from './nodes.js';
 import {
   type PartitionsChanged,
-  type PartitionsPlaced,
   type PartitionsReassigned,
   partitionsChanged,
-  partitionsPlaced,
   partitionsReassigned,
   type ReplicaShardsSet,
   replicaShardsSet,
@@ -81,9 +77,7 @@ export type MetadataRecord =
   | TopicConfigured
   | TopicDeleted
   | TopicConfigsSet
-  | PartitionsPlaced
   | NodeStarted
-  | NodeKnown
   | ProducerIdsTaken
   | ClusterNamed
   | RebalanceSet
@@ -116,9 +110,7 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'topic-configured': topicConfigured,
   'topic-deleted': topicDeleted,
   'topic-configs-set': topicConfigsSet,
-  'partitions-placed': partitionsPlaced,
   'node-started': nodeStarted,
-  'node-known': nodeKnown,
   'producer-ids-taken': producerIdsTaken,
   'cluster-named': clusterNamed,
   'rebalance-set': rebalanceSet,

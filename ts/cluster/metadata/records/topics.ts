@@ -57,8 +57,8 @@ export const topicGrown: Kind<TopicGrown> = {
 };
 
 /**
- * Sets a topic's log settings. Recovery also reads this record. A broker writes the configs right after it. If they are
- * missing, `log append` made the change and the configs are derived from the settings. Layout: topic ID (16 bytes) ·
+ * Sets a topic's log settings. Recovery also reads this record.
+ * Layout: topic ID (16 bytes) ·
  * settings.
  */
 export interface TopicConfigured {

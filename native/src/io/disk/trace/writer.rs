@@ -9,8 +9,8 @@ const BUFFER_SIZE: usize = 1 << 20;
 
 /// Handle to a trace being written. Clones write to the same file, from any thread, in one total order.
 ///
-/// Output is buffered. A note flushes itself and all earlier records to the page cache, so anything announced externally
-/// after a note is backed by the file even if the process is killed.
+/// Output is buffered. A completion or a note flushes itself and all earlier records to the page cache. The file's size when a
+/// client receives an acknowledgement therefore tells which operations had completed by then.
 #[derive(Clone)]
 pub struct Trace {
     shared: Arc<Mutex<Shared>>,
@@ -73,7 +73,9 @@ impl Trace {
     }
 
     pub(super) fn complete(&self, io: u32, operation: u64, result: IoResult<u64>) {
-        self.lock().record(|body| put_complete(body, io, operation, result));
+        let mut shared = self.lock();
+        shared.record(|body| put_complete(body, io, operation, result));
+        shared.flush();
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared> {

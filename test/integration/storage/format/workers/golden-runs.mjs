@@ -1,11 +1,12 @@
-// The process runs that build the golden data directory and need more than `log append`. `first` creates the topics. `last`
-// leaves every kind of entry in the journals and ends with SIGKILL. Arguments: `first` or `last`, the data directory, and
-// for `last` a folder that receives the files of the topic "synced" as they would survive a power loss.
+// The process runs that build the golden data directory. They drive the stores directly, to leave journal entries that a single
+// node never writes, such as truncations. Arguments: the name of a run, the data directory, and for `last` a folder that receives
+// the files of the topic "synced" as they would survive a power loss.
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '#ts/native/codec';
 import { DataDirectory, LogStore } from '#ts/native/log';
+import { ensureTopics } from '../../../../support/catalog.mjs';
 
 const [which = '', data = '', survivors = ''] = process.argv.slice(2);
 
@@ -17,25 +18,18 @@ const directory = must(DataDirectory.open({ data, shards, journalSize: 1 << 20, 
 
 /** Small segments and indexes. Nothing expires, so that the directory's contents do not depend on the day it is opened. */
 const common = { segmentSizeMax: 2048, indexInterval: 256, retentionMs: -1, retentionSize: -1, batchSizeMax: 1 << 16 };
-const topics = {
-  synced: ensureTopic('synced', 2, {}),
-  replicated: ensureTopic('replicated', 1, { durability: 'buffered' }),
-  idempotent: ensureTopic('idempotent', 1, {}),
-  stamped: ensureTopic('stamped', 1, { isLogAppendTime: true }),
-  changed: ensureTopic('changed', 3, {}),
-  deleted: ensureTopic('deleted', 1, {}),
-  large: ensureTopic('large', 1, { segmentSizeMax: 1 << 20 }),
-};
+const topics = ensureTopics(directory, [
+  { name: 'synced', partitions: 2, settings: common },
+  { name: 'replicated', partitions: 1, settings: { ...common, durability: 'buffered' } },
+  { name: 'idempotent', partitions: 1, settings: common },
+  { name: 'stamped', partitions: 1, settings: { ...common, isLogAppendTime: true } },
+  { name: 'changed', partitions: 3, settings: common },
+  { name: 'deleted', partitions: 1, settings: common },
+  { name: 'large', partitions: 1, settings: { ...common, segmentSizeMax: 1 << 20 } },
+]);
 
-/**
- * @param {string} name
- * @param {number} partitions
- * @param {import('../../../../../ts/model/config/topic-settings.js').TopicSettings} settings
- */
-function ensureTopic(name, partitions, settings) {
-  const config = { ...common, ...settings };
-  return { ...must(directory.ensureTopic(name, partitions, config)), config };
-}
+/** @param {string} name */
+const topicNamed = (name) => topics.find((topic) => topic.name === name) ?? fail(`no topic ${name}`);
 
 const stores = Array.from({ length: shards }, (_, shard) => must(LogStore.open(directory.id, shard, clock)));
 let outstandingCount = 0;
@@ -61,9 +55,9 @@ const events = {
  */
 const named = new Map();
 
-/** @param {keyof typeof topics} name @param {number} index */
+/** @param {string} name @param {number} index */
 function partition(name, index) {
-  const { id, config } = topics[name];
+  const { id, settings: config } = topicNamed(name);
   const shard = must(directory.shardOf(id, index));
   const store = stores[shard] ?? fail('no such shard');
   const known = store.partitions().find((state) => state.topic === id && state.index === index)?.handle;
@@ -143,14 +137,41 @@ const fromProducer = (sequence, producerId = 7n) =>
   batch([`sequence ${sequence}`, 'and one'], { producerId, producerEpoch: 1, baseSequence: sequence });
 
 function firstRun() {
-  for (const name of /** @type {(keyof typeof topics)[]} */ (Object.keys(topics))) {
-    for (let index = 0; index < topics[name].partitions; index++) partition(name, index);
+  for (const { name, partitions } of topics) {
+    for (let index = 0; index < partitions; index++) partition(name, index);
   }
   for (let sequence = 0; sequence < 14; sequence += 2) append(partition('idempotent', 0), fromProducer(sequence));
   append(partition('idempotent', 0), fromProducer(0, 8n));
   // Direct appends write whole blocks, so the segment must end on a block boundary.
   append(partition('large', 0), batchOfSize(4096));
   for (const value of ['a', 'b']) append(partition('stamped', 0), batch([value]));
+  close();
+}
+
+/**
+ * Appends batches of seven records to each partition of a topic in turn.
+ * @param {string} name
+ * @param {string} word
+ * @param {number} batchesCount
+ */
+function appendLines(name, word, batchesCount) {
+  for (let number = 0; number < batchesCount; number++) {
+    const lines = Array.from({ length: 7 }, (_, index) => `${word} ${number * 7 + index}`);
+    append(partition(name, number % topicNamed(name).partitions), batch(lines));
+  }
+}
+
+function cleanRun() {
+  for (const name of ['synced', 'replicated']) appendLines(name, 'whole', 36);
+  close();
+}
+
+function killedRun() {
+  appendLines('synced', 'killed', 4);
+  process.kill(process.pid, 'SIGKILL');
+}
+
+function close() {
   for (const store of stores) {
     const failure = store.close(events);
     if (failure !== undefined) fail(failure.message);
@@ -162,7 +183,7 @@ function lastRun() {
   // Copy the files as recovery synced them. The appends below reach these segments only in the page cache.
   cpSync(join(data, 'topics'), survivors, {
     recursive: true,
-    filter: (path) => path.endsWith('topics') || path.includes(topics.synced.id),
+    filter: (path) => path.endsWith('topics') || path.includes(topicNamed('synced').id),
   });
   for (const index of [0, 1, 0, 1]) {
     append(partition('synced', index), batch(['only in the journal', 'x'.repeat(600)]));
@@ -205,5 +226,6 @@ function fail(reason) {
   throw new Error(reason);
 }
 
-if (which === 'first') firstRun();
-else lastRun();
+/** @type {Readonly<Record<string, () => void>>} */
+const runs = { first: firstRun, clean: cleanRun, killed: killedRun, last: lastRun };
+(runs[which] ?? fail(`there is no run ${which}`))();
