@@ -30,6 +30,7 @@ import { commandReference } from './command-reference.js';
 import { commandRegistry } from './command-registry.js';
 import { connectSettings } from './connect-settings.js';
 import { grafanaDashboard } from './dashboard.js';
+import { metadataSchema } from './metadata-schema.js';
 import { profileSchema } from './profile-schema.js';
 
 const generators: Readonly<Record<string, () => string | Promise<string>>> = {
@@ -49,6 +50,7 @@ const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'hardware-profiles/schema.json': profileSchema,
   'packages/protocol/src/admin/generated/api.ts': adminTypes,
   'ts/cli/registry.ts': commandRegistry,
+  'ts/cluster/metadata/records/generated/schema.ts': metadataSchema,
 };
 
 /** Produces all generated files, as a map from repository path to content. */

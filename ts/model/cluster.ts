@@ -41,7 +41,7 @@ export interface ClusterNode {
   /** Absent if there are none. They outlast a restart. */
   readonly failingLinks?: readonly FailingLink[];
   readonly isDiskFull?: boolean;
-  readonly rack: string | undefined;
+  readonly rack?: string | undefined;
   readonly shardsCount: number;
   /** The node's drives. Absent if the node has never had more than one data directory. */
   readonly drives?: readonly NodeDrive[] | undefined;
@@ -50,7 +50,7 @@ export interface ClusterNode {
   /** The metadata versions that the node can read. */
   readonly metadataVersions: { readonly min: number; readonly max: number };
   /** The advertised peer address, as HOST:PORT. A node that was started without `--peer` has none. */
-  readonly peer: string | undefined;
+  readonly peer?: string | undefined;
   /** The advertised address of each gateway listener as `formatListener` writes it, separated by commas. */
   readonly gateway: string;
   /** The advertised address of each Kafka listener, as `formatListener` writes it. */

@@ -33,7 +33,7 @@ export interface NodeDrive extends DriveReport {
 export interface ReplicaDrive {
   readonly drive: number;
   /** The drive to which the node is copying the replica. */
-  readonly target?: number;
+  readonly target?: number | undefined;
 }
 
 /** The drives of a partition's replicas by node ID. Nodes with a single data directory are not listed. */

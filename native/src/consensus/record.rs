@@ -7,8 +7,7 @@
 //! 259 member change  index u64 · term u64 · kind u32 · member u64
 //! 260 own member id  member u64
 //! ```
-//! Kinds below 256 are cluster metadata records, which are opaque to the engine. They normally appear inside `content`. They
-//! appear directly in the journal if `log append` wrote it before the Raft engine existed.
+//! Kinds below 256 are cluster metadata records, which are opaque to the engine. They appear only inside `content`.
 
 use super::members::{MemberChange, MemberChangeKind};
 use crate::storage::journal::metadata::Record;

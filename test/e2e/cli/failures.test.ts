@@ -24,7 +24,7 @@ test('reports unreadable stdin and exits with 1', async () => {
   closeSync(unreadable);
   expect({ status, stderr }).toEqual({
     status: 1,
-    stderr: expect.stringContaining('millrace: stdin: EBADF: bad file descriptor, read\n'),
+    stderr: expect.stringContaining('millrace: stdin: EBADF: bad file descriptor, read; 0 records written'),
   });
 });
 

@@ -58,7 +58,7 @@ beforeAll(async () => {
     }));
     await (await KafkaSocket.open(creating.kafka)).request(createTopics, 7, { topics: wanted });
     // The restart raises the leader epochs to 1, so that a request can have an older one.
-    await creating.kill('SIGTERM');
+    await creating.kill('SIGKILL');
     const node = await startNode(data, ['--shards', shards], onPath(path));
     const client = await KafkaSocket.open(node.kafka);
     const known = await client.request(metadata, 12, { topics: null });

@@ -56,7 +56,7 @@ export const alterTopicCommands = {
 function markReadByKey(image: Image, { topicId }: { readonly topicId: TopicId }): Decision<undefined> {
   const topic = image.topics.get(topicId);
   if (topic === undefined) return failed({ error: 'unknown-topic' });
-  return ok({ records: topic.isReadByKey ? [] : [{ type: 'topic-read-by-key', topicId }], response: undefined });
+  return ok({ records: topic.isReadByKey ? [] : [{ type: 'topic-changed', topicId, isReadByKey: true }], response: undefined });
 }
 
 export function alterTopic(image: Image, request: AlterTopic, node: NodeFeatures = {}): Decision<{ readonly topicId: TopicId }> {

@@ -3,7 +3,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { SecurityTableName } from '../../model/security/tables.js';
 import type { Image, NodeImage, TopicImage } from '../metadata/image.js';
-import type { SecurityEntrySet } from '../metadata/records/cluster.js';
+import type { SecurityEntrySet } from '../metadata/records/generated/schema.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 
 /** The record that sets an entry, or deletes it if `value` is undefined. Both strings must be well-formed Unicode. */

@@ -78,7 +78,7 @@ function undo(image: Image, { nodeId, departure }: NodeImage): readonly Metadata
     if (removingReplicas(state).includes(nodeId))
       changes.change({ topicId: topic.topicId, partition }, (draft) => void draft.cancelReassignment());
   }
-  return [{ type: 'node-departure-set', nodeId, departure: undefined, throttle: undefined }, ...changes.records];
+  return [{ type: 'node-departure-set', nodeId }, ...changes.records];
 }
 
 interface Located {

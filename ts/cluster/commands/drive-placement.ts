@@ -10,7 +10,7 @@ import { appendTo } from '@millrace/common/collections';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { driveOfReplica, isOffline, isReadable, type NodeDrive, shardsOfDrive, takesReplicas } from '../../model/drives.js';
 import type { Image, NodeImage, PartitionImage, TopicImage } from '../metadata/image.js';
-import type { ReplicaDriveChange } from '../metadata/records/drives.js';
+import type { ReplicaDriveChange } from '../metadata/records/generated/schema.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { PartitionChanges } from './partition-changes.js';
 import { cheapest } from './tally.js';

@@ -1,5 +1,5 @@
 import type { Image } from '../metadata/image.js';
-import type { MetadataVersionSet } from '../metadata/records/cluster.js';
+import type { MetadataVersionSet } from '../metadata/records/generated/schema.js';
 
 /** Raises the metadata version to the highest that every node supports. Nodes that are down count, because they may return. */
 export function raiseMetadataVersion(image: Pick<Image, 'nodes' | 'metadataVersion'>): readonly MetadataVersionSet[] {

@@ -8,7 +8,7 @@ import type { ShardMove } from '../../model/shard-moves.js';
 import { array, count, object, text, typed } from '../../rpc/schema.js';
 import { homeShard, replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image } from '../metadata/image.js';
-import type { ReplicaShardsSet } from '../metadata/records/partitions.js';
+import type { ReplicaShardsSet } from '../metadata/records/generated/schema.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { once } from './command.js';
 import { clientTopicOfName, type Decision, topicOfName } from './decision.js';

@@ -4,7 +4,6 @@ import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';
 import { shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { LinkFaults } from '../metadata/link-faults.js';
-import { partitionsRecord } from '../metadata/records/partitions.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { PartitionDraft } from './partition-rules.js';
 import { cheapest, Tally } from './tally.js';
@@ -115,7 +114,7 @@ export class PartitionChanges {
   get records(): readonly MetadataRecord[] {
     return [...this.#changed].map(([topicId, states]) => {
       const changes = [...states].map(([partition, state]) => ({ partition, state }));
-      return partitionsRecord(topicId, changes);
+      return { type: 'partitions-changed', topicId, changes };
     });
   }
 

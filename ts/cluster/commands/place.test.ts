@@ -189,7 +189,7 @@ test('fencing one of 100 nodes reads each of 10,000 partitions a few times, and 
   const topics = new Map([...cluster.image.topics.values()].map((topic) => [topicId, { ...topic, partitions: counted }]));
   const decision = fenceNodes({ ...cluster.image, topics }, [cluster.run(1)]);
   expect(reads).toBeLessThan(5 * 10_000);
-  expect(decision.ok && encodeRecords(decision.value.records).length).toBeLessThan(300 * 20);
+  expect(decision.ok && encodeRecords(decision.value.records).length).toBeLessThan(300 * 28);
   cluster.commit(decision);
   expect(imbalance(cluster.image, leaders).nodes).toBeLessThanOrEqual(2);
 });

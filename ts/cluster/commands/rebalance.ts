@@ -31,5 +31,5 @@ export function startRebalance(image: Image, request: Partial<RebalanceLimits>, 
 
 /** No further move starts. Those in progress are ordinary reassignments, and continue. */
 export function stopRebalance({ rebalance }: Image): Decision<undefined> {
-  return ok({ records: rebalance === undefined ? [] : [{ type: 'rebalance-set', limits: undefined }], response: undefined });
+  return ok({ records: rebalance === undefined ? [] : [{ type: 'rebalance-set' }], response: undefined });
 }

@@ -48,7 +48,7 @@ export function recoverCluster(image: Image, survivors: readonly Survivor[], clu
   );
   const producerIdsStart = image.producerIdsEnd + producerIdsSkipped;
   const topics = [...image.topics.values()];
-  const factors = topics.map((topic): [TopicId, number] => [topic.topicId, formerReplicationFactor(image, topic)]);
+  const factors = topics.map((topic) => ({ topicId: topic.topicId, factor: formerReplicationFactor(image, topic) }));
   const nodeIds = [...nodes.keys()];
   const recovered = (topic: TopicImage): TopicImage => {
     const held = new Map(survivors.map(({ node, held }) => [node.nodeId, new Set(held[topic.topicId])]));
@@ -71,7 +71,7 @@ export function recoverCluster(image: Image, survivors: readonly Survivor[], clu
     recovery: {
       producerIdsStart,
       formerClusterIds: [...(image.recovery?.formerClusterIds ?? []), image.clusterId ?? ''],
-      replicationFactors: new Map(factors.filter(([, factor]) => factor > 1)),
+      replicationFactors: factors.filter(({ factor }) => factor > 1),
     },
   });
 }
@@ -131,13 +131,13 @@ export function lostVoters({ nodes }: Image, members: readonly ConsensusMember[]
 }
 
 function formerReplicationFactor({ recovery }: Image, { topicId, partitions }: TopicImage): number {
-  const pending = recovery?.replicationFactors.get(topicId) ?? 1;
+  const pending = recovery?.replicationFactors.find((former) => former.topicId === topicId)?.factor ?? 1;
   return partitions.reduce((factor, state) => Math.max(factor, replicationFactorOf(state)), pending);
 }
 
 /** By topic name, the replication factors that have not been restored yet. */
 export function formerReplicationFactors({ recovery, topics }: Image): readonly (readonly [string, number])[] {
-  return [...(recovery?.replicationFactors ?? [])].flatMap(([topicId, factor]) => {
+  return (recovery?.replicationFactors ?? []).flatMap(({ topicId, factor }) => {
     const name = topics.get(topicId)?.name;
     return name === undefined ? [] : [[name, factor] as const];
   });
@@ -146,11 +146,11 @@ export function formerReplicationFactors({ recovery, topics }: Image): readonly 
 /** Once a topic has its replicas back, or is getting them, an operator may change their number again. */
 export function forgetRegrownTopics({ recovery, topics }: Image): readonly MetadataRecord[] {
   if (recovery === undefined) return [];
-  const pending = [...recovery.replicationFactors].filter(([topicId, factor]) =>
+  const pending = recovery.replicationFactors.filter(({ topicId, factor }) =>
     topics.get(topicId)?.partitions.some((state) => targetReplicas(state).length < factor),
   );
-  if (pending.length === recovery.replicationFactors.size) return [];
-  return [{ type: 'recovery-set', recovery: { ...recovery, replicationFactors: new Map(pending) } }];
+  if (pending.length === recovery.replicationFactors.length) return [];
+  return [{ type: 'recovery-set', recovery: { ...recovery, replicationFactors: pending } }];
 }
 
 /**

@@ -1,4 +1,3 @@
-import type { Reassignment } from '@millrace/protocol/admin/reassignment';
 import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
@@ -9,33 +8,13 @@ import type { CompleteSettings } from '../../model/config/topic-settings.js';
 import type { ReplicaDrives, ShardLayout } from '../../model/drives.js';
 import { emptySecurityTables, type SecurityTables } from '../../model/security/tables.js';
 import type { ReplicaShards } from '../../model/shard-moves.js';
+import type { PartitionState, Recovery, RegisteredNode, VoterChoice } from './records/generated/schema.js';
 
 /** Setting values by broker setting name, such as `log.retention.hours`. */
 export type SettingValues = Readonly<Record<string, string>>;
 
-/** The committed state of one partition. Immutable. commands/partition-rules.ts decides how it changes. */
-export interface PartitionImage {
-  /** Node IDs, with the preferred leader first. */
-  readonly replicas: readonly number[];
-  /** The in-sync replicas. They hold every committed record. Empty exactly if there is no leader. */
-  readonly isr: readonly number[];
-  /** Eligible leader replicas: not in sync, but they hold every committed record. */
-  readonly elr: readonly number[];
-  /** Replicas that would be eligible, had they not crashed. Each may have lost the end of its log. */
-  readonly lastKnownElr: readonly number[];
-  /** Replicas that reported a failure, and have neither rejoined the ISR nor restarted since. */
-  readonly failed: readonly number[];
-  /** Replicas that lost their data and have not rejoined the ISR since. */
-  readonly emptied: readonly number[];
-  /** `noNode` if the partition is offline. */
-  readonly leader: number;
-  readonly leaderEpoch: number;
-  /** Increases with every change to this state. */
-  readonly partitionEpoch: number;
-  /** The leader epoch of the last election that may have lost committed records, or -1. */
-  readonly uncleanEpoch: number;
-  /** Present while the replicas are changing. */
-  readonly reassignment?: Reassignment | undefined;
+/** The committed state of one partition. Immutable. */
+export interface PartitionImage extends PartitionState {
   /** Absent if every replica is on the partition's default shard. Only a `replica-shards-set` record adds to it. */
   readonly shards?: ReplicaShards;
   /** Only a `replica-drives-set` record adds to it. commands/drive-placement.ts gives every new replica an entry. */
@@ -60,38 +39,11 @@ export const unplaced: PartitionImage = {
 };
 
 /** A node as of its last registration. */
-export interface NodeImage extends ClusterNode {
-  /** Identifies the data directory. It changes when the disk is wiped. */
-  readonly directoryId: string;
-  /** The node's Raft ID. */
-  readonly memberId: number;
-  /** A random ID that the node's process chose when it started. */
-  readonly runId: string;
-  /** The start count from the directory's superblock. */
-  readonly startCount: number;
-  /** The topic defaults among the settings that the node was started with. */
-  readonly settings: SettingValues;
+export interface NodeImage extends ClusterNode, RegisteredNode {
   /** The throttle of the reassignments that empty a leaving node. Absent if there is none. */
   readonly drainThrottle?: number;
   /** The node has reported that its disk is full. This outlasts a restart. See full-disks.ts. */
   readonly isDiskFull?: true;
-}
-
-/** What a cluster that `millrace cluster recover` has built remembers of its predecessors. */
-export interface Recovery {
-  /** Nodes that still belong to one of these clusters are told to stop. */
-  readonly formerClusterIds: readonly string[];
-  /** Producer IDs below this one may have been used with epochs that this cluster does not know. */
-  readonly producerIdsStart: number;
-  /** The topics that have not regained their replication factors yet. */
-  readonly replicationFactors: ReadonlyMap<TopicId, number>;
-}
-
-/** The voters that the cluster wants. quorum/voters.ts moves the votes accordingly. */
-export interface VoterChoice {
-  readonly count: number;
-  /** The nodes that an operator has named, in order of their IDs. The controller chooses nodes for any other seats. */
-  readonly nodeIds: readonly number[];
 }
 
 /** The number of replicas and of preferred leaders on one node, by shard. */
@@ -114,7 +66,7 @@ export interface TopicImage {
    * hold acknowledged records that they have not synced.
    */
   readonly bufferedUntilEpoch: number;
-  readonly isReadByKey?: true;
+  readonly isReadByKey?: boolean;
   readonly partitions: readonly PartitionImage[];
 }
 

@@ -7,7 +7,7 @@ import type { TopicId } from '@millrace/protocol/ids';
 import { noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/config/group-config.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/config/topic-defaults.js';
-import type { SecurityChange, SecurityTableName } from '../../model/security/tables.js';
+import type { SecurityTableName } from '../../model/security/tables.js';
 import {
   collisionKey,
   type Image,
@@ -19,20 +19,26 @@ import {
 } from './image.js';
 import { LoadsDraft } from './loads.js';
 import { areSameNodes, ledAlone, partitionContradiction, withPlacement } from './partition-state.js';
-import type { GroupConfigsSet, ProducerIdsTaken } from './records/cluster.js';
-import type { NodeDrivesSet, ReplicaDrivesSet } from './records/drives.js';
+import type { TopicConfigured, TopicCreated, TopicGrown } from './records/catalog.js';
 import type {
+  GroupConfigsSet,
   NodeConfigsSet,
   NodeDepartureSet,
   NodeDiskChanged,
+  NodeDrivesSet,
   NodeLinksSet,
   NodeRemoved,
   NodeStarted,
   NodeStateChanged,
-} from './records/nodes.js';
-import type { PartitionChange, ReplicaShardsSet } from './records/partitions.js';
+  PartitionChange,
+  ProducerIdsTaken,
+  ReplicaDrivesSet,
+  ReplicaShardsSet,
+  SecurityEntrySet,
+  TopicChanged,
+  TopicDefaultsSet,
+} from './records/generated/schema.js';
 import type { MetadataRecord } from './records/record.js';
-import type { TopicConfigured, TopicCreated, TopicDefaultsSet, TopicGrown } from './records/topics.js';
 
 /** The effect of a batch of records on an image. */
 export interface Delta {
@@ -103,16 +109,13 @@ export class Draft {
         return this.#grow(record);
       case 'topic-configured':
         return this.#configure(record);
-      case 'topic-was-buffered':
-        return this.#change(record.topicId, (topic) => ({ ...topic, bufferedUntilEpoch: record.brokerEpoch }));
-      case 'topic-read-by-key':
-        return this.#change(record.topicId, (topic) => ({ ...topic, isReadByKey: true }));
+      case 'topic-changed':
+        return this.#setTopicFields(record);
       case 'topic-configs-set':
         return this.#change(record.topicId, (topic) => ({ ...topic, configs: record.configs }));
       case 'topic-deleted':
         return this.#delete(record.topicId);
       case 'partitions-changed':
-      case 'partitions-reassigned':
         return this.#changePartitions(record.topicId, record.changes);
       case 'replica-shards-set':
         return this.#setShards(record);
@@ -157,6 +160,8 @@ export class Draft {
         return this.#takeProducerIds(record);
       case 'cluster-named':
         return this.#setClusterId(record.clusterId);
+      default:
+        return record satisfies never;
     }
   }
 
@@ -187,6 +192,14 @@ export class Draft {
       const bufferedUntilEpoch = endsBuffering ? lastBrokerEpoch(this.#image) : topic.bufferedUntilEpoch;
       return { ...topic, settings, bufferedUntilEpoch };
     });
+  }
+
+  #setTopicFields({ topicId, isReadByKey, bufferedUntilEpoch }: TopicChanged): string | undefined {
+    return this.#change(topicId, (topic) => ({
+      ...topic,
+      ...(isReadByKey !== undefined && { isReadByKey }),
+      ...(bufferedUntilEpoch !== undefined && { bufferedUntilEpoch }),
+    }));
   }
 
   #changePartitions(topicId: TopicId, changes: readonly PartitionChange[]): string | undefined {
@@ -361,7 +374,7 @@ export class Draft {
     else this.#groupConfigs.set(groupId, configs);
   }
 
-  #setSecurityEntry({ table, key, value }: SecurityChange): undefined {
+  #setSecurityEntry({ table, key, value }: SecurityEntrySet): undefined {
     const entries = this.#security[table] ?? new Map(this.#image.security[table]);
     this.#security[table] = entries;
     if (value === undefined) entries.delete(key);

@@ -1,7 +1,6 @@
 import { logDefaults } from '../../model/config/topic-settings.js';
 import { emptySecurityTables, securityChanges } from '../../model/security/tables.js';
 import type { Image, NodeImage, TopicImage } from './image.js';
-import { partitionsRecord } from './records/partitions.js';
 import type { MetadataRecord } from './records/record.js';
 
 /**
@@ -44,19 +43,17 @@ function nodeRecords(node: NodeImage): readonly MetadataRecord[] {
 }
 
 function topicRecords(topic: TopicImage): readonly MetadataRecord[] {
-  const { topicId, name, settings, configs, bufferedUntilEpoch, partitions } = topic;
+  const { topicId, name, settings, configs, isReadByKey, bufferedUntilEpoch, partitions } = topic;
   const changes = partitions.flatMap(({ drives = {} }, partition) =>
     Object.entries(drives).map(([nodeId, drive]) => ({ partition, nodeId: Number(nodeId), ...drive })),
   );
   return [
     { type: 'topic-created', topicId, name, partitions: partitions.length, settings },
     { type: 'topic-configs-set', topicId, configs },
-    ...(topic.isReadByKey ? [{ type: 'topic-read-by-key', topicId } as const] : []),
-    ...(bufferedUntilEpoch === 0 ? [] : [{ type: 'topic-was-buffered', topicId, brokerEpoch: bufferedUntilEpoch } as const]),
-    partitionsRecord(
-      topicId,
-      partitions.map((state, partition) => ({ partition, state })),
-    ),
+    ...(isReadByKey || bufferedUntilEpoch > 0
+      ? [{ type: 'topic-changed', topicId, isReadByKey, bufferedUntilEpoch } as const]
+      : []),
+    { type: 'partitions-changed', topicId, changes: partitions.map((state, partition) => ({ partition, state })) },
     ...(changes.length === 0 ? [] : [{ type: 'replica-drives-set', topicId, changes } as const]),
     ...partitions.flatMap(({ shards }, partition) =>
       shards ? [{ type: 'replica-shards-set', topicId, partition, shards } as const] : [],

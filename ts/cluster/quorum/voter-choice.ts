@@ -3,7 +3,7 @@
 import { failed, ok } from '@millrace/common/result';
 import { array, boolean, count, object, optional, type TypeOf } from '../../rpc/schema.js';
 import type { Decision } from '../commands/decision.js';
-import type { VoterChoice } from '../metadata/image.js';
+import type { VoterChoice } from '../metadata/records/generated/schema.js';
 import { nodeOf } from './members.js';
 import { isAvailable, nodeIdsOf, type QuorumState, targetVoters } from './voters.js';
 

@@ -1,7 +1,7 @@
 import type { Departure } from '@millrace/protocol/admin/cluster-status';
 import { expect, test } from 'vitest';
 import { TestCluster } from '../commands/cluster.fixture.js';
-import type { VoterChoice } from '../metadata/image.js';
+import type { VoterChoice } from '../metadata/records/generated/schema.js';
 import { chooseVoters } from './voter-choice.js';
 import { nextVoterChange, type QuorumState, rackSpreadingChoice, removalObstacle } from './voters.js';
 

@@ -9,7 +9,8 @@
 
 import type { VoterStatus } from '@millrace/protocol/admin/cluster-status';
 import type { ConsensusMember } from '../../native/raft.js';
-import type { Image, NodeImage, VoterChoice } from '../metadata/image.js';
+import type { Image, NodeImage } from '../metadata/image.js';
+import type { VoterChoice } from '../metadata/records/generated/schema.js';
 import { type MemberChange, newestMemberOf, nextMemberChange, nodeOf, votersMax } from './members.js';
 
 const votersDefault = 3;

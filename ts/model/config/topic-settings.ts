@@ -85,9 +85,13 @@ export function compactionOf(configs: TopicConfigs, defaults: TopicDefaults): Co
 export type KeyIndexSetting = 'on' | 'off';
 
 /** Undefined if `key.index` is `auto` and the topic has not been read by key. */
-export function keyIndexOf(topic: { readonly configs: TopicConfigs; readonly isReadByKey?: true }): KeyIndexSetting | undefined {
+export function keyIndexOf(topic: {
+  readonly configs: TopicConfigs;
+  readonly isReadByKey?: boolean;
+}): KeyIndexSetting | undefined {
   const value = topic.configs['key.index'];
-  return value === 'on' || value === 'off' ? value : topic.isReadByKey && 'on';
+  if (value === 'on' || value === 'off') return value;
+  return topic.isReadByKey ? 'on' : undefined;
 }
 
 /** A negative value means no limit. */

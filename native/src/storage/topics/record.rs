@@ -1,6 +1,5 @@
-//! Topic records of the metadata log. Existing kinds and layouts must stay readable forever; a new meaning requires a new
-//! kind. The log also holds other kinds of records. ts/cluster/metadata/records/ is the TypeScript counterpart, and
-//! both are tested against test/fixtures/metadata-records.txt.
+//! The records of the metadata log that recovery reads. Their layouts are fixed, and the log's other kinds are protobuf messages.
+//! ts/cluster/metadata/records/catalog.ts writes them, and both sides are tested against test/fixtures/metadata-records.txt.
 //!
 //! ```text
 //! 1 created     id 16 · partitions u32 · config · name u32 + UTF-8

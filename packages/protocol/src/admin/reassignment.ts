@@ -13,7 +13,7 @@ export interface Reassignment {
   readonly original: readonly number[];
   readonly target: readonly number[];
   /** The most bytes per second that a node sends, or receives, for new replicas that are catching up. Absent if unlimited. */
-  readonly throttle?: number;
+  readonly throttle?: number | undefined;
 }
 
 interface Replicated {

@@ -1,9 +1,9 @@
 // Writer and reader for consecutive little-endian fields. The encoding matches native/src/storage/types/fields.rs.
 
-import { type TopicId, topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
+import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 
 const encoder = new TextEncoder();
-const u32Max = 2 ** 32 - 1;
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export class FieldWriter {
   #bytes = new Uint8Array(64);
@@ -38,34 +38,22 @@ export class FieldWriter {
     return this;
   }
 
-  /** Writes a non-negative safe integer, seven bits per byte, lowest first. The top bit is set on all but the last byte. */
-  varint(value: number): this {
-    let rest = value;
-    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.u8(0x80 + (rest % 0x80));
-    return this.u8(rest);
-  }
-
   raw(bytes: Uint8Array): this {
     const at = this.#claim(bytes.length);
     this.#bytes.set(bytes, at);
     return this;
   }
 
-  /** Writes a u32 length followed by the bytes. */
-  sized(bytes: Uint8Array): this {
-    return this.u32(bytes.length).raw(bytes);
+  /** Writes a u32 length, followed by the bytes that `write` adds. */
+  sized(write: () => void): this {
+    const at = this.#claim(4);
+    write();
+    this.#view.setUint32(at, this.#size - at - 4, true);
+    return this;
   }
 
   text(value: string): this {
-    return this.sized(encoder.encode(value));
-  }
-
-  /** Writes a u32 count, then each key and value as text, in key order. */
-  texts(values: Readonly<Record<string, string>>): this {
-    const entries = Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1));
-    this.u32(entries.length);
-    for (const [key, value] of entries) this.text(key).text(value);
-    return this;
+    return this.sized(() => this.raw(encoder.encode(value)));
   }
 
   /** Reserves space and returns its position. Call it before reading `#bytes` or `#view`, because it may replace them. */
@@ -82,12 +70,14 @@ export class FieldWriter {
   }
 }
 
-/**
- * Thrown when a read passes the end or finds an invalid value. The record decoder catches it, so it never leaves this
- * folder.
- */
+/** Thrown when a read passes the end, or when a value is invalid. `decodeRecords` returns it as an error. */
 export class BadField extends Error {
   override readonly name = 'BadField';
+}
+
+/** Thrown for a kind, field or enum value that this release does not know. `decodeRecords` returns it as an error. */
+export class UnknownField extends Error {
+  override readonly name = 'UnknownField';
 }
 
 export class FieldReader {
@@ -120,23 +110,6 @@ export class FieldReader {
     return this.#view.getBigUint64(this.#take(8), true);
   }
 
-  /** Reads a u64 that must be a safe integer. */
-  safeU64(): number {
-    const value = this.u64();
-    if (value > BigInt(Number.MAX_SAFE_INTEGER)) throw new BadField(`${value} exceeds the safe integer range`);
-    return Number(value);
-  }
-
-  varint(): number {
-    let value = 0;
-    for (let scale = 1; scale <= Number.MAX_SAFE_INTEGER; scale *= 0x80) {
-      const byte = this.u8();
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80 && Number.isSafeInteger(value)) return value;
-    }
-    throw new BadField('a varint exceeds the safe integer range');
-  }
-
   raw(size: number): Uint8Array {
     const at = this.#take(size);
     return this.#bytes.subarray(at, at + size);
@@ -147,26 +120,12 @@ export class FieldReader {
   }
 
   text(): string {
+    const bytes = this.sized();
     try {
-      return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(this.sized());
-    } catch (error) {
-      if (error instanceof BadField) throw error;
+      return decoder.decode(bytes);
+    } catch {
       throw new BadField('a string is not valid UTF-8');
     }
-  }
-
-  texts(): Readonly<Record<string, string>> {
-    return Object.fromEntries(this.list(() => [this.text(), this.text()] as const));
-  }
-
-  /**
-   * Reads a count-prefixed list. Each item takes at least one byte, so a bogus count is rejected before anything is
-   * allocated.
-   */
-  list<T>(read: (index: number) => T, count = this.u32()): readonly T[] {
-    if (count > u32Max || count > this.remaining)
-      throw new BadField(`a list of ${count} items cannot fit in ${this.remaining} bytes`);
-    return Array.from({ length: count }, (_, index) => read(index));
   }
 
   #take(size: number): number {
@@ -177,22 +136,16 @@ export class FieldReader {
   }
 }
 
-/** The codec of one record kind. A kind's number and layout must stay readable forever, so a new meaning needs a new kind. */
-export interface Kind<T> {
+/** The codec of one record kind. */
+export interface Kind<T extends { readonly type: string }> {
+  readonly type: T['type'];
   readonly kind: number;
   encode(record: T, fields: FieldWriter): void;
-  /** Throws `BadField` on invalid input. */
   decode(fields: FieldReader): T;
 }
 
-const topicIdSize = 16;
-
-export function encodeTopicId(id: TopicId, fields: FieldWriter): void {
-  fields.raw(topicIdBytes(id));
-}
-
-export function decodeTopicId(fields: FieldReader): TopicId {
-  const id = topicIdOf(fields.raw(topicIdSize));
+export function toTopicId(bytes: Uint8Array): TopicId {
+  const id = topicIdOf(bytes);
   if (id === undefined) throw new BadField('a topic ID must be 16 bytes long');
   return id;
 }

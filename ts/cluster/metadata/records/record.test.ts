@@ -3,12 +3,13 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { logDefaults } from '../../../model/config/topic-settings.js';
 import { unplaced } from '../image.js';
-import { FieldReader, FieldWriter } from './fields.js';
+import { FieldWriter } from './fields.js';
+import { kindNumbers } from './generated/schema.js';
 import { decodeRecords, encodeRecords, type MetadataRecord } from './record.js';
 
 const topicId = '000102030405060708090a0b0c0d0e0f' as TopicId;
 
-const examples: Readonly<Record<string, MetadataRecord>> = {
+const examples: { readonly [T in MetadataRecord['type']]: Extract<MetadataRecord, { type: T }> } = {
   'topic-created': { type: 'topic-created', topicId, name: 'clicks.é', partitions: 3, settings: logDefaults },
   'topic-grown': { type: 'topic-grown', topicId, partitions: 5 },
   'topic-configured': {
@@ -32,7 +33,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
     topicId,
     configs: { 'segment.ms': '5', 'flush.messages': '9223372036854775807' },
   },
-  'node-started': { type: 'node-started', nodeId: 1, startCount: 12 },
+  'node-started': { type: 'node-started', nodeId: 1 },
   'producer-ids-taken': { type: 'producer-ids-taken', nodeId: 1, end: 3000 },
   'cluster-named': { type: 'cluster-named', clusterId: 'AAECAwQFBgcICQoLDA0ODw' },
   'node-registered': {
@@ -62,7 +63,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
   'node-removed': { type: 'node-removed', nodeId: 2, brokerEpoch: 7 },
   'recovery-set': {
     type: 'recovery-set',
-    recovery: { producerIdsStart: 2 ** 32, formerClusterIds: ['old'], replicationFactors: new Map([[topicId, 3]]) },
+    recovery: { producerIdsStart: 2 ** 32, formerClusterIds: ['old'], replicationFactors: [{ topicId, factor: 3 }] },
   },
   'voters-chosen': { type: 'voters-chosen', choice: { count: 3, nodeIds: [1, 4, 7] } },
   'partitions-changed': {
@@ -84,13 +85,6 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
           uncleanEpoch: 5,
         },
       },
-      { partition: 0, state: unplaced },
-    ],
-  },
-  'partitions-reassigned': {
-    type: 'partitions-reassigned',
-    topicId,
-    changes: [
       { partition: 1, state: { ...unplaced, replicas: [2, 1], reassignment: { original: [1], target: [2], throttle: 2 ** 33 } } },
       { partition: 2, state: { ...unplaced, replicas: [1, 2], reassignment: { original: [1], target: [1, 2] } } },
       { partition: 0, state: unplaced },
@@ -105,7 +99,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
   },
   'metadata-version-set': { type: 'metadata-version-set', version: 1 },
   'rebalance-set': { type: 'rebalance-set', limits: { movesPerNodeMax: 4, throttle: 2 ** 32 + 1 } },
-  'topic-was-buffered': { type: 'topic-was-buffered', topicId, brokerEpoch: 7 },
+  'topic-changed': { type: 'topic-changed', topicId, isReadByKey: true, bufferedUntilEpoch: 7 },
   'group-configs-set': { type: 'group-configs-set', groupId: 'billing', configs: { 'share.auto.offset.reset': 'earliest' } },
   'security-entry-set': { type: 'security-entry-set', table: 'users', key: 'alice', value: '{}' },
   'node-drives-set': {
@@ -121,7 +115,6 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
       { partition: 3, nodeId: 2, drive: 7, target: 8 },
     ],
   },
-  'topic-read-by-key': { type: 'topic-read-by-key', topicId },
 };
 
 function hex(bytes: Uint8Array): string {
@@ -159,15 +152,42 @@ test('reports an unknown kind as a newer version, and a wrong record length as c
   expect(decodeRecords(whole.subarray(0, -1))).toMatchObject({ ok: false, error: { reason: 'corrupt' } });
 });
 
-test('rejects a list count that exceeds the remaining bytes without allocating', () => {
-  const fields = new FieldReader(Uint8Array.from([255, 255, 255, 255, 1]));
-  expect(() => fields.list(() => fields.u8())).toThrow('4294967295 items cannot fit in 1 bytes');
+function decodeMessage(type: keyof typeof kindNumbers, bytes: readonly number[]) {
+  const fields = new FieldWriter().u16(kindNumbers[type]).u32(bytes.length).raw(Uint8Array.from(bytes));
+  return decodeRecords(fields.bytes);
+}
+
+test.each<[string, keyof typeof kindNumbers, readonly number[], string]>([
+  ['an unknown field', 'node-started', [0x08, 1, 0x10, 1], 'newer'],
+  ['an unknown field in a nested message', 'voters-chosen', [0x0a, 2, 0x18, 1], 'newer'],
+  ['an unknown enum value', 'node-state-changed', [0x18, 9], 'newer'],
+  ['a missing message', 'voters-chosen', [], 'corrupt'],
+  ['a missing topic ID', 'topic-changed', [], 'corrupt'],
+  ['a short topic ID', 'topic-changed', [0x0a, 1, 7], 'corrupt'],
+  ['a string that is not UTF-8', 'cluster-named', [0x0a, 1, 0xff], 'corrupt'],
+  ['a list that is longer than its record', 'voters-chosen', [0x0a, 7, 0x12, 0xff, 0xff, 0xff, 0xff, 0x0f, 1], 'corrupt'],
+  ['the integer 2^53', 'producer-ids-taken', [0x10, ...Array(7).fill(0x80), 0x10], 'corrupt'],
+])('rejects a record with %s', (_, type, bytes, reason) => {
+  expect(decodeMessage(type, bytes)).toMatchObject({ ok: false, error: { reason } });
 });
 
-test('varints round-trip, and one beyond the safe integer range is rejected', () => {
-  const roundTrips = (value: number) => new FieldReader(new FieldWriter().varint(value).bytes).varint() === value;
-  fc.assert(fc.property(fc.maxSafeNat(), roundTrips));
-  expect(() => new FieldReader(Uint8Array.from([...Array(7).fill(0x80), 0x10, 0])).varint()).toThrow('safe integer');
+test('a 64-bit field keeps every safe integer, and no field accepts a number that it would change', () => {
+  const taken = (end: number, nodeId = 1): readonly MetadataRecord[] => [{ type: 'producer-ids-taken', nodeId, end }];
+  const roundTrips = (end: number) => void expect(decoded(taken(end))).toEqual(taken(end));
+  fc.assert(fc.property(fc.maxSafeNat(), roundTrips), { examples: [[Number.MAX_SAFE_INTEGER]] });
+  for (const records of [taken(2 ** 53), taken(-1), taken(0.5), taken(1, 2 ** 32)])
+    expect(() => encodeRecords(records)).toThrow('is not an integer from 0 to');
+});
+
+test('an optional field tells an empty value from an absent one', () => {
+  const entry = { type: 'security-entry-set', table: 'acls', key: '' } as const;
+  expect(decoded([entry, { ...entry, value: '' }])).toStrictEqual([entry, { ...entry, value: '' }]);
+});
+
+test('strings and map keys keep a byte order mark and the name __proto__', () => {
+  const configs = Object.fromEntries([['__proto__', '\ufeffé']]);
+  const records = [{ type: 'group-configs-set', groupId: '\ufeffg', configs } as const];
+  expect(JSON.stringify(decoded(records))).toBe(JSON.stringify(records));
 });
 
 test('arbitrary bytes decode to records or an error, and never throw', () => {
