@@ -56,6 +56,7 @@ fn operations_and_notes_are_recorded_in_order() {
     let file = blocking.open(Path::new("/d/f"), OpenMode::Write).expect("opens");
     blocking.write(file, 7, &[buffer.io_slice(0, 4), buffer.io_slice(4, 2)], Some(SyncMethod::Linked)).expect("writes");
     trace.note(42, b"ack");
+    let flushed_by_note = temp_file.records();
     assert_eq!(blocking.call(Op::Unlink { path: "/none".into() }), Err(IoError::NOT_FOUND));
     let write = TracedOp::Write { file, position: 7, bytes: b"abcdef".to_vec(), durable: Some(SyncMethod::Linked) };
     let expected = vec![
@@ -67,9 +68,9 @@ fn operations_and_notes_are_recorded_in_order() {
         submit(0, 2, TracedOp::Unlink { path: "/none".into() }),
         complete(0, 2, Err(IoError::NOT_FOUND)),
     ];
-    assert_eq!(temp_file.records(), expected[..5], "a note flushes all earlier records");
+    assert_eq!(flushed_by_note, expected[..5], "a note flushes all earlier records");
+    assert_eq!(temp_file.records(), expected, "so does a completion");
     trace.flush().expect("whole");
-    assert_eq!(temp_file.records(), expected);
 }
 
 #[test]
