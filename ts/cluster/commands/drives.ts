@@ -55,7 +55,7 @@ export const driveCommands = {
  * lost all its data since. A drive that the node no longer reports is kept, as removed, for as long as it holds a replica.
  */
 export function registerDrives(image: Image, nodeId: number, previous: NodeImage | undefined, reports: readonly DriveReport[]) {
-  const known = previous === undefined ? [] : (previous.drives ?? [firstDrive(previous, reports)]);
+  const known = previous === undefined ? [] : (previous.drives ?? [firstDrive(previous)]);
   const changes = new DriveChanges(image);
   const used = new Set<number | undefined>();
   for (const replica of replicasOfNode(image.topics.values(), nodeId)) {
@@ -76,9 +76,9 @@ export function registerDrives(image: Image, nodeId: number, previous: NodeImage
   return { records, isOnOfflineDrive };
 }
 
-/** The data directory of a node that has had only one so far. A node of a release without directory IDs reports it first. */
-function firstDrive({ directoryId }: NodeImage, reports: readonly DriveReport[]): NodeDrive {
-  const id = directoryId === '' ? (reports[0]?.id ?? 0) : firstDriveId(directoryId);
+/** The data directory of a node that has had only one so far. */
+function firstDrive({ directoryId }: NodeImage): NodeDrive {
+  const id = firstDriveId(directoryId);
   return { id, path: 'first-drive', state: 'removed', shardsCount: 0, totalSize: 0, freeSize: 0, isDraining: false };
 }
 
