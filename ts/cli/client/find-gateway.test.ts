@@ -9,7 +9,7 @@ const dead = { host: '127.0.0.1', port: 1 };
 
 function node(state: 'healthy' | 'isolated' | 'frozen'): Promise<Address> {
   return serve((_, response) => {
-    if (state !== 'frozen') response.end(JSON.stringify({ clusterId: 'c', nodeId: 1, isIsolated: state === 'isolated' }));
+    if (state !== 'frozen') response.end(JSON.stringify({ mustLogIn: false, isIsolated: state === 'isolated' }));
   });
 }
 
