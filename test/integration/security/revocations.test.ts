@@ -22,7 +22,7 @@ async function visit({ authenticator }: LoginFixture, request: string | TokenReq
 
 const statesOf = (...visits: Awaited<ReturnType<typeof visit>>[]) => Promise.all(visits.map(({ state }) => state()));
 
-/** Fills the table with entries in the format of metadata version 10. */
+/** Fills the table by writing its entries directly. */
 function fill(fixture: LoginFixture, pathOf = (index: number): RevocationPath => ['User:alice', `${index}`]): void {
   const { image, clock, view } = fixture;
   const revocations = new Map(image.security.revocations);

@@ -189,7 +189,7 @@ function endPreviousRun(
   const { nodeId, startCount, hasStoppedCleanly = false, mayHaveLostMetadata = false } = node;
   const isWiped = previous !== undefined && !isSameDisk(previous, node);
   // A node that runs alone is elected everywhere, which one short record says for any number of partitions.
-  if (image.nodes.size === 1 && !isWiped && !hasEmptiedReplicas(image)) return [{ type: 'node-started', nodeId }];
+  if (image.nodes.size === 1 && !isWiped && !hasEmptiedReplicas(image)) return [{ type: 'node-started', nodeId, startCount }];
   const changes = new PartitionChanges(image);
   const previousEpoch = previous?.brokerEpoch ?? 0;
   // A run in between that never registered may have stopped cleanly after a crash of the registered one.

@@ -8,10 +8,14 @@ import { type PartitionImage, unplaced } from './image.js';
 /** Leader and partition epochs are int32 in the Kafka protocol. */
 export const epochMax = 2 ** 31 - 1;
 
-/** The state of a partition after its only replica has restarted. */
-export function ledAlone({ leaderEpoch, partitionEpoch }: PartitionImage, leader: number): PartitionImage {
+/**
+ * The state of a partition after its only replica has restarted. The metadata may come from a drive that missed some starts. The
+ * leader epoch skips one for each of them, because the log rejects an epoch that it has already used.
+ */
+export function ledAlone(before: PartitionImage, leader: number, startCount: number): PartitionImage {
   const replicas = [leader];
-  return { ...unplaced, replicas, isr: replicas, leader, leaderEpoch: leaderEpoch + 1, partitionEpoch: partitionEpoch + 1 };
+  const leaderEpoch = Math.max(before.leaderEpoch + 1, startCount - 1);
+  return { ...unplaced, replicas, isr: replicas, leader, leaderEpoch, partitionEpoch: before.partitionEpoch + 1 };
 }
 
 /** Returns an error message if `after` is not a valid state, or cannot follow `before`. */

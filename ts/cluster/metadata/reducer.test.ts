@@ -139,7 +139,7 @@ test('a snapshot plus the later records yields the same image as the whole log',
   );
 });
 
-test('a node start gives all its partitions their next leader epoch', () => {
+test('a node start gives all its partitions a leader epoch above those of the starts that the metadata missed', () => {
   fc.assert(
     fc.property(steps, (given) => {
       const image = history(given).images.at(-1) ?? emptyImage;
@@ -148,7 +148,7 @@ test('a node start gives all its partitions their next leader epoch', () => {
       const after = reduced(image, started.ok ? started.value.records : []).after;
       for (const topic of after.topics.values()) {
         const before = image.topics.get(topic.topicId)?.partitions ?? [];
-        expect(topic.partitions).toMatchObject(before.map(({ leaderEpoch }) => ({ leader: 1, leaderEpoch: leaderEpoch + 1 })));
+        expect(topic.partitions).toMatchObject(before.map(() => ({ leader: 1, leaderEpoch: startCount - 1 })));
       }
     }),
   );

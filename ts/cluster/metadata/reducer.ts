@@ -285,12 +285,12 @@ export class Draft {
     return undefined;
   }
 
-  #start({ nodeId }: NodeStarted): string | undefined {
+  #start({ nodeId, startCount }: NodeStarted): string | undefined {
     for (const { topicId, partitions } of this.#allTopics().values()) {
       const changes: PartitionChange[] = [];
       for (const [partition, before] of partitions.entries()) {
         if (before.replicas.some((replica) => replica !== nodeId)) continue;
-        changes.push({ partition, state: ledAlone(before, nodeId) });
+        changes.push({ partition, state: ledAlone(before, nodeId, startCount) });
       }
       const contradiction = changes.length === 0 ? undefined : this.#changePartitions(topicId, changes);
       if (contradiction !== undefined) return contradiction;

@@ -77,7 +77,6 @@ interface RawSetting {
   readonly text: string;
 }
 
-/** The value is `undefined` for a removed setting that is ignored. */
 type ResolvedSetting = Result<RawSetting, string>;
 
 /** The configuration of a node that is given no setting. */

@@ -33,7 +33,7 @@ const examples: { readonly [T in MetadataRecord['type']]: Extract<MetadataRecord
     topicId,
     configs: { 'segment.ms': '5', 'flush.messages': '9223372036854775807' },
   },
-  'node-started': { type: 'node-started', nodeId: 1 },
+  'node-started': { type: 'node-started', nodeId: 1, startCount: 12 },
   'producer-ids-taken': { type: 'producer-ids-taken', nodeId: 1, end: 3000 },
   'cluster-named': { type: 'cluster-named', clusterId: 'AAECAwQFBgcICQoLDA0ODw' },
   'node-registered': {
@@ -158,7 +158,7 @@ function decodeMessage(type: keyof typeof kindNumbers, bytes: readonly number[])
 }
 
 test.each<[string, keyof typeof kindNumbers, readonly number[], string]>([
-  ['an unknown field', 'node-started', [0x08, 1, 0x10, 1], 'newer'],
+  ['an unknown field', 'node-started', [0x08, 1, 0x18, 1], 'newer'],
   ['an unknown field in a nested message', 'voters-chosen', [0x0a, 2, 0x18, 1], 'newer'],
   ['an unknown enum value', 'node-state-changed', [0x18, 9], 'newer'],
   ['a missing message', 'voters-chosen', [], 'corrupt'],

@@ -148,10 +148,11 @@ export interface VersionRange {
   readonly max: number;
 }
 
-/** The cluster's only node has restarted. It leads each of its partitions in the next leader epoch (durability.md rule 15). */
+/** The cluster's only node has restarted. It leads each of its partitions in a new leader epoch (durability.md rule 15). */
 export interface NodeStarted {
   readonly type: 'node-started';
   readonly nodeId: number;
+  readonly startCount: number;
 }
 
 /** One run of a node is fenced, unfenced or stopping. */
@@ -359,7 +360,7 @@ export const descriptor = {
     RegisteredNode: {"oneofs":{"_rack":{"oneof":["rack"]},"_peer":{"oneof":["peer"]}},"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"},"brokerEpoch":{"type":"uint64","id":2,"protoName":"broker_epoch"},"state":{"type":"NodeState","id":3},"directoryId":{"type":"string","id":4,"protoName":"directory_id"},"memberId":{"type":"uint64","id":5,"protoName":"member_id"},"runId":{"type":"string","id":6,"protoName":"run_id"},"startCount":{"type":"uint64","id":7,"protoName":"start_count"},"shardsCount":{"type":"uint32","id":8,"protoName":"shards_count"},"metadataVersions":{"type":"VersionRange","id":9,"protoName":"metadata_versions"},"version":{"type":"string","id":10},"rack":{"type":"string","id":11,"options":{"proto3_optional":true}},"peer":{"type":"string","id":12,"options":{"proto3_optional":true}},"gateway":{"type":"string","id":13},"kafka":{"rule":"repeated","type":"string","id":14},"settings":{"keyType":"string","type":"string","id":15}}},
     NodeState: {"values":{"FENCED":0,"ACTIVE":1,"STOPPING":2}},
     VersionRange: {"fields":{"min":{"type":"uint32","id":1},"max":{"type":"uint32","id":2}}},
-    NodeStarted: {"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"}}},
+    NodeStarted: {"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"},"startCount":{"type":"uint64","id":2,"protoName":"start_count"}}},
     NodeStateChanged: {"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"},"brokerEpoch":{"type":"uint64","id":2,"protoName":"broker_epoch"},"state":{"type":"NodeState","id":3}}},
     NodeDiskChanged: {"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"},"isFull":{"type":"bool","id":2,"protoName":"is_full"}}},
     NodeLinksSet: {"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"},"failingLinks":{"rule":"repeated","type":"FailingLink","id":2,"protoName":"failing_links"}}},
