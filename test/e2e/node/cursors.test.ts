@@ -15,15 +15,23 @@ import { logIn } from '../../support/security/web-clients.js';
 removeDirectoriesAfterwards();
 afterEach(killAll);
 
-async function start(shardsCount: number) {
-  const node = await startNode(join(await newDirectory(), 'data'), ['--shards', String(shardsCount)]);
+/** Starts a node with the topic `t`. A restart raises its leader epoch, which a push omits while it is 0. */
+async function start(shardsCount: number, { isRestarted = false } = {}) {
+  const data = join(await newDirectory(), 'data');
+  const options = ['--shards', String(shardsCount)];
+  let node = await startNode(data, options);
   const connect = async () => {
     const client = await logIn(node.gateway);
     onTestFinished(() => client.close());
     return client;
   };
-  const writer = await connect();
+  let writer = await connect();
   expect(await writer.request({ createTopic: { name: 't', partitions: 1 } })).toMatchObject({ body: 'createTopic' });
+  if (isRestarted) {
+    await node.kill('SIGKILL');
+    node = await startNode(data, options);
+    writer = await connect();
+  }
   return { node, writer, connect };
 }
 
@@ -49,7 +57,7 @@ const latest = { latestValues: { intervalMs: 0 } };
 
 // The file was recorded from the TypeScript implementation, before pushes moved to Rust.
 test('live and catching-up pushes have the recorded bytes', async () => {
-  const { writer, connect } = await start(2);
+  const { writer, connect } = await start(2, { isRestarted: true });
   const kinds = {
     plain: {},
     tagged: { tagPushes: true },

@@ -67,3 +67,9 @@ test.each(['log dump', 'log verify', 'cluster recover --data'])(
     expect(stateOf(parent)).toEqual(before);
   },
 );
+
+test('millrace doctor fails for an old directory', async () => {
+  const { data } = await oldDirectory();
+  const { status, stdout } = await runInProcess(['doctor', '--data', data, '--json']);
+  expect({ status, stdout }).toEqual({ status: 1, stdout: expect.stringMatching(refusal) });
+});

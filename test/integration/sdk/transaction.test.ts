@@ -199,7 +199,8 @@ test.each(['commit', 'abort'])('no transaction begins until the coordinator has 
     if (decision === 'abort') throw new RangeError('no');
   });
   expect(await failureOf(first)).toBeInstanceOf(decision === 'commit' ? TransactionOutcomeUnknownError : RangeError);
-  await expect(sendOne()).rejects.toMatchObject({ code: 'coordinator-not-available' });
+  // The last retry gets only the time that is left, which can be 1 ms.
+  await expect(sendOne()).rejects.toMatchObject({ code: expect.toBeOneOf(['coordinator-not-available', 'timed-out']) });
   coordinator.isDown = false;
   await sendOne();
   expect([...new Set(log)]).toEqual([`${decision} 0`, 'commit 1']);

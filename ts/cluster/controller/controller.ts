@@ -8,6 +8,7 @@ import { refusal } from '../commands/departures.js';
 import type { ReportsOf } from '../commands/elect-longest-logs.js';
 import { fenceNodes } from '../commands/node-state.js';
 import type { Image } from '../metadata/image.js';
+import { metadataVersionOf } from '../metadata/records/record.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { newestMemberOf, nextMemberOf, nodeOf } from '../quorum/members.js';
 import { tickMs } from '../quorum/network.js';
@@ -77,7 +78,7 @@ export class Controller {
   constructor(ports: ControllerPorts) {
     this.#ports = ports;
     this.#raft = ports.replica.raft;
-    this.#queue = new CommandQueue(ports);
+    this.#queue = new CommandQueue({ ...ports, metadataVersionOf });
   }
 
   handle(request: ControllerRequest, respond: Respond<unknown>): void {

@@ -1,15 +1,12 @@
 import { failed, ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { TestCluster } from '../commands/cluster.fixture.js';
 import { decodeRecords, type MetadataRecord } from '../metadata/records/record.js';
 import { type Command, CommandQueue } from './queue.js';
 
 // This release has one metadata version, so the test makes up a kind of record that needs the next.
-vi.mock('../metadata/records/record.js', async (original) => ({
-  ...(await original<object>()),
-  metadataVersionOf: ({ type }: MetadataRecord) => (type === 'group-configs-set' ? 2 : 1),
-}));
+const metadataVersionOf = ({ type }: MetadataRecord) => (type === 'group-configs-set' ? 2 : 1);
 
 const sinceVersion2: MetadataRecord = { type: 'group-configs-set', groupId: 'g', configs: { a: 'b' } };
 
@@ -18,7 +15,12 @@ function newQueue(decisionMs: number) {
   const outcomes: string[] = [];
   let nowMs = 0;
   const clock = { monotonicMs: () => nowMs };
-  const queue = new CommandQueue({ capacity: 100, clock, onException: (name) => outcomes.push(`${name} threw`) });
+  const queue = new CommandQueue({
+    capacity: 100,
+    clock,
+    metadataVersionOf,
+    onException: (name) => outcomes.push(`${name} threw`),
+  });
   const add = (name: string, decide: Command<number>['decide']) =>
     queue.add({
       name,
@@ -53,6 +55,14 @@ test('a record that a node of the cluster could not read is never written, which
   expect(submit(2, [sinceVersion2])).toEqual({ isWritten: true, failures: [] });
   expect(submit(1, [{ type: 'metadata-version-set', version: 2 }, sinceVersion2]).isWritten).toBe(true);
 });
+
+test.each([{ a: 'x\ud800' }, { a: `${'x'.repeat(100)}\ud800` }, { '\ud800': 'x' }])(
+  'the configs %j are an invalid request, because UTF-8 cannot hold them',
+  (configs) => {
+    const outcome = submit(2, [{ ...sinceVersion2, configs }]);
+    expect(outcome).toMatchObject({ isWritten: false, failures: [{ error: 'invalid-request' }] });
+  },
+);
 
 const writing =
   (...records: MetadataRecord[]) =>

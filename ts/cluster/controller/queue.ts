@@ -6,7 +6,8 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { Decision } from '../commands/decision.js';
 import { placeOnDrives } from '../commands/drive-placement.js';
 import type { Image } from '../metadata/image.js';
-import { decodeRecords, encodeRecords, type MetadataRecord, metadataVersionOf } from '../metadata/records/record.js';
+import { InvalidText } from '../metadata/records/fields.js';
+import { decodeRecords, encodeRecords, type MetadataRecord } from '../metadata/records/record.js';
 import { Draft } from '../metadata/reducer.js';
 
 /** A queued command: its decision function, and callbacks for the outcome. */
@@ -38,6 +39,8 @@ const batchMsMax = 10;
 export interface QueuePorts {
   readonly capacity: number;
   readonly clock: Pick<Clock, 'monotonicMs'>;
+  /** The lowest metadata version in which the record may be written. */
+  metadataVersionOf(record: MetadataRecord): number;
   onException(command: string, error: unknown): void;
 }
 
@@ -82,7 +85,7 @@ export class CommandQueue {
       if (command === undefined) break;
       let decided: Result<EncodedDecision, Failure>;
       try {
-        decided = decideOn(draft, command);
+        decided = decideOn(draft, command, this.#ports);
       } catch (error) {
         onException(command.name, error);
         command.reject({ error: 'internal' });
@@ -119,15 +122,21 @@ interface EncodedDecision {
   readonly response: unknown;
 }
 
-function decideOn(draft: Draft, command: Command<unknown>): Result<EncodedDecision, Failure> {
+function decideOn(draft: Draft, command: Command<unknown>, ports: QueuePorts): Result<EncodedDecision, Failure> {
   const decision = command.decide(draft.image);
   if (!decision.ok) return failed(decision.error);
   const { records, response } = decision.value;
-  const unreadable = checkReadable(draft.image, records);
+  const unreadable = checkReadable(draft.image, records, ports);
   if (unreadable !== undefined) return failed(unreadable);
-  const content = encodeAndApply(draft, records);
-  const placed = encodeAndApply(draft, placeOnDrives(draft.image, records));
-  return ok({ content: concatBytes([content, placed]), response });
+  try {
+    const content = encodeAndApply(draft, records);
+    const placed = encodeAndApply(draft, placeOnDrives(draft.image, records));
+    return ok({ content: concatBytes([content, placed]), response });
+  } catch (error) {
+    // Encoding comes first, so the draft is unchanged.
+    if (error instanceof InvalidText) return failed({ error: 'invalid-request', message: error.message });
+    throw error;
+  }
 }
 
 /**
@@ -143,11 +152,11 @@ function encodeAndApply(draft: Draft, records: readonly MetadataRecord[]): Uint8
 }
 
 /** A node that meets a record of an unknown kind must stop, so no command may write one before every node knows it. */
-function checkReadable({ metadataVersion }: Image, records: readonly MetadataRecord[]): Failure | undefined {
+function checkReadable({ metadataVersion }: Image, records: readonly MetadataRecord[], ports: QueuePorts): Failure | undefined {
   let version = Math.max(metadataVersion, 1);
   for (const record of records) {
     if (record.type === 'metadata-version-set') version = Math.max(version, record.version);
-    const needed = metadataVersionOf(record);
+    const needed = ports.metadataVersionOf(record);
     if (needed > version) {
       const message = `the change "${record.type}" needs metadata version ${needed}, but the cluster uses ${metadataVersion}; upgrade every node (see \`millrace cluster versions\`)`;
       return { error: 'unsupported-version', message };

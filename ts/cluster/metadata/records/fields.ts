@@ -53,7 +53,7 @@ export class FieldWriter {
   }
 
   text(value: string): this {
-    return this.sized(() => this.raw(encoder.encode(value)));
+    return this.sized(() => this.raw(encoder.encode(checkedText(value))));
   }
 
   /** Reserves space and returns its position. Call it before reading `#bytes` or `#view`, because it may replace them. */
@@ -68,6 +68,16 @@ export class FieldWriter {
     }
     return at;
   }
+}
+
+/** Thrown when a string that is to be encoded has an unpaired surrogate. Only a client can supply one, through JSON. */
+export class InvalidText extends Error {
+  override readonly name = 'InvalidText';
+}
+
+export function checkedText(value: string): string {
+  if (/\p{Surrogate}/u.test(value)) throw new InvalidText('a name or value is not valid Unicode: it has an unpaired surrogate');
+  return value;
 }
 
 /** Thrown when a read passes the end, or when a value is invalid. `decodeRecords` returns it as an error. */

@@ -8,7 +8,7 @@ import { assert } from '@millrace/common/assert';
 import { messageOf } from '@millrace/common/result';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import protobuf from 'protobufjs/light.js';
-import { BadField, type Kind, toTopicId, UnknownField } from './fields.js';
+import { BadField, checkedText, type Kind, toTopicId, UnknownField } from './fields.js';
 import { descriptor, kindNumbers, type ProtobufRecord } from './generated/schema.js';
 
 /** The schema decides the types of both sides. */
@@ -26,7 +26,7 @@ const unchanged: Converter = { toMessage: (value) => value, toPlain: (value) => 
 
 const scalars: Readonly<Record<string, Converter>> = {
   bool: unchanged,
-  string: unchanged,
+  string: { ...unchanged, toMessage: checkedText },
   sint32: integer(-(2 ** 31), 2 ** 31 - 1),
   uint32: integer(0, 2 ** 32 - 1),
   uint64: integer(0, Number.MAX_SAFE_INTEGER),
@@ -133,7 +133,7 @@ function integer(min: number, max: number): Converter {
 /** Also sorts the keys, so that equal maps have equal bytes. */
 function mapValues(map: Fields, convert: (value: unknown) => unknown): Fields {
   const keys = Object.keys(map).sort();
-  return Object.fromEntries(keys.map((key) => [key, convert(map[key])]));
+  return Object.fromEntries(keys.map((key) => [checkedText(key), convert(map[key])]));
 }
 
 function reject(problem: string): never {
