@@ -34,7 +34,7 @@ const listing = (request: WebCase['request'], lists: string, ...needs: readonly 
 const backupRequests = Object.entries({
   GET: ['pending-commits', 'retention-defaults', 'metadata', 'restores/id', 'jobs/id'],
   PUT: ['schedule', 'schemas-topic', 'restores/id'],
-  POST: ['schedule/run', 'runs', 'users', 'groups', 'create', 'list', 'verify', 'restore', 'prune'],
+  POST: ['schedule/run', 'users', 'groups', 'create', 'list', 'verify', 'restore', 'prune'],
   DELETE: ['schedule', 'restores/id', 'jobs/id'],
 }).flatMap(([method, paths]) => paths.map((path) => `${method} /api/v1/backups/${path}`));
 
