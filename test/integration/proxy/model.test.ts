@@ -37,7 +37,7 @@ interface Write {
   readonly outcome: Promise<number | string>;
 }
 
-class Run {
+class ModelRun {
   readonly nodes: MemoryNodes | StoredNodes;
   readonly producers: Client[] = [];
   readonly subscribers: Client[] = [];
@@ -139,7 +139,7 @@ describe.each([
     async (seed) => {
       const nodes = await Nodes.start([1, 2]);
       try {
-        const run = new Run(nodes, seed);
+        const run = new ModelRun(nodes, seed);
         await run.connect();
         for (let count = 0; count < stepsCount; count++) await run.step();
         await run.heal();

@@ -96,7 +96,7 @@ test('a committed subscriber without credit stops at a transaction that opened m
   expect([starved.offsets, starved.position]).toEqual([[0], 1]);
 });
 
-interface Run {
+interface ModelState {
   readonly harness: IsolationHarness;
   readonly fetchers: Consumer[];
 }
@@ -105,10 +105,10 @@ function stepOf<T extends unknown[]>(
   weight: number,
   name: string,
   values: fc.Arbitrary<T>,
-  apply: (run: Run, ...values: T) => unknown,
+  apply: (run: ModelState, ...values: T) => unknown,
 ) {
   const arbitrary = values.map((each) => ({
-    apply: (run: Run) => apply(run, ...each),
+    apply: (run: ModelState) => apply(run, ...each),
     toString: () => `${name} ${JSON.stringify(each)}`,
   }));
   return { weight, arbitrary };
@@ -148,7 +148,7 @@ const step = fc.oneof(
 
 test('in any order of transactions, compaction and responses, each reader gets exactly what its isolation level allows', async () => {
   const property = fc.asyncProperty(fc.array(step, { maxLength: 80, size: 'max' }), async (steps) => {
-    const run: Run = { harness: new IsolationHarness(), fetchers: [] };
+    const run: ModelState = { harness: new IsolationHarness(), fetchers: [] };
     const { harness } = run;
     for (const { apply } of steps) await apply(run);
     for (const subscriber of harness.subscribers) subscriber.addCredit(1 << 20);

@@ -1,5 +1,5 @@
-//! The metadata journal: a small append-only log of opaque records. It stores the cluster's consensus log or, when there is
-//! no broker, the topic catalog. It is recovered before anything else (durability.md rule 12).
+//! The metadata journal: a small append-only log of opaque records. It stores the cluster's consensus log. It is
+//! recovered before anything else (durability.md rule 12).
 //!
 //! ```text
 //!   base frame (durable before the file was renamed) │ frame │ frame │ commit marker │ frame │ …   each in whole blocks
