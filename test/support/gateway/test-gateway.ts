@@ -43,7 +43,7 @@ class SkippingClock implements SystemClock {
   }
 
   wallMs(): number {
-    return Date.now() + this.#skippedMs;
+    return Math.floor(Date.now() + this.#skippedMs);
   }
 
   rawWallMs(): number {

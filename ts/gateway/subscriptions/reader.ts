@@ -209,20 +209,21 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     const number = this.#readNumber;
     const checkView = this.#ports.leaders.viewCheck(this.#syncMark);
     const lookup = { routed, start, isolation: this.subscription.isolation, checkView };
-    const done = (result: Result<ResolvedStart, Failure>, log?: PartitionDescription) => {
-      if (number !== this.#readNumber) return;
-      this.#isResolvingStart = false;
-      // Until a new leader knows its high watermark, the latest values below it may lack acknowledged writes.
-      if (this.selection?.isLatest === true && log?.isHighWatermarkKnown === false) this.fail({ error: 'offset-not-available' });
-      else if (result.ok) this.#onStart(start, result.value, log);
-      else this.fail(result.error);
-    };
     // A copy of the high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
     const mayLag = isAtFollower(routed) || (routed.route.shard === remoteShard && this.#feed.isNative);
     const needsLeader = mayLag && !(this.subscription.isStarted && isStartWithin(start, ends));
     // A table loads again if its start is out of range, so it needs the current log start offset.
-    if (needsLeader || (this.selection?.isLatest === true && !isAtFollower(routed)))
-      findStartAtLeader(this.#ports.leaders, lookup, done);
+    const isTableAtLeader = this.selection?.isLatest === true && (needsLeader || !isAtFollower(routed));
+    const done = (result: Result<ResolvedStart, Failure>, log?: PartitionDescription) => {
+      if (number !== this.#readNumber) return;
+      this.#isResolvingStart = false;
+      // Until a new leader knows its high watermark, the latest values below it may lack acknowledged writes. A follower never
+      // reports that it knows it.
+      if (isTableAtLeader && log?.isHighWatermarkKnown === false) this.fail({ error: 'offset-not-available' });
+      else if (result.ok) this.#onStart(start, result.value, log);
+      else this.fail(result.error);
+    };
+    if (needsLeader || isTableAtLeader) findStartAtLeader(this.#ports.leaders, lookup, done);
     else findStart(lookup, ends, done);
   }
 
