@@ -13,7 +13,6 @@ test('a table that resumes without a leader epoch while its partition is offline
   const client = await nodes.connect(1);
   await write(client, 'a', 1);
   nodes.elect(1, noNode);
-  cluster.changePartition('t', 1, { followerHandle: undefined });
   const { topicId } = cluster.topics.get('t') ?? expect.unreachable();
   const partitions = [{ partition: 1, start: { position: { topicId: topicIdBytes(topicId), offset: 0 } } }];
   const subscribed = client.request({ subscribe: { subscriptionId: 1, topic: 't', partitions, credit: 1000, latestValues: {} } });

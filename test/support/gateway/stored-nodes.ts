@@ -39,7 +39,7 @@ export class StoredNodes extends TestNodes {
       const role = { leaderShard: 0, partitionEpoch: leaderEpoch, lastKnownElr: [], minInSyncReplicas: 1 };
       node.applyRoles([{ topicId: topicOf(node).topicId, partition, ...state, ...role }]);
       const handle = this.#handleOf(nodeId, partition);
-      const followerHandle = nodeId !== leader && partition % 2 === 1 ? handle : undefined;
+      const followerHandle = leader !== noNode && nodeId !== leader && partition % 2 === 1 ? handle : undefined;
       const route = { ...state, handle: nodeId === leader ? handle : -1, followerHandle };
       cluster.changePartition('t', partition, route as Partial<PartitionRoute>);
     });
