@@ -68,7 +68,7 @@ interface HarnessThread {
   readonly settings: GatewaySettings;
   readonly clock: SystemClock;
   readonly watch: ClusterWatch;
-  /** It has opened the fast path, and does not listen yet. */
+  /** The Kafka listener, which has opened the fast path but accepts no connections yet. */
   readonly kafka: KafkaListener;
 }
 
