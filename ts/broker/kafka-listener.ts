@@ -63,7 +63,6 @@ export class KafkaListener {
       doorbells: links.map(({ doorbell }) => doorbell),
       responseSizeMax: Math.min(fetchResponseSizeMax, settings.fetchMemoryMax / 4),
       readSizeMax: settings.fetchMemoryMax,
-      sendsFiles: settings.sendsFiles,
       requestSizeMax: this.#settings.fastPathMemoryMax,
       sessionsMax: this.#settings.fetchSessions.countMax,
       sessionsSizeMax: this.#settings.fetchSessions.sizeMax,

@@ -95,11 +95,5 @@ export const startSections: readonly HelpSection[] = [
     'segment-preallocate-max',
     'checkpoint-interval-ms',
   ]),
-  advanced('CPU and network tuning', [
-    'cores',
-    'fetch-strategy',
-    'http-server',
-    'socket.receive.buffer.bytes',
-    'socket.send.buffer.bytes',
-  ]),
+  advanced('CPU and network tuning', ['cores', 'http-server', 'socket.receive.buffer.bytes', 'socket.send.buffer.bytes']),
 ];

@@ -118,8 +118,6 @@ export interface GatewaySettings {
   readonly largeReadSizeMax: number;
   /** Memory budget for Kafka fetch data, held from the read until the socket accepts it. */
   readonly fetchMemoryMax: number;
-  /** Allows fetched data to be sent zero-copy from files to sockets. */
-  readonly sendsFiles: boolean;
   /** Whether this node sends Kafka consumers to followers, and serves its subscribers from its own. */
   readonly hasFollowerReads: boolean;
   /** Maximum number of in-flight catch-up reads for subscribers. */
@@ -194,7 +192,6 @@ export const defaultSettings: GatewaySettings = {
   waitingCallsMax: 20_000,
   largeReadSizeMax: 16 * mebibyte,
   fetchMemoryMax: 32 * mebibyte,
-  sendsFiles: true,
   hasFollowerReads: true,
   readsMax: 32,
   latestValuesSizeMax: 32 * mebibyte,

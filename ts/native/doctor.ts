@@ -5,7 +5,6 @@ import type {
   BindingDiskTimings,
   BindingDiskWorkload,
   BindingRoundTrip,
-  BindingSend,
   BindingSockets,
   BindingUring,
 } from './generated/addon.js';
@@ -16,7 +15,6 @@ export type {
   BindingDiskTimings,
   BindingDiskWorkload,
   BindingRoundTrip,
-  BindingSend,
   BindingSockets,
   BindingUring,
 } from './generated/addon.js';
@@ -35,10 +33,6 @@ export function probeDirectory(path: string): BindingDirectory {
 
 export function measureDisk(path: string, workload: BindingDiskWorkload): BindingDiskTimings {
   return loadAddon().measureDisk(path, workload);
-}
-
-export function measureSend(path: string, method: 'sendfile' | 'buffer', budgetMs: number): BindingSend {
-  return loadAddon().measureSend(path, method, budgetMs);
 }
 
 export function measureRoundTrip(budgetMs: number): BindingRoundTrip {

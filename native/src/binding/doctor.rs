@@ -3,8 +3,8 @@
 use super::data_directory::page_cache_name;
 use super::guarded;
 use crate::io::probe::{
-    hold_space, measure_disk, measure_round_trip, measure_send, percentiles, probe_directory, probe_uring, quantiles, space,
-    DiskBenchmark, DiskMeasurement, DiskWorkload, RoundTrip, SendMeasurement, SendMethod, Spinners,
+    hold_space, measure_disk, measure_round_trip, percentiles, probe_directory, probe_uring, quantiles, space, DiskBenchmark,
+    DiskMeasurement, DiskWorkload, RoundTrip, Spinners,
 };
 use crate::io::socket::{open_sockets, SocketsChoice};
 use crate::io::{open_io, IoChoice, PageCache, SyncMethod, BLOCK_SIZE};
@@ -93,16 +93,6 @@ pub struct BindingRoundTrip {
     pub error: String,
     pub p50_us: f64,
     pub p99_us: f64,
-}
-
-#[derive(Default)]
-#[napi(object)]
-pub struct BindingSend {
-    pub error: String,
-    pub size: f64,
-    pub elapsed_ms: f64,
-    /// CPU time of the sending thread.
-    pub cpu_ms: f64,
 }
 
 /// Space on the filesystem that holds a path. The sizes are valid only if `error` is empty.
@@ -238,25 +228,6 @@ fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasu
         count_max: workload.count_max.max(1) as usize,
     };
     measure_disk(opened.io.as_mut(), directory, &params).map_err(|error| error.to_string())
-}
-
-/// Measures how fast one thread can send data from the page cache.
-#[napi(js_name = "measureSend")]
-pub fn binding_measure_send(
-    path: String,
-    #[napi(ts_arg_type = "'sendfile' | 'buffer'")] method: String,
-    budget_ms: u32,
-) -> BindingSend {
-    let method = if method == "sendfile" { SendMethod::Sendfile } else { SendMethod::Buffer };
-    guarded(|| match measure_send(Path::new(&path), method, Duration::from_millis(budget_ms.into())) {
-        Ok(SendMeasurement { size, elapsed, cpu }) => BindingSend {
-            error: String::new(),
-            size: size as f64,
-            elapsed_ms: microseconds(elapsed) / 1000.0,
-            cpu_ms: microseconds(cpu) / 1000.0,
-        },
-        Err(error) => BindingSend { error: error.to_string(), ..Default::default() },
-    })
 }
 
 /// Measures the loopback round-trip time between two threads that are asleep before each message.

@@ -181,8 +181,6 @@ pub struct BindingFastPathOptions {
     pub response_size_max: f64,
     /// Memory budget, shared by all fetches, for records that must be read from disk before they can be sent.
     pub read_size_max: f64,
-    /// Whether file regions may be sent to sockets with zero-copy.
-    pub sends_files: bool,
     /// Memory budget for in-flight requests across all connections.
     pub request_size_max: f64,
     /// Limits on the number and the total memory of fetch sessions.
@@ -317,7 +315,6 @@ impl BindingFastPath {
         let settings = FastPathSettings {
             response_size_max: options.response_size_max as usize,
             read_size_max: options.read_size_max as usize,
-            sends_files: options.sends_files,
             request_size_max: options.request_size_max as usize,
             sessions_max: options.sessions_max as usize,
             sessions_size_max: options.sessions_size_max as usize,

@@ -91,17 +91,13 @@ impl Job {
 }
 
 /// Serves the lookups for this thread's shard. Each method returns `None` if the lookup waits for a store event.
+#[derive(Default)]
 pub struct LookupServer {
-    sends_files: bool,
     /// By request id. The requesters bound their number.
     waiting: FxHashMap<RequestId, Job>,
 }
 
 impl LookupServer {
-    pub fn new(sends_files: bool) -> Self {
-        Self { sends_files, waiting: FxHashMap::default() }
-    }
-
     pub fn start(&mut self, store: &mut Store, id: RequestId, lookup: Lookup) -> Option<LookupResult> {
         let (handle, from) = (lookup.handle, lookup.range.start);
         let job = Job { lookup, aborted: Vec::new() };
@@ -156,12 +152,12 @@ impl LookupServer {
         if job.lookup.must_read {
             return self.read(store, id, job, generation);
         }
-        Some(match store.try_read(handle, generation, range.clone(), size_max, self.sends_files) {
+        Some(match store.try_read(handle, generation, range.clone(), size_max) {
             TryRead::Hot(slices) => job.found(Batches::in_ring(slices, generation)),
             TryRead::InFile { span, next, .. } => {
                 job.found(Some(Batches { location: Location::File(span), size: span.size, next, generation }))
             }
-            TryRead::NeedsIo if self.sends_files && store.await_read_ahead(handle, id, range.start) => return self.wait(id, job),
+            TryRead::NeedsIo if store.await_read_ahead(handle, id, range.start) => return self.wait(id, job),
             TryRead::NeedsIo => LookupResult::NeedsRead { size_min: 0 },
             TryRead::Empty => LookupResult::Empty,
             TryRead::Failed(error) => LookupResult::Failed(error),

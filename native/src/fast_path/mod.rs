@@ -90,8 +90,6 @@ pub struct FastPathSettings {
     pub response_size_max: usize,
     /// Memory budget, shared by all fetches, for records that must be read from disk before they can be sent.
     pub read_size_max: usize,
-    /// Whether file regions may be sent to sockets with zero-copy, without reading them into memory.
-    pub sends_files: bool,
     /// Memory budget for in-flight requests across all connections. Requests beyond it go to the slow path, which has its
     /// own budget.
     pub request_size_max: usize,
@@ -198,7 +196,7 @@ impl FastPath {
             kafka: KafkaRequests::new(links.local_shard, &settings),
             messages: Messages::new(links.local_shard),
             forwarded: Forwarded::new(links.local_shard, settings.forwarded_max),
-            shard: LocalShard::new(&links, settings.sends_files),
+            shard: LocalShard::new(&links),
             served_feeds: ServedFeeds::default(),
             inbox: Vec::new(),
             env: Environment {

@@ -19,9 +19,9 @@ pub struct LocalShard {
 }
 
 impl LocalShard {
-    pub(super) fn new(links: &Links, sends_files: bool) -> Self {
+    pub(super) fn new(links: &Links) -> Self {
         let publisher = TailPublisher::new(Arc::clone(links.tails(links.local_shard)));
-        Self { publisher, lookup_server: LookupServer::new(sends_files), has_unsubmitted_reads: false }
+        Self { publisher, lookup_server: LookupServer::default(), has_unsubmitted_reads: false }
     }
 
     pub(super) fn on_feeds_changed(&self, store: &mut Store, handle: u32) {

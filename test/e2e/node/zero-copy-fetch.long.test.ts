@@ -103,11 +103,10 @@ const segmentsIn = (data: string) => {
 };
 
 test.each([
-  ['sendfile', 'buffered', 10_000_000, Number.POSITIVE_INFINITY],
-  ['sendfile', 'dontcache', 0, Number.POSITIVE_INFINITY],
-  ['buffer', 'buffered', 0, 0],
-])('with --fetch-strategy %s and --page-cache %s, a reader gets every byte unchanged', async (strategy, pages, least, most) => {
-  const { node, client } = await filledNode(['--fetch-strategy', strategy, '--page-cache', pages]);
+  ['buffered', 10_000_000],
+  ['dontcache', 0],
+])('with --page-cache %s, a reader gets every byte unchanged', async (pages, least) => {
+  const { node, client } = await filledNode(['--page-cache', pages]);
   let next = 0;
   while (next < count) {
     const { records, errorCode } = await fetched(client, next);
@@ -116,7 +115,6 @@ test.each([
   }
   const sent = await sentFromFiles(node.url);
   expect(sent).toBeGreaterThanOrEqual(least);
-  expect(sent).toBeLessThanOrEqual(most);
 });
 
 const pageSize = 4096;

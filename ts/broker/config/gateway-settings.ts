@@ -100,6 +100,5 @@ export function gatewaySettings(
     latestValuesSizeMax: Math.floor((config['latest-values-memory'] ?? memory.latestValuesSize) / gatewaysCount),
     sharePartitionsSizeMax: memory.sharePartitionsSizeMax,
     fetchMemoryMax: memory.fetchSizeMax,
-    sendsFiles: config['fetch-strategy'] !== 'buffer',
   };
 }

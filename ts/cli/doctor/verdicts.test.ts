@@ -85,7 +85,7 @@ test.each<[string, Partial<Facts>, string, string]>([
   [
     'a kernel that does not report page cache residency',
     { directory: { ...healthy.directory, hasCachestat: false } },
-    'fetch strategy',
+    'reads of old data',
     'cachestat',
   ],
   [

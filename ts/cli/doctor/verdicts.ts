@@ -124,11 +124,11 @@ function socketsRow({ sockets: { error, kind, fallbackReason } }: Facts): Row {
 
 // sendfile blocks on the device if pages are not cached, so it is used only when the kernel can report page cache residency.
 function fetchRow({ directory }: Facts): Row {
-  const check = 'fetch strategy';
+  const check = 'reads of old data';
   if (directory.error !== '' || directory.hasCachestat) return row(check, 'sendfile');
   const advice =
     'zero-copy fetch needs the cachestat system call; use Linux 6.5 or newer, and allow cachestat in any seccomp filter';
-  return row(check, 'buffer', 'warn', advice);
+  return row(check, 'copied through memory', 'warn', advice);
 }
 
 // Allocating new page cache pages costs more CPU than all other work on a large batch.

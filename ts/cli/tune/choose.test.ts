@@ -45,10 +45,6 @@ const server: Measurements = {
   latencies: { journalWrites: [0.1], roundTrips: [0.2] },
   segmentWriteDepths: [4, 16, 64].map((depth) => ({ depth, rate: 1000 })),
   reads: [],
-  sends: [
-    { method: 'sendfile', rate: 1900, cpu: 0.2 },
-    { method: 'buffer', rate: 2000, cpu: 0.3 },
-  ],
   roundTrip: { p50Us: 40, p99Us: 90 },
   copyRate: 6000,
   crcRate: 40_000,
@@ -68,7 +64,6 @@ test('produces a valid profile for a typical server', () => {
     'journal-writes-max': 3,
     'page-cache': 'direct',
     'segment-writes-max': 16,
-    'fetch-strategy': 'sendfile',
   });
   expect(readProfile('p', { name: 'p', about: '', isVerified: true, settings })).toMatchObject({ ok: true });
 });
@@ -175,7 +170,7 @@ test('keeps the default for anything that could not be measured', () => {
     directAppends: [],
     preallocation: undefined,
   };
-  const settings = chosen({ ...nothing, sends: [{ method: 'buffer', rate: 2000, cpu: 0.3 }] });
+  const settings = chosen(nothing);
   expect(Object.keys(settings)).toEqual(['shards', 'memory', 'journal']);
 });
 

@@ -4,7 +4,7 @@ import type { ProfileSettings } from '../../model/config/hardware-profile.js';
 import { defaultMemory, defaultShards } from '../../model/config/sizing.js';
 import { type Choice, significanceRatio } from './choice.js';
 import { directAppendChoice, reserveChoice, segmentWritesChoice } from './choose-segments.js';
-import type { Measurements, SegmentWritePoint, SendPoint, StorePoint, SyncMethod, SyncPoint } from './measurements.js';
+import type { Measurements, SegmentWritePoint, StorePoint, SyncMethod, SyncPoint } from './measurements.js';
 import type { Topology } from './topology.js';
 
 const MiB = 2 ** 20;
@@ -34,7 +34,6 @@ export function choose(measurements: Measurements): readonly Choice[] {
     ...pageCacheChoice(measurements.segmentWrites),
     ...segmentWritesChoice(measurements.segmentWriteDepths),
     ...reserveChoice(measurements),
-    ...fetchChoice(measurements.sends),
     ...socketChoices,
   ];
 }
@@ -200,12 +199,4 @@ function pageCacheChoice(segmentWrites: readonly SegmentWritePoint[]): readonly 
   if (cheapest === undefined) return [];
   const costs = segmentWrites.map(({ use, cpu, rate }) => `${use} ${cpu.toFixed(2)} at ${Math.round(rate)} MB/s`).join(', ');
   return [{ setting: 'page-cache', value: cheapest.use, reason: `CPU seconds per GB: ${costs}` }];
-}
-
-function fetchChoice(sends: readonly SendPoint[]): readonly Choice[] {
-  const [sendfile, buffer] = (['sendfile', 'buffer'] as const).map((method) => sends.find((point) => point.method === method));
-  if (sendfile === undefined || buffer === undefined) return [];
-  const value = buffer.cpu < sendfile.cpu * significanceRatio ? 'buffer' : 'sendfile';
-  const reason = `CPU seconds per GB over loopback: sendfile ${sendfile.cpu.toFixed(2)}, buffer ${buffer.cpu.toFixed(2)}`;
-  return [{ setting: 'fetch-strategy', value, reason }];
 }

@@ -3,7 +3,7 @@ import { codecLoaders } from '@millrace/client/internal/core/compression/loaders
 import { brokerSettings } from '../../model/config/broker-config.js';
 import { crc32c } from '../../native/codec.js';
 import { copierOf } from '../../native/copy.js';
-import { measureDisk, measureRoundTrip, measureSend, probeDirectory, probeUring } from '../../native/doctor.js';
+import { measureDisk, measureRoundTrip, probeDirectory, probeUring } from '../../native/doctor.js';
 import { availableResources } from '../../native/resources.js';
 import { directAppendSizes } from './choose-segments.js';
 import { measureClient, measureEcho } from './client-pace.js';
@@ -19,7 +19,6 @@ import type {
   PreallocationLatency,
   ReadPoint,
   SegmentWritePoint,
-  SendPoint,
   SteadyLatencies,
   StorePoint,
   SyncMethod,
@@ -73,7 +72,6 @@ export class MachineProbe {
       latencies: await this.#latencies(),
       segmentWriteDepths: await this.#segmentWriteDepths(),
       reads: await this.#reads(),
-      sends: await this.#sends(),
       roundTrip: await this.#step('loopback round trip', () => measureRoundTrip(this.#budgetMs * 2)),
       copyRate: await this.#step('memory copies', () => this.#copyRate()),
       crcRate: await this.#step('checksums', () => this.#rateOf(64 * 1024, crc32c)),
@@ -267,22 +265,6 @@ export class MachineProbe {
       }
     }
     return points;
-  }
-
-  async #sends(): Promise<readonly SendPoint[]> {
-    const methods = ['sendfile', 'buffer'] as const;
-    return this.#bestOfRuns(
-      methods,
-      (method) => `file to socket, ${method}`,
-      (method) => this.#send(method),
-      ({ cpu }) => cpu,
-    );
-  }
-
-  #send(method: SendPoint['method']): SendPoint | undefined {
-    const { error, size, elapsedMs, cpuMs } = measureSend(this.#directory, method, this.#budgetMs / 2);
-    const sent = size / million;
-    return error === '' ? { method, rate: (sent * 1000) / elapsedMs, cpu: cpuMs / sent } : undefined;
   }
 
   /** Measures memory copy throughput with a buffer larger than the CPU caches. */

@@ -74,17 +74,6 @@ export interface SteadyLatencies {
   readonly roundTrips: Distribution;
 }
 
-/**
- * Sending data from the page cache to a loopback socket. There is no sendfile point if the kernel cannot report page cache
- * residency.
- */
-export interface SendPoint {
-  readonly method: 'sendfile' | 'buffer';
-  readonly rate: number;
-  /** CPU cost of the sending thread. */
-  readonly cpu: number;
-}
-
 export interface CodecPoint {
   readonly name: 'gzip' | 'snappy' | 'lz4' | 'zstd';
   readonly rate: number;
@@ -122,7 +111,6 @@ export interface Measurements {
   readonly latencies: SteadyLatencies;
   readonly segmentWriteDepths: readonly DepthPoint[];
   readonly reads: readonly ReadPoint[];
-  readonly sends: readonly SendPoint[];
   /** Loopback round trip between threads that were asleep. */
   readonly roundTrip: { readonly p50Us: number; readonly p99Us: number };
   readonly copyRate: number;

@@ -19,7 +19,6 @@ const server: Measurements = {
   latencies: { journalWrites: [0.1], roundTrips: [0.2] },
   segmentWriteDepths: [],
   reads: [],
-  sends: [],
   roundTrip: { p50Us: 40, p99Us: 90 },
   copyRate: 6000,
   crcRate: 40_000,

@@ -17,7 +17,6 @@ export function measurementsText(measurements: Measurements): string {
 /** Formats the measurements, one row per subject. */
 export function measurementRows(measurements: Measurements): readonly (readonly [string, string])[] {
   const { topology, roundTrip } = measurements;
-  const sends = measurements.sends.map(({ method, rate: sent }) => `, file transfer by ${method} ${rate(sent)}`);
   const nodes = topology.numaNodes.length;
   return [
     [
@@ -31,7 +30,7 @@ export function measurementRows(measurements: Measurements): readonly (readonly 
     ['segments', measurements.segmentWrites.map(({ use, rate: filled }) => `${use} ${rate(filled)}`).join(', ')],
     ...(measurements.drives ?? []).map((drive) => [`drive ${drive.disk}`, driveText(drive)] as const),
     ['network', nicsText(topology.nics)],
-    ['loopback', `${microseconds(roundTrip.p50Us)} round trip (p99 ${microseconds(roundTrip.p99Us)})${sends.join('')}`],
+    ['loopback', `${microseconds(roundTrip.p50Us)} round trip (p99 ${microseconds(roundTrip.p99Us)})`],
     ['memory', `copies ${rate(measurements.copyRate)}, checksums ${rate(measurements.crcRate)}`],
     [
       'compression',

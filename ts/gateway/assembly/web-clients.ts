@@ -60,7 +60,6 @@ export class WebClients {
       ...ports.webSockets,
       library: ports.library,
       oversizeMemoryMax: settings.messagesSizeMax,
-      allowsZeroCopy: settings.sendsFiles,
       onCursorEvents: () => subscriptions.cursors.handleEvents(),
       countRejected: metrics.produce.rejected,
       clock,

@@ -224,12 +224,6 @@ export const brokerSettings = {
     default: 'auto',
     help: 'Page cache mode for segment writes of 128 KiB or more. direct writes whole blocks with direct I/O. dontcache writes to disk at once and then drops the pages. buffered leaves the pages cached until the kernel reclaims them. auto picks the first of these that the kernel and the filesystem support; dontcache needs Linux 6.14.',
   },
-  'fetch-strategy': {
-    kind: 'choice',
-    choices: ['auto', 'buffer', 'sendfile'],
-    default: 'auto',
-    help: 'How data on disk is sent to Kafka clients. buffer reads it into memory first. sendfile sends already verified data straight from the page cache, except in fetches that take the slow path. auto means sendfile.',
-  },
   'http-server': {
     kind: 'choice',
     choices: ['auto', 'library', 'node'],

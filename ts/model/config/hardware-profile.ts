@@ -21,7 +21,6 @@ export const profileSettings = [
   'segment-preallocate-max',
   'io',
   'page-cache',
-  'fetch-strategy',
   'socket.receive.buffer.bytes',
   'socket.send.buffer.bytes',
 ] as const satisfies readonly BrokerSettingName[];

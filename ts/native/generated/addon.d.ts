@@ -84,8 +84,6 @@ export interface Addon {
   measureDisk(path: string, workload: BindingDiskWorkload): BindingDiskTimings
   /** Measures the loopback round-trip time between two threads that are asleep before each message. */
   measureRoundTrip(budgetMs: number): BindingRoundTrip
-  /** Measures how fast one thread can send data from the page cache. */
-  measureSend(path: string, method: 'sendfile' | 'buffer', budgetMs: number): BindingSend
   /** The last sequence of a data directory's copy of the metadata log, or 0 if it has none. The newest copy has the highest. */
   metadataSequence(data: string): number | Failure
   /** Sends a message of systemd's readiness protocol. Returns an error message on failure. */
@@ -436,8 +434,6 @@ export interface BindingFastPathOptions {
   readonly responseSizeMax: number
   /** Memory budget, shared by all fetches, for records that must be read from disk before they can be sent. */
   readonly readSizeMax: number
-  /** Whether file regions may be sent to sockets with zero-copy. */
-  readonly sendsFiles: boolean
   /** Memory budget for in-flight requests across all connections. */
   readonly requestSizeMax: number
   /** Limits on the number and the total memory of fetch sessions. */
@@ -694,14 +690,6 @@ export interface BindingScan {
   finish(pushedNext: number, nowMs: number, emptyUntil?: number | undefined | null): CaughtUp
   /** Frees the scan's memory without waiting for the garbage collector. */
   close(): void
-}
-
-export interface BindingSend {
-  readonly error: string
-  readonly size: number
-  readonly elapsedMs: number
-  /** CPU time of the sending thread. */
-  readonly cpuMs: number
 }
 
 export interface BindingSlot {

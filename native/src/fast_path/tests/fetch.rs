@@ -191,9 +191,7 @@ fn fetch_with_large_min_bytes_does_not_wait_when_the_log_has_more() {
 
 #[test]
 fn only_the_first_batch_may_exceed_the_response_limit() {
-    let settings = FastPathSettings { sends_files: false, ..SETTINGS };
-    let mut fixture =
-        Fixture::over(Harness::on_sim_disk(&SimDisk::seeded(5), small_config()), 5, settings).with_topic(3, small_log());
+    let mut fixture = Fixture::standard(5);
     let mut client = fixture.connect();
     for content in 0..60 {
         let batches: Vec<_> = (0..3).map(|index| (index, batch_of(content, 9000))).collect();
@@ -209,7 +207,7 @@ fn only_the_first_batch_may_exceed_the_response_limit() {
 #[test]
 fn memory_of_a_disconnected_consumer_goes_to_a_waiting_fetch() {
     let disk = SimDisk::seeded(3);
-    let settings = FastPathSettings { read_size_max: 1 << 20, sends_files: false, ..SETTINGS };
+    let settings = FastPathSettings { read_size_max: 1 << 20, ..SETTINGS };
     let mut fixture = Fixture::over(Harness::on_sim_disk(&disk, small_config()), 3, settings).with_topic(1, small_log());
     let mut writer = fixture.connect();
     fill(&mut fixture, &mut writer, 0..300, 4000);
@@ -235,7 +233,7 @@ fn memory_of_a_disconnected_consumer_goes_to_a_waiting_fetch() {
 
 #[test]
 fn delayed_fetch_holds_no_read_memory() {
-    let settings = FastPathSettings { read_size_max: 1 << 20, sends_files: false, ..SETTINGS };
+    let settings = FastPathSettings { read_size_max: 1 << 20, ..SETTINGS };
     let mut fixture =
         Fixture::over(Harness::on_sim_disk(&SimDisk::seeded(8), small_config()), 8, settings).with_topic(2, small_log());
     let (mut writer, mut patient, mut quick) = (fixture.connect(), fixture.connect(), fixture.connect());
@@ -256,7 +254,7 @@ fn delayed_fetch_holds_no_read_memory() {
 /// Small reads would otherwise starve large ones.
 #[test]
 fn read_memory_is_granted_in_fifo_order_skipping_closed_connections() {
-    let settings = FastPathSettings { read_size_max: 1 << 20, sends_files: false, ..SETTINGS };
+    let settings = FastPathSettings { read_size_max: 1 << 20, ..SETTINGS };
     let mut fixture =
         Fixture::over(Harness::on_sim_disk(&SimDisk::seeded(9), small_config()), 9, settings).with_topic(1, small_log());
     let mut writer = fixture.connect();

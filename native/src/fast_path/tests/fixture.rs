@@ -52,7 +52,6 @@ pub struct Client {
 pub const SETTINGS: FastPathSettings = FastPathSettings {
     response_size_max: 1 << 20,
     read_size_max: 8 << 20,
-    sends_files: true,
     request_size_max: 1 << 20,
     sessions_max: 4,
     sessions_size_max: 1 << 20,

@@ -185,7 +185,7 @@ impl ReadPath {
     }
 
     /// See `Store::try_read`.
-    pub fn try_read(&mut self, cx: &mut Context<'_>, read: FileRead, may_use_files: bool) -> TryRead {
+    pub fn try_read(&mut self, cx: &mut Context<'_>, read: FileRead) -> TryRead {
         let read = FileRead { reader: Reader::LeadersConsumer, ..read };
         let FileRead { partition, offset, size_max, .. } = read;
         let limit = match readable_until(cx.partitions, &read) {
@@ -198,11 +198,7 @@ impl ReadPath {
             return TryRead::Hot(hot);
         }
         let read = FileRead { limit, ..read };
-        let found = if may_use_files {
-            self.zero_copy.locate(cx, &read).filter(|location| self.zero_copy.is_resident(location))
-        } else {
-            None
-        };
+        let found = self.zero_copy.locate(cx, &read).filter(|location| self.zero_copy.is_resident(location));
         let Some(FileLocation { key, span, begin, end }) = found else { return TryRead::NeedsIo };
         self.read_ahead.on_cached_read(cx, &mut self.zero_copy, key, VerifiedRange { from: begin, to: end });
         TryRead::InFile { span, base: begin.offset, next: end.offset }

@@ -317,19 +317,11 @@ impl Store {
         self.partitions.take_changed()
     }
 
-    /// Locates whole batches of the range, in the log as it was in that generation. `may_use_files` means the caller can send
-    /// from files. It starts no I/O except read-ahead.
-    pub fn try_read(
-        &mut self,
-        partition: u32,
-        generation: Generation,
-        range: Range<Offset>,
-        size_max: usize,
-        may_use_files: bool,
-    ) -> TryRead {
+    /// Locates whole batches of the range, in the log as it was in that generation. It starts no I/O except read-ahead.
+    pub fn try_read(&mut self, partition: u32, generation: Generation, range: Range<Offset>, size_max: usize) -> TryRead {
         let read =
             FileRead { generation: Some(generation), ..FileRead::new(partition, RequestId(0), range.start, range.end, size_max) };
-        self.with_reads(|reads, cx| reads.try_read(cx, read, may_use_files))
+        self.with_reads(|reads, cx| reads.try_read(cx, read))
     }
 
     /// Call this after `try_read` found that I/O is needed. Returns true if a read-ahead job is already loading the data. An

@@ -48,8 +48,6 @@ export interface NativeWebSocketServerOptions extends WebSocketSockets {
   readonly library: HttpLibrary | undefined;
   /** Memory budget for messages too large for the receive pool. Fragmented messages have a separate budget of the same size. */
   readonly oversizeMemoryMax: number;
-  /** Allows batches to be sent zero-copy from files. */
-  readonly allowsZeroCopy: boolean;
   /** Counts a batch that the fast path rejected. */
   readonly countRejected: (error: ErrorName) => void;
   /** Called when the fast path's cursors may have events. */
@@ -116,7 +114,6 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     this.#socketPorts = {
       sender: this.#sender,
       closingBudget: new Semaphore(options.oversizeMemoryMax),
-      allowsZeroCopy: options.allowsZeroCopy,
       inFlight: (number, requestId) => options.fastPath.native.messagesInFlight(number, requestId),
       onLogin: ({ number, assembler }, isVisitor) => {
         assembler.messageSizeMax = ports.messageSizeMax;

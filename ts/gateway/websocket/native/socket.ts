@@ -16,8 +16,6 @@ export interface SocketPorts {
   readonly sender: Sender;
   /** Memory budget for data still buffered for closing connections. */
   readonly closingBudget: Semaphore;
-  /** Allows batches to be sent zero-copy from files. */
-  readonly allowsZeroCopy: boolean;
   inFlight(connection: number, requestId: number): Incoming['fastPath'];
   onLogin(socket: NativeSocket, isVisitor: boolean): boolean;
   limitVisitor(socket: NativeSocket, messageSizeMax: number): void;
@@ -33,7 +31,6 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   readonly #sender: Sender;
   /** `undefined` once either side has closed the connection. */
   events: SocketEvents | undefined;
-  readonly #allowsZeroCopy: boolean;
   #bufferedSize = 0;
   /** The file region being sent, under a lease. */
   #file: FilePart | undefined;
@@ -59,11 +56,10 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   readonly #ports: SocketPorts;
 
   constructor(number: number, transport: ClientTransport, assembler: MessageAssembler, ports: SocketPorts) {
-    const { sender, closingBudget, allowsZeroCopy } = ports;
+    const { sender, closingBudget } = ports;
     this.#ports = ports;
     this.number = number;
     this.transport = transport;
-    this.#allowsZeroCopy = allowsZeroCopy;
     this.#closingBudget = closingBudget;
     this.assembler = assembler;
     this.#sender = sender;
@@ -71,7 +67,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
 
   /** Only one file region may be in flight, so that an interrupted sendfile needs no identifier. */
   get canSendFile(): boolean {
-    return this.#allowsZeroCopy && this.#file === undefined;
+    return this.#file === undefined;
   }
 
   get fastPath(): ConnectionFastPath {

@@ -180,7 +180,7 @@ fn a_swap_neither_fails_a_read_in_flight_nor_waits_for_it() {
 fn replaced_files_stay_readable_for_the_delay_and_are_then_deleted() {
     let mut fixture = dirty(5, small_log());
     fixture.compact();
-    let reread = |fixture: &mut Fixture| fixture.store().try_read(0, Generation::APPENDED, Offset(1)..Offset(3), 1000, false);
+    let reread = |fixture: &mut Fixture| fixture.store().try_read(0, Generation::APPENDED, Offset(1)..Offset(3), 1000);
     fixture.advance_ms(DELAY_MS - 100);
     assert!(matches!(reread(&mut fixture), TryRead::NeedsIo) && !fixture.spare_files().is_empty());
     fixture.advance_ms(300);

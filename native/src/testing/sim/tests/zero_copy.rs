@@ -464,7 +464,7 @@ fn frequently_sent_file_stays_open() {
     let file_of = |fixture: &mut Fixture, (number, handle): (u8, u32)| {
         // Under memory pressure the kernel may already have evicted the recent writes.
         std::fs::read(paths.log(&id(number), SegmentName::appended(Offset(0)))).expect("readable");
-        match fixture.shard().store.try_read(handle, Generation::APPENDED, Offset(0)..Offset::MAX, READ, true) {
+        match fixture.shard().store.try_read(handle, Generation::APPENDED, Offset(0)..Offset::MAX, READ) {
             TryRead::InFile { span, .. } => span.file,
             other => panic!("partition {number}: {other:?}"),
         }
