@@ -1,4 +1,5 @@
 import { loadavg } from 'node:os';
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { CoresAwake, Fields } from './measurement.js';
 
@@ -23,9 +24,23 @@ export interface ScenarioContext {
   readonly topicConfigs: Readonly<Record<string, string>>;
 }
 
-export function parseScenarioContext(): ScenarioContext {
-  const { values } = parseArgs({
+/** Further arguments for a program that is run by hand. */
+interface ManualArguments<Own> {
+  /** The values of the options that only this program has. */
+  readonly own: Own;
+  /** The arguments after `--`, which are meant for `millrace start`. */
+  readonly nodeOptions: readonly string[];
+}
+
+/** `ownDefaults` names the program's own options. Only a program that has some accepts options for the node. */
+export function parseScenarioContext<Own extends Readonly<Record<string, string>>>(
+  ownDefaults?: Own,
+): ScenarioContext & ManualArguments<Own> {
+  const ownOptions = Object.keys(ownDefaults ?? {}).map((name) => [name, { type: 'string' }] as const);
+  const { values, positionals } = parseArgs({
+    allowPositionals: ownDefaults !== undefined,
     options: {
+      ...(Object.fromEntries(ownOptions) as object),
       directory: { type: 'string' },
       scenario: { type: 'string', default: '' },
       case: { type: 'string', default: '' },
@@ -48,11 +63,13 @@ export function parseScenarioContext(): ScenarioContext {
     case: caseName,
     isQuick,
     native,
-    cache,
+    cache: resolve(cache),
     countsSystemCalls,
     coresAwake: modesOf(values['keep-cores-awake']),
     against,
     topicConfigs,
+    own: { ...(ownDefaults as Own), ...values },
+    nodeOptions: positionals,
   };
 }
 
@@ -77,7 +94,7 @@ export function runCountOf({ isQuick }: ScenarioContext, fullCount = 3): number 
 }
 
 export function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, ms);
+  return new Promise((wake) => {
+    setTimeout(wake, ms);
   });
 }

@@ -7,9 +7,9 @@ import { type NatsConnection, wsconnect } from '@nats-io/transport-node';
 import { WebSocket } from 'ws';
 import { type Server, startServer } from '../harness/child-server.js';
 import { Cluster, planNodes } from '../harness/cluster.js';
+import { selfSigned } from './certificate.js';
 import { buildGoProgram } from './go-module.js';
 import { isAvailable, type Peer } from './outcome.js';
-import { runTool } from './tool.js';
 
 export interface NatsServer extends Server {
   readonly port: number;
@@ -43,12 +43,9 @@ export interface Login {
 
 /** Creates a self-signed certificate and a user. Returns the settings that require them, and the matching login. */
 function secure(directory: string) {
-  mkdirSync(directory, { recursive: true });
-  const [certificate, key, password] = [join(directory, 'certificate.pem'), join(directory, 'key.pem'), randomUUID()];
-  const request =
-    'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=nats -addext subjectAltName=IP:127.0.0.1';
-  const failure = runTool('openssl', [...request.split(' '), '-keyout', key, '-out', certificate], { secondsMax: 30 });
-  if (failure !== undefined) return { unavailable: `no certificate for NATS: ${failure}` };
+  const identity = selfSigned(directory);
+  if (!isAvailable(identity)) return { unavailable: identity.unavailable };
+  const [{ certificate, key }, password] = [identity.value, randomUUID()];
   return {
     tls: `tls { cert_file: "${certificate}", key_file: "${key}", ca_file: "${certificate}" }`,
     authorization: `authorization { user: service, password: "${password}" }`,

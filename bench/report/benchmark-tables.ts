@@ -96,6 +96,33 @@ export const shardCounts: Table = {
   },
 };
 
+const deviceColumns = {
+  'Bytes per byte': 'ours_device_bytes_per_byte',
+  'Writes per MiB': 'ours_device_writes_per_mib',
+  'Flushes per MiB': 'ours_device_flushes_per_mib',
+} as const;
+
+export const driveTables: readonly Table[] = [
+  {
+    title: 'A drive that is the limit',
+    description:
+      'Kafka’s `ProducerPerformance` writes 500,000 records of 1 KiB to a new node, on ext4 on a loop device that is limited to 60 MB/s. Bytes, writes and flushes are counted at the device until everything is on it, and divided by what the segments store. The bandwidth ratio is the rate of stored bytes divided by the limit. CPU is in seconds per GB. Latency includes the wait in the producer’s full buffer.',
+    columns: { 'Bandwidth ratio': 'bandwidth_ratio', ...deviceColumns, CPU: 'ours_cpu_per_gb', 'p99 ms': 'ours_p99_ms' },
+    rows: Object.fromEntries(
+      [16, 100].flatMap((partitions) =>
+        [16, 64, 128].map((kib) => [`drive/${partitions} partitions ${kib} KiB`, `${partitions} partitions, ${kib} KiB batches`]),
+      ),
+    ),
+  },
+  {
+    title: 'A load like production, against Apache Kafka',
+    description:
+      'Over TLS, Kafka’s tools write 20,000 JSON records a second, of 500 B and with keys, to 100 partitions with `linger.ms=50`. One group reads them as they arrive, and another starts 5 s late. Each broker has its own loop device, whose kernel threads count as its CPU.',
+    columns: { 'CPU ratio': 'cpu_ratio', ...deviceColumns, 'Kafka: bytes per byte': 'kafka_device_bytes_per_byte' },
+    rows: { 'drive/production plain': 'Uncompressed', 'drive/production zstd': 'zstd' },
+  },
+];
+
 function serviceColumns(peer: string, phase = ''): Readonly<Record<string, string>> {
   const metrics = Object.entries({ p50: 'p50_ms', p99: 'p99_ms', CPU: 'cpu_per_million' });
   return Object.fromEntries([

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Baseline, Summary } from './baseline.js';
-import { clusterTables, tables } from './benchmark-tables.js';
+import { clusterTables, driveTables, tables } from './benchmark-tables.js';
 import { benchmarksPage, committedBaselines, scenarioByName } from './benchmarks-page.js';
 
 const summaryOf = (name: string, cpuRatio: number): Summary => ({
@@ -64,4 +64,9 @@ test('the cluster tables show every cluster case, for any baseline that has it',
   expect(clusterTables.flatMap(({ rows }) => Object.keys(rows)).toSorted()).toEqual(names.toSorted());
   const page = benchmarksPage([baselineOf(), baselineOf(summaryOf('cluster/produce 1 KiB', 0.3))], '');
   expect(page).toContain('| 1 KiB | fsync / page cache | **0.30** ±5% | **1.30** |');
+});
+
+test('the drive tables show every drive case', () => {
+  const names = [...scenarioByName.keys()].filter((name) => name.startsWith('drive/'));
+  expect(driveTables.flatMap(({ rows }) => Object.keys(rows)).toSorted()).toEqual(names.toSorted());
 });

@@ -16,6 +16,37 @@ const clients: readonly Remark[] = [
 const produceGoals = [hold(atMost('cpu_ratio', 0.7)), hold(atLeast('rate_ratio', 1))];
 const consumeGoals = [hold(atMost('cpu_ratio', 0.9)), hold(atLeast('rate_ratio', 1.1))];
 
+const deviceRequests: readonly Remark[] = [
+  remark('ours_device_writes_per_mib', 'writes per MiB'),
+  remark('ours_device_flushes_per_mib', 'flushes per MiB'),
+];
+const usesTheDrive = atLeast('bandwidth_ratio', 0.8);
+
+/** The cases of `drive` with a limited bandwidth. They have no peer, because Kafka writes nothing until a short run has ended. */
+const limitedDrive = [
+  { batchKib: 16, goals: [] },
+  { batchKib: 64, goals: [usesTheDrive] },
+  { batchKib: 128, goals: [atMost('ours_device_bytes_per_byte', 1.3), usesTheDrive] },
+].map(
+  ({ batchKib, goals }): Scenario => ({
+    name: 'drive',
+    program: 'drive.js',
+    cases: cases(`16 partitions ${batchKib} KiB`, `100 partitions ${batchKib} KiB`),
+    sharesProcess: true,
+    coresAwake: ['none'],
+    headline: { ours: 'ours_device_bytes_per_byte', unit: 'bytes written per byte' },
+    goals,
+    remarks: [
+      remark('bandwidth_ratio', 'of the bandwidth stored'),
+      remark('device_busy_ratio', 'written'),
+      remark('ours_journal_growth_per_byte', 'bytes per byte to grow the new journal'),
+      ...deviceRequests,
+      remark('ours_p99_ms', 'ms p99'),
+    ],
+    secondsMax: 300,
+  }),
+);
+
 /**
  * Scenarios that drive Millrace's Kafka listener and Apache Kafka with the same clients, using Kafka's own tools where they
  * exist. Peers are downloaded on first use.
@@ -79,6 +110,23 @@ export const kafkaScenarios: readonly Scenario[] = [
       secondsMax: 300,
     }),
   ),
+  ...limitedDrive,
+  {
+    name: 'drive',
+    program: 'drive.js',
+    cases: cases('production plain', 'production zstd'),
+    sharesProcess: true,
+    coresAwake: ['none'],
+    headline: { ours: 'ours_cpu_per_gb', peer: 'kafka_cpu_per_gb', unit: 'CPU-s per GB stored' },
+    goals: [atMost('cpu_ratio', 0.5)],
+    remarks: [
+      remark('process_cpu_ratio', 'of its CPU excluding kernel threads'),
+      remark('ours_device_bytes_per_byte', 'bytes written per byte'),
+      remark('kafka_device_bytes_per_byte', 'Kafka'),
+      ...deviceRequests,
+    ],
+    secondsMax: 600,
+  },
   {
     name: 'many-groups',
     program: 'many-groups.js',

@@ -46,8 +46,9 @@ export class PersistentTool {
     this.#java = java;
   }
 
-  static async start(jars: string, program: string): Promise<PersistentTool> {
-    const tool = new PersistentTool(new Java(jars, [runAgain, program, runEndMarker]));
+  /** `classes` is a directory with further classes. */
+  static async start(jars: string, program: string, classes?: string): Promise<PersistentTool> {
+    const tool = new PersistentTool(new Java(jars, [runAgain, program, runEndMarker], classes));
     await tool.#watch(startSecondsMax);
     return tool;
   }
@@ -74,8 +75,9 @@ class Java {
   #hasExited = false;
   #onActivity: (() => void) | undefined;
 
-  constructor(jars: string, args: readonly string[]) {
-    this.#child = spawn('java', [...jvmFlags, '-Xms512m', '-Xmx512m', '-cp', `${jars}/*`, ...args]);
+  constructor(jars: string, args: readonly string[], classes?: string) {
+    const classPath = classes === undefined ? `${jars}/*` : `${classes}:${jars}/*`;
+    this.#child = spawn('java', [...jvmFlags, '-Xms512m', '-Xmx512m', '-cp', classPath, ...args]);
     killAtExit(this.#child);
     // A write fails only if the process has exited, and `watchUntil` reports that along with its output.
     this.#child.stdin.on('error', () => undefined);

@@ -1,6 +1,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { benchFolder } from '../../harness/bench-folder.js';
 import { median } from '../../harness/statistics.js';
+import { runTool } from '../../peers/tool.js';
 import { PersistentTool, runJava, type ToolRun } from './java.js';
 
 // Wrappers for Kafka's own performance tools, which drive both brokers.
@@ -30,8 +32,22 @@ const secondsMax = 600;
 /** Producer settings of the kafka-produce workloads (100 B and 1 KiB records). Idempotence is left at the client's default. */
 const defaultProperties = { acks: 'all', 'batch.size': String(64 << 10), 'linger.ms': '5' } as const;
 
-/** Starts the producer tool. The caller must stop it. */
-export const startProducer = (jars: string) => PersistentTool.start(jars, 'org.apache.kafka.tools.ProducerPerformance');
+/** The producer setting that gives each record a key. */
+export const randomKeys = { 'interceptor.classes': 'RandomKeys' } as const;
+const consumerProgram = 'org.apache.kafka.tools.ConsumerPerformance';
+
+/** Starts the producer tool. The caller must stop it. `randomKeys` needs a directory `classes`, into which it is compiled. */
+export function startProducer(jars: string, classes?: string): Promise<PersistentTool> {
+  if (classes !== undefined) {
+    const source = join(benchFolder, 'load/kafka/RandomKeys.java');
+    const failure = runTool('javac', ['-proc:none', '-cp', `${jars}/*`, '-d', classes, source], { secondsMax });
+    if (failure !== undefined) throw new Error(failure);
+  }
+  return PersistentTool.start(jars, 'org.apache.kafka.tools.ProducerPerformance', classes);
+}
+
+/** Starts the consumer tool. The caller must stop it. */
+export const startConsumer = (jars: string) => PersistentTool.start(jars, consumerProgram);
 
 export async function perfProduce(producer: PersistentTool, options: PerfProduce): Promise<PerfProduced> {
   const { address, topic, count, rate = -1, warmUpCount = 0, payloads, properties, configFile } = options;
@@ -82,9 +98,12 @@ export interface PerfConsumed extends ToolRun {
   readonly megabytesPerSecond: number;
 }
 
-/** Consumes `count` records from the beginning. The time to join the group is excluded. */
+/**
+ * Consumes `count` records from the beginning, in a new group. The time to join it is excluded. `consumer` is a running tool, or
+ * the directory of the jars for a fresh JVM.
+ */
 export async function perfConsume(
-  jars: string,
+  consumer: PersistentTool | string,
   address: string,
   topic: string,
   count: number,
@@ -94,7 +113,9 @@ export async function perfConsume(
   // By default the tool gives up after 10 s without a record, and a first group join can take that long on a busy machine.
   args.push('--timeout', '60000');
   if (configFile !== undefined) args.push('--command-config', configFile);
-  const run = await runJava(jars, 'org.apache.kafka.tools.ConsumerPerformance', args, secondsMax);
+  const run = await (typeof consumer === 'string'
+    ? runJava(consumer, consumerProgram, args, secondsMax)
+    : consumer.run(args, secondsMax));
   // The columns are: start, end, MB, MB/s, records, records/s, rebalance ms, fetch ms, fetch MB/s and fetch records/s.
   const cells = (run.lines.findLast((line) => line.split(', ').length === 10) ?? '').split(', ');
   const [records = Number.NaN, megabytesPerSecond = Number.NaN] = [cells[4], cells[8]].map(Number);

@@ -1,4 +1,5 @@
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
+import { describeLogDirs } from '@millrace/protocol/kafka/schema/replicas';
 import { createTopics, deleteTopics } from '@millrace/protocol/kafka/schema/topics';
 import { sleep } from '../../harness/scenario.js';
 import { KafkaConnection } from './connection.js';
@@ -7,7 +8,7 @@ import { KafkaConnection } from './connection.js';
 // `address` lists all nodes separated by commas, and a topic gets a replica on each.
 
 /** Versions that both brokers support. */
-const versions = { createTopics: 5, deleteTopics: 4, listOffsets: 6 } as const;
+const versions = { createTopics: 5, deleteTopics: 4, describeLogDirs: 4, listOffsets: 6 } as const;
 const timeoutMs = 60_000;
 const endOfLog = -1;
 const servedSecondsMax = 180;
@@ -76,6 +77,18 @@ export async function recordCounts(address: string, name: string, partitions: nu
   for (const connection of connections) connection.close();
   if (ends === undefined) throw new Error(`not all partitions of ${name} reported their end offset`);
   return ends;
+}
+
+/** Returns the size of the batches that one broker stores for a topic. */
+export async function storedSizeOf(address: string, name: string, partitions: number): Promise<number> {
+  const connection = await KafkaConnection.open(address);
+  const { results } = await connection.request(describeLogDirs, versions.describeLogDirs, {
+    topics: [{ topic: name, partitions: Array.from({ length: partitions }, (_, index) => index) }],
+  });
+  connection.close();
+  const found = results.flatMap(({ topics }) => topics.flatMap((topic) => topic.partitions));
+  if (found.length !== partitions) throw new Error(`only ${found.length} partitions of ${name} reported their size`);
+  return found.reduce((sum, { partitionSize }) => sum + Number(partitionSize), 0);
 }
 
 function connectToAll(address: string): Promise<readonly [KafkaConnection, ...KafkaConnection[]]> {
