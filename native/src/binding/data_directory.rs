@@ -456,7 +456,6 @@ fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFail
     }
     Ok(OpenOptions {
         data: PathBuf::from(&options.data),
-        journals: None,
         shards: options.shards,
         journal: journal_config(options.journal_size as u64, sync),
         batch_size_max: options.batch_size_max as u64,

@@ -32,8 +32,6 @@ pub struct BindingInspectOptions {
     /// A data directory, or one segment file in it.
     pub path: String,
     pub is_segment: bool,
-    /// The journal directory, if it is not the data directory.
-    pub journals: Option<String>,
     #[napi(ts_type = "'auto' | 'uring' | 'fallback'")]
     pub io: String,
 }
@@ -116,13 +114,12 @@ fn run_inspection(
         Ok((io, _)) => CancellableIo::new(io, watch.clone()),
         Err(failure) => return drop(report.send(Err(failure))),
     };
-    let journals = options.journals.as_ref().map(Path::new);
     let path = Path::new(&options.path);
     // Recovery would treat an uninitialized directory as a valid empty log.
     if !options.is_segment && matches!(was_initialized(&mut io, path), Ok(false)) {
         return drop(report.send(Err(BindingFailure::no_data(path))));
     }
-    let inspected = if options.is_segment { inspect_segment(&mut io, path, journals) } else { inspect(&mut io, path, journals) };
+    let inspected = if options.is_segment { inspect_segment(&mut io, path) } else { inspect(&mut io, path) };
     let mut inspection = match inspected {
         // A read that was cancelled may have been mistaken for corruption, so discard the result.
         Ok(_) | Err(_) if watch.is_cancelled() => {

@@ -150,13 +150,12 @@ impl Inspection<'_> {
     }
 }
 
-/// Inspects a data directory. `journals` is the journal directory if it is outside the data directory. If a lock file
-/// exists, `io` holds the lock from now on.
+/// Inspects a data directory. If a lock file exists, `io` holds the lock from now on.
 ///
 /// # Errors
 /// Fails if the directory is in use, unreadable or of another format. Corruption is reported as a finding, not as an error.
-pub fn inspect<'io>(io: &'io mut dyn Io, data: &Path, journals: Option<&Path>) -> Result<Inspection<'io>, OpenError> {
-    inspect_part(io, data, journals, None)
+pub fn inspect<'io>(io: &'io mut dyn Io, data: &Path) -> Result<Inspection<'io>, OpenError> {
+    inspect_part(io, data, None)
 }
 
 /// Like `inspect`, for one segment file given by its absolute path. Reports only that segment's batches and findings, plus
@@ -164,11 +163,11 @@ pub fn inspect<'io>(io: &'io mut dyn Io, data: &Path, journals: Option<&Path>) -
 ///
 /// # Errors
 /// Same as `inspect`, or the path is not a segment file.
-pub fn inspect_segment<'io>(io: &'io mut dyn Io, file: &Path, journals: Option<&Path>) -> Result<Inspection<'io>, OpenError> {
+pub fn inspect_segment<'io>(io: &'io mut dyn Io, file: &Path) -> Result<Inspection<'io>, OpenError> {
     let fail = |error| OpenError::Io { what: format!("open {} as a segment of a data directory", file.display()), error };
     let (data, part) = parse_segment_path(file).ok_or_else(|| fail(IoError::INVALID))?;
     io.file_size(file).map_err(fail)?.ok_or_else(|| fail(IoError::NOT_FOUND))?;
-    inspect_part(io, data, journals, Some(part))
+    inspect_part(io, data, Some(part))
 }
 
 #[derive(Clone, Copy)]
@@ -186,12 +185,7 @@ fn parse_segment_path(file: &Path) -> Option<(&Path, SegmentFilter)> {
     Some((directory.parent()?.parent()?, SegmentFilter { partition, segment }))
 }
 
-fn inspect_part<'io>(
-    io: &'io mut dyn Io,
-    data: &Path,
-    journals: Option<&Path>,
-    part: Option<SegmentFilter>,
-) -> Result<Inspection<'io>, OpenError> {
+fn inspect_part<'io>(io: &'io mut dyn Io, data: &Path, part: Option<SegmentFilter>) -> Result<Inspection<'io>, OpenError> {
     let paths = DataPaths::new(data);
     super::format::check_format(io, data)?;
     lock_if_present(io, &paths)?;
@@ -199,7 +193,7 @@ fn inspect_part<'io>(
         Inspector { overlay: Overlay::new(io), paths, part, findings: Vec::new(), batches: Vec::new(), topics: None };
     let survey = survey::survey(&mut inspector.overlay, &inspector.paths).map_err(io_error("scan the journals"))?;
     let catalog = inspector.read_catalog()?;
-    let options = options(data, journals, survey.shards, &catalog);
+    let options = options(data, survey.shards, &catalog);
     match recover(&mut inspector.overlay, &options, &catalog) {
         Ok(recovered) => inspector.collect_findings(recovered, survey)?,
         Err(OpenError::Corrupt(what)) => {
@@ -228,10 +222,9 @@ fn lock_if_present(io: &mut dyn Io, paths: &DataPaths) -> Result<(), OpenError> 
 
 /// Recovery options for the same number of shards. Nothing is written, so journals need not be large and the nonce need not
 /// be random.
-fn options(data: &Path, journals: Option<&Path>, shards: u32, catalog: &Catalog) -> OpenOptions {
+fn options(data: &Path, shards: u32, catalog: &Catalog) -> OpenOptions {
     OpenOptions {
         data: data.to_owned(),
-        journals: journals.map(Path::to_owned),
         shards,
         journal: JournalConfig { size_max: 0, step: BLOCK_SIZE as u64, ..JournalConfig::default() },
         batch_size_max: catalog.live.values().map(|config| u64::from(config.batch_size_max)).max().unwrap_or(0),

@@ -456,8 +456,6 @@ export interface BindingInspectOptions {
   /** A data directory, or one segment file in it. */
   readonly path: string
   readonly isSegment: boolean
-  /** The journal directory, if it is not the data directory. */
-  readonly journals?: string
   readonly io: 'auto' | 'uring' | 'fallback'
 }
 

@@ -45,7 +45,7 @@ struct Inspected {
 fn inspected(disk: &SimDisk) -> Inspected {
     let before = disk.files();
     let mut io = SimIo::new(disk);
-    let inspection = inspect(&mut io, Path::new(DATA), None).expect("inspected");
+    let inspection = inspect(&mut io, Path::new(DATA)).expect("inspected");
     let mut batches = BatchesByPartition::new();
     for batch in inspection.batches() {
         batches.entry(batch.partition).or_default().push((*batch, inspection.bytes(batch).expect("readable")));
@@ -231,7 +231,7 @@ fn a_closed_directory_and_an_intact_journal_are_both_clean() {
             assert!(prediction.batches[&id].len() > 20 && segments(&disk, &id).len() > 2, "{}", prediction.batches[&id].len());
         }
         let mut io = SimIo::new(&disk);
-        let inspection = inspect(&mut io, Path::new(DATA), None).expect("inspected");
+        let inspection = inspect(&mut io, Path::new(DATA)).expect("inspected");
         assert_eq!(inspection.name_of(&ids[0].topic), Some(ids[0].topic.to_string().as_str()));
     }
 }
@@ -356,9 +356,9 @@ fn rejects_a_directory_in_use_and_leaves_an_unused_one_unchanged() {
     let (disk, _) = directory(Stop::Close);
     let mut owner = SimIo::new(&disk);
     owner.lock(&paths().lock()).expect("free");
-    assert_eq!(inspect(&mut SimIo::new(&disk), Path::new(DATA), None).err(), Some(OpenError::InUse));
+    assert_eq!(inspect(&mut SimIo::new(&disk), Path::new(DATA)).err(), Some(OpenError::InUse));
     let fresh = SimDisk::seeded(1);
-    assert!(matches!(inspect(&mut SimIo::new(&fresh), Path::new(DATA), None).err(), Some(OpenError::Io { .. })));
+    assert!(matches!(inspect(&mut SimIo::new(&fresh), Path::new(DATA)).err(), Some(OpenError::Io { .. })));
     fresh.put_dir(Path::new(DATA));
     let prediction = inspected(&fresh);
     assert_eq!((prediction.outcome, prediction.batches), (VerifyOutcome::Clean, BatchesByPartition::new()));
@@ -371,8 +371,7 @@ fn inspecting_one_segment_matches_the_full_inspection() {
     for id in ids {
         for (base, _) in segments(&disk, &id) {
             let mut io = SimIo::new(&disk);
-            let inspection =
-                inspect_segment(&mut io, &paths().log(&id, SegmentName::appended(Offset(base))), None).expect("inspected");
+            let inspection = inspect_segment(&mut io, &paths().log(&id, SegmentName::appended(Offset(base)))).expect("inspected");
             let found: Vec<InspectedBatch> = inspection.batches().copied().collect();
             let expected: Vec<InspectedBatch> =
                 intact.batches[&id].iter().map(|(batch, _)| *batch).filter(|batch| batch.segment == Offset(base)).collect();
@@ -380,7 +379,7 @@ fn inspecting_one_segment_matches_the_full_inspection() {
         }
     }
     for wrong in ["/data/lock", "/data/topics/x/00000000000000000000.log", "/data"] {
-        assert!(inspect_segment(&mut SimIo::new(&disk), Path::new(wrong), None).is_err(), "{wrong}");
+        assert!(inspect_segment(&mut SimIo::new(&disk), Path::new(wrong)).is_err(), "{wrong}");
     }
-    assert!(inspect_segment(&mut SimIo::new(&disk), &paths().log(&ids[0], SegmentName::appended(Offset(999_999))), None).is_err());
+    assert!(inspect_segment(&mut SimIo::new(&disk), &paths().log(&ids[0], SegmentName::appended(Offset(999_999)))).is_err());
 }

@@ -13,7 +13,7 @@ pub const SUPERBLOCK_NAME: &str = "superblock";
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Superblock {
-    /// The id of the data directory. It prevents a journal on another device from being paired with the wrong directory.
+    /// The id of the data directory. The first block of each of its journals repeats it (rule 11).
     pub directory: [u8; 16],
     pub incarnation: Incarnation,
     /// One per shard, in shard order.
@@ -23,6 +23,7 @@ pub struct Superblock {
 /// The location and limits of one journal file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalLocation {
+    /// Relative to the data directory, so that a copy of the directory uses its own journals.
     pub path: PathBuf,
     /// Maximum size of the file in bytes.
     pub size: u64,

@@ -127,6 +127,8 @@ pub struct DataPaths {
 }
 
 pub const TOMBSTONE_SUFFIX: &str = ".tombstone";
+/// The subdirectory of a data directory that holds its journals.
+pub const JOURNALS_DIRECTORY: &str = "journal";
 /// The name of a file that marks a partition directory as an unfinished copy from another drive (durability.md rule 55).
 pub const ARRIVING_MARKER: &str = "arriving";
 
@@ -183,7 +185,7 @@ impl DataPaths {
 
     #[must_use]
     pub fn journals(&self) -> PathBuf {
-        self.root.join("journal")
+        self.root.join(JOURNALS_DIRECTORY)
     }
 
     #[must_use]

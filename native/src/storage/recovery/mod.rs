@@ -43,8 +43,6 @@ use std::path::PathBuf;
 #[derive(Clone, Debug)]
 pub struct OpenOptions {
     pub data: PathBuf,
-    /// The directory for journals, by default inside the data directory. Must be an absolute path if it is outside.
-    pub journals: Option<PathBuf>,
     pub shards: u32,
     pub journal: JournalConfig,
     /// The largest allowed batch: the maximum `max.message.bytes` over all topics.
@@ -76,8 +74,8 @@ pub enum OpenError {
     },
     Corrupt(String),
     UnsupportedFormat(String),
-    /// This caller may not open the directory. It belongs to another node or a multi-node cluster, or its journal location
-    /// is in use by another data directory.
+    /// This caller may not open the directory. It belongs to another node or a multi-node cluster, or it holds a journal
+    /// of another data directory or shard.
     Rejected(String),
 }
 
@@ -242,21 +240,12 @@ impl Recovery<'_> {
 
     fn make_directories(&mut self) -> Result<(), OpenError> {
         let paths = self.paths.clone();
-        let journals = self.journals_directory();
         self.run_task("create the subdirectories of the data directory", |files| async move {
-            for path in [&paths.topics(), &paths.checkpoints(), &journals] {
+            for path in [&paths.topics(), &paths.checkpoints(), &paths.journals()] {
                 files.make_directory(path).await?;
             }
-            files.sync_directory(&paths.root).await?;
-            match journals.parent() {
-                Some(parent) if parent != paths.root => files.sync_directory(parent).await,
-                _ => Ok(()),
-            }
+            files.sync_directory(&paths.root).await
         })
-    }
-
-    fn journals_directory(&self) -> PathBuf {
-        self.options.journals.clone().unwrap_or_else(|| self.paths.journals())
     }
 
     /// Whether the node may start by itself although the partition is damaged. If no checkpoint says how many replicas it has,

@@ -12,7 +12,7 @@ use crate::storage::journal::space::{batch_size_max, journal_size_min, JOURNAL_S
 use crate::storage::journal::superblock::{JournalLocation, Superblock};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{Lifecycle, Partition};
-use crate::storage::log::segment::absent_is_empty;
+use crate::storage::log::segment::{absent_is_empty, JOURNALS_DIRECTORY};
 use crate::storage::recovery::journal_replay::{journal_identity, owner_of, write_first_step, write_zeros, Owner};
 use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::{PartitionId, Sequence};
@@ -24,12 +24,9 @@ impl Recovery<'_> {
     pub(super) fn next_superblock(&self, old: &Superblock) -> Superblock {
         let incarnation =
             Incarnation { number: old.incarnation.number.max(self.incarnation_used) + 1, nonce: self.options.nonce };
-        let folder = self.journals_directory();
-        // Store paths inside the data directory as relative paths, so that a copy of the directory uses its own journals.
-        let folder = folder.strip_prefix(&self.options.data).unwrap_or(&folder);
         let journals = (0..self.options.shards)
             .map(|shard| JournalLocation {
-                path: folder.join(self.journal_name(shard, incarnation.number)),
+                path: Path::new(JOURNALS_DIRECTORY).join(self.journal_name(shard, incarnation.number)),
                 size: self.options.journal.size_max,
                 search_size: search_size(self.options),
             })
@@ -83,7 +80,7 @@ impl Recovery<'_> {
         for (shard, location) in superblock.journals.iter().enumerate() {
             let shard = shard as u32;
             let path = self.options.data.join(&location.path);
-            let is_in_use = last.journals.get(shard as usize).is_some_and(|known| self.options.data.join(&known.path) == path);
+            let is_in_use = last.journals.get(shard as usize).is_some_and(|known| known.path == location.path);
             let size = self.prepare_journal(&path, journal_identity(&superblock.directory, shard), is_in_use)?;
             let ab_file = old.get(shard as usize).map_or_else(
                 || AbFile::new(CHECKPOINT_MAGIC, &self.paths.checkpoints(), &format!("{shard:05}")),
@@ -153,8 +150,7 @@ impl Recovery<'_> {
 
     /// Creates a journal file with its identity block and an initial pre-written region. That region fits the largest batch,
     /// because an appended batch cannot wait for disk space. An existing file is only extended, if there is space, and never
-    /// cleared: until the new superblock is durable, a crash repeats recovery from its contents, under whatever path the
-    /// previous incarnation knew it.
+    /// cleared: until the new superblock is durable, a crash repeats recovery from its contents.
     fn prepare_journal(&mut self, path: &Path, identity: Vec<u8>, is_in_use: bool) -> Result<u64, OpenError> {
         let found = self.io.file_size(path).map_err(OpenError::io("check for a journal file"))?.unwrap_or(0);
         let found = found / BLOCK_SIZE as u64 * BLOCK_SIZE as u64;
@@ -178,7 +174,7 @@ impl Recovery<'_> {
         made.ok_or_else(|| {
             let path = path.display();
             OpenError::Rejected(format!(
-                "{path} is a journal of another data directory: choose another journal location, or remove the file if it is no longer needed"
+                "{path} belongs to another data directory or shard, or is not a journal: move the file out of this data directory"
             ))
         })
     }
@@ -233,7 +229,7 @@ impl Recovery<'_> {
 
     /// Deletes the journals of shards that no longer exist, and the temporary replacements of lost journals.
     fn remove_surplus_journals(&mut self, superblock: &Superblock) -> Result<(), OpenError> {
-        let directory = self.journals_directory();
+        let directory = self.paths.journals();
         let entries = absent_is_empty(self.io.list(&directory)).map_err(OpenError::io("list the journals"))?;
         let kept: HashSet<Option<&OsStr>> = superblock.journals.iter().map(|location| location.path.file_name()).collect();
         for entry in entries.into_iter().filter(|entry| !kept.contains(&Some(OsStr::new(&entry.name)))) {
@@ -266,7 +262,7 @@ async fn owner_at(files: &Files, path: &Path, identity: &[u8]) -> IoResult<Owner
     owner
 }
 
-/// Renames a lost journal, unless it belongs to another data directory, which may be using it.
+/// Renames a lost journal, unless it belongs to another data directory or shard, which may need it.
 async fn quarantine_journal(files: &Files, from: &Path, to: &Path, identity: &[u8]) -> IoResult<()> {
     match owner_at(files, from, identity).await {
         Ok(Owner::Other) => Ok(()),

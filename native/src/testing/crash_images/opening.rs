@@ -34,7 +34,7 @@ fn io_of(choice: IoChoice) -> Box<dyn Io> {
 /// `log verify` would report the directory as corrupt, or it cannot be read.
 pub fn inspect_batches(choice: IoChoice, data: &Path) -> Result<SeenBatches, String> {
     let mut io = io_of(choice);
-    let inspection = inspect(io.as_mut(), data, None).map_err(|error| format!("the inspection failed: {error:?}"))?;
+    let inspection = inspect(io.as_mut(), data).map_err(|error| format!("the inspection failed: {error:?}"))?;
     if inspection.outcome() == VerifyOutcome::Corrupt {
         return Err(format!("the inspection found corruption: {:?}", inspection.findings));
     }

@@ -101,7 +101,6 @@ fn open(disk: &SimDisk) -> Result<u64, OpenError> {
     disk.put_dir(data());
     let options = OpenOptions {
         data: data().to_owned(),
-        journals: None,
         shards: 1,
         journal: JournalConfig { step: BLOCK_SIZE as u64, ..JournalConfig::default() },
         batch_size_max: 1 << 20,

@@ -61,8 +61,6 @@ impl Node {
 pub struct Harness {
     pub io_factory: IoFactory,
     pub data: PathBuf,
-    /// The journal directory, if it is outside `data`.
-    pub journals: Option<PathBuf>,
     pub config: StoreConfig,
     pub ring_capacity: usize,
     pub catalog: Catalog,
@@ -116,7 +114,6 @@ impl Harness {
         Self {
             io_factory: Box::new(move || Box::new(SimIo::new(&io_disk))),
             data,
-            journals: None,
             config,
             ring_capacity: 128 << 10,
             catalog: Catalog::default(),
@@ -139,7 +136,6 @@ impl Harness {
         Self {
             io_factory,
             data,
-            journals: None,
             config,
             ring_capacity: 128 << 10,
             catalog: Catalog::default(),
@@ -184,7 +180,6 @@ impl Harness {
         nonce[8..].copy_from_slice(&self.now().monotonic_ms.to_le_bytes());
         let options = OpenOptions {
             data: self.data.clone(),
-            journals: self.journals.clone(),
             shards: self.shards,
             journal: self.config.journal,
             batch_size_max: self.batch_size_max,

@@ -377,7 +377,7 @@ fn inspection_takes_the_leftovers_of_a_pass_for_no_damage() {
         assert!(!is_swapped || fixture.store().swap_cleaned(0, &plan, &result));
         fixture.close();
         let mut io = SimIo::new(&fixture.disk);
-        let inspection = crate::storage::inspect::inspect(&mut io, &fixture.harness.data, None).unwrap();
+        let inspection = crate::storage::inspect::inspect(&mut io, &fixture.harness.data).unwrap();
         // The fixture has no metadata log.
         assert_eq!(inspection.findings.len(), 1, "{:?}", inspection.findings);
         assert_eq!(inspection.batches().count(), if is_swapped { survivors().len() } else { COUNT as usize });

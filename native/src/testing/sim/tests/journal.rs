@@ -382,7 +382,7 @@ fn rejects_a_journal_with_another_directory_id() {
 /// Applies `change`, then crashes the next start at each of its I/O boundaries and checks that acknowledged data survives. A
 /// start with new settings may have to resize or move its journals, but the old ones are still needed: until the new
 /// superblock is durable, a crash repeats recovery from them.
-pub fn crash_each_start_after(change: impl Fn(&mut Fixture)) {
+fn crash_each_start_after(change: impl Fn(&mut Fixture)) {
     let setup = |count: Option<u64>| {
         let mut fixture = Fixture::with_partition(5, small_log());
         fixture.append_each(id(1), 0..6, 3000);

@@ -17,7 +17,7 @@ mod followers;
 pub(crate) mod full_disk;
 mod imports;
 mod journal;
-mod journal_locations;
+mod journal_owners;
 mod leaders;
 mod leadership;
 mod moves;
