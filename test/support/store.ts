@@ -18,6 +18,7 @@ import { initialiseRing } from '../../ts/native/ring.js';
 import { allocateRing, ringBytes } from '../../ts/rpc/ring/memory.js';
 import { RingWriter } from '../../ts/rpc/ring/writer.js';
 import { ensureTopic } from './catalog.mjs';
+import { lead } from './roles.mjs';
 
 /** Records every store event. */
 export class EventRecorder implements LogEvents {
@@ -69,17 +70,22 @@ export function openDirectory(data: string, options: Partial<DataDirectoryOption
   return opened(DataDirectory.open({ data, shards: 1, journalSize: 8 << 20, batchSizeMax: 1 << 20, clock, ...options }));
 }
 
-/** Opens a directory with one shard and one partition, and its store. */
-export function openLog(data: string, options: Partial<DataDirectoryOptions> = {}) {
-  const directory = openDirectory(data, options);
+/** Opens a directory with one shard and one partition, and its store. The partition has no role. */
+export function openLogWithoutRole(data: string) {
+  const directory = openDirectory(data);
   const store = opened(LogStore.open(directory.id, 0, clock));
   const topic = ensureTopic(directory, 't', 1, { batchSizeMax: 1 << 20 });
   const events = new EventRecorder();
-  const leaderEpoch = directory.report.incarnation;
   const known = store.partitions()[0]?.handle;
-  const config = topic.settings;
-  const handle = known ?? opened(store.createPartitions(0, [{ topic: topic.id, index: 0, leaderEpoch, config }]))[0] ?? -1;
+  const handle = known ?? opened(store.createPartitions(0, [{ topic: topic.id, index: 0, config: topic.settings }]))[0] ?? -1;
   return { directory, store, topic, events, handle };
+}
+
+/** Like `openLogWithoutRole`, but the store leads the partition. */
+export function openLog(data: string) {
+  const log = openLogWithoutRole(data);
+  assert(lead(log.store, log.handle) === undefined, 'the store leads the partition');
+  return log;
 }
 
 /**

@@ -67,7 +67,7 @@ export function startShard(
   options: ShardSubsystemOptions,
 ): ShardSubsystem {
   const { directory, clock, loop, onOffline, onNoSpace, onIsrProposals = () => undefined } = options;
-  const opened = LogStore.open(directory, number - (options.firstShard ?? 0), clock, { needsRoles: true });
+  const opened = LogStore.open(directory, number - (options.firstShard ?? 0), clock);
   if (!opened.ok) {
     const { code, message } = opened.error;
     fatal(code === 'disk-failed' ? 'diskOffline' : 'failed', `could not open shard ${number}: ${message}`);

@@ -35,7 +35,6 @@ export const rejectionCodes = [
   'stale-producer-epoch',
   'offset-below-end',
   'leader-epoch-went-back',
-  'leader-epoch-used',
   'no-space',
   'offline',
   'unknown-partition',

@@ -252,12 +252,9 @@ export class LogStore {
     open.add(this);
   }
 
-  /**
-   * `directory` is the id of an open data directory. Each shard is opened once. With `needsRoles`, a partition does nothing
-   * until `setRole` is called. Without it, as in tests, the store leads every partition alone.
-   */
-  static open(directory: number, shard: number, clock: LogClock, { needsRoles = false } = {}): Result<LogStore, Failure> {
-    const opened = resultOf(loadAddon().openStore(directory, shard, clock.monotonicMs(), clock.wallMs(), needsRoles));
+  /** `directory` is the id of an open data directory. Each shard is opened once. A partition does nothing until `setRole`. */
+  static open(directory: number, shard: number, clock: LogClock): Result<LogStore, Failure> {
+    const opened = resultOf(loadAddon().openStore(directory, shard, clock.monotonicMs(), clock.wallMs()));
     return opened.ok ? ok(new LogStore(opened.value, clock)) : opened;
   }
 
@@ -314,7 +311,7 @@ export class LogStore {
   }
 
   /**
-   * Creates partitions and returns their handles. Appends are accepted immediately. A `done` event follows for each
+   * Creates partitions and returns their handles. They can be given a role at once. A `done` event follows for each
    * partition once its directory is durable.
    */
   createPartitions(requestId: number, partitions: readonly NewPartition[]): Result<readonly number[], Failure> {
@@ -383,14 +380,6 @@ export class LogStore {
   /** Call after an `isrProposed` event. */
   takeIsrProposals(): readonly ProposedIsr[] {
     return this.#native.takeIsrProposals();
-  }
-
-  /**
-   * In a store without roles: leads the partition under `leaderEpoch`. Fails unless the epoch is greater than every epoch that
-   * may have written to the partition. Until then, batches are stamped with the directory's incarnation number.
-   */
-  becomeLeader(partition: number, leaderEpoch: number): Failure | undefined {
-    return this.#native.becomeLeader(partition, leaderEpoch) ?? undefined;
   }
 
   /**

@@ -33,7 +33,6 @@ const rejectionErrors: Readonly<Record<Rejection['code'], ErrorName>> = {
   'stale-producer-epoch': 'producer-fenced',
   'offset-below-end': 'invalid-batch',
   'leader-epoch-went-back': 'not-leader',
-  'leader-epoch-used': 'not-leader',
   'no-space': 'disk-full',
   offline: 'storage-failed',
   'unknown-partition': 'unknown-partition',

@@ -39,7 +39,7 @@ pub const HEADER_WORDS: usize = 4;
 pub const EVENT_WORDS: usize = 10;
 
 /// Reasons for rejecting an append. Events carry an index into this list.
-pub const REJECTION_CODES: [&str; 54] = [
+pub const REJECTION_CODES: [&str; 53] = [
     "too-short",
     "unsupported-magic",
     "invalid-length",
@@ -63,7 +63,6 @@ pub const REJECTION_CODES: [&str; 54] = [
     "stale-producer-epoch",
     "offset-below-end",
     "leader-epoch-went-back",
-    "leader-epoch-used",
     "no-space",
     "offline",
     "unknown-partition",
@@ -243,7 +242,6 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         }
         AppendError::OffsetBelowEnd { end, got } => ("offset-below-end", pair(end.0 as f64, got.0 as f64)),
         AppendError::LeaderEpochRegression { latest, got } => ("leader-epoch-went-back", pair(f64::from(latest), f64::from(got))),
-        AppendError::LeaderEpochUsed { needed, got } => ("leader-epoch-used", pair(f64::from(needed), f64::from(got))),
         AppendError::NotLeader => ("not-leader", [0.0; 3]),
         AppendError::NotFollower => ("not-follower", [0.0; 3]),
         AppendError::ReadOnly => ("read-only", [0.0; 3]),

@@ -13,8 +13,6 @@ pub struct BindingNewPartition {
     /// The topic id as 32 hexadecimal digits.
     pub topic: String,
     pub index: u32,
-    /// Only for a store without roles, which leads the partition in this epoch.
-    pub leader_epoch: Option<i32>,
     pub config: BindingTopicConfig,
 }
 
@@ -23,8 +21,7 @@ pub struct BindingPartition {
     pub handle: u32,
     pub topic: String,
     pub index: u32,
-    /// The epoch under which this node leads the partition. Before `becomeLeader`, the largest epoch that may have written to it,
-    /// or -1 if none.
+    /// The largest leader epoch that has been assigned to the partition in this run or has written to it, or -1 if none.
     pub leader_epoch: i32,
     /// The leader epoch of the last batch, or -1 if there is none.
     pub last_batch_epoch: i32,
@@ -59,11 +56,7 @@ pub fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
         handle,
         topic: partition.id().topic.to_string(),
         index: partition.id().index,
-        leader_epoch: if partition.used_epochs().includes_current {
-            partition.leader_epoch()
-        } else {
-            partition.leader_epoch_used()
-        },
+        leader_epoch: partition.leader_epoch_used(),
         last_batch_epoch: partition.epochs().latest().map_or(-1, |latest| latest.leader_epoch),
         log_start: exact(partition.log_start().0),
         end: exact(partition.end().0),
@@ -78,12 +71,8 @@ pub fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
     })
 }
 
-pub fn new_partition(wanted: &BindingNewPartition) -> Result<(PartitionId, LogConfig, i32), BindingFailure> {
-    Ok((
-        partition_id(&wanted.topic, wanted.index)?,
-        log_config(&wanted.config, LogConfig::default())?,
-        wanted.leader_epoch.unwrap_or(0),
-    ))
+pub fn new_partition(wanted: &BindingNewPartition) -> Result<(PartitionId, LogConfig), BindingFailure> {
+    Ok((partition_id(&wanted.topic, wanted.index)?, log_config(&wanted.config, LogConfig::default())?))
 }
 
 pub fn parse_operation(name: &str, to: Offset) -> Result<PartitionOp, BindingFailure> {

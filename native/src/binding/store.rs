@@ -64,23 +64,16 @@ pub struct BindingStore {
     native_calls: u64,
 }
 
-/// Takes over a shard of an open data directory. Call on the thread that will own the shard. Without `needs_roles`, the
-/// store leads every partition alone.
+/// Takes over a shard of an open data directory. Call on the thread that will own the shard.
 #[napi]
-pub fn open_store(
-    directory: u32,
-    shard: u32,
-    monotonic_ms: f64,
-    wall_ms: f64,
-    needs_roles: bool,
-) -> Either<BindingStore, BindingFailure> {
-    guarded(|| match open(directory, shard, Clocks::synced(monotonic_ms, wall_ms), needs_roles) {
+pub fn open_store(directory: u32, shard: u32, monotonic_ms: f64, wall_ms: f64) -> Either<BindingStore, BindingFailure> {
+    guarded(|| match open(directory, shard, Clocks::synced(monotonic_ms, wall_ms)) {
         Ok(store) => Either::A(store),
         Err(failure) => Either::B(failure),
     })
 }
 
-fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result<BindingStore, BindingFailure> {
+fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, BindingFailure> {
     let (directory, recovered) = take_shard(directory, shard)?;
     let io = directory.open_shard_io()?;
     // Three quarters of the file descriptors go to clients (`connection_limiter.rs`). The shards share the rest, less a small
@@ -88,7 +81,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result
     // segment is closed to open another.
     let share = descriptors_max().saturating_sub(256) / 9 / directory.node_shards_count as usize;
     let open_files_max = directory.store.open_files_max.min(share.max(16));
-    let config = StoreConfig { open_files_max, needs_roles, ..directory.store };
+    let config = StoreConfig { open_files_max, ..directory.store };
     let journal = recovered.journal_path.clone();
     let store = Store::open(io, config, recovered, clocks.now())
         .map_err(|error| BindingFailure::opening("open the journal", Some(&journal), error))?;
@@ -192,7 +185,7 @@ impl BindingStore {
         guarded(|| self.enter().and_then(|store| describe(&store, handle)))
     }
 
-    /// Creates partitions and returns their handles. Appends are accepted immediately and wait for the directories to be
+    /// Creates partitions and returns their handles. They can be given a role at once. Appends wait for the directories to be
     /// created, which one event per partition reports.
     #[napi]
     pub fn create_partitions(
@@ -324,15 +317,6 @@ impl BindingStore {
     pub fn take_isr_proposals(&mut self) -> Vec<BindingIsrProposal> {
         guarded(|| {
             self.enter().map_or_else(Vec::new, |mut store| store.take_isr_proposals().into_iter().map(Into::into).collect())
-        })
-    }
-
-    /// In a store without roles: leads the partition under `leader_epoch`.
-    #[napi]
-    pub fn become_leader(&mut self, partition: u32, leader_epoch: i32) -> Option<BindingFailure> {
-        guarded(|| match self.enter() {
-            Some(mut store) => store.become_leader(partition, leader_epoch).err().map(BindingFailure::from),
-            None => Some(BindingFailure::closed()),
         })
     }
 

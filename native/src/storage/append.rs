@@ -56,7 +56,6 @@ const ABORTED_PER_CHECKPOINT: usize = 4096;
 
 /// The low bits of a ring slot's flags give the origin of the append.
 const FLAG_COORDINATOR: u32 = 1;
-const FLAG_VERBATIM: u32 = 2;
 const FLAG_STRICT_MARKER: u32 = 3;
 /// The slot flag for `Acks::Leader`. Without it, an append waits for all in-sync replicas.
 pub const FLAG_ACKS_LEADER: u32 = 4;
@@ -200,7 +199,6 @@ impl AppendPath {
             let memory = BatchMemory::Ring { ring: index, slot: ring.add(&slot, slot.target) };
             let (origin, slice) = match slot.flags & (3 | FLAG_IMPORT) {
                 FLAG_COORDINATOR => (AppendOrigin::Coordinator, slot.payload),
-                FLAG_VERBATIM => (AppendOrigin::Verbatim, slot.payload),
                 FLAG_STRICT_MARKER => (AppendOrigin::StrictMarker, slot.payload),
                 FLAG_IMPORT => import::split_payload(&slot.payload),
                 _ => (AppendOrigin::Leader, slot.payload),
@@ -235,7 +233,6 @@ impl AppendPath {
             AppendOrigin::Leader if state.is_read_only() => false,
             AppendOrigin::Leader | AppendOrigin::Coordinator | AppendOrigin::StrictMarker => state.replica().is_leader(),
             AppendOrigin::Follower { leader_epoch, .. } => state.replica().is_following_in(leader_epoch),
-            AppendOrigin::Verbatim => !cx.env.config.needs_roles,
             AppendOrigin::Import { .. } => state.replica().is_leader() && state.is_read_only(),
         };
         if !has_role {
@@ -465,7 +462,7 @@ fn plan(
         AppendOrigin::Coordinator | AppendOrigin::StrictMarker => {
             BatchRules::coordinator(state.config().batch_size_max.max(MARKER_SIZE_MAX).min(batch_size_max))
         }
-        AppendOrigin::Follower { .. } | AppendOrigin::Verbatim | AppendOrigin::Import { .. } => {
+        AppendOrigin::Follower { .. } | AppendOrigin::Import { .. } => {
             BatchRules { size_max: batch_size_max, ..BatchRules::replica() }
         }
     };
@@ -509,9 +506,6 @@ fn plan(
     // A batch from a later epoch than its sender's would keep this replica from ever leading in the epochs up to that one.
     if matches!(append.origin, AppendOrigin::Follower { .. }) && leader_epoch > state.leader_epoch() {
         return rejected(AppendError::NotFollower);
-    }
-    if !append.origin.keeps_leader_epoch() && leader_epoch < state.used_epochs().first_unused {
-        return rejected(AppendError::LeaderEpochUsed { needed: state.used_epochs().first_unused, got: leader_epoch });
     }
     if matches!(append.origin, AppendOrigin::Import { .. }) {
         transaction_rules::check_imported(state.producers(), &header).map_err(Decision::Rejected)?;

@@ -38,9 +38,6 @@ pub struct StoreConfig {
     pub read_ahead_stride: u64,
     /// How long the journal must be idle before a commit marker is written for its last write.
     pub commit_marker_delay_ms: u64,
-    /// Partitions do nothing until `Store::set_role` gives them a role, as on a running node. If false, as in tests, the
-    /// store is the only replica and the leader of every partition.
-    pub needs_roles: bool,
     /// Maximum number of acknowledgements that wait for followers. Further ones time out at once.
     pub held_acks_max: usize,
     /// How long a follower may stay behind before it is proposed for removal from the ISR.
@@ -73,7 +70,6 @@ impl Default for StoreConfig {
             checkpoint_age_max_ms: 10_000,
             read_ahead_stride: 2 * LARGE_PAGE_SIZE as u64,
             commit_marker_delay_ms: 50,
-            needs_roles: false,
             held_acks_max: 1 << 18,
             replica_lag_max_ms: LAG_MAX_MS,
             replica_stall_max_ms: 0,

@@ -135,11 +135,6 @@ pub enum AppendError {
         latest: i32,
         got: i32,
     },
-    /// A truncation dropped offsets that were written in this epoch. The leader needs a higher epoch.
-    LeaderEpochUsed {
-        needed: i32,
-        got: i32,
-    },
     NotLeader,
     /// The partition does not follow a leader in the epoch that the batch was sent in.
     NotFollower,

@@ -20,19 +20,16 @@ use super::{Event, JournalTag, StoreError};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::partition::{LogPosition, Partition, Transition, UsedEpochs};
+use crate::storage::log::partition::{LogPosition, Partition, Transition};
 use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::{PartitionId, RequestId};
 use std::collections::BTreeMap;
 
-/// The partition state that the next owner needs. The files themselves do not move.
+/// The partition state that the next owner needs. The files themselves do not move, and neither does the role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Handover {
     pub record: PartitionRecord,
     pub config: LogConfig,
-    /// The epoch in which this node leads the partition. A move changes the owning shard but not the leader.
-    pub leader_epoch: i32,
-    pub used_epochs: UsedEpochs,
 }
 
 /// A message to relay to the other shard.
@@ -115,8 +112,7 @@ impl Handovers {
     pub fn hand_over(&mut self, state: &Partition, request_id: RequestId) {
         let record = self.released[&state.id()].clone();
         assert!(record.recovery_point == state.end(), "the record of a released partition must cover its whole log");
-        let (config, leader_epoch, used_epochs) = (*state.config(), state.leader_epoch(), state.used_epochs());
-        let handover = Handover { record, config, leader_epoch, used_epochs };
+        let handover = Handover { record, config: *state.config() };
         self.steps.push(HandoverStep::Released { request_id, handover: Box::new(handover) });
     }
 
@@ -133,9 +129,8 @@ impl Handovers {
             return Err(StoreError::Offline);
         }
         let replay = Replay::from_record(&handover.record, handover.config, &[], env.now.wall_ms);
-        let mut partition = replay.map_err(|_| StoreError::Damaged)?.into_partition(handover.leader_epoch);
-        partition.begin_adoption(handover.used_epochs);
-        partition.initialize_role(env.config.needs_roles);
+        let mut partition = replay.map_err(|_| StoreError::Damaged)?.into_partition();
+        partition.begin_adoption();
         let entry = Entry {
             ownership: partition.ownership(),
             value: partition.log_start(),

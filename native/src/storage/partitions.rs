@@ -1,6 +1,5 @@
 //! A shard's partitions, indexed by handle. Handles are never reused, because a stale handle would write to another topic.
 
-use super::environment::Environment;
 use super::handle_set::HandleSet;
 use super::StoreError;
 use crate::storage::log::config::LogConfig;
@@ -84,29 +83,6 @@ impl Partitions {
         self.changed.drain()
     }
 
-    /// See `Store::set_leader_epoch`.
-    pub fn set_leader_epoch(&mut self, partition: u32, leader_epoch: i32) {
-        if let Some(state) = self.get_mut(partition) {
-            let leader_epoch = state.leader_epoch().max(leader_epoch);
-            state.replica_mut().set_leader_epoch_alone(leader_epoch);
-        }
-    }
-
-    /// See `Store::become_leader`.
-    pub fn become_leader(&mut self, env: &Environment, partition: u32, leader_epoch: i32) -> Result<(), StoreError> {
-        if env.offline.is_some() {
-            return Err(StoreError::Offline);
-        }
-        let served = self.get_mut(partition).filter(|state| !state.lifecycle().is_leaving());
-        let state = served.ok_or(StoreError::UnknownPartition)?;
-        let used = state.leader_epoch_used();
-        if leader_epoch <= used {
-            return Err(StoreError::LeaderEpochUsed { used, given: leader_epoch });
-        }
-        state.lead_alone(leader_epoch);
-        Ok(())
-    }
-
     /// See `Store::configure`.
     pub fn configure(&mut self, partition: u32, config: LogConfig) -> Result<(), StoreError> {
         let served = self.get_mut(partition).filter(|state| !state.lifecycle().is_leaving());
@@ -137,7 +113,7 @@ mod tests {
     #[test]
     fn a_removed_partition_costs_one_word_and_its_handle_is_never_reused() {
         let mut partitions = Partitions::default();
-        let fresh = || Partition::new(PartitionId::default(), LogConfig::default(), 0, Default::default());
+        let fresh = || Partition::new(PartitionId::default(), LogConfig::default(), Default::default());
         for handle in 0..100 {
             assert_eq!(partitions.add(fresh(), 0), handle);
             partitions.take(handle);

@@ -90,7 +90,7 @@ class BrokerRun {
       const leaderEpoch = this.#leaderEpochs.get(`${topicId}/${partition}`) ?? -1;
       const found = known.get(`${topicId}/${partition}`);
       if (found !== undefined) expect(found.leaderEpoch).toBeLessThanOrEqual(leaderEpoch);
-      const handle = found?.handle ?? this.#create(store, topicId, partition, leaderEpoch, settings);
+      const handle = found?.handle ?? this.#create(store, topicId, partition, settings);
       return { topicId, partition, handle };
     });
     for (const { topicId, partition } of remove) {
@@ -102,9 +102,9 @@ class BrokerRun {
     this.controlPlane.assigned(number, shard, results);
   }
 
-  #create(store: LogStore, topic: string, index: number, leaderEpoch: number, config: object): number {
+  #create(store: LogStore, topic: string, index: number, config: object): number {
     this.#lastRequestId += 1;
-    const [handle = -1] = opened(store.createPartitions(this.#lastRequestId, [{ topic, index, leaderEpoch, config }]));
+    const [handle = -1] = opened(store.createPartitions(this.#lastRequestId, [{ topic, index, config }]));
     return handle;
   }
 

@@ -5,6 +5,7 @@ import { settingsOf } from '../../../ts/model/config/topic-settings.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
 import { ensureTopic } from '../../support/catalog.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { lead } from '../../support/roles.mjs';
 import { batchOf, clock, EventRecorder, opened, tickUntil } from '../../support/store.js';
 
 // Any client can set these values, so the store must handle everything that the config table accepts.
@@ -35,7 +36,8 @@ test.each([
   const topic = ensureTopic(directory, 't', 1, settings);
   const store = opened(LogStore.open(directory.id, 0, clock));
   const events = new EventRecorder();
-  const [handle = -1] = opened(store.createPartitions(0, [{ topic: topic.id, index: 0, leaderEpoch: 1, config: settings }]));
+  const [handle = -1] = opened(store.createPartitions(0, [{ topic: topic.id, index: 0, config: settings }]));
+  lead(store, handle);
   for (let number = 0; number < 20; number++) {
     store.appendLarge(handle, number + 1, batchOf([`value ${number}`], Date.now()));
     tickUntil(store, events, () => events.acks.length + events.rejections.length === number + 1);
@@ -57,9 +59,8 @@ test('a topic with max.message.bytes=0 rejects every batch', async () => {
   const topic = ensureTopic(directory, 't', 1, settingsOf({ 'max.message.bytes': '0' }, {}));
   const store = opened(LogStore.open(directory.id, 0, clock));
   const events = new EventRecorder();
-  const [handle = -1] = opened(
-    store.createPartitions(0, [{ topic: topic.id, index: 0, leaderEpoch: 1, config: topic.settings }]),
-  );
+  const [handle = -1] = opened(store.createPartitions(0, [{ topic: topic.id, index: 0, config: topic.settings }]));
+  lead(store, handle);
   store.appendLarge(handle, 1, batchOf(['x']));
   tickUntil(store, events, () => events.rejections.length === 1);
   expect(events.rejections[0]?.code).toBe('too-large');

@@ -6,18 +6,20 @@ import { crc32c } from '../../../ts/native/codec.js';
 import type { Tail } from '../../../ts/native/log.js';
 import { diskSpace } from '../../../ts/native/system-files.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { attachRing, batchOf, opened, openLog, publish, tickUntil } from '../../support/store.js';
+import { follow, lead } from '../../support/roles.mjs';
+import { attachRing, batchOf, opened, openLog, openLogWithoutRole, publish, tickUntil } from '../../support/store.js';
 
 removeDirectoriesAfterwards();
 
 test('a leader epoch can be used once, is stamped and acknowledged, and ends where the next one starts', async () => {
   const { directory, store, events, handle } = openLog(await newDirectory());
-  expect(store.becomeLeader(handle, 4)).toBeUndefined();
-  expect(store.becomeLeader(handle, 4)).toMatchObject({ code: 'leader-epoch-used' });
-  expect(store.becomeLeader(handle + 1, 9)).toMatchObject({ code: 'unknown-partition' });
+  expect(follow(store, handle, 3)).toBeUndefined();
+  expect(lead(store, handle, 3)).toMatchObject({ code: 'leader-epoch-used' });
+  expect(lead(store, handle, 4)).toBeUndefined();
+  expect(lead(store, handle + 1, 9)).toMatchObject({ code: 'unknown-partition' });
   store.appendLarge(handle, 1, batchOf(['a', 'b']));
   tickUntil(store, events, () => events.acks.length === 1);
-  expect(store.becomeLeader(handle, 6)).toBeUndefined();
+  expect(lead(store, handle, 6)).toBeUndefined();
   store.appendLarge(handle, 2, batchOf(['c']));
   tickUntil(store, events, () => events.acks.length === 2);
   expect(events.acks).toMatchObject([
@@ -39,15 +41,15 @@ test('a leader epoch can be used once, is stamped and acknowledged, and ends whe
 test('after a restart a partition takes the epoch given by the metadata, regardless of the incarnation', async () => {
   const data = await newDirectory();
   for (let start = 1; start <= 4; start++) {
-    const { directory, store, events, handle } = openLog(data);
-    // The first run creates the partition with the incarnation number as its epoch. Later runs assign unrelated epochs.
-    if (start === 2) expect(store.becomeLeader(handle, 40)).toBeUndefined();
+    const { directory, store, events, handle } = openLogWithoutRole(data);
+    if (start === 1) expect(lead(store, handle, 1)).toBeUndefined();
+    if (start === 2) expect(lead(store, handle, 40)).toBeUndefined();
     if (start === 4) {
       expect(directory.report.incarnation).toBe(4);
       expect(store.partition(handle)?.leaderEpoch).toBe(40);
       expect(store.epochEnd(handle, 41)).toBeUndefined();
-      expect(store.becomeLeader(handle, 40)).toMatchObject({ code: 'leader-epoch-used' });
-      expect(store.becomeLeader(handle, 41)).toBeUndefined();
+      expect(lead(store, handle, 40)).toMatchObject({ code: 'leader-epoch-used' });
+      expect(lead(store, handle, 41)).toBeUndefined();
       expect(store.partition(handle)?.leaderEpoch).toBe(41);
     }
     if (start !== 3) {
@@ -103,8 +105,9 @@ test('new settings apply from the next batch, and absent ones stay unchanged', a
 test('the tails of many partitions are read from ring memory in one native call', async () => {
   const { directory, store, events, topic, handle } = openLog(await newDirectory());
   const config = topic.settings;
-  const added = Array.from({ length: 600 }, (_, index) => ({ topic: topic.id, index: index + 1, leaderEpoch: 1, config }));
+  const added = Array.from({ length: 600 }, (_, index) => ({ topic: topic.id, index: index + 1, config }));
   const handles = [handle, ...opened(store.createPartitions(9, added))];
+  for (const one of handles) lead(store, one, 1);
   tickUntil(store, events, () => events.completed.length === 601);
   const writer = attachRing(store);
   const batch = batchOf(['tail']);
@@ -170,7 +173,8 @@ test('an offline store rejects appends and still serves reads', async () => {
   const data = await newDirectory();
   const { directory, store, events, topic, handle } = openLog(data);
   const { id } = topic;
-  const other = opened(store.createPartitions(9, [{ topic: id, index: 1, leaderEpoch: 1, config: topic.settings }]))[0] ?? -1;
+  const other = opened(store.createPartitions(9, [{ topic: id, index: 1, config: topic.settings }]))[0] ?? -1;
+  lead(store, other);
   const writer = attachRing(store);
   store.appendLarge(other, 1, batchOf(['from its file']));
   publish(writer, handle, 2, batchOf(['from the ring']));
@@ -181,12 +185,13 @@ test('an offline store rejects appends and still serves reads', async () => {
   publish(writer, handle, 3, batchOf(['lost']));
   tickUntil(store, events, () => events.offlineEvents.length === 1);
   store.appendLarge(other, 4, batchOf(['refused']));
+  follow(store, other);
   expect(store.startOperation(other, 5, 'truncate', 0)).toBeUndefined();
+  lead(store, other);
   tickUntil(store, events, () => events.rejections.length === 2 && events.failures.length === 1);
   expect(events.offlineEvents[0]).toContain('segment');
   expect(events.rejections).toMatchObject([{ code: 'offline' }, { code: 'offline' }]);
   expect(events.failures).toMatchObject([{ code: 'offline' }]);
-  expect(store.becomeLeader(other, 99)).toMatchObject({ code: 'offline' });
 
   expect(store.read(handle, 6, 0, 1, 1000)).toMatchObject({ ok: true, value: { found: [{ base: 0, next: 1 }] } });
   store.readTails([{ handle, from: 0, sizeMax: 1000 }], (_wanted, tail) => expect(tail?.slices.length).toBe(1));

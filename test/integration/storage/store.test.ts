@@ -5,6 +5,7 @@ import { loadAddon } from '../../../ts/native/load.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
 import { rejectionCodes, storeCodes } from '../../../ts/native/log-events.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { follow, lead } from '../../support/roles.mjs';
 import { attachRing, batchOf, clock, EventRecorder, openDirectory, openLog, publish, tickUntil } from '../../support/store.js';
 
 removeDirectoriesAfterwards();
@@ -129,12 +130,17 @@ test('partition operations succeed or report why they failed', async () => {
     expect(store.startOperation(handle, requestId, ...rest)).toBeUndefined();
     tickUntil(store, events, () => events.completed.length + events.failures.length > before);
   };
-  operate(10, 'truncate', 6);
+  const operateAsFollower: typeof operate = (...operation) => {
+    follow(store, handle);
+    operate(...operation);
+    lead(store, handle);
+  };
+  operateAsFollower(10, 'truncate', 6);
   expect(store.partition(handle)).toMatchObject({ logStart: 0, end: 6 });
   operate(11, 'log-start', 2);
   expect(store.partition(handle)).toMatchObject({ logStart: 2, end: 6 });
   expect(store.extent(handle)).toMatchObject({ logStart: 2, segmentsCount: 1 });
-  operate(12, 'truncate', 1);
+  operateAsFollower(12, 'truncate', 1);
   expect(events.failures).toEqual([{ code: 'out-of-range', message: 'offset out of range: the log spans offsets 2 to 6' }]);
   operate(13, 'buffered');
   expect(store.partition(handle)?.durability).toBe('buffered');
@@ -156,7 +162,7 @@ test('partition operations succeed or report why they failed', async () => {
       [2, { ok: true, value: undefined }],
     ]),
   );
-  operate(14, 'reset', 100);
+  operateAsFollower(14, 'reset', 100);
   expect(store.partition(handle)).toMatchObject({ logStart: 100, end: 100 });
   operate(15, 'delete');
   expect(store.partition(handle)).toBeUndefined();

@@ -101,11 +101,8 @@ export interface Addon {
    * batches that are received from leaders and not yet written to their segments.
    */
   openReplication(store: BindingStore, receiveSizeMax: number, silenceMs: number): BindingReplication | string
-  /**
-   * Takes over a shard of an open data directory. Call on the thread that will own the shard. Without `needs_roles`, the
-   * store leads every partition alone.
-   */
-  openStore(directory: number, shard: number, monotonicMs: number, wallMs: number, needsRoles: boolean): BindingStore | Failure
+  /** Takes over a shard of an open data directory. Call on the thread that will own the shard. */
+  openStore(directory: number, shard: number, monotonicMs: number, wallMs: number): BindingStore | Failure
   /** Returns `None` if the bytes are not a complete HTTP/1.1 request head or have too many headers. */
   parseRequestHead(bytes: Uint8Array): RequestHead | null
   /** Pins the calling thread to one core. Returns an error message on failure. */
@@ -773,7 +770,7 @@ export interface BindingStore {
   topics(): ReadonlyArray<TopicUsage>
   partition(handle: number): PartitionState | null
   /**
-   * Creates partitions and returns their handles. Appends are accepted immediately and wait for the directories to be
+   * Creates partitions and returns their handles. They can be given a role at once. Appends wait for the directories to be
    * created, which one event per partition reports.
    */
   createPartitions(requestId: number, partitions: ReadonlyArray<NewPartition>): ReadonlyArray<number> | Failure
@@ -798,8 +795,6 @@ export interface BindingStore {
   /** Sets the nodes that may join in-sync replica sets. */
   setActiveNodes(nodes: ReadonlyArray<NodeEpoch>): void
   takeIsrProposals(): ReadonlyArray<ProposedIsr>
-  /** In a store without roles: leads the partition under `leader_epoch`. */
-  becomeLeader(partition: number, leaderEpoch: number): Failure | null
   /**
    * The end offset of an epoch, for OffsetForLeaderEpoch. Null if the epoch is newer than any known or the partition does
    * not exist.
@@ -1409,8 +1404,6 @@ export interface NewPartition {
   /** The topic id as 32 hexadecimal digits. */
   readonly topic: string
   readonly index: number
-  /** Only for a store without roles, which leads the partition in this epoch. */
-  readonly leaderEpoch?: number
   readonly config: BindingTopicConfig
 }
 
@@ -1433,10 +1426,7 @@ export interface PartitionState {
   readonly handle: number
   readonly topic: string
   readonly index: number
-  /**
-   * The epoch under which this node leads the partition. Before `becomeLeader`, the largest epoch that may have written to it,
-   * or -1 if none.
-   */
+  /** The largest leader epoch that has been assigned to the partition in this run or has written to it, or -1 if none. */
   readonly leaderEpoch: number
   /** The leader epoch of the last batch, or -1 if there is none. */
   readonly lastBatchEpoch: number

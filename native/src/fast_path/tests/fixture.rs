@@ -23,6 +23,8 @@ use std::sync::Arc;
 /// Receive pool size. The largest frame fits in an eighth of it.
 const POOL: usize = 4 << 20;
 pub const TOPIC: TopicId = TopicId([1; 16]);
+/// The leader epoch in which the partitions are created.
+pub const FIRST_EPOCH: i32 = 1;
 
 pub struct Fixture {
     pub sim: SimSockets,
@@ -30,7 +32,7 @@ pub struct Fixture {
     pub fast_path: FastPath,
     pub mailbox: Arc<Mailbox>,
     pub harness: Harness,
-    instance: RunningShard,
+    pub instance: RunningShard,
     pub handles: Vec<u32>,
     address: SocketAddr,
     _memory: AlignedBuffer,
@@ -131,10 +133,12 @@ impl Fixture {
 
     /// Creates topic `t` and installs its policy.
     pub fn with_topic(mut self, partitions: u32, config: LogConfig) -> Self {
-        let leader_epoch = self.instance.store.incarnation() as i32;
-        let specs: Vec<_> = (0..partitions).map(|index| (PartitionId { topic: TOPIC, index }, config, leader_epoch)).collect();
-        specs.iter().for_each(|(id, config, _)| self.harness.add_to_catalog(*id, *config));
+        let specs: Vec<_> = (0..partitions).map(|index| (PartitionId { topic: TOPIC, index }, config)).collect();
+        specs.iter().for_each(|(id, config)| self.harness.add_to_catalog(*id, *config));
         self.handles = self.instance.store.create(RequestId(1), &specs);
+        if self.harness.leads_partitions {
+            self.handles.iter().for_each(|handle| self.instance.lead(*handle));
+        }
         let count = partitions as usize;
         self.run_until(|fixture| {
             fixture.store_events.iter().filter(|event| matches!(event, Event::Done { .. })).count() == count
@@ -149,8 +153,8 @@ impl Fixture {
     }
 
     pub fn set_policy(&mut self, change: impl FnOnce(&mut TopicPolicy)) {
-        let leader_epoch = self.instance.store.incarnation() as i32;
-        let partitions = self.handles.iter().map(|handle| Some(PartitionRoute { shard: 0, handle: *handle, leader_epoch }));
+        let partitions =
+            self.handles.iter().map(|handle| Some(PartitionRoute { shard: 0, handle: *handle, leader_epoch: FIRST_EPOCH }));
         let produce = ProducePolicy {
             batch_size_max: 1 << 20,
             partitions_count: self.handles.len() as u32,

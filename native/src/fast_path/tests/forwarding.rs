@@ -1,6 +1,6 @@
 //! Tests both ends of forwarding. Each test runs one node's fast path, and stands in for its peer and for TypeScript.
 
-use super::fixture::{Fixture, TOPIC};
+use super::fixture::{Fixture, FIRST_EPOCH, TOPIC};
 use super::messages::{batch, message, WebSocketClient, WebSocketFixture};
 use super::record_checks::{keyed, visitor_rules};
 use crate::fast_path::forwarded::{ForwardedBatch, ForwardedEvent};
@@ -143,7 +143,7 @@ struct Leader(Fixture);
 
 impl Leader {
     fn receive(&mut self, id: u64, change: impl FnOnce(&mut Append)) {
-        let (partition, leader_epoch) = (PartitionId { topic: TOPIC, index: 0 }, self.0.store().incarnation() as i32);
+        let (partition, leader_epoch) = (PartitionId { topic: TOPIC, index: 0 }, FIRST_EPOCH);
         let mut append = Append { partition, leader_epoch, context: String::new(), batch: keyed(&[None]).finish() };
         change(&mut append);
         self.0.fast_path.env.peer_frames.received.push((LINK, LinkEvent::Append { id, append }));

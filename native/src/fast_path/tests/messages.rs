@@ -1,6 +1,6 @@
 //! Tests which WebSocket messages the fast path serves without JavaScript, and what JavaScript is handed for the rest.
 
-use super::fixture::{Fixture, TOPIC};
+use super::fixture::{Fixture, FIRST_EPOCH, TOPIC};
 use crate::fast_path::{Access, MessageLimits, Outcome, Protocol};
 use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::AlignedBuffer;
@@ -145,7 +145,7 @@ fn eligible_messages_are_served_without_javascript() {
     client.send(&message(7, &[(0, batch(1)), (2, batch(2))]));
     client.send(&message(8, &[(0, batch(3))]));
     server.settle();
-    let epoch = server.fixture.store().incarnation() as u8;
+    let epoch = FIRST_EPOCH as u8;
     // Each result holds the leader epoch and the durability (synced). The second message's result also has a non-zero offset.
     let result = [0x0a, 4, 0x18, epoch, 0x30, 2];
     let first = [&[8, 7, 0x52, 12][..], &result, &result].concat();

@@ -44,7 +44,7 @@ impl Pair {
 
     fn operate(&mut self, operation: PartitionOp) {
         let handle = self.0[1].handles[0];
-        self.0[1].store().partition_op(handle, RequestId(1), operation);
+        self.0[1].instance.partition_op(handle, RequestId(1), operation);
         self.run_thread(1);
     }
 }
@@ -105,8 +105,6 @@ fn waiting_fetch_fails_if_the_log_is_truncated_and_grows_again_before_its_thread
     pair.fill(0..3, 100);
     let mut reader = pair.start_fetch(PATIENT, 3);
     pair.operate(PartitionOp::Truncate { to: Offset(1) });
-    let handle = pair.0[1].handles[0];
-    pair.0[1].store().set_leader_epoch(handle, 9);
     pair.fill(101..105, 100);
     assert_eq!(pair.fetched(&mut reader).error_code, SETTINGS.read_error_codes.not_leader);
     let mut reader = pair.start_fetch(PATIENT, 0);

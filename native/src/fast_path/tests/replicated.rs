@@ -7,7 +7,7 @@ use crate::io::disk::sim::SimDisk;
 use crate::io::AlignedBuffer;
 use crate::storage::replica::RoleAssignment;
 use crate::storage::types::{Offset, RequestId};
-use crate::storage::{AppendError, StoreConfig};
+use crate::storage::AppendError;
 use crate::testing::sim::harness::{small_config, small_log, Harness};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 use crate::testing::sim::tests::replica_fixture::leaders_batch;
@@ -16,7 +16,8 @@ use std::rc::Rc;
 const PATIENT: FetchOptions = FetchOptions { wait_ms: 100_000, ..DEFAULT_FETCH };
 
 fn leading(seed: u64) -> Fixture {
-    let harness = Harness::on_sim_disk(&SimDisk::seeded(seed), StoreConfig { needs_roles: true, ..small_config() });
+    let mut harness = Harness::on_sim_disk(&SimDisk::seeded(seed), small_config());
+    harness.leads_partitions = false;
     let mut fixture = Fixture::over(harness, seed, SETTINGS).with_topic(1, small_log());
     elect(&mut fixture, 1, 1);
     fixture

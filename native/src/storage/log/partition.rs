@@ -31,15 +31,6 @@ use crate::storage::types::{Offset, PartitionId, Sequence};
 use std::collections::VecDeque;
 use std::ops::Deref;
 
-/// The leader epochs that count as used although the log may hold no batch of them (rule 15).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UsedEpochs {
-    /// True if the controller assigned the current epoch during this run, false if recovery only inferred it.
-    pub includes_current: bool,
-    /// The minimum epoch for leader appends. Data dropped by a truncation used the epoch just below it.
-    pub first_unused: i32,
-}
-
 /// Dereferences to the log, for reading.
 pub struct Partition {
     id: PartitionId,
@@ -48,7 +39,6 @@ pub struct Partition {
     lifecycle: Lifecycle,
     log: LocalLog,
     replica: Replica,
-    used_epochs: UsedEpochs,
     rejected_batches: RejectedBatches,
     inherited_batches: InheritedBatches,
     verifications: Verifications,
@@ -95,16 +85,15 @@ pub struct Damage {
 }
 
 impl Partition {
-    /// A partition with an empty log.
+    /// A partition with an empty log and no role.
     #[must_use]
-    pub fn new(id: PartitionId, config: LogConfig, leader_epoch: i32, lifecycle: Lifecycle) -> Self {
+    pub fn new(id: PartitionId, config: LogConfig, lifecycle: Lifecycle) -> Self {
         Self {
             id,
             ownership: 1,
             lifecycle,
             log: LocalLog::new(config),
-            replica: Replica::alone(leader_epoch, Offset(0)),
-            used_epochs: UsedEpochs { includes_current: true, first_unused: 0 },
+            replica: Replica::without_role(Offset(0), false),
             rejected_batches: RejectedBatches::default(),
             inherited_batches: InheritedBatches::default(),
             verifications: Verifications::default(),
@@ -117,9 +106,8 @@ impl Partition {
 
     #[must_use]
     pub fn recovered(id: PartitionId, ownership: u64, log: LocalLog, replica: Replica, segments_with_holes: Vec<Offset>) -> Self {
-        let empty = Self::new(id, *log.config(), replica.leader_epoch(), Lifecycle::default());
-        let used_epochs = UsedEpochs { includes_current: false, first_unused: 0 };
-        Self { ownership, log, replica, used_epochs, damage: Damage { segments_with_holes, is_being_replaced: false }, ..empty }
+        let empty = Self::new(id, *log.config(), Lifecycle::default());
+        Self { ownership, log, replica, damage: Damage { segments_with_holes, is_being_replaced: false }, ..empty }
     }
 
     pub fn id(&self) -> PartitionId {
@@ -136,10 +124,6 @@ impl Partition {
 
     pub fn replica(&self) -> &Replica {
         &self.replica
-    }
-
-    pub fn used_epochs(&self) -> UsedEpochs {
-        self.used_epochs
     }
 
     pub fn rejected_batches(&self) -> &RejectedBatches {
@@ -169,7 +153,7 @@ impl Partition {
         prefetch(&self.duplicates);
     }
 
-    /// The leader epoch of the current role.
+    /// The leader epoch of the current role, or -1 before the first one.
     #[must_use]
     pub fn leader_epoch(&self) -> i32 {
         self.replica.leader_epoch()
@@ -232,8 +216,7 @@ impl Partition {
     #[must_use]
     pub fn leader_epoch_used(&self) -> i32 {
         let written = self.epochs().latest().map_or(-1, |latest| latest.leader_epoch);
-        let assigned = if self.used_epochs.includes_current { self.leader_epoch() } else { -1 };
-        written.max(assigned).max(self.used_epochs.first_unused - 1)
+        written.max(self.leader_epoch())
     }
 
     /// The largest epoch not above the requested one, and its end offset, capped at `position_max`. A current
@@ -243,7 +226,7 @@ impl Partition {
     pub fn epoch_end(&self, leader_epoch: i32) -> Option<EpochEnd> {
         let end = self.position_max().signed();
         let latest = self.epochs().latest().map(|latest| latest.leader_epoch);
-        let assigned = self.used_epochs.includes_current.then_some(self.leader_epoch());
+        let assigned = Some(self.leader_epoch()).filter(|current| *current >= 0);
         if Some(leader_epoch) > latest.max(assigned) {
             return None;
         }
@@ -353,23 +336,6 @@ impl Partition {
 
     // Roles.
 
-    /// Gives a partition that is new to its store the initial role: none if a controller assigns roles, and otherwise leader.
-    pub fn initialize_role(&mut self, has_controller: bool) {
-        if has_controller {
-            self.replica = Replica::without_role(self.high_watermark(), self.replica.is_replicated());
-            self.used_epochs.includes_current = false;
-        } else {
-            self.replica = Replica::alone(self.leader_epoch(), self.local_durable_offset());
-        }
-    }
-
-    /// Starts a leader epoch in a store that has no controller.
-    pub fn lead_alone(&mut self, leader_epoch: i32) {
-        assert!(self.leader_epoch_used() < leader_epoch, "a leader epoch is used only once (rule 15)");
-        self.replica.set_leader_epoch_alone(leader_epoch);
-        self.used_epochs.includes_current = true;
-    }
-
     /// See `Replica::assign`.
     pub fn assign(&mut self, node: NodeId, assignment: &RoleAssignment, now_ms: u64, release: impl FnMut(Ack, AckResult)) {
         if self.replica.is_new_role(node, assignment) {
@@ -379,7 +345,6 @@ impl Partition {
             self.verifications.clear();
         }
         self.replica.assign(node, assignment, self.log_ends(), now_ms, release);
-        self.used_epochs.includes_current = true;
         if !self.replica.is_replicated() {
             self.log.keep_history_from(i64::MAX);
         }
@@ -404,8 +369,8 @@ impl Partition {
     }
 
     /// Makes this shard the owner of a partition that another shard has released.
-    pub fn begin_adoption(&mut self, used_epochs: UsedEpochs) {
-        (self.lifecycle, self.used_epochs) = (Lifecycle::ADOPTING, used_epochs);
+    pub fn begin_adoption(&mut self) {
+        self.lifecycle = Lifecycle::ADOPTING;
         self.ownership += 1;
         self.log.on_adopted();
     }
@@ -449,10 +414,6 @@ impl Partition {
     fn on_end_moved(&mut self) {
         assert!(self.lifecycle.is_paused() && self.replica.is_truncating(), "appends and commits must wait for a truncation");
         self.replica.on_truncated(self.log.log_start(), self.log.end());
-        // A follower needs no such limit, because it can only lead in a later epoch than the one in which it truncates.
-        if self.replica.is_alone() {
-            self.used_epochs.first_unused = self.used_epochs.first_unused.max(self.leader_epoch() + 1);
-        }
         self.assert_offsets();
     }
 

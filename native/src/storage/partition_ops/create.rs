@@ -29,11 +29,10 @@ impl Creations {
     }
 
     /// See `Store::create`.
-    pub fn start(&mut self, cx: &mut Context<'_>, request_id: RequestId, wanted: &[(PartitionId, LogConfig, i32)]) -> Vec<u32> {
+    pub fn start(&mut self, cx: &mut Context<'_>, request_id: RequestId, wanted: &[(PartitionId, LogConfig)]) -> Vec<u32> {
         let mut handles = Vec::new();
-        for (id, config, leader_epoch) in wanted {
-            let mut partition = Partition::new(*id, *config, *leader_epoch, Lifecycle::CREATING);
-            partition.initialize_role(cx.env.config.needs_roles);
+        for (id, config) in wanted {
+            let partition = Partition::new(*id, *config, Lifecycle::CREATING);
             handles.push(cx.partitions.add(partition, cx.env.now.monotonic_ms));
         }
         self.waiting.push(Creation { request_id, handles: handles.clone() });

@@ -158,7 +158,7 @@ impl PartitionOps {
         partition_op: PartitionOp,
     ) -> Result<(), StoreError> {
         let is_own = request_id == NO_REQUEST_ID;
-        let role = cx.partitions.get(partition).filter(|_| cx.env.config.needs_roles && !is_own);
+        let role = cx.partitions.get(partition).filter(|_| !is_own);
         role.map_or(Ok(()), |state| check_role(state, partition_op))?;
         self.check(cx.env, cx.partitions, partition, partition_op)?;
         let step = if needs_settled_swaps(cx.partitions.live(partition).compaction(), partition_op) {
@@ -166,7 +166,7 @@ impl PartitionOps {
         } else {
             OpStep::Draining
         };
-        let keep_from = keep_from(cx.partitions.live(partition), partition_op).filter(|_| cx.env.config.needs_roles);
+        let keep_from = keep_from(cx.partitions.live(partition), partition_op);
         let other = self.running.insert(partition, RunningOp { partition_op, request_id, step, located: None, keep_from });
         assert!(other.is_none(), "a partition has one operation at a time");
         if matches!(partition_op, PartitionOp::LogStart { .. }) {

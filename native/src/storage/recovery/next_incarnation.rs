@@ -195,17 +195,16 @@ impl Recovery<'_> {
         self.reserve()?;
         self.remove_tombstones()?;
         self.remove_surplus_journals(&superblock)?;
-        let epoch = superblock.incarnation.number as i32;
         let count = self.options.shards;
         for id in &self.damaged {
             let Some(config) = self.catalog.live.get(id).copied().or(self.is_awaited(id).then(LogConfig::default)) else {
                 continue;
             };
-            let partition = Partition::new(*id, config, epoch, Lifecycle::quarantined(self.damaged_record(id)));
+            let partition = Partition::new(*id, config, Lifecycle::quarantined(self.damaged_record(id)));
             shards[shard_of(id, count) as usize].partitions.push(partition);
         }
         for (id, replay) in self.replays.into_iter().filter(|(id, _)| !self.damaged.contains(id)) {
-            shards[shard_of(&id, count) as usize].partitions.push(replay.into_partition(epoch));
+            shards[shard_of(&id, count) as usize].partitions.push(replay.into_partition());
         }
         Ok(Recovered { shards, incarnation: superblock.incarnation, report: self.report })
     }

@@ -649,13 +649,13 @@ impl Replay {
         (changed.map(|segment| paths.log(&self.id, segment.name())).collect(), Some(paths.partition(&self.id)))
     }
 
-    pub fn into_partition(mut self, leader_epoch: i32) -> Partition {
+    pub fn into_partition(mut self) -> Partition {
         let Self { id, log_start: start, compaction, epochs, producers, known_boundary, ages_ms, .. } = self;
         self.segments.iter_mut().for_each(|segment| segment.created_ms = -ages_ms.get(&segment.name()).copied().unwrap_or(0));
         let end = LogPosition { sequence: Sequence(0), ..self.cursor };
         let found = RecoveredLog { start, end, segments: self.segments, compaction, epochs, producers, known_boundary };
         let log = LocalLog::recovered(LogConfig { durability: self.durability, ..self.config }, found);
-        let replica = Replica::recovered(leader_epoch, self.high_watermark, start, end.offset);
+        let replica = Replica::recovered(self.high_watermark, start, end.offset);
         Partition::recovered(id, self.ownership, log, replica, self.segments_with_holes)
     }
 

@@ -151,17 +151,10 @@ impl Replica {
         }
     }
 
-    /// The only replica of a partition in a store that has no controller.
+    /// A recovered replica, without a role. `high_watermark` is the one in its checkpoint if it has other replicas.
     #[must_use]
-    pub fn alone(leader_epoch: i32, high_watermark: Offset) -> Self {
-        Self { state: State::Alone, leader_epoch, ..Self::without_role(high_watermark, false) }
-    }
-
-    /// Like `alone`, for a recovered replica. `high_watermark` is the one in its checkpoint if it has other replicas.
-    #[must_use]
-    pub fn recovered(leader_epoch: i32, high_watermark: Option<Offset>, log_start: Offset, log_end: Offset) -> Self {
-        let known = high_watermark.unwrap_or(log_start).clamp(log_start, log_end);
-        Self { is_replicated: high_watermark.is_some(), ..Self::alone(leader_epoch, known) }
+    pub fn recovered(high_watermark: Option<Offset>, log_start: Offset, log_end: Offset) -> Self {
+        Self::without_role(high_watermark.unwrap_or(log_start).clamp(log_start, log_end), high_watermark.is_some())
     }
 
     #[must_use]
@@ -349,12 +342,6 @@ impl Replica {
         }
     }
 
-    /// Changes the epoch of a replica in a store that has no controller.
-    pub fn set_leader_epoch_alone(&mut self, leader_epoch: i32) {
-        assert!(self.is_alone(), "only the controller assigns epochs to a replica that has roles");
-        self.leader_epoch = leader_epoch;
-    }
-
     /// Records that the log now ends at `log_end`.
     pub fn on_append(&mut self, log_end: Offset, now_ms: u64) {
         if let State::Leader(leader) = &mut self.state {
@@ -380,9 +367,9 @@ impl Replica {
     pub fn advance(&mut self, log: LogEnds, mut release: impl FnMut(Ack, AckResult)) -> bool {
         assert!(log.durable <= log.appended, "only appended batches can be durable: {log:?}");
         let committed = match &self.state {
-            State::Alone => Some(log.durable),
             _ if self.is_truncating => None,
             State::None => None,
+            State::Alone => Some(log.durable),
             State::Leader(leader) => leader.committed_end(log.durable),
             State::Follower(follower) => Some(follower.leader_high_watermark.min(log.durable)),
         };
@@ -536,8 +523,8 @@ impl Replica {
 
     pub fn begin_truncation(&mut self) {
         assert!(
-            !self.is_truncating && self.leader().is_none(),
-            "only a follower or a sole replica truncates, one truncation at a time"
+            !self.is_truncating && matches!(self.state, State::Follower(_)),
+            "only a follower truncates, one truncation at a time"
         );
         self.is_truncating = true;
     }

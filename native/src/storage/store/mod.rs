@@ -58,7 +58,6 @@ pub struct Store {
     ops: PartitionOps,
     cleaning: Cleaning,
     handovers: Handovers,
-    incarnation: u64,
     /// The journal failed after the store had already been taken offline.
     is_journal_lost: bool,
     /// Reused across ticks.
@@ -66,7 +65,8 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store from the state that recovery produced for this shard.
+    /// Opens the store from the state that recovery produced for this shard. Its partitions accept and serve nothing until
+    /// `set_role` gives them a role, and neither do those that it creates or adopts.
     ///
     /// # Errors
     /// Fails if the journal file cannot be opened.
@@ -100,17 +100,13 @@ impl Store {
             ops: PartitionOps::default(),
             cleaning: Cleaning::default(),
             handovers: Handovers::default(),
-            incarnation: incarnation.number,
             is_journal_lost: false,
             completions: Vec::new(),
         };
         for mut partition in partitions {
-            if config.needs_roles {
-                // Recovery also reads settings that were never committed. Nothing expires until `configure` confirms them.
-                let unlimited = LogConfig { retention_ms: None, retention_size: None, ..*partition.config() };
-                partition.log_mut().configure(unlimited);
-            }
-            partition.initialize_role(config.needs_roles);
+            // Recovery also reads settings that were never committed. Nothing expires until `configure` confirms them.
+            let unlimited = LogConfig { retention_ms: None, retention_size: None, ..*partition.config() };
+            partition.log_mut().configure(unlimited);
             let holes = partition.damage().segments_with_holes.clone();
             let handle = store.partitions.add(partition, now.monotonic_ms);
             store.env.repair.suspects.extend(holes.into_iter().map(|segment| (handle, segment)));
@@ -239,20 +235,6 @@ impl Store {
         while self.with_appends(AppendPath::read_rings) {}
     }
 
-    /// In a store without roles: raises the epoch in which it leads the partition. The epoch never decreases.
-    pub fn set_leader_epoch(&mut self, partition: u32, leader_epoch: i32) {
-        self.partitions.set_leader_epoch(partition, leader_epoch);
-    }
-
-    /// In a store without roles: leads the partition in this epoch. The caller must have made that decision durable (rule 15).
-    /// Until then, a recovered partition uses the data directory's start count as its epoch.
-    ///
-    /// # Errors
-    /// Fails if the epoch is not above every epoch that may have written to this log.
-    pub fn become_leader(&mut self, partition: u32, leader_epoch: i32) -> Result<(), StoreError> {
-        self.partitions.become_leader(&self.env, partition, leader_epoch)
-    }
-
     /// Applies new topic settings. Durability is not changed here, because that requires a journal entry.
     ///
     /// # Errors
@@ -352,7 +334,7 @@ impl Store {
 
     /// Creates partitions. They accept appends once their directories and identity files are durable, and `Done` is then
     /// emitted for each.
-    pub fn create(&mut self, request_id: RequestId, partitions: &[(PartitionId, LogConfig, i32)]) -> Vec<u32> {
+    pub fn create(&mut self, request_id: RequestId, partitions: &[(PartitionId, LogConfig)]) -> Vec<u32> {
         self.with_ops(|ops, cx| ops.creations.start(cx, request_id, partitions))
     }
 
@@ -488,11 +470,6 @@ impl Store {
     #[must_use]
     pub fn is_checkpointing(&self) -> bool {
         self.checkpointer.is_running()
-    }
-
-    #[must_use]
-    pub fn incarnation(&self) -> u64 {
-        self.incarnation
     }
 }
 

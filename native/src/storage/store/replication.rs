@@ -24,7 +24,6 @@ impl Store {
     /// Fails if the partition does not exist, or if this node is to lead in an epoch that may already have written to the log.
     /// The partition then has no role.
     pub fn set_role(&mut self, partition: u32, node: NodeId, assignment: &RoleAssignment) -> Result<(), StoreError> {
-        assert!(self.env.config.needs_roles, "a store without a controller takes no roles");
         let is_replicated = |store: &Self| store.partitions.get(partition).map(|state| state.replica().is_replicated());
         let was_replicated = is_replicated(self);
         let assigned = roles::assign(&mut self.env, &mut self.partitions, &mut self.rings, partition, node, assignment);

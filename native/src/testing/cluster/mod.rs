@@ -59,7 +59,6 @@ impl Plan {
                 write_age_max_ms: 300,
                 checkpoint_age_max_ms: 5000,
                 read_ahead_stride: 16 << 10,
-                needs_roles: true,
                 ..StoreConfig::default()
             },
             replication: ReplicationSettings { frame_size: 2 << 10, ..ReplicationSettings::new(32 << 10, BATCH_SIZE_MAX) },

@@ -76,6 +76,7 @@ impl Node {
     pub fn new(id: NodeId, plan: &Plan, seed: u64, now_ms: u64) -> Self {
         let disk = SimDisk::new(SimOptions { latency_ns: plan.disk_latency_ns, ..SimOptions::seeded(seed) });
         let mut harness = Harness::on_sim_disk(&disk, plan.store);
+        harness.leads_partitions = false;
         (harness.ring_capacity, harness.batch_size_max) = (RING_CAPACITY, BATCH_SIZE_MAX as u64);
         (harness.shards, harness.has_other_nodes) = (1, true);
         Self {
@@ -227,7 +228,7 @@ impl Process {
             let partition = partition_id(index);
             let handle = store.handle(&partition).unwrap_or_else(|| {
                 harness.add_to_catalog(partition, config);
-                store.create(CREATE_REQUEST, &[(partition, config, 0)])[0]
+                store.create(CREATE_REQUEST, &[(partition, config)])[0]
             });
             store.configure(handle, config).expect("the partition exists");
             store.configure_compaction(handle, plan.is_compacted.then_some(EAGER)).expect("the partition exists");

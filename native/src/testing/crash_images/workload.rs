@@ -120,13 +120,12 @@ impl<'a> ShardSession<'a> {
         number: u64,
     ) -> Result<Self, String> {
         let mut shard = harness.open().map_err(|error| format!("run {number}: {error:?}"))?;
-        let epoch = shard.store.incarnation() as i32;
         let mut ids: Vec<PartitionId> = names.keys().copied().collect();
         ids.sort_unstable();
         let missing: Vec<_> = ids.iter().filter(|id| shard.store.handle(id).is_none()).collect();
-        let missing: Vec<_> = missing.into_iter().map(|id| (*id, harness.catalog.live[id], epoch)).collect();
+        let missing: Vec<_> = missing.into_iter().map(|id| (*id, harness.catalog.live[id])).collect();
         if !missing.is_empty() {
-            shard.store.create(RequestId(0), &missing);
+            shard.create(RequestId(0), &missing);
         }
         let handles = ids.iter().filter_map(|id| shard.store.handle(id)).collect();
         Ok(Self {

@@ -132,12 +132,10 @@ impl Scenario {
     }
 
     fn audit(&mut self, shard: &mut RunningShard) -> Outcome {
-        let leader_epoch = shard.store.incarnation() as i32 * 10_000;
         if shard.store.handle(&ID).is_none() {
-            shard.store.create(REQUEST, &[(ID, self.harness.catalog.live[&ID], leader_epoch)]);
+            shard.create(REQUEST, &[(ID, self.harness.catalog.live[&ID])]);
             self.await_op(shard)?;
         }
-        shard.store.set_leader_epoch(0, leader_epoch);
         shard.store.configure_compaction(0, Some(self.config)).map_err(|error| format!("{error:?}"))?;
         let log = log_of(shard)?;
         if log.end() < self.safe_end {
@@ -248,17 +246,15 @@ impl Scenario {
     fn truncate(&mut self, shard: &mut RunningShard) -> Outcome {
         let log = log_of(shard)?;
         let to = Offset(self.random.between(log.end().0.saturating_sub(30), log.end().0));
-        let leader_epoch = log.leader_epoch();
         // A batch has at most three records.
         if to < self.relied_on.max(log.log_start()) + 3 {
             return Ok(());
         }
         self.settle(shard)?;
         self.safe_end = self.safe_end.min(Offset(to.0 - 3));
-        shard.store.partition_op(0, REQUEST, PartitionOp::Truncate { to });
+        shard.partition_op(0, REQUEST, PartitionOp::Truncate { to });
         self.await_op(shard)?;
         self.history.truncate_to(log_of(shard)?.end());
-        shard.store.set_leader_epoch(0, leader_epoch + 1);
         Ok(())
     }
 

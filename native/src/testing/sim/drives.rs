@@ -7,6 +7,7 @@
 
 use super::audit::Shutdown;
 use super::harness::{Harness, Node};
+use super::roles::LeaderEpochs;
 use super::scale::Scale;
 use super::workload::{Workload, WorkloadOptions, DRIVE_REQUEST_ID};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, Random, SimDisk};
@@ -80,12 +81,16 @@ impl Simulation {
         let (disk, mut random) = (SimDisk::seeded(seed), Random::new(seed));
         let scale = if seed.is_multiple_of(4) { Scale::Dense } else { Scale::Small };
         let options = WorkloadOptions { scale, has_transactions: seed % 2 == 1, has_deletes: false, ..Default::default() };
+        let leader_epochs = LeaderEpochs::default();
         let drive = |index| {
             let mut harness = Harness::on_sim_disk(&disk, scale.config());
             (harness.data, harness.ring_capacity) = (format!("/drive{index}").into(), scale.ring_capacity());
             harness.config.aborted_spill = SpillLimits { count_min: 2, pages_max: 3 };
             disk.put_dir(&harness.data);
-            Drive { harness, workload: Workload::new(seed << 2 | index, options) }
+            harness.leader_epochs = leader_epochs.clone();
+            let mut workload = Workload::new(seed << 2 | index, options);
+            workload.has_other_drives = true;
+            Drive { harness, workload }
         };
         let mut drives: Vec<Drive> = (0..random.between(2, 3)).map(drive).collect();
         // All partitions begin on the first drive, and every drive knows all topics.
@@ -131,9 +136,7 @@ impl Simulation {
         if let Some((drive, _, id)) = places.iter().find(|place| is_unfinished(self, place)) {
             return Err(format!("drive {drive} has kept an unfinished copy of {id:?}"));
         }
-        let start_count = self.nodes.iter().map(Node::incarnation).max().unwrap_or(0);
         for (at, (Drive { harness, workload }, node)) in self.drives.iter_mut().zip(&mut self.nodes).enumerate() {
-            workload.start_count_min = start_count;
             workload.audit_after_open(shutdown, harness, node).map_err(|violation| format!("drive {at}: {violation}"))?;
         }
         for (drive, _, id) in places.into_iter().filter(|(drive, owner, _)| drive != owner) {
@@ -331,7 +334,7 @@ impl Simulation {
     fn adopt(&mut self, drive: usize, handover: &Handover, previous: Option<usize>) -> Result<(), Stop> {
         let id = handover.record.id;
         let home = self.nodes[drive].home_of(&id);
-        self.store(drive, home).adopt(DRIVE_REQUEST_ID, handover).map_err(|_| Stop::DriveFailed)?;
+        self.nodes[drive].shards[home].adopt(DRIVE_REQUEST_ID, handover).map_err(|_| Stop::DriveFailed)?;
         self.next_step(drive, home)?;
         if let Some(previous) = previous.filter(|previous| *previous != home) {
             self.store(drive, previous).forget(DRIVE_REQUEST_ID, &id);

@@ -1,5 +1,6 @@
 //! Test harness that starts, crashes and recovers shards repeatedly on one simulated or real disk.
 
+use super::roles::LeaderEpochs;
 use crate::io::disk::sim::{SimDisk, SimIo, WALL_START_MS};
 use crate::io::Io;
 use crate::ring::{OwnedRing, RingWriter};
@@ -19,6 +20,8 @@ pub struct RunningShard {
     pub store: Store,
     pub ring: RingWriter,
     pub report: RecoveryReport,
+    pub incarnation: u64,
+    pub(super) leader_epochs: LeaderEpochs,
     /// The first shard holds the data directory lock on behalf of all shards.
     _lock: Option<Box<dyn Io>>,
 }
@@ -42,11 +45,6 @@ impl Node {
     }
 
     #[must_use]
-    pub fn incarnation(&self) -> u64 {
-        self.shards[0].store.incarnation()
-    }
-
-    #[must_use]
     pub fn is_idle(&self) -> bool {
         self.shards.iter().all(|shard| shard.store.is_idle())
     }
@@ -64,6 +62,9 @@ pub struct Harness {
     pub config: StoreConfig,
     pub ring_capacity: usize,
     pub catalog: Catalog,
+    /// As a single node does, confirm the settings of each recovered partition and lead it. If false, the test assigns all roles.
+    pub leads_partitions: bool,
+    pub leader_epochs: LeaderEpochs,
     pub run_count: u64,
     pub set_aside_corrupt: bool,
     pub has_other_nodes: bool,
@@ -117,6 +118,8 @@ impl Harness {
             config,
             ring_capacity: 128 << 10,
             catalog: Catalog::default(),
+            leads_partitions: true,
+            leader_epochs: LeaderEpochs::default(),
             run_count: 0,
             set_aside_corrupt: false,
             has_other_nodes: false,
@@ -139,6 +142,8 @@ impl Harness {
             config,
             ring_capacity: 128 << 10,
             catalog: Catalog::default(),
+            leads_partitions: true,
+            leader_epochs: LeaderEpochs::default(),
             run_count: 0,
             set_aside_corrupt: false,
             has_other_nodes: false,
@@ -198,9 +203,24 @@ impl Harness {
                 .map_err(|error| OpenError::Io { what: "open the store".into(), error })?;
             let (ring, reader) = OwnedRing::new(self.ring_capacity, 4).expect("a valid ring capacity").split();
             store.attach_ring(reader);
-            shards.push(RunningShard { store, ring, report: recovered.report.clone(), _lock: lock.take() });
+            let (report, incarnation) = (recovered.report.clone(), recovered.incarnation.number);
+            let leader_epochs = self.leader_epochs.clone();
+            shards.push(RunningShard { store, ring, report, incarnation, leader_epochs, _lock: lock.take() });
+        }
+        if self.leads_partitions {
+            shards.iter_mut().for_each(|shard| self.lead_recovered(shard));
         }
         Ok(Node { shards })
+    }
+
+    fn lead_recovered(&self, shard: &mut RunningShard) {
+        for handle in shard.store.handles().collect::<Vec<u32>>() {
+            let id = shard.store.partition(handle).expect("the handle was just listed").id();
+            if let Some(config) = self.catalog.live.get(&id) {
+                shard.store.configure(handle, *config).expect("the partition exists");
+            }
+            shard.lead(handle);
+        }
     }
 }
 

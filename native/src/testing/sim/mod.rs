@@ -16,6 +16,7 @@ pub mod harness;
 pub mod key_reads;
 pub mod model;
 mod moves;
+pub mod roles;
 pub mod scale;
 pub mod transactions;
 pub mod workload;

@@ -26,7 +26,7 @@ impl Message {
     /// Delivers the message. Returns true if the shard will respond to the request id.
     pub fn deliver(self, node: &mut Node, request_id: u64) -> bool {
         match self {
-            Self::Adopt { at, handover } => node.shards[at].store.adopt(RequestId(request_id), &handover).is_ok(),
+            Self::Adopt { at, handover } => node.shards[at].adopt(RequestId(request_id), &handover).is_ok(),
             Self::Forget { at, id } => {
                 node.shards[at].store.forget(RequestId(request_id), &id);
                 true

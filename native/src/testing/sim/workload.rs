@@ -79,8 +79,7 @@ pub struct Workload {
     pending: HashMap<u64, Request>,
     moves: Moves,
     topic_next: u8,
-    /// The highest start count among the node's drives, from which leader epochs derive.
-    pub(super) start_count_min: u64,
+    pub(super) has_other_drives: bool,
     /// The partition that has been released for a move between drives. It gets no requests.
     pub(super) released: Option<PartitionId>,
     pub(super) drive_steps: Vec<HandoverStep>,
@@ -103,7 +102,7 @@ impl Workload {
             pending: HashMap::new(),
             moves: Moves::default(),
             topic_next: 1,
-            start_count_min: 0,
+            has_other_drives: false,
             released: None,
             drive_steps: Vec::new(),
         }
@@ -141,9 +140,7 @@ impl Workload {
             match node.find(&id) {
                 Some(_) if is_removed => return Err(format!("{id:?} was deleted but reappeared")),
                 Some((at, handle)) => {
-                    let epoch = first_epoch(node, self.start_count_min);
                     let shard = &mut node.shards[at];
-                    shard.store.set_leader_epoch(handle, epoch);
                     audit(model, shutdown, harness, shard, handle).map_err(|violation| format!("{id:?}: {violation}"))?;
                     self.resume_producer(id);
                 }
@@ -459,7 +456,7 @@ impl Workload {
             }
         };
         let request_id = self.register_request(Request::PartitionOp { id, op });
-        shard.store.partition_op(handle, RequestId(request_id), partition_op);
+        shard.partition_op(handle, RequestId(request_id), partition_op);
     }
 
     fn create_missing(&mut self, harness: &Harness, node: &mut Node) {
@@ -476,8 +473,8 @@ impl Workload {
 
     fn create(&mut self, harness: &Harness, node: &mut Node, id: PartitionId) {
         let request_id = self.register_request(Request::Create);
-        let (home, epoch) = (node.home_of(&id), first_epoch(node, self.start_count_min));
-        node.shards[home].store.create(RequestId(request_id), &[(id, harness.catalog.live[&id], epoch)]);
+        let home = node.home_of(&id);
+        node.shards[home].create(RequestId(request_id), &[(id, harness.catalog.live[&id])]);
     }
 
     /// Applies the shards' responses to the model.
@@ -496,7 +493,7 @@ impl Workload {
                 };
                 let is_between_drives = match &step {
                     HandoverStep::Settled { id } | HandoverStep::SettleFailed { id } => {
-                        self.released == Some(*id) || (self.start_count_min > 0 && !self.models.contains_key(id))
+                        self.released == Some(*id) || (self.has_other_drives && !self.models.contains_key(id))
                     }
                     _ => request_id == Some(DRIVE_REQUEST_ID),
                 };
@@ -526,10 +523,6 @@ impl Workload {
                         self.moves.on_done(request);
                     } else if let Some(Request::PartitionOp { id, op }) = request {
                         self.models.get_mut(&id).expect("the partition of a pending operation has a model").complete(op);
-                        if let Some(handle) = shard.store.handle(&id) {
-                            let epoch = shard.store.partition(handle).expect("the handle is valid").leader_epoch();
-                            shard.store.set_leader_epoch(handle, epoch + 1);
-                        }
                         if op == PendingOp::Delete {
                             self.models.remove(&id);
                         }
@@ -588,8 +581,12 @@ impl Workload {
         };
         let is_expected = match error {
             AppendError::Offline | AppendError::Unconfirmed => shard.store.offline().is_some(),
-            // The partition was deleted in the meantime, or was truncated and has no new leader epoch yet.
-            AppendError::UnknownPartition | AppendError::LeaderEpochUsed { .. } => true,
+            // The partition was deleted in the meantime.
+            AppendError::UnknownPartition => true,
+            // The batch was waiting when the partition became a follower to truncate its log.
+            AppendError::NotLeader => {
+                matches!(self.models[&id].pending_op, Some(PendingOp::Truncate { .. } | PendingOp::Reset { .. }))
+            }
             // A marker that was still in the ring has voided the verification.
             AppendError::NoTransaction => self.options.has_transactions,
             AppendError::NoSpace => self.options.may_be_full,
@@ -630,11 +627,6 @@ impl Workload {
         };
         self.producers.get(&id).is_some_and(|producer| own.rewinds < producer.rewinds) || self.pending.values().any(is_earlier)
     }
-}
-
-/// The first leader epoch of a run. The spacing leaves room for the epoch bumps that follow truncations.
-fn first_epoch(node: &Node, start_count_min: u64) -> i32 {
-    node.incarnation().max(start_count_min) as i32 * 10_000
 }
 
 fn is_idempotent(id: PartitionId) -> bool {

@@ -11,7 +11,7 @@ const [data = ''] = process.argv.slice(2);
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const directory = DataDirectory.open({ data, shards: 1, journalSize: 1 << 20, batchSizeMax: 1 << 16, clock });
 if (!directory.ok) throw new Error(directory.error.message);
-const store = loadAddon().openStore(directory.value.id, 0, 0, 0, false);
+const store = loadAddon().openStore(directory.value.id, 0, 0, 0);
 if (!('attachRing' in store)) throw new Error(store.message);
 (() => store.attachRing(ringBytes(allocateRing(initialiseRing, { capacity: 1 << 16 })), []))();
 for (let round = 0; round < 10; round++) {

@@ -6,6 +6,7 @@ import { type DataDirectory, LogStore } from '../../../../ts/native/log.js';
 import { runInProcess } from '../../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../../support/directory.js';
 import { type AckLine, type DumpLine, parseDump } from '../../../support/log-command.js';
+import { lead } from '../../../support/roles.mjs';
 import { batchOf, clock, EventRecorder, openDirectory, opened, tickUntil } from '../../../support/store.js';
 import { unpack } from './packed-directory.mjs';
 
@@ -65,6 +66,7 @@ function appendToEach(directory: DataDirectory, shards: number, names: readonly 
     for (const { handle, index: partition, topic: id } of store.partitions()) {
       const topic = topics.find((candidate) => candidate.id === id)?.name;
       if (topic === undefined) continue;
+      expect(lead(store, handle, directory.report.incarnation)).toBeUndefined();
       const events = new EventRecorder();
       for (let requestId = 0; requestId < 5; requestId++) store.appendLarge(handle, requestId, batchOf(['new', 'lines']));
       tickUntil(store, events, () => events.acks.length + events.rejections.length === 5);
@@ -99,6 +101,7 @@ test('the golden directory keeps its producer state, so resent batches get their
   const store = opened(LogStore.open(directory.id, 0, frozenClock));
   const topic = directory.topics().find(({ name }) => name === 'idempotent');
   const known = store.partitions().find((state) => state.topic === topic?.id);
+  expect(lead(store, known?.handle ?? -1)).toBeUndefined();
   const events = new EventRecorder();
   const resent = last.map((batch) => storedBytes(data, batch));
   for (const [requestId, bytes] of resent.entries()) store.appendLarge(known?.handle ?? -1, requestId, bytes);

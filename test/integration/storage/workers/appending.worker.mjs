@@ -8,8 +8,9 @@ import { initialiseRing } from '#ts/native/ring';
 import { watchEvent } from '#ts/native/wakeup';
 import { allocateRing, ringBytes } from '#ts/rpc/ring/memory';
 import { RingWriter } from '#ts/rpc/ring/writer';
+import { lead } from '../../../support/roles.mjs';
 
-const { directory, shard, end, topic, index, leaderEpoch } = workerData;
+const { directory, shard, end, topic, index } = workerData;
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const opened = LogStore.open(directory, shard, clock);
 if (!opened.ok) throw new Error(opened.error.message);
@@ -18,10 +19,11 @@ const memory = allocateRing(initialiseRing, { capacity: 256 << 10 });
 store.attachRing(ringBytes(memory));
 const writer = new RingWriter(memory, { ring: () => undefined });
 const handle = partition();
+lead(store, handle);
 const plan = new BatchPlan([{ timestamp: 0, key: null, value: new Uint8Array(3000) }]);
 
 function partition() {
-  const created = store.createPartitions(0, [{ topic, index, leaderEpoch, config: {} }]);
+  const created = store.createPartitions(0, [{ topic, index, config: {} }]);
   if (created.ok) return created.value[0] ?? 0;
   const known = store.partitions().find((state) => state.topic === topic && state.index === index);
   if (known === undefined) throw new Error(created.error.message);

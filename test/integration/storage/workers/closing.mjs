@@ -60,8 +60,7 @@ function start(directory, id, shard, end) {
     return home.ok && home.value === shard;
   };
   const index = Array.from({ length: partitionsCount }, (_, candidate) => candidate).find(isOwn);
-  const leaderEpoch = directory.report.incarnation;
-  return new Worker(worker, { workerData: { directory: directory.id, shard, end, topic: id, index, leaderEpoch } });
+  return new Worker(worker, { workerData: { directory: directory.id, shard, end, topic: id, index } });
 }
 
 /**

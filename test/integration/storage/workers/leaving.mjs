@@ -7,6 +7,7 @@ import { crc32c } from '#ts/native/codec';
 import { DataDirectory, LogStore } from '#ts/native/log';
 import { watchEvent } from '#ts/native/wakeup';
 import { ensureTopic } from '../../../support/catalog.mjs';
+import { lead } from '../../../support/roles.mjs';
 
 const [data = '', how = ''] = process.argv.slice(2);
 
@@ -14,7 +15,6 @@ const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() }
 const directory = must(DataDirectory.open({ data, shards: 2, journalSize: 4 << 20, batchSizeMax: 1 << 20, clock }));
 const partitionsCount = 16;
 const topic = ensureTopic(directory, 'leaving', partitionsCount).id;
-const leaderEpoch = directory.report.incarnation;
 
 /**
  * The first partition that a shard owns.
@@ -26,7 +26,8 @@ function partitionOf(shard) {
 }
 
 const store = must(LogStore.open(directory.id, 0, clock));
-const [handle = 0] = must(store.createPartitions(0, [{ topic, index: partitionOf(0), leaderEpoch, config: {} }]));
+const [handle = 0] = must(store.createPartitions(0, [{ topic, index: partitionOf(0), config: {} }]));
+lead(store, handle);
 const plan = new BatchPlan([{ timestamp: 0, key: null, value: new Uint8Array(30_000) }]);
 const batch = new Uint8Array(plan.size);
 plan.write(batch, crc32c);
@@ -44,7 +45,7 @@ function tick() {
 
 const watch = watchEvent(store.wakeupDescriptor(), tick);
 tick();
-const workerData = { directory: directory.id, shard: 1, end: '', topic, index: partitionOf(1), leaderEpoch };
+const workerData = { directory: directory.id, shard: 1, end: '', topic, index: partitionOf(1) };
 const worker = new Worker(new URL('./appending.worker.mjs', import.meta.url), { workerData });
 await once(worker, 'message');
 while (acked < 20) await new Promise((resolve) => setImmediate(resolve));

@@ -61,9 +61,6 @@ pub enum AppendOrigin {
     StrictMarker,
     /// The partition's leader in `leader_epoch` sent the batch, to be appended when the log ends at `expected_end`.
     Follower { leader_epoch: i32, expected_end: Offset },
-    /// The batch is stored with the offsets and leader epoch that it carries, which may leave a gap. Only a store without
-    /// roles accepts this.
-    Verbatim,
     /// Several batches that keep their offsets and get this leader's epoch, to be appended when the log ends at `expected_end`.
     Import { expected_end: Offset },
 }
@@ -72,12 +69,12 @@ impl AppendOrigin {
     /// Whether the batch comes from another log, and so already has its offsets and timestamps.
     #[must_use]
     pub fn is_copy(self) -> bool {
-        matches!(self, Self::Follower { .. } | Self::Verbatim | Self::Import { .. })
+        matches!(self, Self::Follower { .. } | Self::Import { .. })
     }
 
     #[must_use]
     pub fn keeps_leader_epoch(self) -> bool {
-        matches!(self, Self::Follower { .. } | Self::Verbatim)
+        matches!(self, Self::Follower { .. })
     }
 }
 

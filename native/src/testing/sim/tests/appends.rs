@@ -1,15 +1,18 @@
 //! Appends from each origin, with batches of all sizes, and with a full ring.
 
 use super::fixture::{batch_of, builder_of, id, Fixture, Response};
+use super::replica_fixture::role;
 use crate::protocol::records::batch::{BatchError, BatchHeader};
 use crate::protocol::records::crc32c::crc32c;
 use crate::ring::layout::payload_size_max;
 use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::replica::RoleAssignment;
 use crate::storage::types::Offset;
-use crate::storage::AppendError;
+use crate::storage::{AppendError, StoreError};
 use crate::testing::sim::harness::small_log;
+use crate::testing::sim::roles::{sole_leader, THIS_NODE};
 
 fn from_leader(content: u64, base: i64, leader_epoch: i32) -> Vec<u8> {
     builder_of(content, 100).base_offset(base).leader_epoch(leader_epoch).finish()
@@ -42,10 +45,7 @@ fn log_append_time_is_stamped_with_a_valid_crc() {
 fn follower_keeps_the_leaders_offsets_and_epochs_including_gaps() {
     let mut fixture = Fixture::with_partition(1, small_log());
     for (content, base, leader_epoch) in [(1, 5, 3), (2, 6, 3), (3, 20, 8)] {
-        let Response::Appended(ack) = fixture.append_as_follower(id(1), &from_leader(content, base, leader_epoch)) else {
-            panic!("expected an ack")
-        };
-        assert_eq!((ack.base, ack.leader_epoch), (Offset(base as u64), leader_epoch));
+        assert_eq!(fixture.append_as_follower(id(1), &from_leader(content, base, leader_epoch)), Ok(()));
     }
     let read = |fixture: &mut Fixture| -> Vec<(i64, i32)> {
         fixture.batches(id(1)).iter().map(|(header, _)| (header.base_offset, header.leader_epoch)).collect()
@@ -62,44 +62,43 @@ fn follower_keeps_the_leaders_offsets_and_epochs_including_gaps() {
 #[test]
 fn follower_rejects_offsets_below_its_end_and_decreasing_epochs() {
     let mut fixture = Fixture::with_partition(1, small_log());
-    fixture.append_as_follower(id(1), &from_leader(1, 5, 3));
-    let rejection = |response| match response {
-        Response::Rejected(error) => error,
-        other => panic!("unexpected response {other:?}"),
-    };
+    assert_eq!(fixture.append_as_follower(id(1), &from_leader(1, 5, 3)), Ok(()));
     let below = fixture.append_as_follower(id(1), &from_leader(2, 5, 3));
-    assert_eq!(rejection(below), AppendError::OffsetBelowEnd { end: Offset(6), got: Offset(5) });
+    assert_eq!(below, Err(AppendError::OffsetBelowEnd { end: Offset(6), got: Offset(5) }));
     let older_epoch = fixture.append_as_follower(id(1), &from_leader(2, 6, 2));
-    assert_eq!(rejection(older_epoch), AppendError::LeaderEpochRegression { latest: 3, got: 2 });
+    assert_eq!(older_epoch, Err(AppendError::LeaderEpochRegression { latest: 3, got: 2 }));
     assert_eq!(fixture.contents(id(1)), vec![1], "nothing was written");
 }
 
+/// The controller relies on the start count to tell that a node has restarted, and then assigns new leader epochs (rule 15).
 #[test]
-fn restart_raises_the_leader_epoch_even_if_the_last_epoch_left_no_data() {
+fn restart_raises_the_start_count_even_if_the_last_run_left_no_data() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.append(id(1), &batch_of(1, 100));
-    let mut seen = vec![fixture.partition(id(1)).leader_epoch()];
+    let mut seen = vec![fixture.shard().incarnation];
     for seed in 0..3 {
         // This batch gets an offset and may have been read, but can be lost with the power.
         fixture.submit(id(1), &batch_of(90 + seed, 100));
         fixture.tick();
         fixture.reopen_after_power_loss(seed);
-        seen.push(fixture.partition(id(1)).leader_epoch());
+        seen.push(fixture.shard().incarnation);
     }
     assert!(seen.windows(2).all(|pair| pair[0] < pair[1]), "{seen:?}");
     let ack = fixture.append(id(1), &batch_of(2, 100));
-    assert_eq!(Some(&ack.leader_epoch), seen.last());
+    assert_eq!(ack.leader_epoch, fixture.partition(id(1)).leader_epoch());
 }
 
 #[test]
 fn append_after_truncation_requires_a_new_leader_epoch() {
-    let mut fixture = Fixture::with_partition(1, small_log());
+    let mut fixture = Fixture::replica(1, small_log());
+    fixture.assign(&sole_leader(THIS_NODE, 1));
     fixture.append_each(id(1), 0..4, 100);
-    assert_eq!(fixture.partition_op(id(1), crate::storage::PartitionOp::Truncate { to: Offset(2) }), Response::Done);
-    let used = fixture.partition(id(1)).leader_epoch();
-    assert_eq!(fixture.expect_rejection(id(1), &batch_of(9, 100)), AppendError::LeaderEpochUsed { needed: used + 1, got: used });
-    fixture.raise_leader_epoch(id(1));
-    assert_eq!(fixture.append(id(1), &batch_of(10, 100)).leader_epoch, used + 1);
+    assert_eq!(fixture.cut(4), Response::Failed(StoreError::NotFollower));
+    fixture.assign(&RoleAssignment { unclean_epoch: 2, ..role(2, 2) });
+    assert_eq!(fixture.cut(2), Response::Done);
+    assert_eq!(fixture.expect_rejection(id(1), &batch_of(9, 100)), AppendError::NotLeader);
+    fixture.assign(&RoleAssignment { replicas: vec![1], isr: vec![1], ..role(1, 3) });
+    assert_eq!(fixture.append(id(1), &batch_of(10, 100)).leader_epoch, 3);
     assert_eq!(fixture.contents(id(1)), vec![0, 1, 10]);
 }
 
@@ -176,10 +175,10 @@ fn producer_bytes_are_stored_unchanged() {
 fn follower_rejects_a_batch_without_a_leader_epoch() {
     let mut fixture = Fixture::with_partition(1, small_log());
     let rejected = AppendError::LeaderEpochRegression { latest: 0, got: -1 };
-    assert_eq!(fixture.append_as_follower(id(1), &from_leader(1, 0, -1)), Response::Rejected(rejected));
-    assert!(matches!(fixture.append_as_follower(id(1), &from_leader(1, 0, 0)), Response::Appended(_)));
+    assert_eq!(fixture.append_as_follower(id(1), &from_leader(1, 0, -1)), Err(rejected));
+    assert_eq!(fixture.append_as_follower(id(1), &from_leader(1, 0, 0)), Ok(()));
     fixture.reopen_after_power_loss(1);
-    fixture.assert_no_acked_data_lost();
+    assert_eq!(fixture.read(id(1), 0), Ok(from_leader(1, 0, 0)));
 }
 
 #[test]
@@ -188,7 +187,7 @@ fn rejects_batches_above_the_recovery_size_limit_from_any_origin() {
     let large = batch_of(1, 260 << 10);
     let rejected = AppendError::Batch(BatchError::TooLarge { size: large.len() as u32, max: 256 << 10 });
     assert_eq!(fixture.expect_rejection(id(1), &large), rejected, "the topic allows this size, but the node's limit does not");
-    assert_eq!(fixture.append_as_follower(id(1), &large), Response::Rejected(rejected));
+    assert_eq!(fixture.append_as_follower(id(1), &large), Err(rejected));
     fixture.append(id(1), &batch_of(2, 1000));
 }
 

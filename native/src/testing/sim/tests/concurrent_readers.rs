@@ -102,7 +102,6 @@ fn reads_and_searches_during_a_truncation_get_a_response() {
                     other => panic!("{op:?}, {steps} steps: {other:?}"),
                 }
                 assert!(matches!(fixture.await_response(search), Response::Found(Ok(_))), "{op:?}, {steps} steps");
-                fixture.raise_leader_epoch(id(1));
                 assert_eq!(fixture.append(id(1), &batch_of(40, 100)).base, end);
                 fixture.kill();
             }

@@ -60,9 +60,8 @@ fn direct_io_writes_survive_kills_and_clean_shutdowns() {
     for number in 0..RUNS {
         let mut shard = harness.open().expect("opens");
         if number == 0 {
-            let epoch = shard.store.incarnation() as i32;
             harness.add_to_catalog(id(1), config);
-            shard.store.create(RequestId(1), &[(id(1), config, epoch)]);
+            shard.create(RequestId(1), &[(id(1), config)]);
             tick_until(&harness, &mut shard, |event| matches!(event, Event::Done { .. }));
         }
         append(&harness, &mut shard, number * BATCHES..(number + 1) * BATCHES);

@@ -303,7 +303,7 @@ fn any_mix_of_old_and_new_files_starts_with_a_prefix_of_the_log_or_quarantines_i
         files.for_each(|(path, bytes)| fixture.disk.put_file(path, bytes));
         fixture.open();
         // The controller rejects a start count that it has seen.
-        assert!(fixture.store().incarnation() == 5 || mix & 3 == 3, "mix {mix}");
+        assert!(fixture.shard().incarnation == 5 || mix & 3 == 3, "mix {mix}");
         let log = fixture.partition(id(1));
         assert!(log.lifecycle().is_quarantined() || log.end() >= Offset(12), "mix {mix}");
         fixture.kill();

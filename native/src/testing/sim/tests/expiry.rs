@@ -78,7 +78,7 @@ fn offset_gap_after_an_expired_segment_is_not_corruption() {
     assert!(log_files(&fixture).is_empty());
     let leader_epoch = fixture.partition(id(1)).leader_epoch();
     let batch = builder_of(50, 100).base_offset(50).leader_epoch(leader_epoch).finish();
-    assert!(matches!(fixture.append_as_follower(id(1), &batch), Response::Appended(_)));
+    assert_eq!(fixture.append_as_follower(id(1), &batch), Ok(()));
     fixture.reopen_after_kill();
     assert_eq!((fixture.partition(id(1)).log_start(), fixture.contents(id(1))), (Offset(4), vec![50]));
 }

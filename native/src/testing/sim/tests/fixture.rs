@@ -20,6 +20,7 @@ use crate::testing::sim::model::ContentId;
 use crate::testing::sim::scale::Scale;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::rc::Rc;
 
 /// The outcome of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,8 +153,10 @@ impl Fixture {
     pub fn request_create(&mut self, id: PartitionId, config: LogConfig) -> u64 {
         self.harness.add_to_catalog(id, config);
         let request_id = self.allocate_request_id();
-        let leader_epoch = self.store().incarnation() as i32;
-        self.store().create(RequestId(request_id), &[(id, config, leader_epoch)]);
+        let handle = self.store().create(RequestId(request_id), &[(id, config)])[0];
+        if self.harness.leads_partitions {
+            self.shard().lead(handle);
+        }
         request_id
     }
 
@@ -228,14 +231,40 @@ impl Fixture {
         }
     }
 
-    pub fn append_as_follower(&mut self, id: PartitionId, bytes: &[u8]) -> Response {
-        let request_id = self.try_submit(id, bytes, AppendOrigin::Verbatim).expect("free space in the ring");
-        self.await_response(request_id)
+    /// Offers a batch from the leader of this epoch, and returns the request id.
+    pub fn submit_from_leader(&mut self, id: PartitionId, bytes: &[u8], leader_epoch: i32, expected_end: Offset) -> u64 {
+        let mut buffer = AlignedBuffer::new(bytes.len());
+        buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
+        let (request_id, handle) = (self.register_append(id, bytes), self.handle(id));
+        let range = 0..bytes.len();
+        self.store().append_from_leader(handle, RequestId(request_id), Rc::new(buffer), range, leader_epoch, expected_end);
+        request_id
+    }
+
+    /// Follows another node until the batch is durable or rejected, and then leads the partition again.
+    pub fn append_as_follower(&mut self, id: PartitionId, bytes: &[u8]) -> Result<(), AppendError> {
+        let handle = self.handle(id);
+        self.shard().follow(handle, BatchHeader::parse(bytes).expect("a batch").leader_epoch);
+        let (leader_epoch, end) = (self.partition(id).leader_epoch(), self.partition(id).end());
+        let request_id = self.submit_from_leader(id, bytes, leader_epoch, end);
+        let has_ended = self
+            .run_until(|fixture| fixture.response(request_id).is_some() || fixture.partition(id).local_durable_offset() > end);
+        assert!(has_ended, "the batch was neither stored nor rejected");
+        self.shard().lead(handle);
+        match self.response(request_id) {
+            None => Ok(()),
+            Some(Response::Rejected(error)) => Err(error.clone()),
+            Some(other) => panic!("unexpected response to a follower's append: {other:?}"),
+        }
     }
 
     pub fn request_partition_op(&mut self, id: PartitionId, op: PartitionOp) -> u64 {
         let (request_id, handle) = (self.allocate_request_id(), self.handle(id));
-        self.store().partition_op(handle, RequestId(request_id), op);
+        if self.harness.leads_partitions {
+            self.shard().partition_op(handle, RequestId(request_id), op);
+        } else {
+            self.store().partition_op(handle, RequestId(request_id), op);
+        }
         request_id
     }
 
@@ -244,15 +273,17 @@ impl Fixture {
         self.await_response(request_id)
     }
 
-    /// Truncates the log and raises the leader epoch, as rule 15 requires.
+    /// Follows another node until the log is truncated, and then leads the partition again.
     pub fn truncate(&mut self, id: PartitionId, to: u64) {
-        assert_eq!(self.partition_op(id, PartitionOp::Truncate { to: Offset(to) }), Response::Done);
+        let (request_id, handle) = (self.allocate_request_id(), self.handle(id));
+        self.shard().start_as_follower(handle, RequestId(request_id), PartitionOp::Truncate { to: Offset(to) });
+        assert_eq!(self.await_response(request_id), Response::Done);
         self.raise_leader_epoch(id);
     }
 
     pub fn raise_leader_epoch(&mut self, id: PartitionId) {
-        let (handle, leader_epoch) = (self.handle(id), self.partition(id).leader_epoch() + 1);
-        self.store().set_leader_epoch(handle, leader_epoch);
+        let handle = self.handle(id);
+        self.shard().lead(handle);
     }
 
     /// Requests a deletion as a node would: the metadata records it durably before the store is told.
@@ -535,7 +566,6 @@ fn flags_of(origin: AppendOrigin) -> u32 {
     match origin {
         AppendOrigin::Leader => 0,
         AppendOrigin::Coordinator => 1,
-        AppendOrigin::Verbatim => 2,
         AppendOrigin::StrictMarker => 3,
         AppendOrigin::Import { .. } => crate::storage::FLAG_IMPORT,
         AppendOrigin::Follower { .. } => unreachable!("a follower's batches do not come through a ring"),

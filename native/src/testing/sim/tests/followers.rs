@@ -102,14 +102,16 @@ fn replica_that_restarted_fifty_times_and_truncated_can_lead_in_a_low_epoch() {
 
 #[test]
 fn replica_that_is_elected_during_a_truncation_commits_nothing_that_is_cut() {
-    let mut fixture = follower(6, small_log());
-    fixture.copy(0..5, 100);
-    let truncation = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(2) });
-    fixture.assign(&RoleAssignment { isr: vec![1], min_in_sync_replicas: 1, ..role(1, 2) });
-    assert_eq!((fixture.status().role, fixture.offsets().high_watermark), (Role::None, Offset(0)));
-    assert_eq!(fixture.await_response(truncation), Response::Done);
-    assert!(fixture.status().role == Role::Leader && fixture.partition(id(1)).replica().is_high_watermark_known());
-    assert_eq!(fixture.append(id(1), &batch_of(9, 100)).base, Offset(2));
+    for replicas in [vec![1, 2, 3], vec![1]] {
+        let mut fixture = follower(6, small_log());
+        fixture.copy(0..5, 100);
+        let truncation = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(2) });
+        fixture.assign(&RoleAssignment { replicas, isr: vec![1], min_in_sync_replicas: 1, ..role(1, 2) });
+        assert_eq!((fixture.status().role, fixture.offsets().high_watermark), (Role::None, Offset(0)));
+        assert_eq!(fixture.await_response(truncation), Response::Done);
+        assert!(fixture.status().role == Role::Leader && fixture.partition(id(1)).replica().is_high_watermark_known());
+        assert_eq!(fixture.append(id(1), &batch_of(9, 100)).base, Offset(2));
+    }
 }
 
 #[test]

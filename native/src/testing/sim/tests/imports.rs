@@ -9,6 +9,7 @@ use crate::storage::log::partition::AppendOrigin::{Coordinator, Import, Leader};
 use crate::storage::types::Offset;
 use crate::storage::AppendError;
 use crate::testing::sim::harness::small_log;
+use crate::testing::sim::roles::THIS_NODE;
 use std::ops::Range;
 
 const WRITABLE_AGAIN: i32 = 2 * READ_ONLY_EPOCH_BIT;
@@ -19,9 +20,9 @@ fn read_only(seed: u64) -> Fixture {
     fixture
 }
 
-fn lead_in(fixture: &mut Fixture, leader_epoch: i32) {
+fn lead_in(fixture: &mut Fixture, epoch_min: i32) {
     let handle = fixture.handle(id(1));
-    fixture.store().set_leader_epoch(handle, leader_epoch);
+    fixture.shard().elect(handle, THIS_NODE, epoch_min);
 }
 
 fn at(offset: u64, mut batch: Vec<u8>) -> Vec<u8> {

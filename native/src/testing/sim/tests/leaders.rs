@@ -99,8 +99,7 @@ fn deposed_leader_acknowledges_nothing_after_its_offsets_are_overwritten() {
 
 #[test]
 fn held_acks_block_no_ring_and_no_change_of_role_and_are_bounded() {
-    let mut fixture = Fixture::with_config(5, StoreConfig { needs_roles: true, held_acks_max: 200, ..small_config() });
-    fixture.create(id(1), small_log());
+    let mut fixture = Fixture::replica_with_config(5, StoreConfig { held_acks_max: 200, ..small_config() }, small_log());
     fixture.assign(&role(1, 1));
     // Together these are three times the size of the ring.
     let mut request_ids = Vec::new();
@@ -220,8 +219,7 @@ fn replication_learns_of_the_role_that_leaves_a_partition_with_one_replica() {
 
 /// A leader that watches for stalls, with `count` records that node 2 has and node 3 lacks.
 fn leader_with_trailing_follower(min_in_sync_replicas: usize, count: u64) -> Fixture {
-    let mut fixture = Fixture::with_config(5, StoreConfig { needs_roles: true, replica_stall_max_ms: 100, ..small_config() });
-    fixture.create(id(1), small_log());
+    let mut fixture = Fixture::replica_with_config(5, StoreConfig { replica_stall_max_ms: 100, ..small_config() }, small_log());
     fixture.store().set_active_nodes(&[(2, 1), (3, 1)]);
     fixture.assign(&RoleAssignment { min_in_sync_replicas, ..role(1, 1) });
     fixture.followers_reach(0);

@@ -1,16 +1,27 @@
 //! Partition state that the node passes to the store: the leader epoch and the topic configuration (durability.md rule 15).
 
-use super::fixture::{batch_of, id, Fixture};
+use super::fixture::{batch_of, id, Fixture, Response};
 use crate::protocol::records::batch::BatchError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::leader_epochs::EpochEnd;
+use crate::storage::replica::{RoleAssignment, NO_NODE};
 use crate::storage::types::Offset;
-use crate::storage::{AppendError, PartitionOp, StoreError};
+use crate::storage::{AppendError, StoreError};
 use crate::testing::sim::harness::small_log;
+use crate::testing::sim::roles::{sole_leader, THIS_NODE};
 
+/// A partition whose roles the test assigns, led in epoch 1.
+fn leading(seed: u64) -> Fixture {
+    let mut fixture = Fixture::replica(seed, small_log());
+    assert_eq!(lead(&mut fixture, 1), Ok(()));
+    fixture
+}
+
+/// Ends the current role first, because the store ignores an assignment that only repeats it.
 fn lead(fixture: &mut Fixture, leader_epoch: i32) -> Result<(), StoreError> {
-    let handle = fixture.handle(id(1));
-    fixture.store().become_leader(handle, leader_epoch)
+    let (handle, current) = (fixture.handle(id(1)), fixture.partition(id(1)).leader_epoch());
+    fixture.assign(&sole_leader(NO_NODE, current));
+    fixture.store().set_role(handle, THIS_NODE, &sole_leader(THIS_NODE, leader_epoch))
 }
 
 fn end_of(fixture: &mut Fixture, leader_epoch: i32) -> Option<(i32, i64)> {
@@ -19,7 +30,7 @@ fn end_of(fixture: &mut Fixture, leader_epoch: i32) -> Option<(i32, i64)> {
 
 #[test]
 fn leader_epoch_must_strictly_increase() {
-    let mut fixture = Fixture::with_partition(1, small_log());
+    let mut fixture = leading(1);
     let first = fixture.append(id(1), &batch_of(0, 100)).leader_epoch;
     assert_eq!(lead(&mut fixture, first), Err(StoreError::LeaderEpochUsed { used: first, given: first }));
     assert_eq!(lead(&mut fixture, first + 4), Ok(()));
@@ -28,22 +39,24 @@ fn leader_epoch_must_strictly_increase() {
         Err(StoreError::LeaderEpochUsed { used: first + 4, given: first + 4 }),
         "the epoch is used even though it has no batch yet"
     );
-    assert_eq!(fixture.append(id(1), &batch_of(1, 100)).leader_epoch, first + 4);
+    assert_eq!(fixture.expect_rejection(id(1), &batch_of(1, 100)), AppendError::NotLeader, "a refused role leaves none");
+    assert_eq!(lead(&mut fixture, first + 5), Ok(()));
+    assert_eq!(fixture.append(id(1), &batch_of(1, 100)).leader_epoch, first + 5);
     let unknown = fixture.handle(id(1)) + 1;
-    assert_eq!(fixture.store().become_leader(unknown, 99), Err(StoreError::UnknownPartition));
+    assert_eq!(fixture.store().set_role(unknown, THIS_NODE, &sole_leader(THIS_NODE, 99)), Err(StoreError::UnknownPartition));
 }
 
 #[test]
 fn recovered_partition_accepts_any_epoch_above_its_history() {
-    let mut fixture = Fixture::with_partition(2, small_log());
+    let mut fixture = leading(2);
     assert_eq!(lead(&mut fixture, 7), Ok(()));
     fixture.append(id(1), &batch_of(0, 100));
     for _ in 0..9 {
         fixture.reopen_after_kill();
     }
-    assert!(fixture.partition(id(1)).leader_epoch() > 8, "the incarnation number is the placeholder epoch until one is assigned");
+    assert_eq!(fixture.partition(id(1)).leader_epoch(), -1, "recovery assigns no epoch");
     assert_eq!(lead(&mut fixture, 7), Err(StoreError::LeaderEpochUsed { used: 7, given: 7 }));
-    assert_eq!(lead(&mut fixture, 8), Ok(()), "an epoch below the unused placeholder is accepted");
+    assert_eq!(lead(&mut fixture, 8), Ok(()), "an epoch below the start count is accepted");
     assert_eq!(fixture.append(id(1), &batch_of(1, 100)).leader_epoch, 8);
     fixture.reopen_after_kill();
     assert_eq!(lead(&mut fixture, 8), Err(StoreError::LeaderEpochUsed { used: 8, given: 8 }));
@@ -51,19 +64,21 @@ fn recovered_partition_accepts_any_epoch_above_its_history() {
 
 #[test]
 fn epoch_stays_used_after_its_batches_are_truncated() {
-    let mut fixture = Fixture::with_partition(3, small_log());
+    let mut fixture = leading(3);
     assert_eq!(lead(&mut fixture, 5), Ok(()));
     fixture.append_each(id(1), 0..3, 100);
-    fixture.partition_op(id(1), PartitionOp::Truncate { to: Offset(0) });
-    assert_eq!(lead(&mut fixture, 5), Err(StoreError::LeaderEpochUsed { used: 5, given: 5 }));
-    assert!(matches!(fixture.expect_rejection(id(1), &batch_of(3, 100)), AppendError::LeaderEpochUsed { needed: 6, got: 5 }));
-    assert_eq!(lead(&mut fixture, 6), Ok(()));
+    fixture.assign(&RoleAssignment { unclean_epoch: 6, ..sole_leader(2, 6) });
+    assert_eq!(fixture.cut(0), Response::Done);
+    assert_eq!(lead(&mut fixture, 5), Ok(()), "an older assignment is ignored");
+    assert_eq!(fixture.expect_rejection(id(1), &batch_of(3, 100)), AppendError::NotLeader);
+    assert_eq!(lead(&mut fixture, 6), Err(StoreError::LeaderEpochUsed { used: 6, given: 6 }));
+    assert_eq!(lead(&mut fixture, 7), Ok(()));
     assert_eq!(fixture.append(id(1), &batch_of(4, 100)).base, Offset(0));
 }
 
 #[test]
 fn epoch_end_offset_is_the_start_of_the_next_epoch() {
-    let mut fixture = Fixture::with_partition(4, small_log());
+    let mut fixture = leading(4);
     assert_eq!(end_of(&mut fixture, 1), Some((1, 0)), "the current epoch has no batches");
     assert_eq!(end_of(&mut fixture, 0), Some((0, 0)), "an epoch that never existed ends at the log start");
     for (leader_epoch, contents) in [(3, 0..2), (5, 2..6), (9, 6..6)] {
@@ -84,7 +99,7 @@ fn epoch_end_offset_is_the_start_of_the_next_epoch() {
         fixture.reopen_after_kill();
     }
     let ends: Vec<_> = [8, 9, 10, 21].map(|leader_epoch| end_of(&mut fixture, leader_epoch)).to_vec();
-    assert_eq!(ends, [fifth, Some((9, 7)), None, None], "the placeholder epoch is not reported as a real one");
+    assert_eq!(ends, [fifth, Some((9, 7)), None, None], "no epoch has been assigned since the restart");
     assert_eq!(lead(&mut fixture, 12), Ok(()));
     let ends: Vec<_> = [9, 11, 12, 13].map(|leader_epoch| end_of(&mut fixture, leader_epoch)).to_vec();
     assert_eq!(ends, [Some((9, 7)), Some((9, 7)), Some((12, 7)), None]);

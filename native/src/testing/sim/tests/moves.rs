@@ -13,6 +13,7 @@ use crate::storage::{AppendError, Event, Handover, HandoverStep, OpenError, Part
 use crate::testing::sim::audit::read_all;
 use crate::testing::sim::harness::{drive, small_config, small_log, Harness, Node};
 use crate::testing::sim::model::ContentId;
+use crate::testing::sim::roles::{sole_leader, THIS_NODE};
 
 /// Two shards and one partition, which starts on the first shard.
 struct ShardPair {
@@ -49,7 +50,7 @@ impl ShardPair {
         let node = Some(harness.open_node().expect("a fresh directory opens"));
         let mut pair = Self { disk, harness, node, next_request_id: 1, steps: Vec::new() };
         let request_id = pair.allocate_request_id();
-        pair.node().shards[OLD].store.create(RequestId(request_id), &[(partition_id(), config, 1)]);
+        pair.node().shards[OLD].create(RequestId(request_id), &[(partition_id(), config)]);
         assert!(matches!(pair.await_response(OLD, request_id), Response::Done));
         pair
     }
@@ -123,9 +124,9 @@ impl ShardPair {
 
     fn request_partition_op(&mut self, shard: usize, op: PartitionOp) -> u64 {
         let request_id = self.allocate_request_id();
-        let store = &mut self.node().shards[shard].store;
-        let handle = store.handle(&partition_id()).expect("the shard hosts the partition");
-        store.partition_op(handle, RequestId(request_id), op);
+        let running = &mut self.node().shards[shard];
+        let handle = running.store.handle(&partition_id()).expect("the shard hosts the partition");
+        running.partition_op(handle, RequestId(request_id), op);
         request_id
     }
 
@@ -139,7 +140,7 @@ impl ShardPair {
 
     fn adopt(&mut self, shard: usize, handover: &Handover) {
         let request_id = self.allocate_request_id();
-        self.node().shards[shard].store.adopt(RequestId(request_id), handover).expect("the shard is online");
+        self.node().shards[shard].adopt(RequestId(request_id), handover).expect("the shard is online");
         assert!(matches!(self.await_response(shard, request_id), Response::Done));
     }
 
@@ -254,7 +255,7 @@ fn nothing_is_appended_before_the_adoption_is_durable() {
     let handover = pair.release(OLD);
     assert!(pair.node().shards[OLD].store.handle(&partition_id()).is_none(), "the old shard no longer hosts the partition");
     let request_id = pair.allocate_request_id();
-    pair.node().shards[NEW].store.adopt(RequestId(request_id), &handover).expect("the shard is online");
+    pair.node().shards[NEW].adopt(RequestId(request_id), &handover).expect("the shard is online");
     let handle = pair.node().shards[NEW].store.handle(&partition_id()).expect("held");
     let bytes = batch_of(7, 100);
     let running = &mut pair.node().shards[NEW];
@@ -322,8 +323,12 @@ fn leader_epoch_used_before_a_truncation_stays_used_after_a_move() {
     let mut pair = ShardPair::new(8, small_log());
     pair.append_each(OLD, 0..4);
     assert!(matches!(pair.partition_op(OLD, PartitionOp::Truncate { to: Offset(2) }), Response::Done));
-    pair.complete_move(OLD, NEW);
-    assert!(matches!(pair.append(NEW, 9), Response::Rejected(AppendError::LeaderEpochUsed { .. })));
+    let (handover, request_id) = (pair.release(OLD), pair.allocate_request_id());
+    let handle = pair.node().shards[NEW].store.adopt(RequestId(request_id), &handover).expect("the shard is online");
+    assert!(matches!(pair.await_response(NEW, request_id), Response::Done));
+    let role = pair.node().shards[NEW].store.set_role(handle, THIS_NODE, &sole_leader(THIS_NODE, 1));
+    assert_eq!(role, Err(StoreError::LeaderEpochUsed { used: 1, given: 1 }));
+    assert!(matches!(pair.append(NEW, 9), Response::Rejected(AppendError::NotLeader)));
 }
 
 #[test]
@@ -424,9 +429,9 @@ fn adoption_interrupted_by_a_disk_failure_fails_and_the_partition_stays_readable
     let handover = pair.release(OLD);
     fail_writes(&pair, "00001.journal");
     let request_id = pair.allocate_request_id();
-    pair.node().shards[NEW].store.adopt(RequestId(request_id), &handover).expect("the shard is still online");
+    pair.node().shards[NEW].adopt(RequestId(request_id), &handover).expect("the shard is still online");
     assert!(matches!(pair.await_response(NEW, request_id), Response::Failed(StoreError::Offline)));
-    assert_eq!(pair.node().shards[NEW].store.adopt(RequestId(99), &handover), Err(StoreError::Offline));
+    assert_eq!(pair.node().shards[NEW].adopt(RequestId(99), &handover), Err(StoreError::Offline));
     assert_eq!(pair.contents(), vec![0, 1, 2]);
     pair.disk.set_faults(FaultPlan::new());
     pair.reopen_after_power_loss(4, 2);

@@ -233,7 +233,6 @@ fn reset_waits_for_pending_segment_unlinks() {
         fixture.partition_op(id(1), PartitionOp::LogStart { to: end });
         assert!(fixture.partition(id(1)).segments().is_empty(), "the segments are being deleted");
         assert_eq!(fixture.partition_op(id(1), PartitionOp::Reset { to: Offset(0) }), Response::Done);
-        fixture.raise_leader_epoch(id(1));
         fixture.append(id(1), &batch_of(77, 1000));
         fixture.run_until_idle();
         assert!(

@@ -118,7 +118,7 @@ fn truncation_to_an_empty_segment_before_a_gap_keeps_the_earlier_segments() {
             fixture.append_each(id(1), 0..2, 13_000);
             fixture.truncate(id(1), 1);
             let after_gap = builder_of(5, 100).base_offset(5).leader_epoch(fixture.partition(id(1)).leader_epoch()).finish();
-            assert!(matches!(fixture.append_as_follower(id(1), &after_gap), Response::Appended(_)));
+            assert_eq!(fixture.append_as_follower(id(1), &after_gap), Ok(()));
             fixture.checkpoint();
             fixture.truncate(id(1), to);
             restart(&mut fixture, to);
@@ -187,7 +187,6 @@ fn reset_removes_all_batches_and_continues_at_its_offset() {
             for seed in 0..6 {
                 let mut fixture = setup(seed, config);
                 assert_eq!(fixture.partition_op(id(1), PartitionOp::Reset { to: Offset(100) }), Response::Done);
-                fixture.raise_leader_epoch(id(1));
                 assert_eq!(fixture.contents(id(1)), Vec::<u64>::new());
                 assert_eq!(fixture.append(id(1), &batch_of(30, 500)).base, Offset(100));
                 sync_if_buffered(&mut fixture, config);

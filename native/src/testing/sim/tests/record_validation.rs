@@ -73,10 +73,9 @@ fn records_are_not_validated_for_followers_coordinators_or_a_topic_that_opted_ou
     let mut fixture = Fixture::with_partition(1, small_log());
     let mut batch = garbage(&batch_of(1, 10));
     stamp_leader_epoch(fixture.partition(id(1)).leader_epoch()).apply(&mut batch);
-    for origin in [AppendOrigin::Verbatim, AppendOrigin::Coordinator] {
-        let request_id = fixture.try_submit(id(1), &batch, origin).unwrap();
-        assert!(matches!(fixture.await_response(request_id), Response::Appended(_)), "{origin:?}");
-    }
+    assert_eq!(fixture.append_as_follower(id(1), &batch), Ok(()));
+    let request_id = fixture.try_submit(id(1), &batch, AppendOrigin::Coordinator).unwrap();
+    assert!(matches!(fixture.await_response(request_id), Response::Appended(_)));
     let handle = fixture.handle(id(1));
     fixture.store().configure(handle, LogConfig { validates_records: false, ..small_log() }).unwrap();
     fixture.append(id(1), &batch);

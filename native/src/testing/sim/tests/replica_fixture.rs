@@ -2,13 +2,11 @@
 //! nodes.
 
 use super::fixture::{builder_of, id, Fixture, Response};
-use crate::io::AlignedBuffer;
 use crate::storage::log::config::LogConfig;
 use crate::storage::replica::{LogOffsets, NodeId, ReplicaStatus, RoleAssignment};
-use crate::storage::types::{Offset, RequestId};
+use crate::storage::types::Offset;
 use crate::storage::{PartitionOp, StoreConfig};
 use crate::testing::sim::harness::small_config;
-use std::rc::Rc;
 
 pub fn role(leader: NodeId, leader_epoch: i32) -> RoleAssignment {
     RoleAssignment {
@@ -30,9 +28,14 @@ pub fn leaders_batch(offset: u64, leader_epoch: i32, size: usize) -> Vec<u8> {
 }
 
 impl Fixture {
-    /// A store that needs roles, with `id(1)` created but without one.
+    /// A store with `id(1)` created but without a role.
     pub fn replica(seed: u64, config: LogConfig) -> Self {
-        let mut fixture = Self::with_config(seed, StoreConfig { needs_roles: true, ..small_config() });
+        Self::replica_with_config(seed, small_config(), config)
+    }
+
+    pub fn replica_with_config(seed: u64, store: StoreConfig, config: LogConfig) -> Self {
+        let mut fixture = Self::with_config(seed, store);
+        fixture.harness.leads_partitions = false;
         fixture.create(id(1), config);
         fixture
     }
@@ -62,13 +65,7 @@ impl Fixture {
 
     /// Offers the leader's batch at this offset, and returns the request id.
     pub fn receive(&mut self, offset: u64, leader_epoch: i32, size: usize) -> u64 {
-        let bytes = leaders_batch(offset, leader_epoch, size);
-        let mut buffer = AlignedBuffer::new(bytes.len());
-        buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
-        let (request_id, handle) = (self.register_append(id(1), &bytes), self.handle(id(1)));
-        let range = 0..bytes.len();
-        self.store().append_from_leader(handle, RequestId(request_id), Rc::new(buffer), range, leader_epoch, Offset(offset));
-        request_id
+        self.submit_from_leader(id(1), &leaders_batch(offset, leader_epoch, size), leader_epoch, Offset(offset))
     }
 
     /// Copies these offsets from the leader of the current epoch.

@@ -72,9 +72,8 @@ impl Fixture {
 
     /// Creates a partition and makes it the target of the other helpers.
     fn create(&mut self, number: u8, config: LogConfig) {
-        let epoch = self.shard().store.incarnation() as i32;
         self.harness.add_to_catalog(id(number), config);
-        self.handle = self.shard().store.create(RequestId(1), &[(id(number), config, epoch)])[0];
+        self.handle = self.shard().create(RequestId(1), &[(id(number), config)])[0];
         self.await_event(|event| matches!(event, Event::Done { .. }));
     }
 
@@ -206,7 +205,7 @@ impl Fixture {
 
     fn partition_op(&mut self, partition_op: PartitionOp) {
         let handle = self.handle;
-        self.shard().store.partition_op(handle, RequestId(9), partition_op);
+        self.shard().partition_op(handle, RequestId(9), partition_op);
     }
 
     fn is_op_done(&mut self) -> bool {
@@ -382,9 +381,6 @@ fn truncation_recalls_file_regions_and_waits_for_their_release() {
     let is_out_of_range = matches!(response, Event::Read { result: Err(ReadError::OutOfRange { end: Offset(3), .. }), .. });
     assert!(is_out_of_range, "a read during the truncation must see the truncated log: {response:?}");
     // Earlier verification does not apply to data appended after the truncation.
-    let epoch = fixture.shard().store.incarnation() as i32 + 1;
-    let handle = fixture.handle;
-    fixture.shard().store.set_leader_epoch(handle, epoch);
     (0..30).for_each(|content| fixture.append(500 + content));
     assert_eq!(contents_of(&fixture.read(0).expect("whole"))[..5], [0, 1, 2, 500, 501], "the range is verified again");
     let slice = fixture.expect_region(0);

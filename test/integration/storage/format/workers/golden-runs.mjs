@@ -7,6 +7,7 @@ import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '#ts/native/codec';
 import { DataDirectory, LogStore } from '#ts/native/log';
 import { ensureTopics } from '../../../../support/catalog.mjs';
+import { follow, lead } from '../../../../support/roles.mjs';
 
 const [which = '', data = '', survivors = ''] = process.argv.slice(2);
 
@@ -61,8 +62,8 @@ function partition(name, index) {
   const shard = must(directory.shardOf(id, index));
   const store = stores[shard] ?? fail('no such shard');
   const known = store.partitions().find((state) => state.topic === id && state.index === index)?.handle;
-  const leaderEpoch = directory.report.incarnation;
-  const handle = known ?? create(store, { topic: id, index, leaderEpoch, config });
+  const handle = known ?? create(store, { topic: id, index, config });
+  lead(store, handle, directory.report.incarnation);
   named.set(`${shard} ${handle}`, { topic: name, partition: index });
   return { store, shard, handle };
 }
@@ -95,9 +96,12 @@ function append({ store, shard, handle }, bytes) {
  * @param {import('../../../../../ts/native/log.js').PartitionOperation} operation
  */
 function operate({ store, shard, handle }, operation, to = 0) {
+  const needsFollower = operation === 'truncate' || operation === 'reset';
+  if (needsFollower) follow(store, handle);
   store.startOperation(handle, shard, operation, to);
   outstandingCount += 1;
   waitForAll();
+  if (needsFollower) lead(store, handle);
 }
 
 /** @param {readonly string[]} values @param {import('@millrace/protocol/records/build').BatchOptions} [options] */
@@ -212,7 +216,6 @@ function changeEverything() {
   operate(switched, 'buffered');
   append(switched, batch(['replicated']));
   append(switched, batch(['replicated, and cut']));
-  // After a truncation, a partition accepts no more appends in the same epoch.
   operate(switched, 'truncate', 2);
 }
 
