@@ -11,7 +11,7 @@
 //! Failing images are saved and printed with the arguments that reproduce them. The last line of output is `N run, N
 //! failed`.
 
-use millrace_native::io::{open_io, AlignedBuffer, Blocking, IoChoice, OpenMode, PageCache, SyncMethod, BLOCK_SIZE};
+use millrace_native::io::{open_io, AlignedBuffer, Blocking, IoChoice, OpenMode, BLOCK_SIZE};
 use millrace_native::testing::crash_images::binary::Binary;
 use millrace_native::testing::crash_images::campaign::{crash_points, Campaign, RecordScenario, Stats};
 use millrace_native::testing::crash_images::omit_sync::OmittedSync;
@@ -141,11 +141,11 @@ fn image_directory(options: &Options, place: &Path) -> PathBuf {
 
 fn supports_direct_io(directory: &Path) -> bool {
     let path = directory.join(format!("millrace-direct-{}", std::process::id()));
-    let Ok(mut opened) = open_io(IoChoice::Auto, PageCache::Buffered) else { return false };
+    let Ok(mut opened) = open_io(IoChoice::Auto) else { return false };
     let mut io = Blocking::new(opened.io.as_mut());
     let buffer = AlignedBuffer::new(BLOCK_SIZE);
     let written = io.open(&path, OpenMode::Direct).and_then(|file| {
-        let written = io.write(file, 0, &[buffer.io_slice(0, BLOCK_SIZE)], Some(SyncMethod::Linked));
+        let written = io.write_durably(file, 0, &[buffer.io_slice(0, BLOCK_SIZE)]);
         io.close(file).and(written)
     });
     let _ = std::fs::remove_file(&path);

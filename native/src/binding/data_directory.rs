@@ -18,7 +18,7 @@ use super::tuning::BindingTuning;
 use crate::consensus::Consensus;
 use crate::io::disk::task::{block_on, Files};
 use crate::io::disk::trace::{Trace, TraceIo};
-use crate::io::{is_directory, open_io, ErrorPathIo, Io, IoChoice, IoError, IoResult, IoThreads, PageCache, SyncMethod};
+use crate::io::{is_directory, open_io, ErrorPathIo, Io, IoChoice, IoError, IoResult, IoThreads};
 use crate::storage::format::check_format;
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::journal::writer::JournalConfig;
@@ -46,8 +46,6 @@ pub struct BindingOpenOptions {
     pub node_shards: Option<u32>,
     /// Maximum size of one journal, in bytes.
     pub journal_size: f64,
-    #[napi(ts_type = "'linked' | 'dsync'")]
-    pub sync: String,
     pub batch_size_max: f64,
     pub quarantine_corrupt: bool,
     /// Id of the opening node, 1 or greater. An unowned directory is assigned to it. If absent, any owner is accepted.
@@ -56,9 +54,6 @@ pub struct BindingOpenOptions {
     pub io_trace: Option<String>,
     #[napi(ts_type = "'auto' | 'uring' | 'fallback'")]
     pub io: String,
-    /// Page cache mode for large segment writes. `auto` avoids the page cache where the kernel and the filesystem allow it.
-    #[napi(ts_type = "'auto' | 'direct' | 'dontcache' | 'buffered'")]
-    pub page_cache: String,
     pub tuning: Option<BindingTuning>,
     /// 16 fresh random bytes.
     pub nonce: Uint8Array,
@@ -113,9 +108,6 @@ pub struct BindingRecoveryReport {
     pub io: String,
     /// Why "auto" did not choose io_uring, or empty.
     pub why_not_uring: String,
-    /// The mode in use for large segment writes: direct I/O, dropped from the page cache once on disk, or buffered.
-    #[napi(ts_type = "'direct' | 'dontcache' | 'buffered'")]
-    pub page_cache: String,
     /// The requested maximum batch size, reduced if a journal cannot hold a batch that large.
     pub batch_size_max: f64,
 }
@@ -140,7 +132,6 @@ pub(super) struct Directory {
     pub store: StoreConfig,
     pub choice: IoChoice,
     writes_inline: bool,
-    pub page_cache: PageCache,
     pub trace: Option<Trace>,
     io_threads: IoThreads,
     pub key_index_threads: KeyIndexThreads,
@@ -185,7 +176,7 @@ impl Directory {
 
     /// Opens a shard's `Io` on the calling thread.
     pub fn open_shard_io(&self) -> Result<Box<dyn Io>, BindingFailure> {
-        let (io, _) = open_traced(self.choice, self.page_cache, self.trace.as_ref(), |io| {
+        let (io, _) = open_traced(self.choice, self.trace.as_ref(), |io| {
             io.share_threads(&self.io_threads);
             if !self.writes_inline {
                 io.forbid_inline_writes();
@@ -196,7 +187,7 @@ impl Directory {
 
     /// Replaces an `Io` whose operations may never complete. The old one is leaked, and holds the lock until the process exits.
     pub fn replace_io(&self) -> Result<(), BindingFailure> {
-        let (io, _) = open_traced(self.choice, PageCache::Buffered, self.trace.as_ref(), Io::forbid_inline_writes)?;
+        let (io, _) = open_traced(self.choice, self.trace.as_ref(), Io::forbid_inline_writes)?;
         std::mem::forget(std::mem::replace(&mut locked(&self.io).0, io));
         Ok(())
     }
@@ -238,7 +229,6 @@ pub struct BindingDataDirectory {
     directory_id: [u8; 16],
     batch_size_max: u32,
     io_name: &'static str,
-    page_cache: PageCache,
     why_not_uring: String,
 }
 
@@ -256,7 +246,7 @@ pub fn open_data_directory(options: BindingOpenOptions) -> Either<BindingDataDir
 pub fn metadata_sequence(data: String) -> Either<f64, BindingFailure> {
     guarded(|| {
         let directory = DataPaths::new(Path::new(&data)).metadata();
-        let sequence = open_traced(IoChoice::Fallback, PageCache::Buffered, None, |_| ())
+        let sequence = open_traced(IoChoice::Fallback, None, |_| ())
             .and_then(|(mut io, _)| Ok(Consensus::last_sequence_in(io.as_mut(), &directory)?));
         match sequence {
             Ok(sequence) => Either::A(exact(sequence.unwrap_or(0))),
@@ -269,7 +259,7 @@ pub fn metadata_sequence(data: String) -> Either<f64, BindingFailure> {
 #[napi]
 pub fn check_data_format(data: String) -> Option<BindingFailure> {
     guarded(|| {
-        open_traced(IoChoice::Fallback, PageCache::Buffered, None, |_| ())
+        open_traced(IoChoice::Fallback, None, |_| ())
             .and_then(|(mut io, _)| Ok(check_format(io.as_mut(), Path::new(&data))?))
             .err()
     })
@@ -280,7 +270,7 @@ fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFai
     let trace = options.io_trace.as_deref().map(create_trace).transpose()?;
     let choice = io_choice(&options.io)?;
     let core = core_options(options)?;
-    let (mut io, why_not_uring) = open_traced(choice, PageCache::Buffered, trace.as_ref(), Io::forbid_inline_writes)?;
+    let (mut io, why_not_uring) = open_traced(choice, trace.as_ref(), Io::forbid_inline_writes)?;
     if options.node_id == Some(0) {
         return Err(BindingFailure::new(FailureCode::WrongSetting, "the node id must be at least 1"));
     }
@@ -288,7 +278,6 @@ fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFai
         return Err(BindingFailure::no_data(&core.data));
     }
     let (topics, recovered) = recover_directory(io.as_mut(), &core, options)?;
-    let page_cache = page_cache_of(&options.page_cache, &core.data)?;
     let Recovered { shards, incarnation, report } = recovered;
     let directory_id = shards[0].superblock.directory;
     let io_name = io.name();
@@ -304,7 +293,6 @@ fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFai
         store: options.tuning.unwrap_or_default().applied_to(core.journal),
         choice,
         writes_inline: options.tuning.and_then(|tuning| tuning.writes_inline).unwrap_or(true),
-        page_cache,
         trace,
     });
     Ok(BindingDataDirectory {
@@ -317,7 +305,6 @@ fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFai
         directory_id,
         batch_size_max,
         io_name,
-        page_cache,
         why_not_uring,
     })
 }
@@ -384,47 +371,16 @@ async fn create_each(files: &Files, missing: Vec<PathBuf>) -> IoResult<()> {
 
 pub(super) fn open_traced(
     choice: IoChoice,
-    page_cache: PageCache,
     trace: Option<&Trace>,
     configure: impl FnOnce(&mut (dyn Io + 'static)),
 ) -> Result<(Box<dyn Io>, String), BindingFailure> {
-    let mut opened = open_io(choice, page_cache).map_err(|why| BindingFailure::new(FailureCode::NoIo, why))?;
+    let mut opened = open_io(choice).map_err(|why| BindingFailure::new(FailureCode::NoIo, why))?;
     configure(opened.io.as_mut());
     let io: Box<dyn Io> = match trace {
         Some(trace) => Box::new(TraceIo::new(opened.io, trace)),
         None => opened.io,
     };
     Ok((io, opened.why_not_uring.unwrap_or_default()))
-}
-
-fn page_cache_of(name: &str, data: &Path) -> Result<PageCache, BindingFailure> {
-    let wanted = match name {
-        "auto" => return Ok(PageCache::best_in(data)),
-        "buffered" => PageCache::Buffered,
-        "dontcache" => PageCache::DontCache,
-        "direct" => PageCache::Direct,
-        other => {
-            let why = format!("page-cache must be auto, direct, dontcache or buffered, not {other}");
-            return Err(BindingFailure::new(FailureCode::WrongSetting, why));
-        }
-    };
-    if wanted.is_supported_in(data) {
-        return Ok(wanted);
-    }
-    let why = "this mode is not supported in the data directory: 'dontcache' requires Linux 6.14 and filesystem support for uncached writes, and 'direct' also requires O_DIRECT";
-    Err(BindingFailure::new(
-        FailureCode::WrongSetting,
-        format!("page-cache {name}: {why}; use 'auto' to select the best supported mode"),
-    ))
-}
-
-pub(super) fn page_cache_name(page_cache: PageCache) -> String {
-    match page_cache {
-        PageCache::Buffered => "buffered",
-        PageCache::DontCache => "dontcache",
-        PageCache::Direct => "direct",
-    }
-    .to_owned()
 }
 
 pub(super) fn io_choice(name: &str) -> Result<IoChoice, BindingFailure> {
@@ -446,18 +402,13 @@ fn describe_torn((shard, number, position): &(u32, u64, u64)) -> String {
 fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFailure> {
     let invalid = |what: &str| BindingFailure::new(FailureCode::WrongSetting, what);
     let nonce = options.nonce.as_ref().try_into().map_err(|_| invalid("the nonce must be 16 bytes"))?;
-    let sync = match options.sync.as_str() {
-        "linked" => SyncMethod::Linked,
-        "dsync" => SyncMethod::Dsync,
-        _ => return Err(invalid("the sync method must be linked or dsync")),
-    };
     if options.shards == 0 {
         return Err(invalid("the shard count must be at least 1"));
     }
     Ok(OpenOptions {
         data: PathBuf::from(&options.data),
         shards: options.shards,
-        journal: journal_config(options.journal_size as u64, sync),
+        journal: journal_config(options.journal_size as u64),
         batch_size_max: options.batch_size_max as u64,
         quarantine_corrupt: options.quarantine_corrupt,
         has_other_nodes: false,
@@ -468,14 +419,13 @@ fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFail
 
 /// Scales the growth step and the write size down for a small journal, because several writes must fit before a checkpoint
 /// frees the first.
-fn journal_config(size: u64, sync: SyncMethod) -> JournalConfig {
+fn journal_config(size: u64) -> JournalConfig {
     let default = JournalConfig::default();
     let eighth = (size / 8).next_multiple_of(JOURNAL_START);
     JournalConfig {
         size_max: size,
         step: default.step.min(eighth.max(JOURNAL_START * 16)),
         write_size_max: default.write_size_max.min(eighth as usize),
-        sync,
         ..default
     }
 }
@@ -502,7 +452,6 @@ impl BindingDataDirectory {
             directory_id: format!("{:032x}", u128::from_be_bytes(self.directory_id)),
             io: self.io_name.to_owned(),
             why_not_uring: self.why_not_uring.clone(),
-            page_cache: page_cache_name(self.page_cache),
             batch_size_max: f64::from(self.batch_size_max),
         })
     }

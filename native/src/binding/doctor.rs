@@ -1,13 +1,12 @@
 //! Exports the hardware probes and micro-benchmarks behind `millrace doctor` and `millrace tune`.
 
-use super::data_directory::page_cache_name;
 use super::guarded;
 use crate::io::probe::{
     hold_space, measure_disk, measure_round_trip, percentiles, probe_directory, probe_uring, quantiles, space, DiskBenchmark,
     DiskMeasurement, DiskWorkload, RoundTrip, Spinners,
 };
 use crate::io::socket::{open_sockets, SocketsChoice};
-use crate::io::{open_io, IoChoice, PageCache, SyncMethod, BLOCK_SIZE};
+use crate::io::{open_io, IoChoice, BLOCK_SIZE};
 use napi_derive::napi;
 use std::path::Path;
 use std::time::Duration;
@@ -43,9 +42,6 @@ pub struct BindingDirectory {
     pub direct_position_alignment: u32,
     /// Whether the kernel reports which pages are in the page cache.
     pub has_cachestat: bool,
-    /// The default page cache mode for large writes. Empty if `error` is set.
-    #[napi(ts_type = "'direct' | 'dontcache' | 'buffered' | ''")]
-    pub page_cache: String,
 }
 
 #[napi(object)]
@@ -54,15 +50,13 @@ pub struct BindingDiskWorkload {
     pub io: String,
     /// The workload to measure:
     ///
-    /// - "linked" or "dsync": synced journal writes.
-    /// - "direct", "dontcache" or "buffered": segment writes with this page cache mode.
-    /// - "stored-linked" or "stored-dsync": the same bytes written to both the journal and a segment.
+    /// - "synced": synced journal writes.
+    /// - "direct": segment writes with direct I/O.
+    /// - "stored": the same bytes written to both the journal and a segment.
     /// - "direct-append": direct appends to a segment, bypassing the journal.
     /// - "preallocate": preallocation of segment space.
     /// - "read": reads that bypass the page cache.
-    #[napi(
-        ts_type = "'linked' | 'dsync' | 'direct' | 'dontcache' | 'buffered' | 'stored-linked' | 'stored-dsync' | 'direct-append' | 'preallocate' | 'read'"
-    )]
+    #[napi(ts_type = "'synced' | 'direct' | 'stored' | 'direct-append' | 'preallocate' | 'read'")]
     pub method: String,
     /// Whether to keep every core busy meanwhile, so that no wake-up from an idle state is measured.
     pub are_cores_awake: bool,
@@ -127,7 +121,7 @@ pub fn binding_probe_uring() -> BindingUring {
     // The kernel probe does not show whether all required operations are supported, so also open a real io_uring backend.
     let probed = || {
         let probe = probe_uring().map_err(|error| error.to_string())?;
-        open_io(IoChoice::Uring, PageCache::Buffered).map(|_| probe)
+        open_io(IoChoice::Uring).map(|_| probe)
     };
     guarded(|| match probed() {
         Ok(probe) => BindingUring {
@@ -166,7 +160,6 @@ pub fn binding_probe_directory(path: String) -> BindingDirectory {
                 direct_memory_alignment: alignment.map_or(0, |alignment| alignment.memory),
                 direct_position_alignment: alignment.map_or(0, |alignment| alignment.position),
                 has_cachestat: probe.reports_residency,
-                page_cache: page_cache_name(probe.page_cache),
             }
         }
         Err(error) => BindingDirectory { error: error.to_string(), ..Default::default() },
@@ -198,26 +191,16 @@ fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasu
         "fallback" => IoChoice::Fallback,
         other => return Err(format!("unknown I/O backend {other}")),
     };
-    let (work, page_cache) = match workload.method.as_str() {
-        "linked" => (DiskWorkload::Synced(SyncMethod::Linked), PageCache::Buffered),
-        "dsync" => (DiskWorkload::Synced(SyncMethod::Dsync), PageCache::Buffered),
-        "stored-linked" => (DiskWorkload::Stored(SyncMethod::Linked), PageCache::best_in(directory)),
-        "stored-dsync" => (DiskWorkload::Stored(SyncMethod::Dsync), PageCache::best_in(directory)),
-        "direct-append" => (DiskWorkload::DirectAppend, PageCache::best_in(directory)),
-        "preallocate" => (DiskWorkload::Preallocate, PageCache::Buffered),
-        "direct" => (DiskWorkload::SequentialWrite, PageCache::Direct),
-        "dontcache" => (DiskWorkload::SequentialWrite, PageCache::DontCache),
-        "buffered" => (DiskWorkload::SequentialWrite, PageCache::Buffered),
-        "read" => (DiskWorkload::RandomRead, PageCache::Buffered),
+    let work = match workload.method.as_str() {
+        "synced" => DiskWorkload::Synced,
+        "stored" => DiskWorkload::Stored,
+        "direct-append" => DiskWorkload::DirectAppend,
+        "preallocate" => DiskWorkload::Preallocate,
+        "direct" => DiskWorkload::SequentialWrite,
+        "read" => DiskWorkload::RandomRead,
         other => return Err(format!("unknown disk workload {other}")),
     };
-    if !page_cache.is_supported_in(directory) {
-        return Err("this kernel or filesystem does not support this write mode".to_owned());
-    }
-    let mut opened = open_io(choice, page_cache)?;
-    if work == DiskWorkload::DirectAppend && !opened.io.supports_direct_append() {
-        return Err("direct appends are not supported here".to_owned());
-    }
+    let mut opened = open_io(choice)?;
     let _spinners = workload.are_cores_awake.then(Spinners::start);
     let params = DiskBenchmark {
         work,

@@ -13,7 +13,7 @@ use super::data_directory::{io_choice, open_traced};
 use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
-use crate::io::{CancellableIo, PageCache, ProgressHandle};
+use crate::io::{CancellableIo, ProgressHandle};
 use crate::storage::inspect::{inspect, inspect_segment, Finding, InspectedBatch, Inspection, VerifyOutcome};
 use crate::storage::topics::was_initialized;
 use crate::storage::types::{PartitionId, TopicId};
@@ -109,7 +109,7 @@ fn run_inspection(
     report: &Sender<Outcome<InspectionReport>>,
     incoming: &Receiver<BatchRequest>,
 ) {
-    let opened = io_choice(&options.io).and_then(|choice| open_traced(choice, PageCache::Buffered, None, |_| ()));
+    let opened = io_choice(&options.io).and_then(|choice| open_traced(choice, None, |_| ()));
     let mut io = match opened {
         Ok((io, _)) => CancellableIo::new(io, watch.clone()),
         Err(failure) => return drop(report.send(Err(failure))),

@@ -244,7 +244,7 @@ impl BindingSimulatedDisk {
         let mut buffer = AlignedBuffer::new(bytes.len().max(1));
         buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
         let slices = vec![buffer.io_slice(0, bytes.len())];
-        self.run(Op::Write { file: FileId(file), position: position as u64, slices, durable: None })
+        self.run(Op::Write { file: FileId(file), position: position as u64, slices, is_durable: false })
     }
 
     #[napi]

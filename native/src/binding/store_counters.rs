@@ -17,6 +17,10 @@ pub struct BindingStoreCounters {
     pub segment_size: f64,
     /// Segment bytes that were copied into aligned bounce buffers for direct I/O.
     pub bounced_size: f64,
+    /// Bytes that were written only to their segments, and not to the journal.
+    pub direct_append_size: f64,
+    /// The journal has a standing backlog, which means that the drive is the limit.
+    pub is_backlogged: bool,
     pub checkpoints: f64,
     pub file_syncs: f64,
     /// Bytes prefetched and verified by read-ahead.
@@ -49,12 +53,14 @@ impl BindingStoreCounters {
             appended_size: exact(counters.appended_bytes),
             segment_writes: exact(counters.segment_writes),
             segment_size: exact(counters.segment_bytes),
-            bounced_size: exact(store.io().bounced_size()),
+            bounced_size: exact(counters.direct_write_bytes),
+            direct_append_size: exact(journal.direct_append_bytes),
+            is_backlogged: store.is_backlogged(),
             checkpoints: exact(counters.checkpoints),
             file_syncs: exact(counters.file_syncs),
             read_ahead_size: exact(counters.read_ahead_bytes),
             journal_writes: exact(journal.writes),
-            journal_busy_time: store.io().sync_busy_time().as_secs_f64(),
+            journal_busy_time: store.journal_busy_time().as_secs_f64(),
             journal_entries: exact(journal.entries),
             journal_size: exact(journal.bytes),
             journal_used: store.journal_used_share(),

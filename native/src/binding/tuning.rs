@@ -13,8 +13,6 @@ pub struct BindingTuning {
     pub journal_writes_max: Option<u32>,
     /// While other journal writes are in flight, a write waits until it has this many bytes or one of them completes.
     pub journal_write_size_min: Option<f64>,
-    /// A partition with at least this many bytes in one journal write bypasses the journal with a direct append to its segment.
-    pub direct_append_size_min: Option<f64>,
     /// Maximum in-flight segment writes per shard.
     pub segment_writes_max: Option<u32>,
     /// Maximum bytes preallocated in a segment at once.
@@ -41,7 +39,6 @@ impl BindingTuning {
                 gather_size_min: size(self.journal_write_size_min, journal.gather_size_min),
                 ..journal
             },
-            direct_append_size_min: size(self.direct_append_size_min, defaults.direct_append_size_min),
             writes_max: count(self.segment_writes_max, defaults.writes_max),
             reserve_size_max: self.segment_preallocate_max.map_or(defaults.reserve_size_max, |size| size as u64),
             checkpoint_age_max_ms: self.checkpoint_interval_ms.map_or(defaults.checkpoint_age_max_ms, u64::from),

@@ -54,7 +54,7 @@ impl<'a> Disk<'a> {
     }
 
     pub async fn write(&mut self, file: FileId, position: u64, bytes: SharedSlice) -> Result<(), CleanError> {
-        self.files.bulk_write(file, position, std::slice::from_ref(&bytes)).await?;
+        self.files.write(file, position, std::slice::from_ref(&bytes)).await?;
         self.stats.written_size += bytes.size() as u64;
         self.pace(bytes.size())
     }

@@ -21,10 +21,10 @@ pub use disk::aligned::AlignedBuffer;
 pub use disk::background::BackgroundIo;
 pub use disk::blocking::Blocking;
 pub use disk::cancellable::{CancellableIo, ProgressHandle};
+pub use disk::direct_io::{take_front, BOUNCE_BUFFER_SIZE};
 pub use disk::error_path::ErrorPathIo;
 pub use disk::fallback::FallbackIo;
 pub use disk::open::{IoChoice, OpenedIo};
-pub use disk::page_cache::PageCache;
 pub use disk::read_ahead::{ReadAheadOp, Verifier};
 pub use disk::read_buffers::ReadBuffers;
 pub use disk::shared_file::{FileSpan, SharedFile};
@@ -40,7 +40,7 @@ pub use os::large_pages::{prefer_large_pages, LARGE_PAGE_SIZE};
 pub use os::prefetch::{prefetch, prefetch_next_slot};
 pub use os::supervisor::notify_supervisor;
 pub use os::workers::{JobQueue, RepeatedJob, Workers};
-pub use shared_slice::SharedSlice;
+pub use shared_slice::{size_of_slices, SharedSlice};
 
 // Everything through which a node reaches its machine. The cluster simulator's addon has simulated machines instead.
 #[cfg(feature = "simulation")]
@@ -56,7 +56,6 @@ pub use {
 
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// Identifies an operation. The submitter chooses it and gets it back with the completion; `Io` does not interpret it.
 pub type Token = u64;
@@ -78,15 +77,6 @@ pub enum OpenMode {
     Direct,
     /// Opens a directory so that its entries can be synced.
     Directory,
-}
-
-/// How a write is made durable before it completes. Which method is faster depends on the machine (durability.md rule 24).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SyncMethod {
-    /// A write followed by a linked fdatasync. A failed or short write cancels the sync.
-    Linked,
-    /// One write with RWF_DSYNC.
-    Dsync,
 }
 
 #[derive(Debug)]
@@ -112,24 +102,16 @@ pub enum Op {
         read_ahead: ReadAheadOp,
     },
     /// A vectored write of at most `IOV_MAX` slices. Completes with the number of bytes written. After a short write, none
-    /// of the bytes count as durable. With `durable`, success means that the data is on stable storage.
+    /// of the bytes count as durable. With `is_durable`, an fdatasync follows a complete write, and success means that both succeeded.
     Write {
         file: FileId,
         position: u64,
         slices: Vec<SharedSlice>,
-        durable: Option<SyncMethod>,
+        is_durable: bool,
     },
-    /// Like a `Write` without a sync, for a buffered file that is written heavily and rarely read soon after. Large writes
-    /// may use dontcache or direct I/O.
-    BulkWrite {
-        file: FileId,
-        position: u64,
-        slices: Vec<SharedSlice>,
-        /// A client is waiting for this write, so it is not queued behind other bulk writes.
-        is_awaited: bool,
-    },
-    /// Durably writes whole blocks of a buffered file, with direct I/O where possible. Completes like a durable `Write`.
-    DirectAppend {
+    /// Like a `Write` without a sync, for whole blocks of a buffered file. It bypasses the page cache, and copies up to
+    /// `BOUNCE_BUFFER_SIZE` bytes at a time into aligned memory. No other operation may be in flight on those blocks.
+    DirectWrite {
         file: FileId,
         position: u64,
         slices: Vec<SharedSlice>,
@@ -180,8 +162,7 @@ impl Op {
             | Self::Read { file, .. }
             | Self::ReadAhead { file, .. }
             | Self::Write { file, .. }
-            | Self::BulkWrite { file, .. }
-            | Self::DirectAppend { file, .. }
+            | Self::DirectWrite { file, .. }
             | Self::Sync { file }
             | Self::StartWriteback { file, .. }
             | Self::Allocate { file, .. }
@@ -232,16 +213,6 @@ pub trait Io {
     fn open_shared(&mut self, _path: &Path) -> Option<SharedFile> {
         None
     }
-    /// Whether data written by an `Op::BulkWrite` of this size stays in the page cache, straight from the submitter's
-    /// memory. If not, readers get the data back from the device.
-    fn caches_bulk_write(&self, _size: u64) -> bool {
-        true
-    }
-    /// Whether `Op::DirectAppend` avoids the cost of touching fresh pages in this implementation, so that callers with a
-    /// choice should use it.
-    fn supports_direct_append(&self) -> bool {
-        false
-    }
     /// Stops doing small buffered writes on the calling thread. They save a context switch, but block it if the disk hangs.
     fn forbid_inline_writes(&mut self) {}
     /// Runs blocking calls on a drive's threads, instead of threads of its own. Call before the first operation.
@@ -255,14 +226,6 @@ pub trait Io {
     fn name(&self) -> &'static str;
     /// Number of system calls made so far, for benchmarks.
     fn system_calls(&self) -> u64;
-    /// Total time so far during which at least one synced write was in flight.
-    fn sync_busy_time(&self) -> Duration {
-        Duration::ZERO
-    }
-    /// Total bytes copied into bounce buffers for direct I/O. This copy replaces the kernel's copy into the page cache.
-    fn bounced_size(&self) -> u64 {
-        0
-    }
 
     // The following methods block. Use them only at startup and on cold paths.
 
@@ -292,14 +255,6 @@ macro_rules! forward_descriptions {
 
         fn system_calls(&self) -> u64 {
             self.inner.system_calls()
-        }
-
-        fn sync_busy_time(&self) -> std::time::Duration {
-            self.inner.sync_busy_time()
-        }
-
-        fn bounced_size(&self) -> u64 {
-            self.inner.bounced_size()
         }
     };
 }

@@ -163,3 +163,9 @@ mod tests {
         AlignedBuffer::new(1).io_slice(0, 1).extend_over(&AlignedBuffer::new(1).io_slice(1, 1));
     }
 }
+
+/// The total size of the slices, in bytes.
+#[must_use]
+pub fn size_of_slices(slices: &[SharedSlice]) -> usize {
+    slices.iter().map(SharedSlice::size).sum()
+}

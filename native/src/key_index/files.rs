@@ -130,7 +130,7 @@ impl FileWriter {
     }
 
     pub fn flush(&mut self, disk: &mut Disk) -> IoResult<()> {
-        disk.io()?.write(self.file, self.written_size, &[self.buffer.io_slice(0, self.buffered_size)], None)?;
+        disk.io()?.write(self.file, self.written_size, &[self.buffer.io_slice(0, self.buffered_size)])?;
         self.written_size += std::mem::take(&mut self.buffered_size) as u64;
         Ok(())
     }

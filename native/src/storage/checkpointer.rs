@@ -35,10 +35,6 @@ use std::path::PathBuf;
 /// A checkpoint is due after this many segment rolls, because replay would have to recreate each of those segments.
 const ROLLS_MAX: u32 = 1024;
 
-/// Direct appends need a segment that both checkpoint copies list. A checkpoint is therefore also due once this many
-/// times `write_size` bytes have gone through the journal for lack of one.
-pub(super) const UNCHECKPOINTED_WRITES_MAX: usize = 8;
-
 /// A checkpoint is due when replay would read this many bytes plus the per-partition amount. A checkpoint costs one sync per
 /// partition, while recovery has to read, write and sync everything it replays.
 const REPLAY_SIZE: u64 = 56 << 20;
@@ -111,8 +107,6 @@ pub struct Checkpointer {
     retry: Option<(u64, IoError)>,
     /// Segments rolled since the last checkpoint.
     rolls: u32,
-    /// Bytes that would have been appended directly if their segments had been checkpointed.
-    uncheckpointed_size: usize,
     /// Tombstones of deleted partitions, each with the journal write after which the journal has no more entries for the
     /// partition.
     tombstones: Vec<(PartitionId, u64)>,
@@ -139,7 +133,6 @@ impl Checkpointer {
             is_salvage: false,
             retry: None,
             rolls: 0,
-            uncheckpointed_size: 0,
             tombstones: Vec::new(),
             recent_tombstones: Vec::new(),
             removing: Vec::new(),
@@ -193,11 +186,6 @@ impl Checkpointer {
         self.retry.map(|(at_ms, _)| at_ms).or(is_due.then_some(self.last_ms + age_max_ms))
     }
 
-    /// Counts bytes that went through the journal only because their segment is not checkpointed yet.
-    pub fn note_uncheckpointed_write(&mut self, size: usize) {
-        self.uncheckpointed_size += size;
-    }
-
     pub fn has_tombstone(&self, id: &PartitionId) -> bool {
         self.removing.contains(id) || self.tombstones.iter().chain(&self.recent_tombstones).any(|(other, _)| other == id)
     }
@@ -241,12 +229,11 @@ impl Checkpointer {
             Some((at_ms, _)) => cx.env.now.monotonic_ms >= at_ms,
             None => {
                 let has_many_files = self.rolls > ROLLS_MAX;
-                let has_large_writes = self.uncheckpointed_size > UNCHECKPOINTED_WRITES_MAX * cx.env.config.write_size;
                 // Apply the replay limit only if another checkpoint would free something.
                 let has_more = cx.journal.durable() > self.freed;
                 let replay_size = REPLAY_SIZE + cx.partitions.count() as u64 * REPLAY_SIZE_PER_PARTITION;
                 let is_replay_long = cx.journal.wants_checkpoint(if has_more { replay_size } else { u64::MAX });
-                self.requested || is_old || has_many_files || has_large_writes || is_replay_long
+                self.requested || is_old || has_many_files || is_replay_long
             }
         }
     }
@@ -267,7 +254,6 @@ impl Checkpointer {
         self.boundary = boundary;
         self.phase = Phase::Syncing;
         self.queue = queue;
-        self.uncheckpointed_size = 0;
         cx.handovers.on_checkpoint_start();
         // Everything that is durable now must be written to its segment before the sync.
         for (handle, _) in &self.queue {

@@ -1,5 +1,6 @@
 //! Size and timing settings of a store, with the defaults that hardware profiles and tests can override.
 
+use super::BacklogConfig;
 use crate::io::LARGE_PAGE_SIZE;
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::transactions::aborted::SpillLimits;
@@ -16,11 +17,10 @@ pub struct StoreConfig {
     /// Size of one segment write, a whole number of blocks. A partition accumulates this much before writing, unless its
     /// batches get too old.
     pub write_size: usize,
-    /// From this size on, a segment write's partial edge blocks are written separately, so that the rest can use direct I/O.
-    pub split_size_min: usize,
-    /// If a partition has at least this many bytes in a journal write, their whole blocks go directly to its segment instead
-    /// of the journal.
-    pub direct_append_size_min: usize,
+    /// From this size on, the whole blocks of a background write use direct I/O, and its partial edge blocks are written separately.
+    pub direct_write_size_min: usize,
+    /// When batches go directly to their segments instead of the journal.
+    pub backlog: BacklogConfig,
     /// Maximum time a batch stays unwritten.
     pub write_age_max_ms: u64,
     /// Maximum number of background segment writes in flight. The same number again is allowed for writes that a request
@@ -60,8 +60,8 @@ impl Default for StoreConfig {
             slots_per_tick: 4096,
             decompression_size_per_tick: 2 << 20,
             write_size: 1 << 20,
-            split_size_min: 256 << 10,
-            direct_append_size_min: 384 << 10,
+            direct_write_size_min: 128 << 10,
+            backlog: BacklogConfig::default(),
             write_age_max_ms: 1000,
             writes_max: 16,
             reserve_size_max: 16 << 20,
@@ -86,7 +86,6 @@ impl StoreConfig {
     pub fn clamped(mut self) -> Self {
         self.journal.depth = self.journal.depth.max(1);
         self.journal.gather_size_min = self.journal.gather_size_min.min(self.journal.write_size_max);
-        self.direct_append_size_min = self.direct_append_size_min.max(32 << 10);
         self.writes_max = self.writes_max.max(1);
         self.reserve_size_max = self.reserve_size_max.max(64 << 10);
         self
@@ -100,10 +99,8 @@ mod tests {
     #[test]
     fn extreme_values_are_clamped() {
         let journal = JournalConfig { depth: 0, gather_size_min: 1 << 30, write_size_max: 256 << 10, ..JournalConfig::default() };
-        let config =
-            StoreConfig { journal, direct_append_size_min: 1, writes_max: 7, reserve_size_max: 1, ..StoreConfig::default() }
-                .clamped();
+        let config = StoreConfig { journal, writes_max: 7, reserve_size_max: 1, ..StoreConfig::default() }.clamped();
         assert_eq!((config.journal.depth, config.journal.gather_size_min), (1, 256 << 10));
-        assert_eq!((config.direct_append_size_min, config.writes_max, config.reserve_size_max), (32 << 10, 7, 64 << 10));
+        assert_eq!((config.writes_max, config.reserve_size_max), (7, 64 << 10));
     }
 }

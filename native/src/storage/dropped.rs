@@ -12,7 +12,7 @@ use super::segments::walk::{self, SegmentFile, WalkStart};
 use super::types::{BatchOffsets, FilePosition, Offset, PartitionId};
 use super::ReadError;
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, OpenMode, SyncMethod};
+use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, OpenMode};
 use std::future::Future;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -112,7 +112,7 @@ impl Output {
     async fn flush(&mut self, files: &Files) -> IoResult<()> {
         let count = std::mem::take(&mut self.count);
         if count > 0 {
-            files.write(self.file, self.position, &[self.buffer.io_slice(0, count)], Some(SyncMethod::Linked)).await?;
+            files.write_durably(self.file, self.position, &[self.buffer.io_slice(0, count)]).await?;
         }
         self.position += count as u64;
         Ok(())

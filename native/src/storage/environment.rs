@@ -1,5 +1,6 @@
 //! What every part of a store needs from its surroundings: settings, the time, the disk, and the queue of outgoing events.
 
+use super::backlog::Backlog;
 use super::repair::RepairNotices;
 use super::roles::SharedReplicaState;
 use super::{Event, Now, OfflineCause, StoreConfig, StoreCounters, TaskResult, TASK};
@@ -26,6 +27,7 @@ pub struct Environment {
     pub replicas: SharedReplicaState,
     pub repair: RepairNotices,
     pub counters: StoreCounters,
+    pub backlog: Backlog,
     /// The last guard that a verification of a transaction was given.
     pub last_guard: u64,
     /// See `Store::set_disk_full`.
@@ -50,6 +52,7 @@ impl Environment {
             replicas: SharedReplicaState::default(),
             repair: RepairNotices::default(),
             counters: StoreCounters::default(),
+            backlog: Backlog::new(config.backlog),
             last_guard: 0,
             is_disk_full: false,
             has_lacked_space: false,

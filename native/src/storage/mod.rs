@@ -14,6 +14,7 @@
 //! | `journal` | makes entries durable with group commit |
 //! | `replica`, `roles` | role, high watermark, in-sync replicas, and when to acknowledge |
 //! | `writeback` | writes batches to their segments |
+//! | `backlog` | tells when the drive is the limit, so that more batches skip the journal |
 //! | `read` | fetches, timestamp searches, zero-copy leases and read-ahead |
 //! | `segments` | caches open segment files and indexes |
 //! | `checkpointer` | syncs segments and frees the journal |
@@ -26,6 +27,7 @@
 
 mod aborted_upkeep;
 mod append;
+mod backlog;
 mod checkpointer;
 pub mod cleaning;
 mod commit_marker;
@@ -56,6 +58,7 @@ pub mod types;
 mod writeback;
 
 pub use append::{FLAG_ACKS_LEADER, FLAG_IMPORT, FLAG_VALID_RECORDS};
+pub use backlog::BacklogConfig;
 pub use config::StoreConfig;
 pub use event::{AppendError, Event, OfflineCause, ReadBytes, ReadError, StoreError, TimestampMatch};
 pub use handover::{Handover, HandoverStep};
@@ -149,6 +152,11 @@ enum TaskResult {
         partition: u32,
         result: IoResult<()>,
     },
+    /// The directories of these new segments were synced.
+    DirectoriesSynced {
+        keys: Vec<FileKey>,
+        result: IoResult<u64>,
+    },
     /// Segment files were synced and closed.
     FilesClosed {
         result: IoResult<()>,
@@ -172,6 +180,8 @@ pub struct StoreCounters {
     pub appended_bytes: u64,
     pub segment_writes: u64,
     pub segment_bytes: u64,
+    /// The part of `segment_bytes` that was written with direct I/O.
+    pub direct_write_bytes: u64,
     pub checkpoints: u64,
     pub checkpoint_bytes: u64,
     pub file_syncs: u64,
@@ -180,4 +190,12 @@ pub struct StoreCounters {
     pub isr_shrinks: u64,
     pub isr_stall_shrinks: u64,
     pub isr_expands: u64,
+}
+
+impl StoreCounters {
+    fn count_segment_write(&mut self, size: u64, is_direct: bool) {
+        self.segment_writes += 1;
+        self.segment_bytes += size;
+        self.direct_write_bytes += if is_direct { size } else { 0 };
+    }
 }

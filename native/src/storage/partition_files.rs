@@ -54,7 +54,7 @@ async fn write_identities(files: &Files, group: &[(PathBuf, Vec<u8>)], opened: &
         file: *file,
         position: 0,
         slices: vec![buffer.io_slice(0, *size)],
-        durable: None,
+        is_durable: false,
     });
     let written = files.all_ok(writes.collect()).await?;
     if written.iter().zip(&buffers).any(|(count, (_, size))| *count != *size as u64) {

@@ -5,7 +5,7 @@ use super::frames::{decode_fetch_response, decode_produce_response, fetch, produ
 use super::threads::Pair;
 use crate::fast_path::{Access, FastPathSettings, Protocol};
 use crate::io::disk::sim::{Random, SimDisk};
-use crate::io::{open_io, Io, IoChoice, PageCache};
+use crate::io::{open_io, Io, IoChoice};
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::PartitionOp;
 use crate::testing::sim::harness::{small_config, Harness};
@@ -256,7 +256,7 @@ fn random_consumers_get_every_batch_once_and_see_every_acknowledged_write() {
 #[test]
 fn random_consumers_get_the_same_from_file_regions() {
     let directories = ["first-shard", "second-shard"].map(TempDir::new);
-    let io_factory = || -> Box<dyn Io> { open_io(IoChoice::Auto, PageCache::Buffered).expect("an I/O backend").io };
+    let io_factory = || -> Box<dyn Io> { open_io(IoChoice::Auto).expect("an I/O backend").io };
     let harness = |directory: &TempDir| Harness::on_real_files(Box::new(io_factory), directory.path().to_owned(), small_config());
     let pair = Scenario::new(directories.each_ref().map(harness), 3).run();
     assert!(pair.0.iter().any(|thread| thread.net.counters().file_size > 0));

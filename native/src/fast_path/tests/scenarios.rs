@@ -6,7 +6,7 @@ use super::fixture::{Client, Fixture, SETTINGS};
 use super::frames::{decode_fetch_response, decode_produce_response, fetch, produce, FetchOptions, Frame};
 use crate::fast_path::FastPathSettings;
 use crate::io::disk::sim::{Random, SimDisk};
-use crate::io::{open_io, Io, IoChoice, PageCache};
+use crate::io::{open_io, Io, IoChoice};
 use crate::storage::log::config::LogConfig;
 use crate::testing::sim::harness::{small_config, small_log, Harness};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
@@ -234,7 +234,7 @@ fn random_scenarios_hold_on_a_simulated_disk() {
 fn play_on_real_files(seeds: Range<u64>) {
     for seed in seeds {
         let directory = TempDir::new(&format!("fast-path-{seed}"));
-        let create_io = || -> Box<dyn Io> { open_io(IoChoice::Auto, PageCache::Buffered).expect("an io").io };
+        let create_io = || -> Box<dyn Io> { open_io(IoChoice::Auto).expect("an io").io };
         let harness = Harness::on_real_files(Box::new(create_io), directory.path().to_owned(), small_config());
         let config = LogConfig { segment_size_max: 1 << 20, ..small_log() };
         let fixture = Fixture::over(harness, seed, SETTINGS).with_topic(PARTITIONS as u32, config);

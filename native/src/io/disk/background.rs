@@ -98,9 +98,7 @@ impl BackgroundIo {
         let get = |file| self.files.get(&file).ok_or(IoError::BAD_FILE);
         match op {
             Op::Read { file, position, target } => get(file)?.read(position, &target),
-            Op::Write { file, position, slices, durable: None } | Op::BulkWrite { file, position, slices, .. } => {
-                get(file)?.write(position, &slices)
-            }
+            Op::Write { file, position, slices, is_durable: false } => get(file)?.write(position, &slices),
             Op::Sync { file } => get(file)?.sync(),
             Op::Open { path, mode } => {
                 self.opened_count += 1;
@@ -184,7 +182,7 @@ mod tests {
         let mut io = Blocking::new(&mut io);
         let file = io.open(&path, OpenMode::CreateNew).unwrap();
         assert_eq!(io.open(&path, OpenMode::CreateNew), Err(IoError::EXISTS));
-        io.write(file, 0, &[written.io_slice(0, whole), written.io_slice(whole, size - whole)], None).unwrap();
+        io.write(file, 0, &[written.io_slice(0, whole), written.io_slice(whole, size - whole)]).unwrap();
         io.sync(file).unwrap();
         assert_eq!(io.read(file, 0, read.io_slice(0, read.size())), Ok(size));
         let cached = resident_pages(File::open(&path).unwrap().as_raw_fd(), 0, whole);

@@ -1,4 +1,4 @@
-use crate::io::{AlignedBuffer, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, SyncMethod, IOV_MAX};
+use crate::io::{AlignedBuffer, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, IOV_MAX};
 use std::path::{Path, PathBuf};
 
 /// Synchronous access to an `Io` that has nothing else in flight, for startup, recovery and `log verify`. It assigns its own
@@ -64,11 +64,20 @@ impl<'io> Blocking<'io> {
     }
 
     /// Writes all of the bytes, or fails.
-    pub fn write(&mut self, file: FileId, position: u64, slices: &[SharedSlice], durable: Option<SyncMethod>) -> IoResult<()> {
+    pub fn write(&mut self, file: FileId, position: u64, slices: &[SharedSlice]) -> IoResult<()> {
+        self.write_all(file, position, slices, false)
+    }
+
+    /// Like `write`, and syncs the file.
+    pub fn write_durably(&mut self, file: FileId, position: u64, slices: &[SharedSlice]) -> IoResult<()> {
+        self.write_all(file, position, slices, true)
+    }
+
+    pub fn write_all(&mut self, file: FileId, position: u64, slices: &[SharedSlice], is_durable: bool) -> IoResult<()> {
         let mut position = position;
         for group in slices.chunks(IOV_MAX) {
             let size: usize = group.iter().map(|slice| slice.size()).sum();
-            let count = self.call(Op::Write { file, position, slices: group.to_vec(), durable })? as usize;
+            let count = self.call(Op::Write { file, position, slices: group.to_vec(), is_durable })? as usize;
             if count != size {
                 return Err(IoError::SHORT_WRITE);
             }

@@ -1,7 +1,6 @@
 use crate::io::{Completion, DirEntry, Io, IoResult, Op, SharedFile, Token};
 use std::os::fd::RawFd;
 use std::path::Path;
-use std::time::Duration;
 
 /// Lets a wrapper such as the tracer wrap an `Io` that was chosen at run time.
 impl<T: Io + ?Sized> Io for Box<T> {
@@ -33,14 +32,6 @@ impl<T: Io + ?Sized> Io for Box<T> {
         (**self).open_shared(path)
     }
 
-    fn caches_bulk_write(&self, size: u64) -> bool {
-        (**self).caches_bulk_write(size)
-    }
-
-    fn supports_direct_append(&self) -> bool {
-        (**self).supports_direct_append()
-    }
-
     fn in_flight(&self) -> usize {
         (**self).in_flight()
     }
@@ -55,14 +46,6 @@ impl<T: Io + ?Sized> Io for Box<T> {
 
     fn system_calls(&self) -> u64 {
         (**self).system_calls()
-    }
-
-    fn sync_busy_time(&self) -> Duration {
-        (**self).sync_busy_time()
-    }
-
-    fn bounced_size(&self) -> u64 {
-        (**self).bounced_size()
     }
 
     fn list(&mut self, directory: &Path) -> IoResult<Vec<DirEntry>> {

@@ -21,10 +21,10 @@ pub(in crate::io) fn is_well_formed(is_direct: bool, op: &Op) -> bool {
             fits_file(*position) && (!is_direct || is_aligned(*position, std::slice::from_ref(target)))
         }
         Op::ReadAhead { read_ahead, .. } => fits_file(read_ahead.range.end) && !is_direct,
-        Op::Write { position, slices, .. } | Op::BulkWrite { position, slices, .. } => {
+        Op::Write { position, slices, .. } => {
             fits_file(*position) && slices.len() <= IOV_MAX && (!is_direct || is_aligned(*position, slices))
         }
-        Op::DirectAppend { position, slices, .. } => {
+        Op::DirectWrite { position, slices, .. } => {
             let size: usize = slices.iter().map(|slice| slice.size()).sum();
             let is_whole = (*position | size as u64).is_multiple_of(BLOCK_SIZE as u64);
             fits_file(*position) && slices.len() <= IOV_MAX && is_whole && !is_direct

@@ -1,66 +1,39 @@
-//! Direct I/O for whole blocks of a buffered file, through a second descriptor opened with O_DIRECT. Worker threads write
-//! from their own bounce buffers (decision 0023).
+//! What both real `Io`s need for `Op::DirectWrite` (decision 0023): a second descriptor of the file, opened with O_DIRECT, and
+//! a copy of the bytes in aligned memory. The copy is needed because batches lie at other positions within a block in a ring
+//! than in their segment.
 
 use super::calls::c_string;
-use crate::io::{FileId, SharedSlice};
-use std::collections::{HashMap, HashSet};
+use crate::io::{FileId, SharedSlice, LARGE_PAGE_SIZE};
+use std::collections::{HashMap, VecDeque};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::path::Path;
+
+/// Size of a bounce buffer. A huge page is a single range of memory for the device.
+pub const BOUNCE_BUFFER_SIZE: usize = LARGE_PAGE_SIZE;
 
 /// The O_DIRECT descriptors of buffered files. Used on the `Io`'s thread. A descriptor is opened on the file's first direct
 /// write and stays open until the file is closed.
 #[derive(Default)]
-pub(in crate::io) struct DirectDescriptors {
-    descriptors: HashMap<FileId, OwnedFd>,
-    /// Open files that do not support direct writes.
-    unsupported: HashSet<FileId>,
-    bounced_size: u64,
-}
+pub(in crate::io) struct DirectDescriptors(HashMap<FileId, OwnedFd>);
 
 impl DirectDescriptors {
-    /// The descriptor that a worker thread should use to write these whole blocks. `None` if the file does not support
-    /// direct writes.
-    pub fn descriptor_for(&mut self, file: FileId, descriptor: RawFd, slices: &[SharedSlice]) -> Option<RawFd> {
-        let descriptor = self.get_or_open(file, descriptor).filter(|_| !self.unsupported.contains(&file))?;
-        self.bounced_size += slices.iter().map(|slice| slice.size() as u64).sum::<u64>();
-        Some(descriptor)
-    }
-
-    /// Disables direct writes for this file. Its descriptor stays open, because other writes may still be in flight on it.
-    pub fn disable(&mut self, file: FileId) {
-        self.unsupported.insert(file);
+    /// The descriptor for a direct write. If none can be opened, as when the process is out of descriptors, this returns
+    /// `buffered`, and the write goes through the page cache.
+    pub fn descriptor_for(&mut self, file: FileId, buffered: RawFd) -> RawFd {
+        if let Some(known) = self.0.get(&file) {
+            return known.as_raw_fd();
+        }
+        reopen_direct(buffered).map_or(buffered, |opened| self.0.entry(file).or_insert(opened).as_raw_fd())
     }
 
     /// Closes the file's O_DIRECT descriptor. No operation may be in flight on the file.
     pub fn close(&mut self, file: FileId) {
-        self.descriptors.remove(&file);
-        self.unsupported.remove(&file);
-    }
-
-    /// Total bytes copied into bounce buffers so far.
-    pub fn bounced_size(&self) -> u64 {
-        self.bounced_size
+        self.0.remove(&file);
     }
 
     #[cfg(test)]
     pub fn open_count(&self) -> usize {
-        self.descriptors.len()
-    }
-
-    /// Replaces the file's O_DIRECT descriptor.
-    #[cfg(test)]
-    pub fn put_descriptor(&mut self, file: FileId, descriptor: OwnedFd) {
-        self.descriptors.insert(file, descriptor);
-    }
-
-    fn get_or_open(&mut self, file: FileId, descriptor: RawFd) -> Option<RawFd> {
-        if let Some(known) = self.descriptors.get(&file) {
-            return Some(known.as_raw_fd());
-        }
-        let opened = reopen_direct(descriptor)?;
-        let descriptor = opened.as_raw_fd();
-        self.descriptors.insert(file, opened);
-        Some(descriptor)
+        self.0.len()
     }
 }
 
@@ -68,8 +41,67 @@ impl DirectDescriptors {
 /// memory, so this does not wait for the disk.
 fn reopen_direct(descriptor: RawFd) -> Option<OwnedFd> {
     let path = c_string(Path::new(&format!("/proc/self/fd/{descriptor}"))).ok()?;
+    // SAFETY: the descriptor is open, and the call takes no memory.
+    let access = unsafe { libc::fcntl(descriptor, libc::F_GETFL) } & libc::O_ACCMODE;
     // SAFETY: `path` outlives the call.
-    let opened = unsafe { libc::open(path.as_ptr(), libc::O_WRONLY | libc::O_DIRECT | libc::O_CLOEXEC) };
+    let opened = unsafe { libc::open(path.as_ptr(), access | libc::O_DIRECT | libc::O_CLOEXEC) };
     // SAFETY: the descriptor was just opened and has no other owner.
     (opened != -1).then(|| unsafe { OwnedFd::from_raw_fd(opened) })
+}
+
+/// Removes up to `size` bytes from the front of `slices`, and returns them.
+pub fn take_front(slices: &mut VecDeque<SharedSlice>, size: usize) -> Vec<SharedSlice> {
+    let (mut taken, mut left) = (Vec::new(), size);
+    while left > 0 {
+        let Some(slice) = slices.pop_front() else { break };
+        let part = slice.size().min(left);
+        if part < slice.size() {
+            slices.push_front(slice.sub_slice(part, slice.size() - part));
+        }
+        taken.push(slice.into_sub_slice(0, part));
+        left -= part;
+    }
+    taken
+}
+
+/// Copies the slices to the start of `target`, one after the other. Returns the number of bytes.
+///
+/// # Safety
+/// Nothing else may access `target` meanwhile.
+pub(in crate::io) unsafe fn copy_to(target: &SharedSlice, slices: &[SharedSlice]) -> usize {
+    let mut size = 0;
+    for slice in slices {
+        // SAFETY: guaranteed by the caller.
+        unsafe { target.write(size, slice.bytes()) };
+        size += slice.size();
+    }
+    size
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::disk::suite::patterned;
+    use crate::io::AlignedBuffer;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn all_bytes_are_copied_in_order_whatever_the_size_of_the_parts(
+            ranges in prop::collection::vec((0usize..50_000, 1usize..50_000), 1..12),
+            part_size in 1000usize..80_000,
+        ) {
+            let (memory, bounce) = (patterned(128 << 10, 3), AlignedBuffer::new(part_size));
+            let mut slices: VecDeque<SharedSlice> = ranges.iter().map(|(at, size)| memory.io_slice(*at, *size)).collect();
+            let expected = slices.iter().map(SharedSlice::bytes).collect::<Vec<_>>().concat();
+            let mut copied = Vec::new();
+            while !slices.is_empty() {
+                // SAFETY: only this test uses the buffer.
+                let size = unsafe { copy_to(&bounce.io_slice(0, part_size), &take_front(&mut slices, part_size)) };
+                prop_assert!(size == part_size || slices.is_empty());
+                copied.extend_from_slice(&bounce.bytes()[..size]);
+            }
+            prop_assert!(copied == expected);
+        }
+    }
 }

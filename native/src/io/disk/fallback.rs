@@ -1,17 +1,16 @@
 //! An `Io` that runs blocking system calls on a thread pool, for machines that forbid io_uring. Results and wake-ups
 //! are the same as with io_uring.
 
-use super::busy_time::BusyTime;
 use super::check::file_of;
 use super::cold::{self, Locks};
+use super::direct_io::DirectDescriptors;
 use super::file_table::FileTable;
 use super::threads::{Call, FileTarget, Finished, Job, Pool};
-use crate::io::{Completion, DirEntry, EventFd, FileId, Io, IoResult, IoThreads, Op, OpenMode, PageCache, SharedFile, Token};
+use crate::io::{Completion, DirEntry, EventFd, FileId, Io, IoResult, IoThreads, Op, OpenMode, SharedFile, Token};
 use std::cell::Cell;
 use std::os::fd::{AsRawFd, RawFd};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Used on the shard thread.
 pub struct FallbackIo {
@@ -19,15 +18,12 @@ pub struct FallbackIo {
     event_fd: Arc<EventFd>,
     has_watcher: Cell<bool>,
     files: FileTable<RawFd>,
-    page_cache: PageCache,
+    direct: DirectDescriptors,
     staged: Vec<Job>,
     /// Completions not yet returned to the caller.
     done: Vec<Completion>,
     finished: Vec<Finished>,
     in_flight: usize,
-    /// Tokens of the synced writes in flight. There are only a few at a time.
-    synced: Vec<Token>,
-    sync_busy: BusyTime,
     locks: Locks,
     system_calls: u64,
 }
@@ -40,23 +36,14 @@ impl FallbackIo {
             event_fd,
             has_watcher: Cell::new(false),
             files: FileTable::new(),
-            page_cache: PageCache::Buffered,
+            direct: DirectDescriptors::default(),
             staged: Vec::new(),
             done: Vec::new(),
             finished: Vec::new(),
             in_flight: 0,
-            synced: Vec::new(),
-            sync_busy: BusyTime::default(),
             locks: Locks::default(),
             system_calls: 1,
         })
-    }
-
-    /// Sets the page cache mode for large buffered writes. The default is `Buffered`.
-    #[must_use]
-    pub fn with_page_cache(mut self, page_cache: PageCache) -> Self {
-        self.page_cache = page_cache;
-        self
     }
 
     fn start(&mut self, token: Token, op: Op) -> IoResult<()> {
@@ -68,16 +55,12 @@ impl FallbackIo {
             }
             return Ok(());
         }
-        let is_synced = matches!(op, Op::Write { durable: Some(_), .. });
         let opens = match op {
             Op::Open { mode, .. } => Some(mode),
             _ => None,
         };
-        let call = Call::new(op, file.map(|file| self.target_of(file)))?;
-        if is_synced {
-            self.synced.push(token);
-            self.sync_busy.begin(1);
-        }
+        let target = file.map(|file| self.target_of(file, &op));
+        let call = Call::new(op, target)?;
         if let Some(file) = file {
             self.files.begin(file);
         }
@@ -85,20 +68,16 @@ impl FallbackIo {
         Ok(())
     }
 
-    fn target_of(&self, file: FileId) -> FileTarget {
-        let (is_direct, is_directory) = (self.files.is_direct(file), self.files.is_directory(file));
-        FileTarget {
-            descriptor: self.files.target(file),
-            direct_descriptor: None,
-            is_direct,
-            is_directory,
-            page_cache: self.page_cache,
-        }
+    fn target_of(&mut self, file: FileId, op: &Op) -> FileTarget {
+        let own = self.files.target(file);
+        let descriptor = if matches!(op, Op::DirectWrite { .. }) { self.direct.descriptor_for(file, own) } else { own };
+        FileTarget { descriptor, is_directory: self.files.is_directory(file) }
     }
 
     /// Queues the close. All other operations on the file have completed.
     fn start_close(&mut self, token: Token, file: FileId) {
         let descriptor = self.files.remove(file);
+        self.direct.close(file);
         self.staged.push(Job { token, file: None, opens: None, call: Call::Close { descriptor } });
     }
 
@@ -109,10 +88,6 @@ impl FallbackIo {
         let mut has_closes = false;
         for one in finished.drain(..) {
             self.system_calls += one.system_calls;
-            if let Some(at) = self.synced.iter().position(|token| *token == one.job.token) {
-                self.synced.swap_remove(at);
-                self.sync_busy.end(1);
-            }
             let result = match (one.job.opens, one.result) {
                 (Some(mode), Ok(descriptor)) => Ok(u64::from(self.register_opened(descriptor as RawFd, mode).0)),
                 (_, result) => result,
@@ -180,10 +155,6 @@ impl Io for FallbackIo {
         self.poll(completions);
     }
 
-    fn caches_bulk_write(&self, size: u64) -> bool {
-        self.page_cache.caches_bulk_write(size)
-    }
-
     fn share_threads(&mut self, threads: &IoThreads) {
         self.pool = Pool::new(threads, Arc::clone(&self.event_fd));
     }
@@ -209,10 +180,6 @@ impl Io for FallbackIo {
 
     fn system_calls(&self) -> u64 {
         self.system_calls
-    }
-
-    fn sync_busy_time(&self) -> Duration {
-        self.sync_busy.time()
     }
 
     fn list(&mut self, directory: &Path) -> IoResult<Vec<DirEntry>> {

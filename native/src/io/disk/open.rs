@@ -1,4 +1,4 @@
-use crate::io::{BackgroundIo, FallbackIo, Io, PageCache, UringIo};
+use crate::io::{BackgroundIo, FallbackIo, Io, UringIo};
 use std::path::Path;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,13 +18,13 @@ pub struct OpenedIo {
 
 /// Opens an `Io`. Returns an error message if io_uring was required but is unavailable, or if the fallback cannot create its
 /// eventfd.
-pub fn open_io(choice: IoChoice, page_cache: PageCache) -> Result<OpenedIo, String> {
+pub fn open_io(choice: IoChoice) -> Result<OpenedIo, String> {
     match choice {
-        IoChoice::Uring => Ok(OpenedIo { io: uring(page_cache)?, why_not_uring: None }),
-        IoChoice::Fallback => Ok(OpenedIo { io: fallback(page_cache)?, why_not_uring: None }),
-        IoChoice::Auto => match uring(page_cache) {
+        IoChoice::Uring => Ok(OpenedIo { io: uring()?, why_not_uring: None }),
+        IoChoice::Fallback => Ok(OpenedIo { io: fallback()?, why_not_uring: None }),
+        IoChoice::Auto => match uring() {
             Ok(io) => Ok(OpenedIo { io, why_not_uring: None }),
-            Err(why) => Ok(OpenedIo { io: fallback(page_cache)?, why_not_uring: Some(why) }),
+            Err(why) => Ok(OpenedIo { io: fallback()?, why_not_uring: Some(why) }),
         },
     }
 }
@@ -46,13 +46,13 @@ pub fn is_directory(path: &Path) -> bool {
     path.is_dir()
 }
 
-fn uring(page_cache: PageCache) -> Result<Box<dyn Io>, String> {
-    Ok(Box::new(UringIo::new()?.with_page_cache(page_cache)))
+fn uring() -> Result<Box<dyn Io>, String> {
+    Ok(Box::new(UringIo::new()?))
 }
 
-fn fallback(page_cache: PageCache) -> Result<Box<dyn Io>, String> {
+fn fallback() -> Result<Box<dyn Io>, String> {
     match FallbackIo::new() {
-        Ok(io) => Ok(Box::new(io.with_page_cache(page_cache))),
+        Ok(io) => Ok(Box::new(io)),
         Err(error) => Err(format!("cannot create an eventfd for the fallback I/O: {error}")),
     }
 }

@@ -10,9 +10,9 @@
 //! is no waker: the completion token identifies the task to resume.
 
 use crate::io::os::affinity::unpin_from_core;
-use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, SyncMethod, Token, IOV_MAX};
+use crate::io::{take_front, AlignedBuffer, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, Token, IOV_MAX};
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -198,9 +198,6 @@ impl<T> Drop for Computation<T> {
     }
 }
 
-/// The largest write that is always issued as a single system call, whatever the write method.
-const PART_SIZE: usize = 64 << 10;
-
 /// The most operations that one `all` keeps in flight: enough to saturate a device, few enough to be fair to other work.
 const GROUP_MAX: usize = 64;
 
@@ -315,49 +312,30 @@ impl Files {
     }
 
     /// Writes all the slices consecutively, or fails.
-    pub async fn write(&self, file: FileId, position: u64, slices: &[SharedSlice], durable: Option<SyncMethod>) -> IoResult<()> {
-        self.write_with(position, slices, |position, slices| Op::Write { file, position, slices, durable }).await
+    pub async fn write(&self, file: FileId, position: u64, slices: &[SharedSlice]) -> IoResult<()> {
+        self.write_all(file, position, slices, false).await
     }
 
-    /// Like `write`, but uses `Op::BulkWrite`.
-    pub async fn bulk_write(&self, file: FileId, position: u64, slices: &[SharedSlice]) -> IoResult<()> {
-        self.write_with(position, slices, |position, slices| Op::BulkWrite { file, position, slices, is_awaited: false }).await
+    /// Like `write`, and syncs the file.
+    pub async fn write_durably(&self, file: FileId, position: u64, slices: &[SharedSlice]) -> IoResult<()> {
+        self.write_all(file, position, slices, true).await
     }
 
-    async fn write_with(&self, position: u64, slices: &[SharedSlice], op: impl Fn(u64, Vec<SharedSlice>) -> Op) -> IoResult<()> {
-        let mut position = position;
-        for group in slices.chunks(IOV_MAX) {
-            let size: usize = group.iter().map(|slice| slice.size()).sum();
-            if self.call(op(position, group.to_vec())).await? as usize != size {
-                self.write_in_parts(position, group, &op).await?;
+    /// Continues after a short write, so that a full disk surfaces as an error.
+    async fn write_all(&self, file: FileId, mut position: u64, slices: &[SharedSlice], is_durable: bool) -> IoResult<()> {
+        let mut rest: VecDeque<SharedSlice> = slices.iter().filter(|slice| !slice.is_empty()).cloned().collect();
+        loop {
+            let slices = rest.iter().take(IOV_MAX).cloned().collect();
+            let count = self.call(Op::Write { file, position, slices, is_durable }).await?;
+            take_front(&mut rest, count as usize);
+            position += count;
+            if rest.is_empty() {
+                return Ok(());
             }
-            position += size as u64;
-        }
-        Ok(())
-    }
-
-    /// Retries a short write from its start in small parts, because a large write does not report where its gap is. A full
-    /// disk surfaces as an error here, whereas a write that partly fits is reported as successful.
-    async fn write_in_parts(
-        &self,
-        position: u64,
-        slices: &[SharedSlice],
-        op: impl Fn(u64, Vec<SharedSlice>) -> Op,
-    ) -> IoResult<()> {
-        let mut position = position;
-        for slice in slices {
-            let mut rest = slice.clone();
-            while !rest.is_empty() {
-                let part = rest.sub_slice(0, rest.size().min(PART_SIZE));
-                let count = self.call(op(position, vec![part])).await? as usize;
-                if count == 0 {
-                    return Err(IoError::SHORT_WRITE);
-                }
-                position += count as u64;
-                rest = rest.sub_slice(count, rest.size() - count);
+            if count == 0 {
+                return Err(IoError::SHORT_WRITE);
             }
         }
-        Ok(())
     }
 
     /// Writes a small file in place and syncs it. The caller must sync the directory entry.
@@ -365,7 +343,7 @@ impl Files {
         let mut buffer = AlignedBuffer::new(bytes.len());
         buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
         let file = self.open(path, OpenMode::Write).await?;
-        let written = self.write(file, 0, &[buffer.io_slice(0, bytes.len())], Some(SyncMethod::Linked)).await;
+        let written = self.write_durably(file, 0, &[buffer.io_slice(0, bytes.len())]).await;
         self.close(file).await?;
         written
     }

@@ -9,7 +9,7 @@ mod sockets;
 pub use sockets::{acknowledge, deliver, end_input, offer, open_connection, open_sockets, take_input};
 
 use super::disk::sim::{SimDisk, SimIo};
-use super::{Io, IoChoice, IoResult, OpenedIo, PageCache};
+use super::{Io, IoChoice, IoResult, OpenedIo};
 use rustc_hash::FxHashMap;
 use sockets::{Connection, Epoll, Listener};
 use std::cell::RefCell;
@@ -206,7 +206,7 @@ fn running_disk() -> SimDisk {
 }
 
 /// Opens an `Io` on the disk of the running process.
-pub fn open_io(_choice: IoChoice, _page_cache: PageCache) -> Result<OpenedIo, String> {
+pub fn open_io(_choice: IoChoice) -> Result<OpenedIo, String> {
     let wakeup = EventFd::new().map_err(|error| error.to_string())?;
     Ok(OpenedIo { io: Box::new(SimIo::new(&running_disk()).with_wakeup(wakeup)), why_not_uring: None })
 }

@@ -1,4 +1,4 @@
-use crate::io::{AlignedBuffer, IoError, IoResult, PageCache, SharedFile, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, IoError, IoResult, SharedFile, BLOCK_SIZE};
 use std::ffi::CString;
 use std::fs::{self, File, OpenOptions};
 use std::os::fd::AsRawFd;
@@ -19,8 +19,6 @@ pub struct DirectoryProbe {
     pub direct_alignment: Option<DirectAlignment>,
     /// Whether the kernel reports page cache residency (cachestat, since Linux 6.5).
     pub reports_residency: bool,
-    /// The default page cache mode for large writes in this directory.
-    pub page_cache: PageCache,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +37,6 @@ pub fn probe_directory(directory: &Path) -> IoResult<DirectoryProbe> {
         direct: write_direct(scratch.path()),
         direct_alignment: direct_alignment(&scratch.file),
         reports_residency: reports_residency(&scratch),
-        page_cache: PageCache::best_in(directory),
     })
 }
 

@@ -2,7 +2,7 @@
 //! soon as one completes.
 
 use super::directory::ScratchFile;
-use crate::io::{AlignedBuffer, Blocking, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, SyncMethod, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, Blocking, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, BLOCK_SIZE};
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskWorkload {
     /// Durable writes that cycle through a pre-written file, like the journal.
-    Synced(SyncMethod),
+    Synced,
     /// Like `Synced`, but each write is also copied to a new file that is synced at the end, like records going to the
     /// journal and then to a segment.
-    Stored(SyncMethod),
+    Stored,
     /// A durable write to a new file plus a one-block journal entry in the pre-written file, like a direct append.
     DirectAppend,
     /// Sequential writes to a new file that is synced at the end, like segment writeback.
@@ -71,7 +71,7 @@ pub fn measure_disk(io: &mut dyn Io, directory: &Path, spec: &DiskBenchmark) -> 
     let mut blocking = Blocking::new(io);
     let file = open_scratch(&mut blocking, directory, mode)?;
     let copy = match spec.work {
-        DiskWorkload::Stored(_) | DiskWorkload::DirectAppend => Some(open_segment(&mut blocking, directory)?),
+        DiskWorkload::Stored | DiskWorkload::DirectAppend => Some(open_segment(&mut blocking, directory)?),
         _ => None,
     };
     let measured = run_workload(&mut blocking, file, copy, spec);
@@ -127,7 +127,7 @@ fn prepare(io: &mut Blocking<'_>, file: FileId, size: usize) -> IoResult<()> {
     let chunk_size = size.min(1 << 20);
     let memory = AlignedBuffer::new(chunk_size);
     for position in (0..size).step_by(chunk_size) {
-        io.write(file, position as u64, &[memory.io_slice(0, chunk_size.min(size - position))], None)?;
+        io.write(file, position as u64, &[memory.io_slice(0, chunk_size.min(size - position))])?;
     }
     io.sync(file)
 }
@@ -142,7 +142,7 @@ struct TimedIo<'ask> {
     /// Start time per slot. A slot's index is the token of its operation; higher tokens belong to copies or to the slot's
     /// direct append.
     started_at: Vec<Instant>,
-    /// Operations in flight per slot. A direct append has two.
+    /// Operations in flight per slot. A direct append has two, and then the sync of its segment.
     in_flight: Vec<usize>,
     free: Vec<usize>,
     next: usize,
@@ -202,16 +202,14 @@ impl<'ask> TimedIo<'ask> {
         let at = |number: usize| (number * size) as u64;
         let file = self.file;
         let op = match self.spec.work {
-            DiskWorkload::Synced(method) | DiskWorkload::Stored(method) => {
-                Op::Write { file, position: at(self.next % self.cycle_length), slices: vec![slice(0)], durable: Some(method) }
+            DiskWorkload::Synced | DiskWorkload::Stored => {
+                Op::Write { file, position: at(self.next % self.cycle_length), slices: vec![slice(0)], is_durable: true }
             }
             DiskWorkload::DirectAppend => {
                 let note = vec![self.memory.io_slice(0, BLOCK_SIZE)];
-                Op::Write { file, position: at(self.next % self.cycle_length), slices: note, durable: Some(SyncMethod::Linked) }
+                Op::Write { file, position: at(self.next % self.cycle_length), slices: note, is_durable: true }
             }
-            DiskWorkload::SequentialWrite => {
-                Op::BulkWrite { file, position: at(self.next), slices: vec![slice(0)], is_awaited: false }
-            }
+            DiskWorkload::SequentialWrite => Op::DirectWrite { file, position: at(self.next), slices: vec![slice(0)] },
             DiskWorkload::Preallocate => Op::Allocate { file, position: at(self.next), size: size as u64 },
             DiskWorkload::RandomRead => {
                 Op::Read { file, position: at(self.next * STRIDE % self.cycle_length), target: slice(slot) }
@@ -221,11 +219,8 @@ impl<'ask> TimedIo<'ask> {
         self.in_flight[slot] = 1;
         io.submit(slot as u64, op);
         if let (DiskWorkload::DirectAppend, Some(file)) = (self.spec.work, self.copy) {
-            self.in_flight[slot] = 2;
-            io.submit(
-                (self.spec.depth + slot) as u64,
-                Op::DirectAppend { file, position: at(self.next), slices: vec![slice(0)] },
-            );
+            self.in_flight[slot] = 3;
+            io.submit((self.spec.depth + slot) as u64, Op::DirectWrite { file, position: at(self.next), slices: vec![slice(0)] });
         }
         self.next += 1;
     }
@@ -242,13 +237,16 @@ impl<'ask> TimedIo<'ask> {
             return;
         }
         let slot = token % depth;
+        if let Some(file) = self.copy.filter(|_| token / depth == 1) {
+            io.submit((token + depth) as u64, Op::Sync { file });
+        }
         self.in_flight[slot] -= 1;
         if self.in_flight[slot] > 0 {
             return;
         }
         self.samples.push(self.started_at[slot].elapsed());
         self.free.push(slot);
-        if matches!(self.spec.work, DiskWorkload::Stored(_)) {
+        if self.spec.work == DiskWorkload::Stored {
             self.copy(io);
         }
     }
@@ -258,6 +256,7 @@ impl<'ask> TimedIo<'ask> {
         match self.spec.work {
             DiskWorkload::Preallocate => 0,
             DiskWorkload::DirectAppend if token < self.spec.depth => BLOCK_SIZE,
+            DiskWorkload::DirectAppend if token >= 2 * self.spec.depth => 0,
             _ => self.spec.size,
         }
     }
@@ -266,7 +265,7 @@ impl<'ask> TimedIo<'ask> {
         let Some(file) = self.copy else { return };
         let slices = vec![self.memory.io_slice(0, self.spec.size)];
         let position = (self.copies * self.spec.size) as u64;
-        io.submit((self.spec.depth + self.copies) as u64, Op::BulkWrite { file, position, slices, is_awaited: false });
+        io.submit((self.spec.depth + self.copies) as u64, Op::DirectWrite { file, position, slices });
         self.copies += 1;
         self.copies_in_flight += 1;
     }
@@ -282,8 +281,7 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("millrace-pace-{}", std::process::id()));
         std::fs::create_dir_all(&directory).unwrap();
         let mut io = FallbackIo::new().unwrap();
-        let method = SyncMethod::Linked;
-        let synced = [DiskWorkload::Synced(method), DiskWorkload::Stored(method), DiskWorkload::DirectAppend];
+        let synced = [DiskWorkload::Synced, DiskWorkload::Stored, DiskWorkload::DirectAppend];
         for work in synced.into_iter().chain([DiskWorkload::SequentialWrite, DiskWorkload::Preallocate, DiskWorkload::RandomRead])
         {
             let spec = DiskBenchmark {

@@ -94,9 +94,9 @@ impl<'io> Overlay<'io> {
             Op::Open { path, mode } => self.open(&path, mode),
             Op::Close { file } => self.close(file).map(|()| 0),
             Op::Read { file, position, target } => self.read(file, position, target),
-            Op::Write { file, position, slices, .. }
-            | Op::BulkWrite { file, position, slices, .. }
-            | Op::DirectAppend { file, position, slices } => self.write(file, position, &slices),
+            Op::Write { file, position, slices, .. } | Op::DirectWrite { file, position, slices } => {
+                self.write(file, position, &slices)
+            }
             Op::SetSize { file, size } => self.file(file).map(|(file, _)| file.borrow_mut().set_size(size)).map(|()| 0),
             Op::Sync { .. } | Op::StartWriteback { .. } | Op::Allocate { .. } => Ok(0),
             // The overlay serves no readers, so read-ahead is not supported.
@@ -380,7 +380,7 @@ mod tests {
         let file = blocking.open(path, OpenMode::Write)?;
         let mut buffer = AlignedBuffer::new(bytes.len());
         buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
-        let written = blocking.write(file, position, &[buffer.io_slice(0, bytes.len())], None);
+        let written = blocking.write(file, position, &[buffer.io_slice(0, bytes.len())]);
         let sized = size.map(|size| blocking.call(Op::SetSize { file, size }));
         blocking.close(file)?;
         written?;

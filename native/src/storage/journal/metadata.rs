@@ -21,7 +21,7 @@ pub use frame::FORMAT;
 pub use records::{decode_records, encode_records};
 
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode, SyncMethod, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode, SharedSlice, BLOCK_SIZE};
 use crate::storage::reserve::{release_reserve, reserve_path};
 use frame::HeaderLookup;
 use std::path::{Path, PathBuf};
@@ -181,7 +181,7 @@ impl MetadataJournal {
         // frame, which was durable before the file was renamed.
         if recovered.last_start > 0 {
             let last_frame = &bytes[recovered.last_start as usize..recovered.end as usize];
-            journal.write_at(files, recovered.last_start, last_frame, None).await?;
+            files.write(journal.file(files).await?, recovered.last_start, &[copy_of(last_frame)]).await?;
         }
         journal.make_durable(files, recovered.torn_size).await?;
         Ok((journal, recovered.records))
@@ -277,19 +277,12 @@ impl MetadataJournal {
         self.record_failure(reserved)?;
         let has_room = self.make_room(files, bytes.len() as u64).await;
         self.record_failure(has_room)?;
-        let written = self.write_at(files, self.end, &bytes, Some(SyncMethod::Linked)).await;
+        let written = async { files.write_durably(self.file(files).await?, self.end, &[copy_of(&bytes)]).await }.await;
         self.record_failure(written)?;
         self.last_sequence += 1;
         self.end += bytes.len() as u64;
         self.has_commit_marker = records.is_empty();
         Ok(())
-    }
-
-    async fn write_at(&mut self, files: &Files, position: u64, bytes: &[u8], sync: Option<SyncMethod>) -> IoResult<()> {
-        let file = self.file(files).await?;
-        let mut buffer = AlignedBuffer::new(bytes.len());
-        buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
-        files.write(file, position, &[buffer.io_slice(0, bytes.len())], sync).await
     }
 
     /// Replaces the journal's contents with these records (a snapshot). A crash at any point leaves either the old or the
@@ -395,4 +388,10 @@ impl MetadataJournal {
         self.failed = result.err();
         result
     }
+}
+
+fn copy_of(bytes: &[u8]) -> SharedSlice {
+    let mut buffer = AlignedBuffer::new(bytes.len());
+    buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
+    buffer.io_slice(0, bytes.len())
 }

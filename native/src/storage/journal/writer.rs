@@ -14,10 +14,11 @@ use super::group::Group;
 use super::header::{encode_header, entries_end, Incarnation, JournalWriteHeader};
 use super::space::{JournalSpace, JOURNAL_START};
 use super::write_memory::{WriteBuffer, WriteMemory};
-use crate::io::{AlignedBuffer, FileId, Instant, Io, IoError, IoResult, Op, SharedSlice, SyncMethod, Token, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, FileId, Instant, Io, IoError, IoResult, Op, SharedSlice, Token, BLOCK_SIZE};
 use crate::latency_histogram::LatencyHistogram;
 use crate::storage::types::Sequence;
 use std::collections::VecDeque;
+use std::time::Duration;
 
 #[derive(Clone, Copy, Debug)]
 pub struct JournalConfig {
@@ -29,7 +30,6 @@ pub struct JournalConfig {
     pub step: u64,
     /// Maximum number of writes in flight (rule 24: two to four).
     pub depth: usize,
-    pub sync: SyncMethod,
     /// Maximum size of one write including its header, unless a single batch is larger.
     pub write_size_max: usize,
     /// While writes are in flight, the next one waits until it reaches this size or the size of the largest of them, or
@@ -44,7 +44,6 @@ impl Default for JournalConfig {
             replay_size_max: 128 << 20,
             step: 16 << 20,
             depth: 3,
-            sync: SyncMethod::Linked,
             write_size_max: 8 << 20,
             gather_size_min: 128 << 10,
         }
@@ -58,6 +57,9 @@ pub struct JournalCounters {
     pub entries: u64,
     pub bytes: u64,
     pub bytes_copied: u64,
+    /// Direct appends, and the bytes of batches that they took to their segments instead.
+    pub direct_appends: u64,
+    pub direct_append_bytes: u64,
     pub extensions: u64,
 }
 
@@ -123,6 +125,9 @@ pub struct Journal<T> {
     zeros: Option<AlignedBuffer>,
     memory: WriteMemory,
     token_base: Token,
+    /// Since when writes have been in flight without a break, and the length of all earlier such periods.
+    busy_since: Option<Instant>,
+    busy_time: Duration,
     pub counters: JournalCounters,
     /// Latency from submitting a write to acknowledging it. Writes without entries are excluded because nothing waits for them.
     pub times: LatencyHistogram,
@@ -170,6 +175,8 @@ impl<T> Journal<T> {
             zeros: None,
             memory: WriteMemory::new(config.depth, config.size_max),
             token_base,
+            busy_since: None,
+            busy_time: Duration::ZERO,
             counters: JournalCounters::default(),
             times: LatencyHistogram::new(Vec::new()),
         }
@@ -193,12 +200,25 @@ impl<T> Journal<T> {
     }
 
     /// Takes the next group that is ready. The caller must submit it immediately, but may first turn some of its batches
-    /// into direct appends.
-    pub fn next_due(&mut self) -> Option<Group<T>> {
-        let may_submit = self.failed.is_none() && self.may_submit();
+    /// into direct appends. Under a standing backlog, one write is in flight at a time, so that each partition's share of the
+    /// next one grows as large as it can.
+    pub fn next_due(&mut self, is_backlogged: bool) -> Option<Group<T>> {
+        let may_submit = self.failed.is_none() && self.may_submit() && (self.in_flight.is_empty() || !is_backlogged);
         let size = self.groups.front().filter(|_| may_submit)?.size() as u64;
         self.space.position_for(size)?;
         self.groups.pop_front()
+    }
+
+    /// Bytes that are queued or in flight, including direct appends.
+    #[must_use]
+    pub fn unacknowledged_size(&self) -> usize {
+        self.groups.iter().map(Group::payload_size).chain(self.in_flight.iter().map(|write| write.gathered_size)).sum()
+    }
+
+    /// Total time so far during which at least one write was in flight.
+    #[must_use]
+    pub fn busy_time(&self) -> Duration {
+        self.busy_time + self.busy_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Whether a completion is certain to follow.
@@ -267,7 +287,10 @@ impl<T> Journal<T> {
         self.counters.writes += 1;
         self.counters.entries += group.entries.len() as u64;
         self.counters.bytes += extent.size;
-        let op = Op::Write { file: self.file, position: extent.position, slices, durable: Some(self.config.sync) };
+        self.counters.direct_appends += pending_direct_appends as u64;
+        self.counters.direct_append_bytes += group.direct_append_size as u64;
+        self.busy_since.get_or_insert_with(Instant::now);
+        let op = Op::Write { file: self.file, position: extent.position, slices, is_durable: true };
         io.submit(self.token_base + extent.number, op);
         self.in_flight.push_back(JournalWrite {
             number: extent.number,
@@ -367,6 +390,9 @@ impl<T> Journal<T> {
             }
             self.memory.release(write.memory);
         }
+        if let Some(since) = self.busy_since.take_if(|_| self.in_flight.is_empty() || self.failed.is_some()) {
+            self.busy_time += since.elapsed();
+        }
     }
 
     /// Takes the tag of the next durable entry, in journal order.
@@ -400,9 +426,11 @@ impl<T> Journal<T> {
         is_new && self.space.position_for(Group::<T>::default().size() as u64).is_some()
     }
 
-    /// Extends the pre-written region of the file ahead of need, one step at a time.
-    pub fn extend(&mut self, io: &mut dyn Io) {
-        let is_due = self.is_starved() || self.space.live_size() > self.space.written_end / 2;
+    /// Extends the pre-written region of the file ahead of need, one step at a time. Under a standing backlog the zeros take
+    /// bandwidth from the records, so the file stays only half a step ahead, and not twice as large as its contents.
+    pub fn extend(&mut self, io: &mut dyn Io, is_backlogged: bool) {
+        let free_size_min = if is_backlogged { self.config.step.min(self.space.written_end) } else { self.space.written_end } / 2;
+        let is_due = self.is_starved() || self.space.live_size() + free_size_min > self.space.written_end;
         if !matches!(self.extension, Extension::Idle) || !is_due || self.space.written_end >= self.config.size_max {
             return;
         }
@@ -450,9 +478,8 @@ impl<T> Journal<T> {
         let size = zeros_size(done, self.extension_size());
         let zeros = self.zeros.get_or_insert_with(|| AlignedBuffer::new(ZEROS_SIZE as usize));
         let slices = vec![zeros.io_slice(0, size as usize)];
-        let durable = (size == left).then_some(self.config.sync);
         let position = self.space.written_end + done;
-        io.submit(self.token_base + EXTENSION, Op::Write { file: self.file, position, slices, durable });
+        io.submit(self.token_base + EXTENSION, Op::Write { file: self.file, position, slices, is_durable: size == left });
         Extension::Writing(done)
     }
 

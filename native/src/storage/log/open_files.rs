@@ -37,6 +37,8 @@ struct OpenFile {
     file: FileId,
     leases: u32,
     used_at: u64,
+    /// The directory was synced since the file was opened. A file is closed before it is deleted, so this cannot outlive it.
+    has_durable_name: bool,
 }
 
 pub struct OpenFiles {
@@ -70,7 +72,7 @@ impl OpenFiles {
             open.leases += 1;
             return Some(file);
         }
-        self.files.insert(key, OpenFile { file, leases: 1, used_at });
+        self.files.insert(key, OpenFile { file, leases: 1, used_at, has_durable_name: false });
         None
     }
 
@@ -88,6 +90,15 @@ impl OpenFiles {
     #[must_use]
     pub fn is_leased(&self, key: FileKey) -> bool {
         self.files.get(&key).is_some_and(|open| open.leases > 0)
+    }
+
+    #[must_use]
+    pub fn has_durable_name(&self, key: FileKey) -> bool {
+        self.files.get(&key).is_some_and(|open| open.has_durable_name)
+    }
+
+    pub fn on_name_synced(&mut self, key: FileKey) {
+        self.files.get_mut(&key).expect("a leased file must be open").has_durable_name = true;
     }
 
     /// Removes a file that has no leases. The caller closes it.

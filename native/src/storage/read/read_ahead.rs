@@ -124,9 +124,9 @@ impl ReadAheadJobs {
                 continue;
             }
             let file = cx.segments.lease(key)?;
-            // If written data is kept in the page cache, prefetched data is kept too.
-            let is_fresh =
-                zero_copy.verified.record_read_ahead(key, until) && !cx.env.io.caches_bulk_write(until - from.position);
+            // As with writes, small ranges stay in the page cache.
+            let is_fresh = zero_copy.verified.record_read_ahead(key, until)
+                && until - from.position >= cx.env.config.direct_write_size_min as u64;
             let drop_range = self.streams.start_job(stream, is_fresh);
             return Some(ReadAheadJob { stream, file, from, until, drop_range });
         }

@@ -2,7 +2,7 @@
 
 use super::replay::{Payload, Replay, ReplayError};
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode, SyncMethod, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode, BLOCK_SIZE};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::direct_append::DirectAppendDescriptor;
@@ -74,7 +74,7 @@ fn is_identity(bytes: &[u8]) -> bool {
 pub(super) async fn write_first_step(files: &Files, file: FileId, identity: &[u8], size: u64) -> IoResult<()> {
     let mut first = AlignedBuffer::new(BLOCK_SIZE);
     first.bytes_mut()[..identity.len()].copy_from_slice(identity);
-    files.write(file, 0, &[first.io_slice(0, BLOCK_SIZE)], None).await?;
+    files.write(file, 0, &[first.io_slice(0, BLOCK_SIZE)]).await?;
     write_zeros(files, file, BLOCK_SIZE as u64, size).await
 }
 
@@ -90,7 +90,7 @@ pub(super) async fn write_zeros(files: &Files, file: FileId, from: u64, to: u64)
         slices.push(zeros.io_slice(0, part));
         left -= part;
     }
-    files.write(file, from, &slices, Some(SyncMethod::Linked)).await
+    files.write_durably(file, from, &slices).await
 }
 
 pub(super) struct ReplayContext {

@@ -102,8 +102,8 @@ pub struct Replay {
     overallocated: HashSet<SegmentName>,
     /// Ages of the segment files, if the filesystem reports creation times.
     ages_ms: HashMap<SegmentName, i64>,
-    /// For each segment, the bytes that exist only in its file: the checkpoint counts on them and no journal entry rewrites
-    /// them.
+    /// For each segment, the bytes that exist only in its file: the checkpoint or a direct append counts on them, and no journal
+    /// entry rewrites them.
     trusted: Vec<(SegmentName, u64)>,
     /// Each segment's end offset at the time the next one was rolled. On a follower, the next segment may start after a gap.
     ends: HashMap<Offset, Offset>,
@@ -287,15 +287,20 @@ impl Replay {
         self.track_batch(&header, marker)
     }
 
-    /// Applies a directly appended batch, which must lie at the log end in a checkpointed segment. Any pending bytes were
-    /// written by the same direct append, so they are dropped.
+    /// Applies a directly appended batch, which must lie at the log end. Any pending bytes were written by the same direct
+    /// append, so they are dropped.
     fn apply_direct_append(&mut self, entry: &Entry, direct_append: &DirectAppend) -> Result<(), ReplayError> {
-        let is_next = |segment: &Segment| (segment.base, segment.end()) == (direct_append.segment, direct_append.position);
-        let trusted = self.trusted.iter_mut().find(|(name, _)| *name == SegmentName::appended(direct_append.segment));
-        let Some((_, size)) = trusted.filter(|_| !entry.begins_segment && self.segments.last().is_some_and(is_next)) else {
+        let active = self.segments.last().filter(|_| !entry.begins_segment);
+        let end = active.map_or((entry.offset, FilePosition::START), |segment| (segment.base, segment.end()));
+        if end != (direct_append.segment, direct_append.position) {
             return Err(self.corrupt(entry, "is a direct append at an unexpected position"));
-        };
-        *size = (*size).max(direct_append.position.0 + u64::from(direct_append.size));
+        }
+        let (name, size) =
+            (SegmentName::appended(direct_append.segment), direct_append.position.0 + u64::from(direct_append.size));
+        match self.trusted.iter_mut().find(|(trusted, _)| *trusted == name) {
+            Some((_, trusted_size)) => *trusted_size = size.max(*trusted_size),
+            None => self.trusted.push((name, size)),
+        }
         self.clear_pending();
         Ok(())
     }
@@ -345,7 +350,7 @@ impl Replay {
         let name = SegmentName::appended(self.pending_segment);
         let file = files.open(&paths.log(&self.id, name), OpenMode::Write).await?;
         let slices: Vec<SharedSlice> = self.pending.iter().map(|(slice, _)| slice.clone()).collect();
-        let written = files.bulk_write(file, self.pending_at.0, &slices).await;
+        let written = files.write(file, self.pending_at.0, &slices).await;
         // Start write-back now, while the device is otherwise idle, so that the final sync has less to do.
         let (position, size) = (self.pending_at.0, self.pending_size as u64);
         let _ = files.call(Op::StartWriteback { file, position, size }).await;
@@ -366,10 +371,12 @@ impl Replay {
         self.sizes.get(&SegmentName::appended(segment)).copied().unwrap_or(0)
     }
 
-    /// Whether the checkpoint lists the segment and its file has all the durable bytes. If not, the partition is later
+    /// Whether the segment's file exists and has all the bytes that are known to be durable. If not, the partition is later
     /// reported as damaged.
     pub fn is_segment_complete(&self, segment: Offset) -> bool {
-        self.trusted.iter().any(|(name, size)| *name == SegmentName::appended(segment) && *size <= self.size_of(segment))
+        let name = SegmentName::appended(segment);
+        let trusted_size = self.trusted.iter().find(|(trusted, _)| *trusted == name).map_or(0, |(_, size)| *size);
+        self.sizes.get(&name).is_some_and(|size| *size >= trusted_size)
     }
 
     fn raise_log_start(&mut self, to: Offset) {
@@ -570,7 +577,8 @@ impl Replay {
             }
             let next = self.segments.iter().map(|segment| segment.base).find(|other| *other > base);
             let end = next.map_or(self.cursor.offset, |next| self.ends.get(&base).copied().unwrap_or(next));
-            if found.is_none() && end <= self.log_start {
+            // Replay may have created the file of a deleted segment again, without its direct appends.
+            if end <= self.log_start {
                 // A power cut can undo the deletion of an earlier segment and keep this one's. The log must not end in that one.
                 self.segments.retain(|segment| segment.base > base);
                 continue;

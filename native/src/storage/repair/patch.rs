@@ -47,7 +47,7 @@ async fn write_to(files: &Files, file: FileId, target: &Target, copies: &[u8]) -
     };
     if !lost.is_empty() {
         buffer.bytes_mut()[..lost.len()].copy_from_slice(lost);
-        match files.write(file, position, &[buffer.io_slice(0, lost.len())], None).await {
+        match files.write(file, position, &[buffer.io_slice(0, lost.len())]).await {
             // To change part of a block, the kernel has to read it.
             Err(error) if error.is_unreadable() => return Ok(0),
             written => written?,

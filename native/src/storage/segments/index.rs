@@ -205,7 +205,7 @@ async fn write_index(files: &Files, path: &Path, position: u64, bytes: Vec<u8>) 
     let mut buffer = crate::io::AlignedBuffer::new(bytes.len());
     buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
     let file = files.open(path, OpenMode::Write).await?;
-    let written = files.write(file, position, &[buffer.io_slice(0, bytes.len())], None).await;
+    let written = files.write(file, position, &[buffer.io_slice(0, bytes.len())]).await;
     files.close(file).await?;
     written
 }

@@ -54,6 +54,16 @@ impl SegmentCache {
         self.open_files.is_leased(key) && self.open_files.file(key) == Some(file)
     }
 
+    /// Whether `on_name_synced` was called for the file since it was opened.
+    pub fn has_durable_name(&self, key: FileKey) -> bool {
+        self.open_files.has_durable_name(key)
+    }
+
+    /// Records that the directory entry of this leased file is durable.
+    pub fn on_name_synced(&mut self, key: FileKey) {
+        self.open_files.on_name_synced(key);
+    }
+
     /// Keeps the file in use without opening it.
     pub fn pin(&mut self, key: FileKey) {
         self.pinned.push(key);

@@ -14,12 +14,13 @@ use crate::storage::partition_ops::retention::remove_all_old_segments;
 use crate::storage::partition_ops::PartitionOps;
 use crate::storage::read::aborted::on_searched;
 use crate::storage::read::{read_failed, search};
-use crate::storage::writeback::direct_append::{self, FinishedDirectAppend};
+use crate::storage::writeback::direct_append::FinishedDirectAppend;
 use crate::storage::writeback::{SegmentWrite, Writeback};
 use crate::storage::{
     repair, roles, Event, JournalTag, Now, OfflineCause, StoreError, TaskResult, Waiter, DIRECT_APPEND, IGNORED, JOURNAL,
     KIND_SHIFT, SEGMENT_WRITE, TASK,
 };
+use std::time::Duration;
 
 /// How many acknowledgements ahead a partition's state is prefetched into the CPU cache.
 const ACKS_AHEAD: usize = 8;
@@ -125,13 +126,13 @@ impl Store {
         if self.env.offline.is_some() {
             return;
         }
-        while let Some(mut group) = self.journal.next_due() {
-            let direct_appends =
-                direct_append::plan(&self.env, &self.partitions, &mut self.segments, &mut self.checkpointer, &mut group);
+        self.env.backlog.observe(self.env.now.monotonic_ms, self.journal.unacknowledged_size());
+        while let Some(mut group) = self.journal.next_due(self.env.backlog.is_standing()) {
+            let direct_appends = self.direct_appender.plan(&mut self.env, &self.partitions, &mut self.segments, &mut group);
             let number = self.journal.submit(self.env.io.as_mut(), group, direct_appends.len());
             self.direct_appender.submit(&mut self.env, &mut self.partitions, number, direct_appends);
         }
-        self.journal.extend(self.env.io.as_mut());
+        self.journal.extend(self.env.io.as_mut(), self.env.backlog.is_standing());
     }
 
     fn dispatch(&mut self, completions: &mut Vec<Completion>) {
@@ -199,6 +200,10 @@ impl Store {
                     self.take_offline(error, OfflineCause::Segment);
                 }
             }
+            TaskResult::DirectoriesSynced { keys, result } => {
+                let result = self.direct_appender.on_directories_synced(&mut self.env, &mut self.segments, &keys, result);
+                self.check_segment_io(result);
+            }
             TaskResult::FilesClosed { result } => self.check_segment_io(result),
             TaskResult::TombstoneRemoved { id, result } => {
                 let result = self.checkpointer.tombstone_removed(id, result);
@@ -227,6 +232,7 @@ impl Store {
                     state.log_mut().on_journaled(after);
                     roles::on_durable(&mut self.env, state, partition, ack);
                     ack_duplicates(&mut self.env, &mut self.partitions, partition);
+                    self.writeback.on_journaled(&mut self.partitions, partition);
                 }
                 JournalTag::DirectAppend(write) => self.on_direct_append_acknowledged(&write),
                 JournalTag::PartitionOp { partition, after } => {
@@ -283,8 +289,8 @@ impl Store {
     }
 
     fn on_direct_append_done(&mut self, token: Token, result: IoResult<u64>) {
-        let FinishedDirectAppend { write_number, partition, result } =
-            self.direct_appender.on_done(&mut self.env, &mut self.partitions, &mut self.segments, token, result);
+        let finished = self.direct_appender.on_done(&mut self.env, &mut self.partitions, &mut self.segments, token, result);
+        let Some(FinishedDirectAppend { write_number, partition, result }) = finished else { return };
         if let Err(error) = result {
             self.on_write_failed(partition, error);
         }
@@ -297,7 +303,7 @@ impl Store {
 
     fn on_direct_append_acknowledged(&mut self, write: &SegmentWrite) {
         self.partitions.live(write.partition).log_mut().write_queue().on_direct_append_acknowledged();
-        self.with_writeback(|writeback, cx| writeback.finish_segment_write(cx, write, false));
+        self.with_writeback(|writeback, cx| writeback.finish_segment_write(cx, write));
         self.resume_after_write(write.partition);
     }
 
@@ -381,6 +387,18 @@ impl Store {
     #[must_use]
     pub fn has_journal_write_in_flight(&self) -> bool {
         self.journal.has_write_in_flight()
+    }
+
+    /// See `Journal::busy_time`.
+    #[must_use]
+    pub fn journal_busy_time(&self) -> Duration {
+        self.journal.busy_time()
+    }
+
+    /// Whether the drive is the limit. See `Backlog`.
+    #[must_use]
+    pub fn is_backlogged(&self) -> bool {
+        self.env.backlog.is_standing()
     }
 
     /// Whether no work is in flight or queued.

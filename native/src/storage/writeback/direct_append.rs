@@ -1,45 +1,62 @@
-//! Direct appends: batches that a journal write sends straight to their segments, bypassing the journal (decision 0037).
+//! Direct appends: batches that a journal write sends straight to their segments, so that they are written once (decision 0037).
 //!
 //! ```text
-//!   segment        |####|####|####|##xx|xxxx|xxxx|xxx.|   # = written earlier, x = batches of this write, | = block boundary
-//!   direct append                 [    |    |    )        whole blocks, including the tail of the previous batch
+//!   segment        |####|####|##..|..xx|xxxx|xxxx|xxx |   # = in the file, . = only in the journal, x = batches of this write
+//!   direct append               [)                        the head, up to a block boundary, through the page cache
+//!                                 [    |    |    )        whole blocks, with direct I/O
 //!   journal        header, a descriptor for each of these batches, and the tail of the last one
 //! ```
-//! The journal write is durable, and can be acknowledged, only when its journal part and all its direct appends are. A batch
-//! counts as written to its segment once its journal write is acknowledged.
+//! The direct appends of one journal write are a *round*, and one round runs at a time. Its segments are synced together, once
+//! all of them are written, so that the file system commits their new sizes in one transaction and merges their flushes.
+//!
+//! Invariants (durability.md rule 1):
+//! 1. The journal write is durable, and can be acknowledged, only when its own bytes and every segment of its round are synced.
+//! 2. A segment's sync is submitted after its writes have completed, and no other write to it is in flight meanwhile.
+//! 3. The segment's directory entry was durable before the round began, so recovery finds the file.
+//! 4. Both checkpoint copies are newer than the partition's last truncation and move, so replay overwrites no appended byte.
+//! 5. A failure is reported at once, before a checkpoint can sync the file again without seeing it.
 
 use super::gather::GatheredWrite;
 use super::SegmentWrite;
-use crate::io::{FileId, IoError, IoResult, Op, SharedSlice, Token, BLOCK_SIZE, IOV_MAX};
+use crate::io::{
+    size_of_slices, take_front, FileId, IoError, IoResult, Op, SharedSlice, Token, BLOCK_SIZE, BOUNCE_BUFFER_SIZE, IOV_MAX,
+};
 use crate::protocol::records::batch::BatchHeader;
-use crate::storage::checkpointer::{Checkpointer, UNCHECKPOINTED_WRITES_MAX};
+use crate::storage::checkpointer::sync_all;
 use crate::storage::environment::Environment;
 use crate::storage::journal::direct_append::DirectAppend;
 use crate::storage::journal::group::Group;
-use crate::storage::log::config::LogConfig;
 use crate::storage::log::open_files::FileKey;
-use crate::storage::log::partition::WriteQueue;
+use crate::storage::log::partition::{Partition, WriteQueue};
 use crate::storage::partitions::Partitions;
 use crate::storage::segments::SegmentCache;
 use crate::storage::types::{Durability, FilePosition, Offset};
-use crate::storage::{JournalTag, DIRECT_APPEND, KIND_SHIFT};
-use std::collections::{BTreeMap, HashMap};
+use crate::storage::{JournalTag, TaskResult, DIRECT_APPEND};
+use std::collections::{BTreeMap, VecDeque};
 
-/// A direct append that has been submitted to the device.
-struct InFlightDirectAppend {
-    write_number: u64,
-    partition: u32,
-    key: FileKey,
-    size: u64,
-}
+/// Limits on the appends of a round that are being written. They bound the bounce buffers.
+const WRITING_MAX: usize = 64;
+const WRITING_SIZE_MAX: usize = 4 << 20;
 
-/// A direct append that will be submitted together with its journal write.
-pub struct PlannedDirectAppend {
-    partition: u32,
+/// One partition's part of a round.
+pub struct SegmentAppend {
     key: FileKey,
     file: FileId,
+    /// The bytes that have not been submitted yet, and their position.
     position: FilePosition,
-    slices: Vec<SharedSlice>,
+    rest: VecDeque<SharedSlice>,
+    /// What it counts for against `WRITING_SIZE_MAX`.
+    buffer_size: usize,
+    step: Step,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Step {
+    Queued,
+    Writing { size: u64 },
+    Written,
+    Syncing,
+    Finished,
 }
 
 /// The batches of one partition within a journal write.
@@ -58,33 +75,158 @@ pub struct FinishedDirectAppend {
     pub result: IoResult<()>,
 }
 
-/// Submits direct appends and tracks them until they complete.
+/// Plans rounds and runs them.
 #[derive(Default)]
 pub struct DirectAppender {
-    in_flight: HashMap<Token, InFlightDirectAppend>,
-    write_next: u64,
+    write_number: u64,
+    /// The latest round. An append's index is its I/O token.
+    round: Vec<SegmentAppend>,
+    /// The number of appends that have left `Step::Queued`, which they do in order.
+    started: usize,
+    /// The number of appends in `Step::Writing`, and the sum of their buffer sizes.
+    writing: usize,
+    writing_size: usize,
+    is_syncing_directories: bool,
 }
 
 impl DirectAppender {
-    pub fn submit(
+    /// Chooses which batches of the group to append directly, replaces them with descriptors, and returns the round.
+    pub fn plan(
         &mut self,
         env: &mut Environment,
-        partitions: &mut Partitions,
-        write_number: u64,
-        writes: Vec<PlannedDirectAppend>,
+        partitions: &Partitions,
+        segments: &mut SegmentCache,
+        group: &mut Group<JournalTag>,
+    ) -> Vec<SegmentAppend> {
+        let size_min = env.backlog.direct_append_size_min();
+        if group.payload_size() < size_min {
+            return Vec::new();
+        }
+        let (mut round, mut tags, mut unnamed) = (Vec::new(), Vec::new(), Vec::new());
+        let mut ranges = BTreeMap::new();
+        for (handle, share) in shares(group).into_iter().filter(|(_, share)| share.size >= size_min) {
+            let key = FileKey::appended(handle, share.segments[0]);
+            let Some(state) = partitions.get(handle).filter(|state| may_append_directly(state)) else { continue };
+            let Some((gathered, rest)) = gather(state.unwritten(), &share) else { continue };
+            // Skip a file that is not open. The next background write opens it.
+            let Some(file) = segments.lease(key) else { continue };
+            if !state.recovery().has_synced_in(key.base) && !segments.has_durable_name(key) {
+                unnamed.push(key);
+                continue;
+            }
+            let GatheredWrite { position, size, .. } = gathered;
+            ranges.insert(handle, (position, position + size as u64));
+            round.push(SegmentAppend {
+                key,
+                file,
+                position,
+                rest,
+                buffer_size: size.min(BOUNCE_BUFFER_SIZE),
+                step: Step::Queued,
+            });
+            tags.push(JournalTag::DirectAppend(SegmentWrite {
+                partition: handle,
+                key,
+                file,
+                gathered,
+                is_awaited: false,
+                is_direct: true,
+            }));
+        }
+        self.sync_directories(env, partitions, segments, unnamed);
+        if round.is_empty() || group.use_direct_appends(&batch_locations(group, &ranges)) {
+            group.tags.extend(tags);
+            return round;
+        }
+        round.iter().for_each(|append| segments.release(append.key));
+        Vec::new()
+    }
+
+    /// Makes the names of new segments durable in the background, so that their later batches can be appended directly. It takes
+    /// over their leases, which keep the files from being deleted meanwhile.
+    fn sync_directories(
+        &mut self,
+        env: &mut Environment,
+        partitions: &Partitions,
+        segments: &mut SegmentCache,
+        keys: Vec<FileKey>,
     ) {
-        for PlannedDirectAppend { partition, key, file, position, slices } in writes {
-            let size: u64 = slices.iter().map(|slice| slice.size() as u64).sum();
-            partitions.live(partition).log_mut().write_queue().begin_direct_append(position + size);
-            env.counters.segment_writes += 1;
-            env.counters.segment_bytes += size;
-            let token: Token = DIRECT_APPEND + (self.write_next & ((1 << KIND_SHIFT) - 1));
-            self.write_next += 1;
-            self.in_flight.insert(token, InFlightDirectAppend { write_number, partition, key, size });
-            env.io.submit(token, Op::DirectAppend { file, position: position.0, slices });
+        if keys.is_empty() || self.is_syncing_directories || segments.is_out_of_files(env) {
+            return keys.into_iter().for_each(|key| segments.release(key));
+        }
+        self.is_syncing_directories = true;
+        let paths: Vec<_> = keys.iter().map(|key| env.paths.partition(&partitions.id_of(key.partition))).collect();
+        let files = env.files();
+        env.spawn(async move { TaskResult::DirectoriesSynced { keys, result: sync_all(&files, &[], &paths).await } });
+    }
+
+    /// An error means that the disk has failed.
+    pub fn on_directories_synced(
+        &mut self,
+        env: &mut Environment,
+        segments: &mut SegmentCache,
+        keys: &[FileKey],
+        result: IoResult<u64>,
+    ) -> IoResult<()> {
+        self.is_syncing_directories = false;
+        for key in keys {
+            if result.is_ok() {
+                segments.on_name_synced(*key);
+            }
+            segments.release(*key);
+        }
+        env.counters.file_syncs += result.unwrap_or(0);
+        result.map(drop).or_else(|error| if error.is_out_of_files() { Ok(()) } else { Err(error) })
+    }
+
+    /// Starts the round of the journal write that was just submitted.
+    pub fn submit(&mut self, env: &mut Environment, partitions: &mut Partitions, write_number: u64, round: Vec<SegmentAppend>) {
+        if round.is_empty() {
+            return;
+        }
+        assert!(self.round.iter().all(|append| append.step == Step::Finished), "one round runs at a time");
+        round.iter().for_each(|append| partitions.live(append.key.partition).log_mut().write_queue().begin_direct_append());
+        (self.write_number, self.round, self.started) = (write_number, round, 0);
+        self.advance(env);
+    }
+
+    /// Starts queued appends as far as the limits allow, and all syncs once nothing is left to write.
+    fn advance(&mut self, env: &mut Environment) {
+        while self.started < self.round.len() && self.writing < WRITING_MAX && self.writing_size < WRITING_SIZE_MAX {
+            self.writing += 1;
+            self.writing_size += self.round[self.started].buffer_size;
+            self.write_next(env, self.started);
+            self.started += 1;
+        }
+        if self.writing > 0 {
+            return;
+        }
+        for (token, append) in (DIRECT_APPEND..).zip(&mut self.round).filter(|(_, append)| append.step == Step::Written) {
+            append.step = Step::Syncing;
+            env.counters.file_syncs += 1;
+            env.io.submit(token, Op::Sync { file: append.file });
         }
     }
 
+    /// Submits the append's head if it has one, and otherwise its whole blocks. Direct I/O must not run beside a buffered write
+    /// to the file's end, which may dirty a large folio that reaches into those blocks.
+    fn write_next(&mut self, env: &mut Environment, index: usize) {
+        let append = &mut self.round[index];
+        let (file, position) = (append.file, append.position.0);
+        let head_size = (position.next_multiple_of(BLOCK_SIZE as u64) - position) as usize;
+        let slices = take_front(&mut append.rest, if head_size > 0 { head_size } else { usize::MAX });
+        let size = size_of_slices(&slices) as u64;
+        append.position = append.position + size;
+        append.step = Step::Writing { size };
+        env.counters.count_segment_write(size, head_size == 0);
+        let op = match head_size {
+            0 => Op::DirectWrite { file, position, slices },
+            _ => Op::Write { file, position, slices, is_durable: false },
+        };
+        env.io.submit(DIRECT_APPEND + index as u64, op);
+    }
+
+    /// Handles a completed write or sync. Returns the append if it is now durable, or has failed.
     pub fn on_done(
         &mut self,
         env: &mut Environment,
@@ -92,64 +234,42 @@ impl DirectAppender {
         segments: &mut SegmentCache,
         token: Token,
         result: IoResult<u64>,
-    ) -> FinishedDirectAppend {
-        let InFlightDirectAppend { write_number, partition, key, size } =
-            self.in_flight.remove(&token).expect("the direct append must be in flight");
-        segments.release(key);
-        segments.evict_files(env, partitions);
-        partitions.live(partition).log_mut().write_queue().on_direct_append_done();
-        let result = match result {
-            Ok(count) if count == size => Ok(()),
-            Ok(_) => Err(IoError::SHORT_WRITE),
-            Err(error) => Err(error),
-        };
-        FinishedDirectAppend { write_number, partition, result }
-    }
-}
-
-/// Chooses which batches of the group to append directly, replaces them with descriptors, and returns the segment writes.
-pub fn plan(
-    env: &Environment,
-    partitions: &Partitions,
-    segments: &mut SegmentCache,
-    checkpointer: &mut Checkpointer,
-    group: &mut Group<JournalTag>,
-) -> Vec<PlannedDirectAppend> {
-    let (size_min, write_size) = (env.config.direct_append_size_min, env.config.write_size);
-    if group.payload_size() < size_min || !env.io.supports_direct_append() {
-        return Vec::new();
-    }
-    let (mut writes, mut tags) = (Vec::new(), Vec::new());
-    let mut ends = BTreeMap::new();
-    for (handle, share) in shares(group).into_iter().filter(|(_, share)| share.size >= size_min) {
-        let key = FileKey::appended(handle, share.segments[0]);
-        let Some(state) = partitions.get(handle) else { continue };
-        let is_checkpointed = state.recovery().is_segment_checkpointed(share.segments[0]);
-        let may_append = is_checkpointed && state.config().durability == Durability::Fsync && !state.lifecycle().is_paused();
-        let Some((gathered, slices)) = may_append.then(|| gather(state.unwritten(), &share)).flatten() else {
-            if !is_checkpointed && is_worth_a_checkpoint(state.config(), write_size) {
-                checkpointer.note_uncheckpointed_write(share.size);
+    ) -> Option<FinishedDirectAppend> {
+        let index = (token - DIRECT_APPEND) as usize;
+        let result = match self.round[index].step {
+            Step::Writing { size } => {
+                let written = result.and_then(|count| if count == size { Ok(()) } else { Err(IoError::SHORT_WRITE) });
+                self.on_written(env, index, written.is_ok());
+                Err(written.err()?)
             }
-            continue;
+            Step::Syncing => result.map(drop),
+            Step::Queued | Step::Written | Step::Finished => unreachable!("the direct append has no operation in flight"),
         };
-        // Skip a file that is not open. The next background write opens it.
-        let Some(file) = segments.lease(key) else { continue };
-        ends.insert(handle, (gathered.position, gathered.position + gathered.size as u64));
-        writes.push(PlannedDirectAppend { partition: handle, key, file, position: gathered.position, slices });
-        tags.push(JournalTag::DirectAppend(SegmentWrite { partition: handle, key, gathered, is_awaited: false }));
+        let append = &mut self.round[index];
+        append.step = Step::Finished;
+        append.rest.clear();
+        segments.release(append.key);
+        partitions.live(append.key.partition).log_mut().write_queue().on_direct_append_done();
+        segments.evict_files(env, partitions);
+        Some(FinishedDirectAppend { write_number: self.write_number, partition: append.key.partition, result })
     }
-    if writes.is_empty() || group.use_direct_appends(&batch_locations(group, &ends)) {
-        group.tags.extend(tags);
-        return writes;
+
+    fn on_written(&mut self, env: &mut Environment, index: usize, is_complete: bool) {
+        let append = &mut self.round[index];
+        if is_complete && !append.rest.is_empty() {
+            return self.write_next(env, index);
+        }
+        append.step = if is_complete { Step::Written } else { Step::Finished };
+        self.writing -= 1;
+        self.writing_size -= append.buffer_size;
+        self.advance(env);
     }
-    writes.iter().for_each(|write| segments.release(write.key));
-    Vec::new()
 }
 
-/// Whether it pays to checkpoint early so that direct appends become possible. A small segment would fill up soon and need
-/// another checkpoint.
-fn is_worth_a_checkpoint(config: &LogConfig, write_size: usize) -> bool {
-    config.segment_size_max >= (8 * UNCHECKPOINTED_WRITES_MAX * write_size) as u64
+/// Whether the state of the partition allows direct appends, if its share of a journal write is large enough.
+pub fn may_append_directly(state: &Partition) -> bool {
+    let is_journaled = state.config().durability == Durability::Fsync;
+    is_journaled && !state.lifecycle().is_paused() && state.recovery().is_safe_from_replay()
 }
 
 /// Groups the batches by partition, sorted by handle to keep runs deterministic.
@@ -167,8 +287,8 @@ fn shares(group: &Group<JournalTag>) -> BTreeMap<u32, PartitionShare> {
     shares
 }
 
-/// Collects the whole blocks from the end of the previous write up to the end of the partition's share.
-fn gather(unwritten: &WriteQueue, share: &PartitionShare) -> Option<(GatheredWrite, Vec<SharedSlice>)> {
+/// Collects everything from the end of the previous write up to the last block boundary in the partition's share.
+fn gather(unwritten: &WriteQueue, share: &PartitionShare) -> Option<(GatheredWrite, VecDeque<SharedSlice>)> {
     let [segment, last] = share.segments;
     let from = unwritten.direct_append_start(segment).filter(|_| segment == last)?;
     let until = share.end.align_down(BLOCK_SIZE as u64);
@@ -176,28 +296,33 @@ fn gather(unwritten: &WriteQueue, share: &PartitionShare) -> Option<(GatheredWri
     if from > share.begin || until <= share.begin {
         return None;
     }
-    let first = unwritten.partition_point(|batch| batch.segment == segment && batch.after.position <= from);
     let mut gathered =
         GatheredWrite { position: from, size: (until - from) as usize, batches: 0, partial_size: 0, is_split: false };
-    let mut slices = Vec::new();
-    for batch in unwritten.range(first..).take_while(|batch| batch.segment == segment && batch.position < until) {
+    let mut slices = VecDeque::new();
+    for batch in unwritten.iter().take_while(|batch| batch.segment == segment && batch.position < until) {
+        if slices.len() == IOV_MAX {
+            return None;
+        }
         let (begin, end) = (batch.position.max(from), batch.after.position.min(until));
-        slices.push(batch.slice.sub_slice((begin - batch.position) as usize, (end - begin) as usize));
+        slices.push_back(batch.slice.sub_slice((begin - batch.position) as usize, (end - begin) as usize));
         if end == batch.after.position {
             gathered.batches += 1;
         } else {
             gathered.partial_size = (end - begin) as usize;
         }
     }
-    (slices.len() <= IOV_MAX).then_some((gathered, slices))
+    Some((gathered, slices))
 }
 
-/// The location of each batch that starts inside a direct append, with its entry index. `ends` holds the start and end
+/// The location of each batch that starts inside a direct append, with its entry index. `ranges` holds the start and end
 /// position of each partition's direct append.
-fn batch_locations(group: &Group<JournalTag>, ends: &BTreeMap<u32, (FilePosition, FilePosition)>) -> Vec<(usize, DirectAppend)> {
+fn batch_locations(
+    group: &Group<JournalTag>,
+    ranges: &BTreeMap<u32, (FilePosition, FilePosition)>,
+) -> Vec<(usize, DirectAppend)> {
     let location_of = |(index, batch): (usize, &SharedSlice)| {
         let JournalTag::Batch { partition, after, .. } = &group.tags[index] else { return None };
-        let (written_from, until) = *ends.get(partition)?;
+        let (written_from, until) = *ranges.get(partition)?;
         // The journal keeps a control batch whole, because replay needs more than its header.
         BatchHeader::parse(batch.bytes()).ok().filter(|header| !header.attributes.is_control())?;
         let position = after.position.back(u64::from(group.entries[index].size));

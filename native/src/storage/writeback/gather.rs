@@ -55,9 +55,10 @@ pub fn gather(unwritten: &VecDeque<UnwrittenBatch>, limits: &WriteLimits, slices
         gathered.batches += 1;
         slices.push(rest);
     }
+    let ends_segment = unwritten.get(gathered.batches).is_some_and(|next| next.segment != limits.segment);
     if limits.may_split_batch && (is_more || gathered.size > limits.size_max) {
         gathered.end_on_block_boundary(limits.size_max, 1, slices);
-    } else if limits.may_split_batch && limits.may_leave_rest && gathered.batches == unwritten.len() {
+    } else if limits.may_split_batch && limits.may_leave_rest && !ends_segment {
         // Always complete at least the first batch, because it may be holding up all later slots in its ring.
         gathered.end_on_block_boundary(limits.size_max, slices.first().map_or(1, |slice| slice.size()), slices);
     }
@@ -68,6 +69,11 @@ pub fn gather(unwritten: &VecDeque<UnwrittenBatch>, limits: &WriteLimits, slices
 }
 
 impl GatheredWrite {
+    /// Whether the write covers only whole blocks, so that no block gets both direct and buffered writes (rule 22).
+    pub fn is_whole_blocks(&self) -> bool {
+        (self.position.0 | self.size as u64).is_multiple_of(BLOCK_SIZE as u64)
+    }
+
     /// Shortens the write to the end of its first block if it starts unaligned, and otherwise to the end of its last whole
     /// block.
     fn split_at_edge(&mut self, slices: &mut Vec<SharedSlice>) {

@@ -6,6 +6,9 @@
 //!
 //! Writes that an ack, a reader or a partition operation is waiting for have their own in-flight budget. They never queue
 //! after background writes, which are large, numerous and slow.
+//!
+//! Under a standing backlog, write-back leaves to direct appends what they may take. It does not start a write because of its
+//! size, and never writes a batch that is still waiting for the journal, which would then write it a second time.
 
 pub mod direct_append;
 mod gather;
@@ -16,25 +19,25 @@ use super::partitions::Partitions;
 use super::read::ReadPath;
 use super::rings::{Rings, ShardRing};
 use super::segments::SegmentCache;
-use super::{roles, JournalTag, Waiter, KIND_SHIFT, SEGMENT_WRITE};
-use crate::io::{FileId, IoError, IoResult, Op, Token};
+use super::{roles, JournalTag, Waiter, IGNORED, KIND_SHIFT, SEGMENT_WRITE};
+use crate::io::{FileId, IoError, IoResult, Op, Token, BLOCK_SIZE};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{BatchMemory, Partition, UnwrittenBatch};
 use crate::storage::log::verified::{BatchStart, VerifiedRangeBuilder};
 use crate::storage::types::{Durability, Offset};
+use direct_append::may_append_directly;
 use gather::{gather, GatheredWrite, WriteLimits};
 use std::collections::{HashMap, VecDeque};
-
-/// Limit on background write bytes in flight, in units of full writes. The I/O layer runs two direct writes at a time, and a
-/// write that becomes awaited in the meantime has to wait for all of these.
-const BACKGROUND_WRITES_MAX: usize = 4;
 
 pub struct SegmentWrite {
     pub partition: u32,
     pub key: FileKey,
+    pub file: FileId,
     pub gathered: GatheredWrite,
     pub is_awaited: bool,
+    /// Its whole blocks bypass the page cache.
+    pub is_direct: bool,
 }
 
 /// Queues of partitions whose next write may start. `WriteQueue::is_due` is authoritative: a partition already written
@@ -93,15 +96,21 @@ impl Writeback {
 
     pub fn add_unwritten(&mut self, env: &Environment, partitions: &mut Partitions, handle: u32, size: usize) {
         self.unwritten_size += size;
-        let write_size = env.config.write_size;
         let state = partitions.live(handle);
-
-        let is_due = state.config().durability == Durability::Buffered || state.unwritten().size() >= write_size;
+        let is_due = state.config().durability == Durability::Buffered || has_full_write(env, state);
         if state.log_mut().write_queue().start_aging() {
             self.by_age.push_back(handle);
         }
         if is_due {
             self.make_due(partitions, handle);
+        }
+    }
+
+    /// Schedules the partition again if its last write was left out because its batches were waiting for the journal.
+    pub fn on_journaled(&mut self, partitions: &mut Partitions, handle: u32) {
+        let unwritten = partitions.live(handle).log_mut().write_queue();
+        if !unwritten.is_empty() && !unwritten.is_scheduled() && unwritten.start_aging() {
+            self.by_age.push_back(handle);
         }
     }
 
@@ -160,13 +169,15 @@ impl Writeback {
         }
     }
 
+    /// Background writes are also limited in bytes, to a quarter of a full write for each. Journal writes queue behind those
+    /// bytes on the drive, and they need bounce buffers.
     fn can_start_write(&self, env: &Environment, is_awaited: bool) -> bool {
         let (mut count, mut size) = (0, 0);
         for write in self.writes.values().filter(|write| write.is_awaited == is_awaited) {
             count += 1;
             size += write.gathered.size;
         }
-        count < env.config.writes_max && (is_awaited || size < BACKGROUND_WRITES_MAX * env.config.write_size)
+        count < env.config.writes_max && (is_awaited || size < env.config.writes_max * env.config.write_size / 4)
     }
 
     /// The queue is ordered by oldest batch, so only its front needs checking. Under memory pressure, age is ignored.
@@ -184,7 +195,9 @@ impl Writeback {
                 return;
             }
             state.log_mut().write_queue().stop_aging();
-            excess = excess.saturating_sub(state.unwritten().size());
+            // A batch holds all of its memory until its last byte is written.
+            let written_prefix = state.unwritten().front().map_or(0, |batch| batch.written_prefix);
+            excess = excess.saturating_sub(state.unwritten().size() + written_prefix);
             self.by_age.pop_front();
             self.make_due(cx.partitions, handle);
         }
@@ -194,7 +207,8 @@ impl Writeback {
     /// held up by an unwritten batch. A ring held up only by the journal is ignored, because segment writes would not free
     /// it.
     fn memory_excess(&self, cx: &Context<'_>) -> usize {
-        let total_excess = self.unwritten_size.saturating_sub(cx.env.config.unwritten_size_max);
+        let backlog_size = if cx.env.backlog.is_standing() { cx.journal.unacknowledged_size() } else { 0 };
+        let total_excess = self.unwritten_size.saturating_sub(cx.env.config.unwritten_size_max + backlog_size);
         let in_ring = |(index, ring): (u32, &ShardRing)| {
             let excess = ring.pinned_size().saturating_sub(ring.reader.capacity() / 2) as usize;
             if excess > 0 && waits_for_segment(cx.partitions, index, ring) {
@@ -210,13 +224,12 @@ impl Writeback {
     pub fn submit_write(&mut self, cx: &mut Context<'_>, handle: u32, key: FileKey, file: FileId) {
         let size_max = cx.env.config.write_size;
         let is_awaited = is_write_awaited(cx.partitions, handle);
-        let durable_only = cx.journal.failed().is_some();
         let is_only_for_memory = !is_awaited && cx.env.offline.is_none() && !cx.checkpointer.is_running();
         let old_ms = cx.env.now.monotonic_ms.checked_sub(cx.env.config.write_age_max_ms);
-        // Without direct I/O, splitting off the edge blocks would only add writes.
-        let split_size_min =
-            if is_awaited || !cx.env.io.supports_direct_append() { usize::MAX } else { cx.env.config.split_size_min };
+        // A write that is awaited must not wait for the drive, so it goes to the page cache.
+        let split_size_min = if is_awaited { usize::MAX } else { cx.env.config.direct_write_size_min };
         let state = cx.partitions.live(handle);
+        let durable_only = cx.journal.failed().is_some() || (!is_awaited && awaits_direct_append(cx.env, state));
         let is_old = state.unwritten().front().is_some_and(|batch| Some(batch.since_ms) <= old_ms);
         let limits = WriteLimits {
             segment: key.base,
@@ -236,11 +249,16 @@ impl Writeback {
         }
         let token: Token = SEGMENT_WRITE + (self.write_next & ((1 << KIND_SHIFT) - 1));
         self.write_next += 1;
-        cx.env.counters.segment_writes += 1;
-        cx.env.counters.segment_bytes += gathered.size as u64;
-        let position = gathered.position;
-        self.writes.insert(token, SegmentWrite { partition: handle, key, gathered, is_awaited });
-        cx.env.io.submit(token, Op::BulkWrite { file, position: position.0, slices, is_awaited });
+        // Splitting off the last block may have taken a write just below the limit.
+        let is_direct = gathered.is_whole_blocks() && gathered.size + BLOCK_SIZE > split_size_min;
+        cx.env.counters.count_segment_write(gathered.size as u64, is_direct);
+        let position = gathered.position.0;
+        self.writes.insert(token, SegmentWrite { partition: handle, key, file, gathered, is_awaited, is_direct });
+        let op = match is_direct {
+            true => Op::DirectWrite { file, position, slices },
+            false => Op::Write { file, position, slices, is_durable: false },
+        };
+        cx.env.io.submit(token, op);
     }
 
     /// Handles a completed write. Returns its partition, and the error if it failed.
@@ -256,8 +274,8 @@ impl Writeback {
         if let Some(error) = failure {
             return (write.partition, Err(error));
         }
-        let stays_cached = cx.env.io.caches_bulk_write(write.gathered.size as u64);
-        self.finish_segment_write(cx, &write, stays_cached);
+        start_writeback(cx, &write);
+        self.finish_segment_write(cx, &write);
         // Evict only now, when it is known that the file has unsynced data.
         cx.segments.evict_files(cx.env, cx.partitions);
         if write.gathered.is_split {
@@ -273,12 +291,9 @@ impl Writeback {
         cx.segments.pause_files(cx.env);
     }
 
-    /// Advances the partition past a completed write and releases its batches. `stays_cached` is true if the data remains in
-    /// the page cache.
-    pub fn finish_segment_write(&mut self, cx: &mut Context<'_>, write: &SegmentWrite, stays_cached: bool) {
+    /// Advances the partition past a completed write and releases its batches.
+    pub fn finish_segment_write(&mut self, cx: &mut Context<'_>, write: &SegmentWrite) {
         let mut builder = VerifiedRangeBuilder::default();
-        // Whether the earlier part of a split batch is still cached. Only full-size writes split batches.
-        let is_prefix_cached = cx.env.io.caches_bulk_write(cx.env.config.write_size as u64);
         for left in (0..write.gathered.batches).rev() {
             let state = cx.partitions.live(write.partition);
             let before = state.positions().written();
@@ -287,9 +302,9 @@ impl Writeback {
             let offset = if before.segment == batch.segment { before.offset } else { batch.segment };
             let begin = BatchStart { offset, position: batch.position };
             let end = BatchStart { offset: batch.after.offset, position: batch.after.position };
-            // The batch was verified in memory and written unchanged. If any part of it has left the page cache, including a
-            // part written earlier, it is verified again when it is read back from the device.
-            if stays_cached && (batch.written_prefix == 0 || is_prefix_cached) {
+            // The batch was verified in memory and written unchanged. If any part of it may have bypassed the page cache, including
+            // a part written earlier, it is verified again when it is read back from the device.
+            if !write.is_direct && batch.written_prefix == 0 {
                 builder.add_batch(begin, end, left == 0, |from, to| cx.reads.mark_verified(write.key, from, to));
             }
 
@@ -309,7 +324,6 @@ impl Writeback {
     /// Schedules batches that arrived during the write: immediately if they are due for a reason other than age, and
     /// otherwise by age.
     pub fn make_due_again(&mut self, env: &Environment, partitions: &mut Partitions, handle: u32) {
-        let write_size = env.config.write_size;
         let is_offline = env.offline.is_some();
         let state = partitions.live(handle);
 
@@ -319,7 +333,7 @@ impl Writeback {
         let is_due = is_offline
             || state.lifecycle().is_paused()
             || state.config().durability == Durability::Buffered
-            || state.unwritten().size() >= write_size
+            || has_full_write(env, state)
             || state.unwritten()[0].pins_owned_buffer()
             || state.positions().written().segment != state.unwritten()[0].segment;
         if state.log_mut().write_queue().start_aging() {
@@ -343,8 +357,33 @@ impl Writeback {
             assert!(is_marked || env.offline.is_some(), "{:?} has a write in flight that its partition does not know", write.key);
         }
         for (_, state) in partitions.iter().filter(|(_, state)| !state.unwritten().is_empty() && env.offline.is_none()) {
-            assert!(state.unwritten().is_scheduled(), "{:?}: no write is scheduled for its batches", state.id());
+            let awaits_journal =
+                state.positions().durable().offset < state.end() && state.config().durability == Durability::Fsync;
+            assert!(
+                state.unwritten().is_scheduled() || awaits_journal,
+                "{:?}: no write is scheduled for its batches",
+                state.id()
+            );
         }
+    }
+}
+
+/// Whether the partition's next batches will probably be appended directly, together with all that is unwritten.
+fn awaits_direct_append(env: &Environment, state: &Partition) -> bool {
+    env.backlog.is_standing() && env.offline.is_none() && may_append_directly(state)
+}
+
+fn has_full_write(env: &Environment, state: &Partition) -> bool {
+    state.unwritten().size() >= env.config.write_size && !awaits_direct_append(env, state)
+}
+
+/// Sends a large write on from the page cache to the drive. Otherwise the next checkpoint would send many seconds of writes at
+/// once, ahead of the journal's.
+fn start_writeback(cx: &mut Context<'_>, write: &SegmentWrite) {
+    let GatheredWrite { position, size, .. } = write.gathered;
+    let (from, until) = (position.align_down(BLOCK_SIZE as u64), (position + size as u64).align_down(BLOCK_SIZE as u64));
+    if !write.is_direct && size >= cx.env.config.direct_write_size_min {
+        cx.env.io.submit(IGNORED, Op::StartWriteback { file: write.file, position: from.0, size: until - from });
     }
 }
 

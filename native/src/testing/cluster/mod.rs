@@ -24,7 +24,7 @@ use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::replica::NodeId;
 use crate::storage::types::{Durability, PartitionId, TopicId};
-use crate::storage::StoreConfig;
+use crate::storage::{BacklogConfig, StoreConfig};
 
 const NODES: [NodeId; 3] = [1, 2, 3];
 const BATCH_SIZE_MAX: usize = 40 << 10;
@@ -55,7 +55,11 @@ impl Plan {
             store: StoreConfig {
                 journal,
                 write_size: 16 << 10,
-                direct_append_size_min: usize::MAX,
+                // The segments are too small for direct appends, but a backlog also changes when write-back frees memory.
+                backlog: BacklogConfig {
+                    size_min: if seed % 2 == 1 { 512 } else { usize::MAX },
+                    ..BacklogConfig::NO_DIRECT_APPENDS
+                },
                 write_age_max_ms: 300,
                 checkpoint_age_max_ms: 5000,
                 read_ahead_stride: 16 << 10,

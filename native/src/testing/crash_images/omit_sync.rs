@@ -1,6 +1,6 @@
 //! An `Io` wrapper that omits one kind of sync. The crash-image tests must detect each omission.
 
-use crate::io::{Completion, DirEntry, FileId, Io, IoResult, Op, OpenMode, SyncMethod, Token};
+use crate::io::{Completion, DirEntry, FileId, Io, IoResult, Op, OpenMode, Token};
 use std::collections::HashSet;
 use std::path::Path;
 
@@ -59,8 +59,8 @@ impl<I: Io> OmitSyncIo<I> {
 
     /// Keeps the sync of a journal's first block, which identifies its owner. Without it recovery would fail to start, which
     /// is not data loss.
-    fn kept_sync(&self, position: u64) -> Option<SyncMethod> {
-        (self.omitted_sync == Some(OmittedSync::JournalSync) && position == 0).then_some(SyncMethod::Linked)
+    fn keeps_sync(&self, position: u64) -> bool {
+        self.omitted_sync == Some(OmittedSync::JournalSync) && position == 0
     }
 
     fn track_opened_files(&mut self, completions: &[Completion]) {
@@ -90,8 +90,7 @@ impl<I: Io> Io for OmitSyncIo<I> {
                 return self.done.push(Completion { token, result: Ok(0) });
             }
             Op::Write { file, position, slices, .. } if self.files.contains(&file) => {
-                let durable = self.kept_sync(position);
-                Op::Write { file, position, slices, durable }
+                Op::Write { file, position, slices, is_durable: self.keeps_sync(position) }
             }
             Op::Close { file } => {
                 self.files.remove(&file);

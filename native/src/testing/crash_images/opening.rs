@@ -1,6 +1,6 @@
 //! Opens a data directory with the production code and lists the batches that readers see.
 
-use crate::io::{open_io, Io, IoChoice, PageCache};
+use crate::io::{open_io, Io, IoChoice};
 use crate::protocol::records::batch::{split_batches, validate, BatchHeader, BatchRules};
 use crate::storage::inspect::{inspect, VerifyOutcome};
 use crate::storage::log::segment::DataPaths;
@@ -25,7 +25,7 @@ pub struct SeenBatch {
 pub type SeenBatches = BTreeMap<(String, u32), Vec<SeenBatch>>;
 
 fn io_of(choice: IoChoice) -> Box<dyn Io> {
-    open_io(choice, PageCache::Buffered).unwrap_or_else(|why| panic!("no I/O backend is available on this machine: {why}")).io
+    open_io(choice).unwrap_or_else(|why| panic!("no I/O backend is available on this machine: {why}")).io
 }
 
 /// Returns the batches that recovery would keep according to `log dump`, without modifying anything.

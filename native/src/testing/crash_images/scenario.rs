@@ -52,7 +52,8 @@ impl Scenario {
 
     #[must_use]
     pub fn direct_io_writes(&self) -> u64 {
-        let uses_direct_io = |record: &&TraceRecord| matches!(record, TraceRecord::Submit { op, .. } if op.may_use_direct_io());
+        let uses_direct_io =
+            |record: &&TraceRecord| matches!(record, TraceRecord::Submit { op: TracedOp::DirectWrite { .. }, .. });
         self.records.iter().filter(uses_direct_io).count() as u64
     }
 

@@ -5,7 +5,7 @@ use super::omit_sync::{OmitSyncIo, OmittedSync};
 use super::opening::open_topics;
 use crate::io::disk::sim::Random;
 use crate::io::disk::trace::{Trace, TraceIo};
-use crate::io::{open_io, AlignedBuffer, Io, IoChoice, PageCache, SyncMethod};
+use crate::io::{open_io, AlignedBuffer, Io, IoChoice};
 use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
@@ -33,10 +33,9 @@ pub fn run(seed: u64, data: &Path, trace: &Path, omitted_sync: Option<OmittedSyn
     let trace = Trace::create(trace).map_err(|error| format!("cannot create the trace: {error}"))?;
     let mut random = Random::new(seed);
     let choice = if random.below(4) == 0 { IoChoice::Fallback } else { IoChoice::Auto };
-    let (io_trace, page_cache) = (trace.clone(), PageCache::best_in(data));
+    let io_trace = trace.clone();
     let make_io = move || -> Box<dyn Io> {
-        let opened =
-            open_io(choice, page_cache).unwrap_or_else(|why| panic!("no I/O backend is available on this machine: {why}"));
+        let opened = open_io(choice).unwrap_or_else(|why| panic!("no I/O backend is available on this machine: {why}"));
         Box::new(OmitSyncIo::new(TraceIo::new(opened.io, &io_trace), omitted_sync))
     };
     let scale = scale_of(seed);
@@ -56,7 +55,7 @@ pub fn run(seed: u64, data: &Path, trace: &Path, omitted_sync: Option<OmittedSyn
     trace.flush().map_err(|error| format!("cannot write the trace: {error}"))
 }
 
-/// Every third scenario uses segment writes large enough for direct I/O, if the disk supports it.
+/// Every third scenario uses segment writes large enough for direct I/O.
 #[must_use]
 pub fn scale_of(seed: u64) -> Scale {
     if seed.is_multiple_of(3) {
@@ -68,7 +67,6 @@ pub fn scale_of(seed: u64) -> Scale {
 
 fn config(scale: Scale, random: &mut Random) -> StoreConfig {
     let mut config = scale.config();
-    config.journal.sync = if random.coin() { SyncMethod::Linked } else { SyncMethod::Dsync };
     // A larger journal is checkpointed less often, so more is replayed and less has reached the segments.
     config.journal.size_max <<= random.below(3);
     config.checkpoint_age_max_ms = random.between(20, 500);

@@ -84,6 +84,7 @@ pub fn run_seed(seed: u64) -> Result<Stats, String> {
         workload
             .run(&mut harness, &mut node, random.between(50, scale.steps_max()) as u32, || probe.has_power())
             .map_err(|violation| format!("run {run_number}: {violation}"))?;
+        stats.direct_appends += node.shards.iter().map(|shard| shard.store.journal_counters().direct_appends).sum::<u64>();
         shutdown = finish_run(&mut harness, &disk, &mut workload, node, &mut random)?;
     }
     let mut node = reopen(&mut harness, &disk, &mut random, &mut stats, &mut shutdown)?;
@@ -98,7 +99,6 @@ pub fn run_seed(seed: u64) -> Result<Stats, String> {
     stats.acknowledged = workload.acknowledged;
     stats.moves = workload.moved();
     stats.direct_io_writes = disk.direct_writes();
-    stats.direct_appends = disk.direct_appends();
     stats.read_ahead_jobs = disk.read_aheads();
     Ok(stats)
 }

@@ -8,7 +8,7 @@ use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::types::PartitionId;
 use crate::storage::{
-    recover, shard_of, Catalog, Event, Now, OpenError, OpenOptions, RecoveryReport, Store, StoreConfig, StoreError,
+    recover, shard_of, BacklogConfig, Catalog, Event, Now, OpenError, OpenOptions, RecoveryReport, Store, StoreConfig, StoreError,
 };
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -89,7 +89,7 @@ pub fn small_config() -> StoreConfig {
         },
         open_files_max: 4,
         write_size: 8 << 10,
-        direct_append_size_min: usize::MAX,
+        backlog: BacklogConfig::NO_DIRECT_APPENDS,
         write_age_max_ms: 5,
         writes_max: 4,
         unwritten_size_max: 64 << 10,

@@ -4,7 +4,7 @@ use super::harness::{small_config, small_log};
 use crate::io::disk::sim::Random;
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
-use crate::storage::StoreConfig;
+use crate::storage::{BacklogConfig, StoreConfig};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scale {
@@ -13,8 +13,7 @@ pub enum Scale {
     Small,
     /// Few partitions and large segments, so that journal writes hold enough of each partition to use direct appends.
     Dense,
-    /// Segment writes as on a busy node: block-aligned and large enough for direct I/O. The 128 KiB threshold for direct I/O
-    /// belongs to the `Io` and is not scaled down, so the production behaviour is what gets tested.
+    /// Segment writes as on a busy node: block-aligned and large enough for direct I/O.
     Large,
 }
 
@@ -27,8 +26,13 @@ impl Scale {
             Self::Dense => StoreConfig {
                 journal: JournalConfig { size_max: 1 << 20, ..small.journal },
                 write_size: 16 << 10,
-                split_size_min: 6 << 10,
-                direct_append_size_min: 4 << 10,
+                direct_write_size_min: 6 << 10,
+                backlog: BacklogConfig {
+                    size_min: 4 << 10,
+                    duration_ms: 1,
+                    direct_append_size_min: 8 << 10,
+                    backlogged_direct_append_size_min: 1 << 10,
+                },
                 write_age_max_ms: 50,
                 checkpoint_age_max_ms: 50,
                 read_ahead_stride: 32 << 10,
@@ -43,8 +47,12 @@ impl Scale {
                     ..small.journal
                 },
                 write_size: 128 << 10,
-                split_size_min: 128 << 10,
-                direct_append_size_min: 32 << 10,
+                backlog: BacklogConfig {
+                    size_min: 64 << 10,
+                    duration_ms: 2,
+                    direct_append_size_min: 32 << 10,
+                    backlogged_direct_append_size_min: 8 << 10,
+                },
                 write_age_max_ms: 100,
                 unwritten_size_max: 2 << 20,
                 read_ahead_stride: 128 << 10,

@@ -129,12 +129,6 @@ impl SimDisk {
         self.engine().direct_write_count
     }
 
-    /// The number of direct writes that were direct appends, which journal writes wait for.
-    #[must_use]
-    pub fn direct_appends(&self) -> u64 {
-        self.engine().direct_append_count
-    }
-
     /// Bytes read from segment files.
     #[must_use]
     pub fn segment_read_size(&self) -> u64 {

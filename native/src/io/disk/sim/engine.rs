@@ -9,10 +9,7 @@ use super::job::{Client, ClientId, Handle, Job, Outcome, Payload, Work};
 use super::namespace::InodeId;
 use super::random::Random;
 use crate::io::disk::check::is_well_formed;
-use crate::io::{
-    AlignedBuffer, Completion, IoError, IoResult, Op, OpenMode, PageCache, ReadAheadOp, SharedSlice, SyncMethod, Token,
-    BLOCK_SIZE,
-};
+use crate::io::{AlignedBuffer, Completion, IoError, IoResult, Op, OpenMode, ReadAheadOp, SharedSlice, Token, BLOCK_SIZE};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
@@ -36,8 +33,6 @@ pub(super) struct Engine {
     pub(super) interrupted: Vec<Job>,
     /// The number of direct writes so far.
     pub(super) direct_write_count: u64,
-    /// How many of the direct writes were `Op::DirectAppend`.
-    pub(super) direct_append_count: u64,
     pub(super) read_ahead_count: u64,
     /// Bytes read from segment files.
     pub(super) segment_read_size: u64,
@@ -68,7 +63,6 @@ impl Engine {
             has_power: true,
             interrupted: Vec::new(),
             direct_write_count: 0,
-            direct_append_count: 0,
             read_ahead_count: 0,
             segment_read_size: 0,
             hung_prefix: None,
@@ -223,7 +217,9 @@ impl Engine {
 
     /// Randomly decides whether a buffered write completes before its flush returns.
     fn goes_inline(&mut self, job: &Job) -> bool {
-        matches!(job.work, Work::Write { durable: None, is_direct: false, .. }) && self.random.below(2) == 0 && !self.hangs(job)
+        matches!(job.work, Work::Write { is_durable: false, is_direct: false, .. })
+            && self.random.below(2) == 0
+            && !self.hangs(job)
     }
 
     /// Panics if a direct write overlaps another operation in flight. Direct I/O is not ordered against the page cache, so a
@@ -279,18 +275,13 @@ impl Engine {
             }
             Op::Read { position, target, .. } => Work::Read { position, target },
             Op::ReadAhead { read_ahead: request, .. } => Work::ReadAhead(request),
-            Op::Write { position, slices, durable, .. } => {
+            Op::Write { position, slices, is_durable, .. } => {
                 let bytes = bytes.expect("a write carries its bytes");
-                Work::Write { position, payload: Payload { bytes, memory: slices }, durable, is_direct: false }
+                Work::Write { position, payload: Payload { bytes, memory: slices }, is_durable, is_direct: false }
             }
-            Op::BulkWrite { position, slices, is_awaited, .. } => {
-                let bytes = bytes.expect("a write carries its bytes");
-                let is_direct = PageCache::may_use_direct_io(position, bytes.len(), is_awaited);
-                Work::Write { position, payload: Payload { bytes, memory: slices }, durable: None, is_direct }
-            }
-            Op::DirectAppend { position, slices, .. } => {
+            Op::DirectWrite { position, slices, .. } => {
                 let payload = Payload { bytes: bytes.expect("a write carries its bytes"), memory: slices };
-                Work::Write { position, payload, durable: Some(SyncMethod::Linked), is_direct: true }
+                Work::Write { position, payload, is_durable: false, is_direct: true }
             }
             Op::Sync { .. } => Work::Sync { since },
             Op::StartWriteback { .. } => Work::StartWriteback,
@@ -313,9 +304,7 @@ impl Engine {
         }
         match op {
             Op::Read { .. } if handle.mode == OpenMode::Directory => Err(IoError(libc::EISDIR)),
-            Op::Write { .. } | Op::BulkWrite { .. } | Op::DirectAppend { .. } | Op::Allocate { .. } if !handle.is_writable() => {
-                Err(IoError::BAD_FILE)
-            }
+            Op::Write { .. } | Op::DirectWrite { .. } | Op::Allocate { .. } if !handle.is_writable() => Err(IoError::BAD_FILE),
             Op::SetSize { .. } if !handle.is_writable() => Err(IoError::INVALID),
             _ => Ok(Some(handle)),
         }
@@ -376,9 +365,10 @@ impl Engine {
                 Outcome::Done(result)
             }
             Work::ReadAhead(request) => Outcome::Done(self.read_ahead(job, request, fault).map(|()| 0)),
-            Work::Write { position, payload, durable, .. } => self.write(job, *position, payload, *durable, fault),
-            Work::SyncWrite { position, payload, method, since } => {
-                self.sync_write(job, *position, payload, *method, *since, fault)
+            Work::Write { position, payload, is_durable, .. } => self.write(job, *position, payload, *is_durable, fault),
+            Work::SyncWrite { payload, since, .. } => {
+                self.check_memory(job, payload);
+                Outcome::Done(self.sync(job.file(), *since, fault).map(|()| payload.bytes.len() as u64))
             }
             Work::Sync { since } => Outcome::Done(self.sync(job.file(), *since, fault).map(|()| 0)),
             Work::Open { path, mode } => Outcome::Done(self.open(job.client, path, *mode)),
@@ -467,14 +457,7 @@ impl Engine {
         Ok(())
     }
 
-    fn write(
-        &mut self,
-        job: &Job,
-        position: u64,
-        payload: &Payload,
-        durable: Option<SyncMethod>,
-        fault: Option<Fault>,
-    ) -> Outcome {
+    fn write(&mut self, job: &Job, position: u64, payload: &Payload, is_durable: bool, fault: Option<Fault>) -> Outcome {
         self.check_memory(job, payload);
         let file_size = self.fs.file(job.file()).size();
         if !self.faults.is_writable(&job.path, position, payload.bytes.len() as u64, file_size) {
@@ -498,39 +481,17 @@ impl Engine {
         let written = self.fs.write(job.file(), position, &bytes, write_outcome, &mut self.random);
         if let (Ok((effect, _)), true) = (written, job.is_direct()) {
             self.direct_write_count += 1;
-            self.direct_append_count += u64::from(durable.is_some());
             self.fs.file_mut(job.file()).record_direct_write(effect);
         }
-        match (written, durable) {
+        match (written, is_durable) {
             (Err(error), _) => Outcome::Done(Err(error)),
             (Ok(_), _) if write_outcome == WriteOutcome::Torn => Outcome::Done(Err(IoError::MEDIA)),
             // A short write cancels its sync.
-            (Ok((since, size)), Some(method)) if size == payload.bytes.len() => {
-                Outcome::Continue(Work::SyncWrite { position, payload: payload.clone(), method, since })
+            (Ok((since, size)), true) if size == payload.bytes.len() => {
+                Outcome::Continue(Work::SyncWrite { position, payload: payload.clone(), since })
             }
             (Ok((_, size)), _) => Outcome::Done(Ok(size as u64)),
         }
-    }
-
-    fn sync_write(
-        &mut self,
-        job: &Job,
-        position: u64,
-        payload: &Payload,
-        method: SyncMethod,
-        since: Effect,
-        fault: Option<Fault>,
-    ) -> Outcome {
-        self.check_memory(job, payload);
-        let size = payload.bytes.len() as u64;
-        let synced = match (method, fault) {
-            (SyncMethod::Dsync, None) => {
-                self.fs.file_mut(job.file()).sync_range(since, position, size);
-                Ok(())
-            }
-            _ => self.sync(job.file(), since, fault),
-        };
-        Outcome::Done(synced.map(|()| size))
     }
 
     /// Makes durable everything that took effect before the sync started, plus a random prefix of what took effect since.

@@ -26,7 +26,7 @@ impl OpKind {
             Op::Open { .. } => Self::Open,
             Op::Close { .. } => Self::Close,
             Op::Read { .. } | Op::ReadAhead { .. } => Self::Read,
-            Op::Write { .. } | Op::BulkWrite { .. } | Op::DirectAppend { .. } => Self::Write,
+            Op::Write { .. } | Op::DirectWrite { .. } => Self::Write,
             Op::Sync { .. } => Self::Sync,
             Op::StartWriteback { .. } => Self::StartWriteback,
             Op::Allocate { .. } => Self::Allocate,

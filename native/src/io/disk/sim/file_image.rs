@@ -144,7 +144,7 @@ impl FileImage {
         self.reserved_durable = self.reserved.clone();
     }
 
-    /// RWF_DSYNC: makes durable the file size and the write's own range, as it was right after the write.
+    /// Makes durable the file size and one write's own range, as it was right after the write.
     pub fn sync_range(&mut self, until: Effect, position: u64, size: u64) {
         let range = sectors_of(position, size);
         self.persist(until, |number, _| if range.contains(&number) { until } else { 0 });

@@ -3,7 +3,7 @@
 use super::faults::OpKind;
 use super::file_image::Effect;
 use super::namespace::InodeId;
-use crate::io::{Completion, EventFd, IoError, IoResult, OpenMode, ReadAheadOp, SharedSlice, SyncMethod, Token, BLOCK_SIZE};
+use crate::io::{Completion, EventFd, IoError, IoResult, OpenMode, ReadAheadOp, SharedSlice, Token, BLOCK_SIZE};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -59,15 +59,14 @@ pub(super) enum Work {
     Write {
         position: u64,
         payload: Payload,
-        durable: Option<SyncMethod>,
-        /// Whether the write uses direct I/O, decided by the same rule as in the real `Io`.
+        is_durable: bool,
+        /// Whether the write uses direct I/O.
         is_direct: bool,
     },
     /// The sync step of a durable write.
     SyncWrite {
         position: u64,
         payload: Payload,
-        method: SyncMethod,
         since: Effect,
     },
     Sync {

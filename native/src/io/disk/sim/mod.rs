@@ -92,7 +92,7 @@ fn gather(slices: &[SharedSlice]) -> Rc<[u8]> {
 impl Io for SimIo {
     fn submit(&mut self, token: Token, op: Op) {
         let bytes = match &op {
-            Op::Write { slices, .. } | Op::BulkWrite { slices, .. } | Op::DirectAppend { slices, .. } => Some(gather(slices)),
+            Op::Write { slices, .. } | Op::DirectWrite { slices, .. } => Some(gather(slices)),
             _ => None,
         };
         self.in_flight += 1;
@@ -130,10 +130,6 @@ impl Io for SimIo {
             assert!(engine.step_for(self.client), "an operation is in flight but the engine has nothing queued");
         }
         self.in_flight -= engine.take_done(self.client, completions);
-    }
-
-    fn supports_direct_append(&self) -> bool {
-        true
     }
 
     fn in_flight(&self) -> usize {

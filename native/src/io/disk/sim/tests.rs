@@ -1,5 +1,5 @@
 use super::*;
-use crate::io::{AlignedBuffer, Blocking, FileId, OpenMode, SyncMethod};
+use crate::io::{AlignedBuffer, Blocking, FileId, OpenMode};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
@@ -15,9 +15,9 @@ fn open(io: &mut SimIo, path: &str, mode: OpenMode) -> FileId {
     Blocking::new(io).open(Path::new(path), mode).expect("opens")
 }
 
-fn write(io: &mut SimIo, file: FileId, position: u64, size: usize, value: u8, durable: Option<SyncMethod>) {
+fn write(io: &mut SimIo, file: FileId, position: u64, size: usize, value: u8, is_durable: bool) {
     let buffer = filled(size, value);
-    Blocking::new(io).write(file, position, &[buffer.io_slice(0, size)], durable).expect("writes");
+    Blocking::new(io).write_all(file, position, &[buffer.io_slice(0, size)], is_durable).expect("writes");
 }
 
 fn sync(io: &mut SimIo, file: FileId) {
@@ -47,7 +47,7 @@ fn unsynced_bytes_survive_completely_partly_or_not_at_all() {
             disk.put_file(Path::new("/d/f"), &[0; 16384]);
             let mut io = SimIo::new(disk);
             let file = open(&mut io, "/d/f", OpenMode::Write);
-            write(&mut io, file, 0, 16384, 7, None);
+            write(&mut io, file, 0, 16384, 7, false);
         },
         |disk| found(disk).expect("the name is durable"),
     );
@@ -61,40 +61,37 @@ fn unsynced_bytes_survive_completely_partly_or_not_at_all() {
 
 #[test]
 fn synced_bytes_survive_with_every_sync_method() {
-    for durable in [None, Some(SyncMethod::Linked), Some(SyncMethod::Dsync)] {
+    for is_durable in [false, true] {
         let images = crash_outcomes(
             |disk| {
                 disk.put_file(Path::new("/d/f"), &[]);
                 let mut io = SimIo::new(disk);
                 let file = open(&mut io, "/d/f", OpenMode::Direct);
-                write(&mut io, file, 0, 8192, 7, durable);
-                if durable.is_none() {
+                write(&mut io, file, 0, 8192, 7, is_durable);
+                if !is_durable {
                     sync(&mut io, file);
                 }
             },
             found,
         );
-        assert_eq!(images, [Some(vec![7; 8192])].into(), "{durable:?}");
+        assert_eq!(images, [Some(vec![7; 8192])].into(), "{is_durable}");
     }
 }
 
 #[test]
-fn dsync_covers_its_own_write_and_linked_covers_the_file() {
-    let scenario = |method| {
-        move |disk: &SimDisk| {
-            disk.put_file(Path::new("/d/f"), &[0; 8192]);
-            let mut io = SimIo::new(disk);
-            let file = open(&mut io, "/d/f", OpenMode::Direct);
-            write(&mut io, file, 0, 4096, 7, None);
-            write(&mut io, file, 4096, 4096, 8, Some(method));
-        }
+fn a_durable_write_also_syncs_earlier_writes() {
+    let scenario = |disk: &SimDisk| {
+        disk.put_file(Path::new("/d/f"), &[0; 8192]);
+        let mut io = SimIo::new(disk);
+        let file = open(&mut io, "/d/f", OpenMode::Direct);
+        write(&mut io, file, 0, 4096, 7, false);
+        write(&mut io, file, 4096, 4096, 8, true);
     };
     let halves = |disk: &SimDisk| {
         let bytes = found(disk).expect("the name is durable");
         (bytes[..4096] == [7; 4096], bytes[4096..] == [8; 4096])
     };
-    assert_eq!(crash_outcomes(scenario(SyncMethod::Linked), halves), [(true, true)].into());
-    assert_eq!(crash_outcomes(scenario(SyncMethod::Dsync), halves), [(false, true), (true, true)].into());
+    assert_eq!(crash_outcomes(scenario, halves), [(true, true)].into());
 }
 
 #[test]
@@ -104,7 +101,7 @@ fn the_size_of_an_extended_file_is_durable_only_with_a_sync() {
             disk.put_file(Path::new("/d/f"), &[1; 100]);
             let mut io = SimIo::new(disk);
             let file = open(&mut io, "/d/f", OpenMode::Write);
-            write(&mut io, file, 100, 900, 2, None);
+            write(&mut io, file, 100, 900, 2, false);
         },
         |disk| found(disk).expect("the name is durable").len(),
     );
@@ -117,7 +114,7 @@ fn a_new_name_is_durable_only_after_a_directory_sync() {
         move |disk: &SimDisk| {
             let mut io = SimIo::new(disk);
             let file = open(&mut io, "/d/f", OpenMode::CreateNew);
-            write(&mut io, file, 0, 512, 7, None);
+            write(&mut io, file, 0, 512, 7, false);
             sync(&mut io, file);
             if with_directory {
                 Blocking::new(&mut io).sync_directory(Path::new("/d")).expect("syncs");
@@ -184,7 +181,7 @@ fn a_write_past_a_truncation_survives_only_with_the_truncation() {
             let mut io = SimIo::new(disk);
             let file = open(&mut io, "/d/f", OpenMode::Write);
             Blocking::new(&mut io).call(Op::SetSize { file, size: 512 }).expect("cuts");
-            write(&mut io, file, 1024, 512, 2, None);
+            write(&mut io, file, 1024, 512, 2, false);
         },
         |disk| found(disk).expect("the name is durable"),
     );
@@ -203,9 +200,8 @@ fn acknowledged_writes_survive_a_crash_at_every_point() {
         }
         for value in 1..=3 {
             let buffer = filled(4096, value);
-            let method = if value == 2 { SyncMethod::Dsync } else { SyncMethod::Linked };
             let position = u64::from(value - 1) * 4096;
-            if blocking.write(file, position, &[buffer.io_slice(0, 4096)], Some(method)).is_err() {
+            if blocking.write_durably(file, position, &[buffer.io_slice(0, 4096)]).is_err() {
                 return value - 1;
             }
         }
@@ -253,7 +249,7 @@ fn operations_fail_after_power_loss_and_a_new_io_works_after_restart() {
     let mut old = SimIo::new(&disk);
     let file = open(&mut old, "/d/f", OpenMode::Write);
     let buffer = filled(4096, 9);
-    old.submit(1, Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, 4096)], durable: None });
+    old.submit(1, Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, 4096)], is_durable: false });
     old.flush();
     old.submit(2, Op::Sync { file });
     disk.cut_power();
@@ -279,8 +275,8 @@ fn a_write_in_flight_at_power_loss_may_be_torn() {
             let mut io = SimIo::new(disk);
             let file = open(&mut io, "/d/f", OpenMode::Direct);
             let buffer = filled(8192, 7);
-            let durable = Some(SyncMethod::Linked);
-            io.submit(1, Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, 8192)], durable });
+            let is_durable = true;
+            io.submit(1, Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, 8192)], is_durable });
             io.flush();
             disk.cut_power();
             io.wait(&mut Vec::new());
@@ -298,7 +294,7 @@ fn the_page_cache_survives_a_process_kill() {
     disk.put_dir(Path::new("/d"));
     let mut io = SimIo::new(&disk);
     let file = open(&mut io, "/d/f", OpenMode::Write);
-    write(&mut io, file, 0, 3000, 7, None);
+    write(&mut io, file, 0, 3000, 7, false);
     io.lock(Path::new("/d/lock")).expect("locks");
     disk.kill();
     assert_eq!(found(&disk), Some(vec![7; 3000]));
@@ -318,7 +314,7 @@ fn a_direct_write_in_flight_is_atomic_on_kill_and_torn_on_power_loss() {
         let mut io = SimIo::new(&disk);
         let file = open(&mut io, "/d/f", OpenMode::Write);
         let buffer = filled(LARGE, 7);
-        io.submit(1, Op::BulkWrite { file, position: 0, slices: vec![buffer.io_slice(0, LARGE)], is_awaited: false });
+        io.submit(1, Op::DirectWrite { file, position: 0, slices: vec![buffer.io_slice(0, LARGE)] });
         io.flush();
         assert_eq!(io.in_flight(), 1, "a flush does not wait for the device");
         end(&disk);
@@ -343,7 +339,11 @@ fn synced_preallocation_survives_unless_an_unsynced_direct_write_extended_the_fi
                 let directory = open(&mut io, "/d", OpenMode::Directory);
                 sync(&mut io, directory);
                 let buffer = filled(size, 7);
-                let fill = Op::BulkWrite { file, position: 0, slices: vec![buffer.io_slice(0, size)], is_awaited: false };
+                let slices = vec![buffer.io_slice(0, size)];
+                let fill = match size {
+                    LARGE => Op::DirectWrite { file, position: 0, slices },
+                    _ => Op::Write { file, position: 0, slices, is_durable: false },
+                };
                 assert_eq!(Blocking::new(&mut io).call(fill), Ok(size as u64));
                 if is_synced {
                     sync(&mut io, file);
@@ -369,7 +369,7 @@ fn reading_a_block_during_a_direct_write_panics() {
     let mut io = SimIo::new(&disk);
     let file = open(&mut io, "/d/f", OpenMode::Write);
     let buffer = filled(LARGE, 7);
-    io.submit(1, Op::BulkWrite { file, position: 0, slices: vec![buffer.io_slice(0, LARGE)], is_awaited: false });
+    io.submit(1, Op::DirectWrite { file, position: 0, slices: vec![buffer.io_slice(0, LARGE)] });
     io.submit(2, Op::Read { file, position: 100, target: buffer.io_slice(0, 1) });
     io.flush();
 }
@@ -380,7 +380,7 @@ fn two_ios_share_files_and_exclude_each_other_with_locks() {
     disk.put_dir(Path::new("/d"));
     let (mut first, mut second) = (SimIo::new(&disk), SimIo::new(&disk));
     let file = open(&mut first, "/d/f", OpenMode::Write);
-    write(&mut first, file, 0, 10, 7, None);
+    write(&mut first, file, 0, 10, 7, false);
     assert_eq!(second.file_size(Path::new("/d/f")), Ok(Some(10)));
     assert_eq!(first.lock(Path::new("/d/lock")), Ok(()));
     assert_eq!(second.lock(Path::new("/d/lock")), Err(IoError::WOULD_BLOCK));
@@ -432,9 +432,9 @@ fn faulty(plan: FaultPlan) -> (SimDisk, SimIo, FileId) {
     (disk, io, file)
 }
 
-fn write_once(io: &mut SimIo, file: FileId, durable: Option<SyncMethod>) -> IoResult<u64> {
+fn write_once(io: &mut SimIo, file: FileId, is_durable: bool) -> IoResult<u64> {
     let buffer = filled(4096, 7);
-    Blocking::new(io).call(Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, 4096)], durable })
+    Blocking::new(io).call(Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, 4096)], is_durable })
 }
 
 #[test]
@@ -445,31 +445,29 @@ fn a_scheduled_fault_hits_the_nth_operation_on_its_path_only() {
         Fault::Error(IoError::INVALID),
     );
     let (_disk, mut io, file) = faulty(plan);
-    assert_eq!(write_once(&mut io, file, None), Ok(4096));
-    assert_eq!(write_once(&mut io, file, None), Err(IoError::MEDIA));
-    assert_eq!(write_once(&mut io, file, None), Ok(4096));
+    assert_eq!(write_once(&mut io, file, false), Ok(4096));
+    assert_eq!(write_once(&mut io, file, false), Err(IoError::MEDIA));
+    assert_eq!(write_once(&mut io, file, false), Ok(4096));
 }
 
 #[test]
 fn a_short_write_cancels_its_sync() {
     let (disk, mut io, file) = faulty(FaultPlan::new().always(OpKind::Write, "", Fault::Short));
-    let count = write_once(&mut io, file, Some(SyncMethod::Linked)).expect("a short write is not an error");
+    let count = write_once(&mut io, file, true).expect("a short write is not an error");
     assert!((1..4096).contains(&count));
     assert!(disk.has_unsynced(Path::new("/d/f")));
 }
 
 #[test]
 fn a_failed_sync_of_a_durable_write_fails_the_write() {
-    for method in [SyncMethod::Linked, SyncMethod::Dsync] {
-        let (_disk, mut io, file) = faulty(FaultPlan::new().always(OpKind::Sync, "", Fault::SyncDropsDirty));
-        assert_eq!(write_once(&mut io, file, Some(method)), Err(IoError::MEDIA));
-    }
+    let (_disk, mut io, file) = faulty(FaultPlan::new().always(OpKind::Sync, "", Fault::SyncDropsDirty));
+    assert_eq!(write_once(&mut io, file, true), Err(IoError::MEDIA));
 }
 
 #[test]
 fn after_a_failed_sync_the_next_sync_succeeds_but_data_is_lost() {
     let (disk, mut io, file) = faulty(FaultPlan::new().nth(OpKind::Sync, "", 1, Fault::SyncDropsDirty));
-    write_once(&mut io, file, None).expect("writes");
+    write_once(&mut io, file, false).expect("writes");
     assert_eq!(Blocking::new(&mut io).sync(file), Err(IoError::MEDIA));
     assert_eq!(Blocking::new(&mut io).sync(file), Ok(()));
     assert_eq!(found(&disk), Some(vec![7; 4096]), "reads still see the new bytes");
@@ -483,7 +481,7 @@ fn a_lying_sync_and_a_lost_write_report_success_but_persist_nothing() {
         [FaultPlan::new().always(OpKind::Sync, "", Fault::SyncLies), FaultPlan::new().always(OpKind::Write, "", Fault::Lost)]
     {
         let (disk, mut io, file) = faulty(plan);
-        assert_eq!(write_once(&mut io, file, Some(SyncMethod::Linked)), Ok(4096));
+        assert_eq!(write_once(&mut io, file, true), Ok(4096));
         assert_eq!(found(&disk), Some(vec![7; 4096]));
         assert_eq!(disk.durable_file(Path::new("/d/f")), Some(vec![1; 4096]));
     }
@@ -493,10 +491,10 @@ fn a_lying_sync_and_a_lost_write_report_success_but_persist_nothing() {
 fn torn_writes_and_flipped_bits_are_visible_to_reads() {
     let (disk, mut io, file) =
         faulty(FaultPlan::new().nth(OpKind::Write, "", 1, Fault::Torn).nth(OpKind::Write, "", 2, Fault::BitFlip));
-    assert_eq!(write_once(&mut io, file, None), Err(IoError::MEDIA));
+    assert_eq!(write_once(&mut io, file, false), Err(IoError::MEDIA));
     let torn = found(&disk).expect("exists");
     assert!(torn.contains(&1) && torn.contains(&7));
-    assert_eq!(write_once(&mut io, file, None), Ok(4096));
+    assert_eq!(write_once(&mut io, file, false), Ok(4096));
     let flipped = found(&disk).expect("exists");
     assert_eq!(flipped.iter().map(|byte| (byte ^ 7).count_ones()).sum::<u32>(), 1);
     disk.flip_bit(Path::new("/d/f"), 10, 3);
@@ -527,11 +525,11 @@ fn a_full_disk_rejects_writes_except_into_preallocated_space() {
     assert_eq!(blocking.call(Op::Allocate { file: other, position: 0, size: 3 * 4096 }), Err(IoError::NO_SPACE));
     let buffer = filled(6 * 4096, 1);
     let mut write = |position, size| {
-        blocking.call(Op::Write { file: other, position, slices: vec![buffer.io_slice(0, size)], durable: None })
+        blocking.call(Op::Write { file: other, position, slices: vec![buffer.io_slice(0, size)], is_durable: false })
     };
     assert_eq!(write(100, 3 * 4096), Ok(2 * 4096 - 100), "what fits is written");
     assert_eq!(write(2 * 4096, 4096), Err(IoError::NO_SPACE));
-    assert_eq!(blocking.write(reserved, 0, &[buffer.io_slice(0, 6 * 4096)], None), Ok(()));
+    assert_eq!(blocking.write(reserved, 0, &[buffer.io_slice(0, 6 * 4096)]), Ok(()));
     assert_eq!(blocking.open(Path::new("/d/third"), OpenMode::Write), Err(IoError::NO_SPACE));
     blocking.call(Op::Unlink { path: "/d/reserved".into() }).expect("unlinks");
     assert_eq!(blocking.open(Path::new("/d/third"), OpenMode::Write), Err(IoError::NO_SPACE), "still open");
@@ -547,7 +545,7 @@ fn changing_the_memory_of_a_write_in_flight_panics() {
     let mut io = SimIo::new(&disk);
     let file = open(&mut io, "/d/f", OpenMode::Write);
     let buffer = AlignedBuffer::new(4096);
-    io.submit(1, Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, 4096)], durable: None });
+    io.submit(1, Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, 4096)], is_durable: false });
     // SAFETY: the simulated disk runs on this thread, and holds no reference between calls.
     unsafe {
         buffer.io_slice(100, 1).write(0, &[1]);
@@ -559,7 +557,7 @@ fn changing_the_memory_of_a_write_in_flight_panics() {
 enum Step {
     Write { sector: u8, count: u8 },
     Sync,
-    Durable { sector: u8, dsync: bool },
+    Durable { sector: u8 },
     SetSize { sectors: u8 },
 }
 
@@ -567,7 +565,7 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         4 => (0u8..12, 1u8..4).prop_map(|(sector, count)| Step::Write { sector, count }),
         1 => Just(Step::Sync),
-        1 => (0u8..12, any::<bool>()).prop_map(|(sector, dsync)| Step::Durable { sector, dsync }),
+        1 => (0u8..12).prop_map(|sector| Step::Durable { sector }),
         1 => (0u8..14).prop_map(|sectors| Step::SetSize { sectors }),
     ]
 }
@@ -602,18 +600,17 @@ proptest! {
             let value = index as u8 + 1;
             match *step {
                 Step::Write { sector, count } => {
-                    write(&mut io, file, u64::from(sector) * 512, usize::from(count) * 512, value, None);
+                    write(&mut io, file, u64::from(sector) * 512, usize::from(count) * 512, value, false);
                     (sector..sector + count).for_each(|sector| model.sectors[usize::from(sector)].push(value));
                 }
                 Step::Sync => {
                     sync(&mut io, file);
                     (0..16).for_each(|sector| model.persist(sector));
                 }
-                Step::Durable { sector, dsync } => {
-                    let method = if dsync { SyncMethod::Dsync } else { SyncMethod::Linked };
-                    write(&mut io, file, u64::from(sector) * 512, 512, value, Some(method));
+                Step::Durable { sector } => {
+                    write(&mut io, file, u64::from(sector) * 512, 512, value, true);
                     model.sectors[usize::from(sector)].push(value);
-                    if dsync { model.persist(usize::from(sector)) } else { (0..16).for_each(|sector| model.persist(sector)) }
+                    (0..16).for_each(|sector| model.persist(sector));
                 }
                 Step::SetSize { sectors } => {
                     Blocking::new(&mut io).call(Op::SetSize { file, size: u64::from(sectors) * 512 }).expect("sets");

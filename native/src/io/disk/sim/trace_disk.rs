@@ -17,7 +17,7 @@ use super::job::{Job, Payload, Work};
 use super::namespace::InodeId;
 use super::power::Image;
 use crate::io::disk::trace::{TraceRecord, TracedOp};
-use crate::io::{FileId, IoError, IoResult, OpenMode, SyncMethod};
+use crate::io::{FileId, IoError, IoResult, OpenMode};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::path::Path;
@@ -123,8 +123,8 @@ impl TraceDisk {
                 engine.fs.drop_user(job.file());
                 Ok(())
             }
-            Work::Write { position, payload, durable, .. } => {
-                write(&mut engine, &job, *position, payload, *durable, value, since)
+            Work::Write { position, payload, is_durable, .. } => {
+                write(&mut engine, &job, *position, payload, *is_durable, value, since)
             }
             Work::Sync { since } => {
                 engine.fs.sync(job.file(), *since);
@@ -168,7 +168,7 @@ fn write(
     job: &Job,
     position: u64,
     payload: &Payload,
-    durable: Option<SyncMethod>,
+    is_durable: bool,
     written: u64,
     since: Effect,
 ) -> IoResult<()> {
@@ -176,13 +176,11 @@ fn write(
     let bytes = &payload.bytes[..written.min(whole) as usize];
     let Engine { fs, random, .. } = engine;
     let (effect, _) = fs.write(job.file(), position, bytes, WriteOutcome::Whole, random)?;
-    let Some(method) = durable.filter(|_| written == whole) else {
+    if !is_durable || written != whole {
         return Ok(());
-    };
-    let file = fs.file_mut(job.file());
-    if method == SyncMethod::Linked {
-        file.sync(since);
     }
+    let file = fs.file_mut(job.file());
+    file.sync(since);
     file.sync_range(effect, position, whole);
     Ok(())
 }
@@ -192,8 +190,7 @@ fn file_of(op: &TracedOp) -> Option<FileId> {
         TracedOp::Close { file }
         | TracedOp::Read { file, .. }
         | TracedOp::Write { file, .. }
-        | TracedOp::BulkWrite { file, .. }
-        | TracedOp::DirectAppend { file, .. }
+        | TracedOp::DirectWrite { file, .. }
         | TracedOp::Sync { file }
         | TracedOp::StartWriteback { file, .. }
         | TracedOp::Allocate { file, .. }
@@ -213,18 +210,13 @@ fn work_of(op: &TracedOp, since: Effect) -> (OpKind, Work) {
         // Reads and writeback hints change nothing and guarantee nothing.
         TracedOp::Read { .. } => (OpKind::Read, Work::StartWriteback),
         TracedOp::StartWriteback { .. } => (OpKind::StartWriteback, Work::StartWriteback),
-        TracedOp::Write { position, bytes, durable, .. } => {
+        TracedOp::Write { position, bytes, is_durable, .. } => {
             let payload = Payload { bytes: bytes.as_slice().into(), memory: Vec::new() };
-            (OpKind::Write, Work::Write { position: *position, payload, durable: *durable, is_direct: false })
+            (OpKind::Write, Work::Write { position: *position, payload, is_durable: *is_durable, is_direct: false })
         }
-        TracedOp::BulkWrite { position, bytes, .. } => {
+        TracedOp::DirectWrite { position, bytes, .. } => {
             let payload = Payload { bytes: bytes.as_slice().into(), memory: Vec::new() };
-            (OpKind::Write, Work::Write { position: *position, payload, durable: None, is_direct: op.may_use_direct_io() })
-        }
-        TracedOp::DirectAppend { position, bytes, .. } => {
-            let payload = Payload { bytes: bytes.as_slice().into(), memory: Vec::new() };
-            let durable = Some(SyncMethod::Linked);
-            (OpKind::Write, Work::Write { position: *position, payload, durable, is_direct: true })
+            (OpKind::Write, Work::Write { position: *position, payload, is_durable: false, is_direct: true })
         }
         TracedOp::Sync { .. } => (OpKind::Sync, Work::Sync { since }),
         TracedOp::Allocate { position, size, .. } => (OpKind::Allocate, Work::Allocate { position: *position, size: *size }),

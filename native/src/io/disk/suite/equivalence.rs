@@ -1,7 +1,7 @@
 //! Differential test: all implementations return the same results and leave the same files.
 
 use super::fixture::{patterned, Fixture};
-use crate::io::{AlignedBuffer, Blocking, FileId, Io, IoResult, Op, OpenMode, SyncMethod};
+use crate::io::{AlignedBuffer, Blocking, FileId, Io, IoResult, Op, OpenMode};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 enum Step {
     Open { name: u8, mode: u8 },
     Close { file: u8 },
-    Write { file: u8, position: u16, cuts: Vec<u16>, durable: u8 },
+    Write { file: u8, position: u16, cuts: Vec<u16>, is_durable: bool },
     Read { file: u8, position: u16, size: u16 },
     Sync { file: u8 },
     Allocate { file: u8, size: u16 },
@@ -25,8 +25,8 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         4 => (name.clone(), 0u8..4).prop_map(|(name, mode)| Step::Open { name, mode }),
         1 => file.clone().prop_map(|file| Step::Close { file }),
-        6 => (file.clone(), 0u16..9000, prop::collection::vec(0u16..3000, 0..5), 0u8..3)
-            .prop_map(|(file, position, cuts, durable)| Step::Write { file, position, cuts, durable }),
+        6 => (file.clone(), 0u16..9000, prop::collection::vec(0u16..3000, 0..5), any::<bool>())
+            .prop_map(|(file, position, cuts, is_durable)| Step::Write { file, position, cuts, is_durable }),
         3 => (file.clone(), 0u16..12_000, 0u16..9000).prop_map(|(file, position, size)| Step::Read { file, position, size }),
         1 => file.clone().prop_map(|file| Step::Sync { file }),
         1 => (file.clone(), 0u16..9000).prop_map(|(file, size)| Step::Allocate { file, size }),
@@ -80,7 +80,7 @@ impl<'bed> Observer<'bed> {
                 self.files.retain(|other| *other != file);
                 self.call(Op::Close { file })
             }
-            Step::Write { file, position, cuts, durable } => self.write(index, *file, *position, cuts, *durable),
+            Step::Write { file, position, cuts, is_durable } => self.write(index, *file, *position, cuts, *is_durable),
             Step::Read { file, position, size } => {
                 let target = AlignedBuffer::new(usize::from(*size));
                 let slice = target.io_slice(0, usize::from(*size));
@@ -113,7 +113,7 @@ impl<'bed> Observer<'bed> {
         Ok(0)
     }
 
-    fn write(&mut self, index: u64, file: u8, position: u16, cuts: &[u16], durable: u8) -> IoResult<u64> {
+    fn write(&mut self, index: u64, file: u8, position: u16, cuts: &[u16], is_durable: bool) -> IoResult<u64> {
         let size: usize = cuts.iter().map(|cut| usize::from(*cut)).sum();
         let buffer = patterned(size, index);
         let mut from = 0;
@@ -122,8 +122,7 @@ impl<'bed> Observer<'bed> {
             slices.push(buffer.io_slice(from, usize::from(*cut)));
             from += usize::from(*cut);
         }
-        let durable = [None, Some(SyncMethod::Linked), Some(SyncMethod::Dsync)][usize::from(durable)];
-        self.call(Op::Write { file: self.file(file), position: u64::from(position), slices, durable })
+        self.call(Op::Write { file: self.file(file), position: u64::from(position), slices, is_durable })
     }
 
     fn finish(mut self) -> Observed {

@@ -2,9 +2,7 @@
 
 use super::fixture::{call, contents, filled, finish, open, patterned, write, Fixture};
 use super::over_all;
-use crate::io::{
-    AlignedBuffer, Blocking, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, SyncMethod, BLOCK_SIZE, IOV_MAX,
-};
+use crate::io::{AlignedBuffer, Blocking, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, BLOCK_SIZE, IOV_MAX};
 
 over_all!(
     vectored_writes_land_in_order,
@@ -31,7 +29,7 @@ fn vectored_writes_land_in_order(fixture: &Fixture) {
     let buffer = patterned(20_000, 1);
     let cuts = [(0, 1), (1, 4095), (4096, 0), (4096, 7), (4103, 9000), (13_103, 6897)];
     let slices = cuts.iter().map(|(from, size)| buffer.io_slice(*from, *size)).collect();
-    assert_eq!(call(&mut *io, Op::Write { file, position: 5, slices, durable: None }), Ok(20_000));
+    assert_eq!(call(&mut *io, Op::Write { file, position: 5, slices, is_durable: false }), Ok(20_000));
     let found = contents(&mut *io, &fixture.path("f")).expect("exists");
     assert_eq!(found[..5], [0; 5]);
     assert!(found[5..] == buffer.bytes()[..20_000]);
@@ -53,7 +51,7 @@ fn large_vectored_writes_land_in_order(fixture: &Fixture) {
                 buffer.io_slice(from - size, *size)
             })
             .collect();
-        io.submit(token as u64, Op::Write { file, position, slices, durable: None });
+        io.submit(token as u64, Op::Write { file, position, slices, is_durable: false });
     }
     let mut written: Vec<_> = finish(&mut *io).into_iter().map(|done| (done.token, done.result)).collect();
     written.sort_unstable_by_key(|(token, _)| *token);
@@ -67,11 +65,11 @@ fn a_write_accepts_at_most_iov_max_slices(fixture: &Fixture) {
     let file = open(&mut *io, &fixture.path("f"), OpenMode::Write);
     let buffer = patterned(IOV_MAX * 3, 2);
     let mut slices: Vec<SharedSlice> = (0..IOV_MAX).map(|index| buffer.io_slice(index * 3, 3)).collect();
-    let most = Op::Write { file, position: 0, slices: slices.clone(), durable: Some(SyncMethod::Linked) };
+    let most = Op::Write { file, position: 0, slices: slices.clone(), is_durable: true };
     assert_eq!(call(&mut *io, most), Ok(IOV_MAX as u64 * 3));
     assert!(contents(&mut *io, &fixture.path("f")).expect("exists") == buffer.bytes()[..IOV_MAX * 3]);
     slices.push(buffer.io_slice(0, 3));
-    assert_eq!(call(&mut *io, Op::Write { file, position: 0, slices, durable: None }), Err(IoError::INVALID));
+    assert_eq!(call(&mut *io, Op::Write { file, position: 0, slices, is_durable: false }), Err(IoError::INVALID));
 }
 
 fn a_hole_reads_as_zeros(fixture: &Fixture) {
@@ -112,12 +110,12 @@ fn durable_writes_return_their_size(fixture: &Fixture) {
     for mode in [OpenMode::Write, OpenMode::Direct] {
         let path = fixture.path(&format!("{mode:?}"));
         let file = open(&mut *io, &path, mode);
-        let buffer = patterned(4 * BLOCK_SIZE, 3);
-        for (index, method) in [SyncMethod::Linked, SyncMethod::Dsync].into_iter().enumerate() {
-            let from = index * 2 * BLOCK_SIZE;
-            let slices = vec![buffer.io_slice(from, BLOCK_SIZE), buffer.io_slice(from + BLOCK_SIZE, BLOCK_SIZE)];
-            let op = Op::Write { file, position: from as u64, slices, durable: Some(method) };
-            assert_eq!(call(&mut *io, op), Ok(2 * BLOCK_SIZE as u64), "{mode:?} {method:?}");
+        let buffer = patterned(34 * BLOCK_SIZE, 3);
+        // With io_uring, the small write runs on a thread and the large one in the ring.
+        for (from, half) in [(0, BLOCK_SIZE), (2 * BLOCK_SIZE, 16 * BLOCK_SIZE)] {
+            let slices = vec![buffer.io_slice(from, half), buffer.io_slice(from + half, half)];
+            let op = Op::Write { file, position: from as u64, slices, is_durable: true };
+            assert_eq!(call(&mut *io, op), Ok(2 * half as u64), "{mode:?} {half}");
         }
         assert_eq!(Blocking::new(&mut *io).sync(file), Ok(()));
         assert_eq!(Blocking::new(&mut *io).close(file), Ok(()));
@@ -128,9 +126,9 @@ fn durable_writes_return_their_size(fixture: &Fixture) {
 fn an_empty_write_does_nothing(fixture: &Fixture) {
     let mut io = fixture.io();
     let file = open(&mut *io, &fixture.path("f"), OpenMode::Write);
-    for durable in [None, Some(SyncMethod::Linked), Some(SyncMethod::Dsync)] {
+    for is_durable in [false, true] {
         for slices in [vec![], vec![SharedSlice::EMPTY], vec![SharedSlice::EMPTY, SharedSlice::EMPTY]] {
-            assert_eq!(call(&mut *io, Op::Write { file, position: 10, slices, durable }), Ok(0));
+            assert_eq!(call(&mut *io, Op::Write { file, position: 10, slices, is_durable }), Ok(0));
         }
     }
     assert_eq!(io.file_size(&fixture.path("f")), Ok(Some(0)));
@@ -160,12 +158,12 @@ fn set_size_truncates_and_extends_with_zeros(fixture: &Fixture) {
 /// One operation of each kind that acts on a file.
 fn attempts(file: FileId, buffer: &AlignedBuffer) -> Vec<Op> {
     let slice = buffer.io_slice(0, BLOCK_SIZE);
-    let write = |durable| Op::Write { file, position: 0, slices: vec![slice.clone()], durable };
+    let write = |is_durable| Op::Write { file, position: 0, slices: vec![slice.clone()], is_durable };
     vec![
         Op::Read { file, position: 0, target: slice.clone() },
-        write(None),
-        write(Some(SyncMethod::Linked)),
-        write(Some(SyncMethod::Dsync)),
+        write(false),
+        write(true),
+        Op::DirectWrite { file, position: 0, slices: vec![slice.clone()] },
         Op::Sync { file },
         Op::StartWriteback { file, position: 0, size: 10 },
         Op::Allocate { file, position: 0, size: 10 },
@@ -199,7 +197,7 @@ fn a_read_only_file_rejects_writes(fixture: &Fixture) {
     for op in attempts(file, &buffer) {
         let text = format!("{op:?}");
         let expected: IoResult<u64> = match op {
-            Op::Write { .. } | Op::Allocate { .. } => Err(IoError::BAD_FILE),
+            Op::Write { .. } | Op::DirectWrite { .. } | Op::Allocate { .. } => Err(IoError::BAD_FILE),
             Op::SetSize { .. } => Err(IoError::INVALID),
             _ => Ok(0),
         };
@@ -223,7 +221,7 @@ fn direct_files_reject_unaligned_operations(fixture: &Fixture) {
         if let Some(target) = slices.first().filter(|_| slices.len() == 1).cloned() {
             assert_eq!(call(&mut *io, Op::Read { file, position, target }), Err(IoError::INVALID));
         }
-        assert_eq!(call(&mut *io, Op::Write { file, position, slices, durable: None }), Err(IoError::INVALID));
+        assert_eq!(call(&mut *io, Op::Write { file, position, slices, is_durable: false }), Err(IoError::INVALID));
     }
     assert_eq!(io.file_size(&fixture.path("f")), Ok(Some(0)));
 }
@@ -256,7 +254,7 @@ fn positions_above_i64_max_are_rejected(fixture: &Fixture) {
     let buffer = filled(BLOCK_SIZE, 1);
     for position in [u64::MAX, 1 << 63] {
         // io_uring would interpret the first of these as "the current file position".
-        let write = Op::Write { file, position, slices: vec![buffer.io_slice(0, 1)], durable: None };
+        let write = Op::Write { file, position, slices: vec![buffer.io_slice(0, 1)], is_durable: false };
         assert_eq!(call(&mut *io, write), Err(IoError::INVALID));
         let read = Op::Read { file, position, target: buffer.io_slice(0, 1) };
         assert_eq!(call(&mut *io, read), Err(IoError::INVALID));

@@ -1,5 +1,5 @@
 use crate::io::disk::sim::{SimDisk, SimIo};
-use crate::io::{AlignedBuffer, Blocking, Completion, FallbackIo, FileId, Io, IoResult, Op, OpenMode, PageCache, UringIo};
+use crate::io::{AlignedBuffer, Blocking, Completion, FallbackIo, FileId, Io, IoResult, Op, OpenMode, UringIo};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -38,14 +38,10 @@ impl Fixture {
 
     /// Panics if io_uring is forbidden, so its tests can pass only by really running.
     pub fn io(&self) -> Box<dyn Io> {
-        self.io_with(PageCache::Buffered)
-    }
-
-    pub fn io_with(&self, page_cache: PageCache) -> Box<dyn Io> {
         match &self.kind {
-            Kind::Uring => Box::new(UringIo::new().expect("this machine allows io_uring").with_page_cache(page_cache)),
-            Kind::OldUring => Box::new(UringIo::on_an_old_kernel().with_page_cache(page_cache)),
-            Kind::Fallback => Box::new(FallbackIo::new().expect("threads start").with_page_cache(page_cache)),
+            Kind::Uring => Box::new(UringIo::new().expect("this machine allows io_uring")),
+            Kind::OldUring => Box::new(UringIo::on_an_old_kernel()),
+            Kind::Fallback => Box::new(FallbackIo::new().expect("threads start")),
             Kind::Sim(disk) => Box::new(SimIo::new(disk)),
         }
     }
@@ -99,7 +95,7 @@ pub fn patterned(size: usize, seed: u64) -> AlignedBuffer {
 pub fn write(io: &mut dyn Io, file: FileId, position: u64, bytes: &[u8]) {
     let mut buffer = AlignedBuffer::new(bytes.len());
     buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
-    Blocking::new(io).write(file, position, &[buffer.io_slice(0, bytes.len())], None).expect("writes");
+    Blocking::new(io).write(file, position, &[buffer.io_slice(0, bytes.len())]).expect("writes");
 }
 
 pub fn contents(io: &mut dyn Io, path: &Path) -> Option<Vec<u8>> {

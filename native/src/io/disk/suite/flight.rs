@@ -2,7 +2,7 @@
 
 use super::fixture::{contents, filled, finish, open, patterned, Fixture};
 use super::over_all;
-use crate::io::{AlignedBuffer, Io, IoError, Op, OpenMode, SharedSlice, SyncMethod, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, Io, IoError, Op, OpenMode, SharedSlice, BLOCK_SIZE};
 use std::collections::BTreeSet;
 
 over_all!(
@@ -15,8 +15,8 @@ over_all!(
     any_token_value_is_returned_unchanged,
 );
 
-fn write_op(file: crate::io::FileId, position: u64, slice: SharedSlice, durable: Option<SyncMethod>) -> Op {
-    Op::Write { file, position, slices: vec![slice], durable }
+fn write_op(file: crate::io::FileId, position: u64, slice: SharedSlice, is_durable: bool) -> Op {
+    Op::Write { file, position, slices: vec![slice], is_durable }
 }
 
 fn more_operations_than_the_queue_holds_all_complete(fixture: &Fixture) {
@@ -26,8 +26,8 @@ fn more_operations_than_the_queue_holds_all_complete(fixture: &Fixture) {
     let buffer = patterned(COUNT * 64, 5);
     for index in 0..COUNT {
         // Mix synced and plain writes, so that both kinds occur when the queue fills up.
-        let durable = (index % 7 == 0).then_some(SyncMethod::Linked);
-        io.submit(index as u64, write_op(file, index as u64 * 64, buffer.io_slice(index * 64, 64), durable));
+        let is_durable = index % 7 == 0;
+        io.submit(index as u64, write_op(file, index as u64 * 64, buffer.io_slice(index * 64, 64), is_durable));
     }
     assert_eq!(io.in_flight(), COUNT);
     let completions = finish(&mut *io);
@@ -55,8 +55,8 @@ fn every_token_completes_once_on_success_or_failure(fixture: &Fixture) {
     let mut io = fixture.io();
     let file = open(&mut *io, &fixture.path("f"), OpenMode::Direct);
     let buffer = filled(BLOCK_SIZE, 1);
-    io.submit(10, write_op(file, 0, buffer.io_slice(0, BLOCK_SIZE), Some(SyncMethod::Linked)));
-    io.submit(11, write_op(file, 1, buffer.io_slice(0, BLOCK_SIZE), Some(SyncMethod::Linked)));
+    io.submit(10, write_op(file, 0, buffer.io_slice(0, BLOCK_SIZE), true));
+    io.submit(11, write_op(file, 1, buffer.io_slice(0, BLOCK_SIZE), true));
     io.submit(12, Op::Open { path: fixture.path("none"), mode: OpenMode::Read });
     io.submit(13, Op::Sync { file: crate::io::FileId(99) });
     io.submit(14, Op::Sync { file });
@@ -91,7 +91,7 @@ fn a_close_waits_for_operations_in_flight(fixture: &Fixture) {
         let file = open(&mut *io, &path, OpenMode::Direct);
         for index in 0..20 {
             let slice = buffer.io_slice(index * BLOCK_SIZE, BLOCK_SIZE);
-            io.submit(index as u64, write_op(file, (index * BLOCK_SIZE) as u64, slice, Some(SyncMethod::Linked)));
+            io.submit(index as u64, write_op(file, (index * BLOCK_SIZE) as u64, slice, true));
         }
         io.submit(100, Op::Close { file });
         io.submit(101, Op::Sync { file });
@@ -117,7 +117,7 @@ fn a_dropped_io_finishes_its_work(fixture: &Fixture) {
         let file = open(&mut *io, &fixture.path("f"), OpenMode::Direct);
         for index in 0..50 {
             let slice = buffer.io_slice(index * BLOCK_SIZE, BLOCK_SIZE);
-            io.submit(1, write_op(file, (index * BLOCK_SIZE) as u64, slice, Some(SyncMethod::Linked)));
+            io.submit(1, write_op(file, (index * BLOCK_SIZE) as u64, slice, true));
             io.submit(2, Op::Read { file, position: 0, target: target.io_slice(0, BLOCK_SIZE) });
         }
         io.flush();

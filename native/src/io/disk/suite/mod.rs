@@ -1,7 +1,6 @@
 //! Contract tests that run against every `Io` implementation. Behaviour specific to one implementation is tested next to it.
 
-mod cache_bypass;
-mod direct_append;
+mod direct_writes;
 mod equivalence;
 mod files;
 mod fixture;

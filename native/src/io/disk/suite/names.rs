@@ -115,7 +115,7 @@ fn directories_can_be_synced_but_not_read(fixture: &Fixture) {
         let directory = open(io, &fixture.root, mode);
         let read = Op::Read { file: directory, position: 0, target: target.io_slice(0, 100) };
         assert_eq!(call(io, read), Err(IoError(libc::EISDIR)));
-        let write = Op::Write { file: directory, position: 0, slices: vec![target.io_slice(0, 100)], durable: None };
+        let write = Op::Write { file: directory, position: 0, slices: vec![target.io_slice(0, 100)], is_durable: false };
         assert_eq!(call(io, write), Err(IoError::BAD_FILE));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::fixture::{call, contents, filled, finish, open, Fixture};
 use super::run_again::{self, is_child, BLOCKS_ALLOWED, MEMLOCK_ALLOWED};
-use crate::io::{open_io, Blocking, FallbackIo, Io, IoChoice, IoError, Op, OpenMode, PageCache, SyncMethod, UringIo, BLOCK_SIZE};
+use crate::io::{open_io, Blocking, FallbackIo, FileId, Io, IoChoice, IoError, Op, OpenMode, SharedSlice, UringIo, BLOCK_SIZE};
 
 /// Also checks that the restriction itself is effective.
 #[test]
@@ -24,6 +24,7 @@ fn uring_runs_without_memory_to_lock() {
 fn the_uring_suite_passes_with_a_low_memlock_limit() {
     let filter = [
         "io::disk::suite::files::uring",
+        "io::disk::suite::direct_writes::uring",
         "io::disk::suite::names::uring",
         "io::disk::suite::flight::uring",
         "io::disk::suite::wakeup::uring",
@@ -35,21 +36,16 @@ fn the_uring_suite_passes_with_a_low_memlock_limit() {
 fn write_across_the_limit(fixture: &Fixture) {
     let mut io = fixture.io();
     let block = BLOCK_SIZE as u64;
-    for (mode, durable) in [
-        (OpenMode::Write, None),
-        (OpenMode::Write, Some(SyncMethod::Linked)),
-        (OpenMode::Direct, Some(SyncMethod::Linked)),
-        (OpenMode::Direct, Some(SyncMethod::Dsync)),
-    ] {
-        let path = fixture.path(&format!("{mode:?}-{durable:?}"));
+    for (mode, is_durable) in [(OpenMode::Write, false), (OpenMode::Write, true), (OpenMode::Direct, true)] {
+        let path = fixture.path(&format!("{mode:?}-{is_durable}"));
         let file = open(&mut *io, &path, mode);
         let buffer = filled(4 * BLOCK_SIZE, 7);
         let mut write = |position, count: usize| {
             let slices = (0..count).map(|index| buffer.io_slice(index * BLOCK_SIZE, BLOCK_SIZE)).collect();
-            call(&mut *io, Op::Write { file, position, slices, durable })
+            call(&mut *io, Op::Write { file, position, slices, is_durable })
         };
-        assert_eq!(write(2 * block, 4), Ok(2 * block), "{mode:?} {durable:?}");
-        assert!(write(4 * block, 1).is_err_and(|error| error.is_no_space()), "{mode:?} {durable:?}");
+        assert_eq!(write(2 * block, 4), Ok(2 * block), "{mode:?} {is_durable}");
+        assert!(write(4 * block, 1).is_err_and(|error| error.is_no_space()), "{mode:?} {is_durable}");
         // The file is still usable: the cancelled sync has no lasting effect.
         assert_eq!(write(0, 2), Ok(2 * block));
         assert_eq!(Blocking::new(&mut *io).sync(file), Ok(()));
@@ -69,14 +65,14 @@ fn a_short_write_returns_its_count() {
 }
 
 /// A large write across the limit may be reported as short or as failed, but never as complete.
-fn write_much_across_the_limit(fixture: &Fixture) {
+fn write_much_across_the_limit(fixture: &Fixture, op_of: fn(FileId, u64, Vec<SharedSlice>) -> Op) {
     let mut io = fixture.io();
     let file = open(&mut *io, &fixture.path("f"), OpenMode::Write);
     let size = 1 << 20;
     let buffer = filled(size, 7);
     let mut write = |position, size| {
         let slices = vec![buffer.io_slice(0, size / 2), buffer.io_slice(size / 2, size / 2)];
-        call(&mut *io, Op::Write { file, position, slices, durable: None })
+        call(&mut *io, op_of(file, position, slices))
     };
     match write(BLOCK_SIZE as u64, size) {
         Ok(count) => assert_eq!(count, (BLOCKS_ALLOWED - 1) * BLOCK_SIZE as u64),
@@ -93,31 +89,32 @@ fn a_partial_large_write_is_never_reported_complete() {
         return;
     }
     for fixture in [Fixture::uring(), Fixture::old_uring(), Fixture::fallback()] {
-        write_much_across_the_limit(&fixture);
+        write_much_across_the_limit(&fixture, |file, position, slices| Op::Write { file, position, slices, is_durable: false });
+        write_much_across_the_limit(&fixture, |file, position, slices| Op::Write { file, position, slices, is_durable: true });
+        write_much_across_the_limit(&fixture, |file, position, slices| Op::DirectWrite { file, position, slices });
     }
 }
 
 #[test]
-fn a_whole_linked_write_is_synced_and_a_short_one_is_not() {
-    if run_again::with_small_files("io::disk::suite::restricted::a_whole_linked_write_is_synced_and_a_short_one_is_not") {
+fn a_whole_durable_write_is_synced_and_a_short_one_is_not() {
+    if run_again::with_small_files("io::disk::suite::restricted::a_whole_durable_write_is_synced_and_a_short_one_is_not") {
         return;
     }
     let fixture = Fixture::fallback();
     let mut io = FallbackIo::new().expect("threads start");
     let file = open(&mut io, &fixture.path("f"), OpenMode::Write);
     let buffer = filled(2 * BLOCK_SIZE, 7);
-    let mut calls_of = |position, size, durable| {
+    let mut calls_of = |position, size, is_durable| {
         let before = io.system_calls();
         let slices = vec![buffer.io_slice(0, size)];
-        let _ = call(&mut io, Op::Write { file, position, slices, durable });
+        let _ = call(&mut io, Op::Write { file, position, slices, is_durable });
         io.system_calls() - before
     };
     let last = (BLOCKS_ALLOWED - 1) * BLOCK_SIZE as u64;
-    assert_eq!(calls_of(0, BLOCK_SIZE, None), 1);
-    assert_eq!(calls_of(0, BLOCK_SIZE, Some(SyncMethod::Dsync)), 1);
-    assert_eq!(calls_of(0, BLOCK_SIZE, Some(SyncMethod::Linked)), 2, "the write and its sync");
-    assert_eq!(calls_of(last, 2 * BLOCK_SIZE, Some(SyncMethod::Linked)), 1, "a short write");
-    assert_eq!(calls_of(last + BLOCK_SIZE as u64, BLOCK_SIZE, Some(SyncMethod::Linked)), 1, "a failed write");
+    assert_eq!(calls_of(0, BLOCK_SIZE, false), 1);
+    assert_eq!(calls_of(0, BLOCK_SIZE, true), 2, "the write and its sync");
+    assert_eq!(calls_of(last, 2 * BLOCK_SIZE, true), 1, "a short write");
+    assert_eq!(calls_of(last + BLOCK_SIZE as u64, BLOCK_SIZE, true), 1, "a failed write");
 }
 
 #[test]
@@ -132,7 +129,7 @@ fn a_journal_works_with_few_threads_and_fails_to_open_with_none() {
     let file = open(&mut *io, &fixture.path("journal"), OpenMode::Direct);
     for token in 0..20 {
         let (position, slices) = (token * BLOCK_SIZE as u64, vec![buffer.io_slice(0, BLOCK_SIZE)]);
-        io.submit(token, Op::Write { file, position, slices, durable: Some(SyncMethod::Linked) });
+        io.submit(token, Op::Write { file, position, slices, is_durable: true });
     }
     assert!(finish(&mut *io).iter().all(|done| done.result == Ok(BLOCK_SIZE as u64)));
     let rejected = Blocking::new(&mut *without).open(&fixture.path("other"), OpenMode::Direct);
@@ -161,11 +158,11 @@ fn forbid_uring() {
 fn auto_falls_back_with_a_reason_when_io_uring_is_forbidden() {
     let check = || {
         forbid_uring();
-        let mut opened = open_io(IoChoice::Auto, PageCache::Buffered).expect("the fallback needs nothing special");
+        let mut opened = open_io(IoChoice::Auto).expect("the fallback needs nothing special");
         assert_eq!(opened.io.name(), "fallback");
         let why = opened.why_not_uring.expect("the fallback has a reason");
         assert!(why.contains("seccomp"), "{why}");
-        assert!(open_io(IoChoice::Uring, PageCache::Buffered).is_err());
+        assert!(open_io(IoChoice::Uring).is_err());
         let fixture = Fixture::fallback();
         open(&mut *opened.io, &fixture.path("f"), OpenMode::Write);
         assert_eq!(opened.io.file_size(&fixture.path("f")), Ok(Some(0)));
@@ -176,7 +173,7 @@ fn auto_falls_back_with_a_reason_when_io_uring_is_forbidden() {
 #[test]
 fn the_requested_implementation_is_used_when_available() {
     for (choice, name) in [(IoChoice::Auto, "uring"), (IoChoice::Uring, "uring"), (IoChoice::Fallback, "fallback")] {
-        let opened = open_io(choice, PageCache::Buffered).expect("this machine allows io_uring");
+        let opened = open_io(choice).expect("this machine allows io_uring");
         assert_eq!(opened.io.name(), name);
         assert_eq!(opened.why_not_uring, None);
     }

@@ -3,7 +3,7 @@
 use super::fixture::{filled, open, Fixture};
 use super::over_real;
 use crate::io::os::doorbell::is_readable_within;
-use crate::io::{Completion, EventFd, Io, Op, OpenMode, SyncMethod, BLOCK_SIZE};
+use crate::io::{Completion, EventFd, Io, Op, OpenMode, BLOCK_SIZE};
 
 over_real!(
     the_descriptor_is_readable_while_completions_wait,
@@ -71,9 +71,9 @@ fn sleeping_on_the_descriptor_yields_every_completion(fixture: &Fixture) {
             let position = index * BLOCK_SIZE as u64;
             let slice = buffer.io_slice(position as usize, BLOCK_SIZE);
             let op = match (round + index) % 4 {
-                0 => Op::Write { file: buffered, position, slices: vec![slice], durable: None },
-                1 => Op::Write { file: direct, position, slices: vec![slice], durable: Some(SyncMethod::Linked) },
-                2 => Op::Write { file: direct, position, slices: vec![slice], durable: Some(SyncMethod::Dsync) },
+                0 => Op::Write { file: buffered, position, slices: vec![slice], is_durable: false },
+                1 => Op::Write { file: direct, position, slices: vec![slice], is_durable: true },
+                2 => Op::Write { file: direct, position, slices: vec![slice], is_durable: true },
                 _ => Op::Sync { file: buffered },
             };
             io.submit(submitted, op);

@@ -1,8 +1,7 @@
-use super::bounce_buffers::{write_direct, BounceBuffers};
 use crate::io::disk::calls::{c_string, iovec, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
-use crate::io::disk::page_cache::{Purpose, WriteMethod, WriteShape};
-use crate::io::disk::write_chunks::{split_into_chunks, write_chunks, Chunking};
-use crate::io::{IoError, IoResult, Op, PageCache, ReadAheadOp, SharedSlice, SyncMethod};
+use crate::io::disk::direct_io::{copy_to, take_front, BOUNCE_BUFFER_SIZE};
+use crate::io::{size_of_slices, AlignedBuffer, IoError, IoResult, Op, ReadAheadOp, SharedSlice};
+use std::collections::VecDeque;
 use std::ffi::CString;
 use std::os::fd::RawFd;
 
@@ -12,10 +11,9 @@ pub(in crate::io) enum Call {
     Close { descriptor: RawFd },
     Read { descriptor: RawFd, position: u64, target: SharedSlice },
     ReadAhead { descriptor: RawFd, read_ahead: ReadAheadOp },
-    Write { descriptor: RawFd, position: u64, slices: Vec<SharedSlice>, is_linked: bool, flags: libc::c_int },
-    WriteChunks { descriptor: RawFd, position: u64, slices: Vec<SharedSlice>, chunking: Chunking },
-    WriteDirect { descriptor: RawFd, position: u64, slices: Vec<SharedSlice> },
-    DirectAppend { descriptor: RawFd, direct_descriptor: Option<RawFd>, position: u64, slices: Vec<SharedSlice> },
+    Write { descriptor: RawFd, position: u64, slices: Vec<SharedSlice>, is_durable: bool },
+    DirectWrite { descriptor: RawFd, position: u64, slices: Vec<SharedSlice> },
+    Copy { slices: Vec<SharedSlice>, target: SharedSlice },
     Sync { descriptor: RawFd, is_directory: bool },
     StartWriteback { descriptor: RawFd, position: u64, size: u64 },
     Allocate { descriptor: RawFd, position: u64, size: u64 },
@@ -29,19 +27,13 @@ pub(in crate::io) enum Call {
 /// The resolved file that an operation acts on.
 pub(in crate::io) struct FileTarget {
     pub descriptor: RawFd,
-    /// The file's second descriptor, opened with O_DIRECT.
-    pub direct_descriptor: Option<RawFd>,
-    pub is_direct: bool,
     pub is_directory: bool,
-    pub page_cache: PageCache,
 }
 
 impl Call {
     /// Converts an operation. Callers build `Close` themselves, once the file has no operations in flight.
     pub fn new(op: Op, file: Option<FileTarget>) -> IoResult<Self> {
-        let (is_direct, is_directory) = file.as_ref().map_or((false, false), |file| (file.is_direct, file.is_directory));
-        let direct_descriptor = file.as_ref().and_then(|file| file.direct_descriptor);
-        let page_cache = file.as_ref().map_or(PageCache::Buffered, |file| file.page_cache);
+        let is_directory = file.as_ref().is_some_and(|file| file.is_directory);
         let descriptor = file.map(|file| file.descriptor);
         let require = |descriptor: Option<RawFd>| descriptor.ok_or(IoError::BAD_FILE);
         Ok(match op {
@@ -49,18 +41,10 @@ impl Call {
             Op::Close { .. } => Self::Close { descriptor: require(descriptor)? },
             Op::Read { position, target, .. } => Self::Read { descriptor: require(descriptor)?, position, target },
             Op::ReadAhead { read_ahead, .. } => Self::ReadAhead { descriptor: require(descriptor)?, read_ahead },
-            Op::Write { position, slices, durable, .. } => {
-                let shape = WriteShape { is_direct, durable, purpose: Purpose::Ordinary, position, size: size_of(&slices) };
-                Self::write(require(descriptor)?, slices, shape, page_cache)
+            Op::Write { position, slices, is_durable, .. } => {
+                Self::Write { descriptor: require(descriptor)?, position, slices, is_durable }
             }
-            Op::BulkWrite { position, slices, is_awaited, .. } => {
-                let purpose = Purpose::Bulk { is_awaited };
-                let shape = WriteShape { is_direct, durable: None, purpose, position, size: size_of(&slices) };
-                Self::write(require(descriptor)?, slices, shape, page_cache)
-            }
-            Op::DirectAppend { position, slices, .. } => {
-                Self::DirectAppend { descriptor: require(descriptor)?, direct_descriptor, position, slices }
-            }
+            Op::DirectWrite { position, slices, .. } => Self::DirectWrite { descriptor: require(descriptor)?, position, slices },
             Op::Sync { .. } => Self::Sync { descriptor: require(descriptor)?, is_directory },
             Op::StartWriteback { position, size, .. } => {
                 Self::StartWriteback { descriptor: require(descriptor)?, position, size }
@@ -74,28 +58,8 @@ impl Call {
         })
     }
 
-    fn write(descriptor: RawFd, slices: Vec<SharedSlice>, shape: WriteShape, page_cache: PageCache) -> Self {
-        let WriteShape { position, durable, .. } = shape;
-        let is_linked = durable == Some(SyncMethod::Linked);
-        let flags = match page_cache.method_for(shape) {
-            WriteMethod::Chunked(chunking) => return Self::WriteChunks { descriptor, position, slices, chunking },
-            WriteMethod::Plain(flags) => flags,
-            // This thread blocks on its write, so copying into a bounce buffer would only add a copy. Use dontcache instead.
-            WriteMethod::Direct => page_cache.flags_of(shape),
-        };
-        Self::Write { descriptor, position, slices, is_linked, flags }
-    }
-
-    /// Whether this is a write that includes its sync: a journal write or a direct append.
-    pub fn is_synced(&self) -> bool {
-        match self {
-            Self::Write { is_linked, flags, .. } => *is_linked || flags & libc::RWF_DSYNC != 0,
-            call => matches!(call, Self::DirectAppend { .. }),
-        }
-    }
-
     /// Runs the call, blocking the thread. Adds the number of system calls made to `count`. `iovecs` is scratch space.
-    pub(super) fn run(&self, bounce_buffers: &BounceBuffers, iovecs: &mut Vec<libc::iovec>, count: &mut u64) -> IoResult<u64> {
+    pub(super) fn run(&self, iovecs: &mut Vec<libc::iovec>, count: &mut u64) -> IoResult<u64> {
         let mut call = |attempt: &dyn Fn() -> libc::ssize_t| retry_on_eintr(count, attempt);
         iovecs.clear();
         // SAFETY (for all arms): descriptors stay open until their last operation completes, and `self` owns the strings
@@ -113,45 +77,18 @@ impl Call {
                 call(&|| unsafe { libc::pread(*descriptor, target.pointer().cast(), target.size(), *position as libc::off_t) })
             }
             Self::ReadAhead { descriptor, read_ahead } => read_ahead.run(*descriptor, count).map(|()| 0),
-            Self::WriteChunks { descriptor, position, slices, chunking } => {
-                let chunks = split_into_chunks(*chunking, *position, slices, iovecs);
-                write_chunks(&chunks, |chunk| {
-                    let vectors = &iovecs[chunk.iovecs.clone()];
-                    let (pointer, count) = (vectors.as_ptr(), vectors.len() as libc::c_int);
-                    call(&|| unsafe { libc::pwritev2(*descriptor, pointer, count, chunk.position as libc::off_t, chunk.flags) })
-                })
-            }
-            Self::Write { descriptor, position, slices, is_linked, flags } => {
+            Self::Write { descriptor, position, slices, is_durable } => {
                 iovecs.extend(slices.iter().map(iovec));
                 let (pointer, iovec_count) = (iovecs.as_ptr(), iovecs.len() as libc::c_int);
-                let position = *position as libc::off_t;
-                let written = call(&|| unsafe { libc::pwritev2(*descriptor, pointer, iovec_count, position, *flags) })?;
-                if *is_linked && written == size_of(slices) {
+                let written = call(&|| unsafe { libc::pwritev(*descriptor, pointer, iovec_count, *position as libc::off_t) })?;
+                if *is_durable && written == size_of_slices(slices) as u64 {
                     call(&|| unsafe { libc::fdatasync(*descriptor) as libc::ssize_t })?;
                 }
                 Ok(written)
             }
-            Self::WriteDirect { descriptor, position, slices } => {
-                write_direct(bounce_buffers, *descriptor, *position, slices, &mut call)
-            }
-            Self::DirectAppend { descriptor, direct_descriptor, position, slices } => {
-                let written = match direct_descriptor
-                    .map(|direct_descriptor| write_direct(bounce_buffers, direct_descriptor, *position, slices, &mut call))
-                {
-                    // Nothing was written: direct I/O passed the startup probe but is not supported for this file. Use a
-                    // buffered write.
-                    None | Some(Err(IoError(libc::EINVAL | libc::EOPNOTSUPP))) => {
-                        iovecs.extend(slices.iter().map(iovec));
-                        let (pointer, iovec_count) = (iovecs.as_ptr(), iovecs.len() as libc::c_int);
-                        call(&|| unsafe { libc::pwritev(*descriptor, pointer, iovec_count, *position as libc::off_t) })?
-                    }
-                    Some(written) => written?,
-                };
-                if written == size_of(slices) {
-                    call(&|| unsafe { libc::fdatasync(*descriptor) as libc::ssize_t })?;
-                }
-                Ok(written)
-            }
+            Self::DirectWrite { descriptor, position, slices } => write_direct(*descriptor, *position, slices, count),
+            // The target is a part of a bounce buffer that only this call uses.
+            Self::Copy { slices, target } => Ok(unsafe { copy_to(target, slices) } as u64),
             // fdatasync on a directory may not persist its entries.
             Self::Sync { descriptor, is_directory: true } => call(&|| unsafe { libc::fsync(*descriptor) as libc::ssize_t }),
             Self::Sync { descriptor, .. } => call(&|| unsafe { libc::fdatasync(*descriptor) as libc::ssize_t }),
@@ -174,8 +111,23 @@ impl Call {
     }
 }
 
-fn size_of(slices: &[SharedSlice]) -> u64 {
-    slices.iter().map(|slice| slice.size() as u64).sum()
+/// Writes whole blocks through this thread's bounce buffer. Returns the bytes written, which are fewer after a short write.
+fn write_direct(descriptor: RawFd, position: u64, slices: &[SharedSlice], count: &mut u64) -> IoResult<u64> {
+    thread_local!(static BOUNCE_BUFFER: AlignedBuffer = AlignedBuffer::new(BOUNCE_BUFFER_SIZE));
+    let buffer = BOUNCE_BUFFER.with(|buffer| buffer.io_slice(0, BOUNCE_BUFFER_SIZE));
+    let (mut rest, mut written): (VecDeque<SharedSlice>, u64) = (slices.iter().cloned().collect(), 0);
+    while !rest.is_empty() {
+        // SAFETY: only this thread uses the buffer.
+        let size = unsafe { copy_to(&buffer, &take_front(&mut rest, BOUNCE_BUFFER_SIZE)) };
+        let at = (position + written) as libc::off_t;
+        // SAFETY: the descriptor stays open until the file's last operation completes, and the buffer has `size` bytes.
+        let part = retry_on_eintr(count, &|| unsafe { libc::pwrite(descriptor, buffer.pointer().cast(), size, at) })?;
+        written += part;
+        if part < size as u64 {
+            break;
+        }
+    }
+    Ok(written)
 }
 
 fn checked(result: libc::ssize_t) -> IoResult<u64> {

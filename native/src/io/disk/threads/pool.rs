@@ -1,4 +1,3 @@
-use super::bounce_buffers::BounceBuffers;
 use super::call::Call;
 use crate::io::os::workers::{JobQueue, Work, Workers};
 use crate::io::{EventFd, FileId, IoResult, OpenMode, Token};
@@ -7,13 +6,14 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 /// Enough for 32 shards that each have three journal writes in flight (`journal-writes-max`) while they extend their journals.
 const SYNCED_PER_DRIVE_MAX: usize = 128;
-/// A shard's journal writes, the extension of its journal and a few direct appends.
-const SYNCED_PER_SHARD_MAX: usize = 10;
+/// A shard's journal writes, the extension of its journal and its checkpoint record.
+const SYNCED_PER_SHARD_MAX: usize = 8;
+const COPIES_PER_SHARD_MAX: usize = 2;
 const OTHERS_PER_DRIVE_MAX: usize = 64;
-/// Two read-aheads and two direct writes. Without io_uring, two read-aheads and four other calls.
+/// Two read-aheads and, without io_uring, four other calls.
 const OTHERS_PER_SHARD_MAX: usize = 6;
 
-/// The I/O threads of one drive. Synced writes have their own, so that they never queue behind background work.
+/// The I/O threads of one drive. Durable writes and copies have their own, so that they never queue behind background work.
 pub struct IoThreads {
     synced: Arc<Workers<Submitted>>,
     others: Arc<Workers<Submitted>>,
@@ -46,7 +46,7 @@ impl Work for Submitted {
     fn run(self) -> Option<Self> {
         thread_local!(static IOVECS: RefCell<Vec<libc::iovec>> = const { RefCell::new(Vec::new()) });
         let (Self(job, owner), mut system_calls) = (self, 0);
-        let result = IOVECS.with_borrow_mut(|iovecs| job.call.run(&owner.bounce_buffers, iovecs, &mut system_calls));
+        let result = IOVECS.with_borrow_mut(|iovecs| job.call.run(iovecs, &mut system_calls));
         owner.finish(Finished { job, result, system_calls });
         None
     }
@@ -62,7 +62,6 @@ struct Results {
 struct Shared {
     results: Mutex<Results>,
     job_finished: Condvar,
-    bounce_buffers: BounceBuffers,
     event_fd: Arc<EventFd>,
 }
 
@@ -71,20 +70,16 @@ struct Shared {
 pub(in crate::io) struct Pool {
     shared: Arc<Shared>,
     synced: JobQueue<Submitted>,
+    copies: JobQueue<Submitted>,
     others: JobQueue<Submitted>,
     is_started: bool,
 }
 
 impl Pool {
     pub fn new(threads: &IoThreads, event_fd: Arc<EventFd>) -> Self {
-        let shared = Shared {
-            results: Mutex::default(),
-            job_finished: Condvar::new(),
-            bounce_buffers: BounceBuffers::default(),
-            event_fd,
-        };
+        let shared = Shared { results: Mutex::default(), job_finished: Condvar::new(), event_fd };
         let (synced, others) = (threads.synced.queue(SYNCED_PER_SHARD_MAX), threads.others.queue(OTHERS_PER_SHARD_MAX));
-        Self { shared: Arc::new(shared), synced, others, is_started: false }
+        Self { shared: Arc::new(shared), synced, copies: threads.synced.queue(COPIES_PER_SHARD_MAX), others, is_started: false }
     }
 
     /// Must succeed before the first job is sent. Fails if the system does not allow one thread of each kind.
@@ -99,7 +94,11 @@ impl Pool {
 
     pub fn send(&self, jobs: &mut Vec<Job>) {
         for job in jobs.drain(..) {
-            let queue = if job.call.is_synced() { &self.synced } else { &self.others };
+            let queue = match job.call {
+                Call::Write { is_durable: true, .. } => &self.synced,
+                Call::Copy { .. } => &self.copies,
+                _ => &self.others,
+            };
             queue.push(Submitted(job, Arc::clone(&self.shared)));
         }
     }
@@ -157,7 +156,7 @@ mod tests {
     use super::*;
     use crate::io::disk::calls::c_string;
     use crate::io::disk::suite::{finish, patterned, Fixture};
-    use crate::io::{Blocking, Op, SyncMethod, BLOCK_SIZE};
+    use crate::io::{Blocking, Op, BLOCK_SIZE};
 
     #[test]
     fn a_shard_syncs_and_closes_while_the_background_calls_of_other_shards_hang() {
@@ -178,9 +177,7 @@ mod tests {
                 other.submit(0, Op::Open { path: fifo.clone(), mode: OpenMode::Read });
                 other.flush();
             }
-            for method in [SyncMethod::Linked, SyncMethod::Dsync] {
-                Blocking::new(&mut *io).write(file, 0, &[buffer.io_slice(0, BLOCK_SIZE)], Some(method)).unwrap();
-            }
+            Blocking::new(&mut *io).write_durably(file, 0, &[buffer.io_slice(0, BLOCK_SIZE)]).unwrap();
             drop(io);
             let _writer = std::fs::File::options().write(true).open(&fifo).unwrap();
             assert!(hung.iter_mut().all(|other| finish(&mut **other)[0].result.is_ok()));

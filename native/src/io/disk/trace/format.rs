@@ -11,7 +11,7 @@
 //!   1 open             mode u8 (0 read, 1 write, 2 create new, 3 direct, 4 directory)  path
 //!   2 close            file u32
 //!   3 read             file u32  position u64  size u64
-//!   4 write            file u32  position u64  durable u8 (0 no, 1 linked, 2 dsync)  bytes to the end of the body
+//!   4 write            file u32  position u64  durable u8 (0 no, 1 yes)  bytes to the end of the body
 //!   5 sync             file u32
 //!   6 start writeback  file u32  position u64  size u64
 //!   7 allocate         file u32  position u64  size u64
@@ -20,8 +20,7 @@
 //!  10 rename           path path
 //!  11 unlink           path
 //!  12 remove directory path
-//!  13 bulk write       file u32  position u64  awaited u8 (0 no, 1 yes)  bytes to the end of the body
-//!  14 direct append    file u32  position u64  bytes to the end of the body
+//!  13 direct write     file u32  position u64  bytes to the end of the body
 //! path     size u16  bytes
 //! ```
 //!
@@ -34,7 +33,7 @@
 //! submitted before a note and completes after it, any part of the write may be on disk at the note. A sync that completes
 //! before a note covers every write that completed before that sync was submitted.
 
-use crate::io::{FileId, IoError, IoResult, Op, OpenMode, PageCache, ReadAheadOp, SyncMethod};
+use crate::io::{FileId, IoError, IoResult, Op, OpenMode, ReadAheadOp};
 use crate::protocol::records::crc32c::crc32c;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -51,9 +50,8 @@ pub enum TracedOp {
     Open { path: PathBuf, mode: OpenMode },
     Close { file: FileId },
     Read { file: FileId, position: u64, size: u64 },
-    Write { file: FileId, position: u64, bytes: Vec<u8>, durable: Option<SyncMethod> },
-    BulkWrite { file: FileId, position: u64, bytes: Vec<u8>, is_awaited: bool },
-    DirectAppend { file: FileId, position: u64, bytes: Vec<u8> },
+    Write { file: FileId, position: u64, bytes: Vec<u8>, is_durable: bool },
+    DirectWrite { file: FileId, position: u64, bytes: Vec<u8> },
     Sync { file: FileId },
     StartWriteback { file: FileId, position: u64, size: u64 },
     Allocate { file: FileId, position: u64, size: u64 },
@@ -64,20 +62,6 @@ pub enum TracedOp {
     RemoveDir { path: PathBuf },
 }
 
-impl TracedOp {
-    /// Whether this is a write that uses direct I/O if its `Io` supports that.
-    #[must_use]
-    pub fn may_use_direct_io(&self) -> bool {
-        match self {
-            Self::BulkWrite { position, bytes, is_awaited, .. } => {
-                PageCache::may_use_direct_io(*position, bytes.len(), *is_awaited)
-            }
-            Self::DirectAppend { .. } => true,
-            _ => false,
-        }
-    }
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TraceRecord {
     Submit { io: u32, operation: u64, op: TracedOp },
@@ -86,7 +70,6 @@ pub enum TraceRecord {
 }
 
 const OPEN_MODES: [OpenMode; 5] = [OpenMode::Read, OpenMode::Write, OpenMode::CreateNew, OpenMode::Direct, OpenMode::Directory];
-const DURABLE: [Option<SyncMethod>; 3] = [None, Some(SyncMethod::Linked), Some(SyncMethod::Dsync)];
 
 fn index_of<T: PartialEq>(table: &[T], value: &T) -> u8 {
     table.iter().position(|entry| entry == value).expect("the table lists every value") as u8
@@ -141,18 +124,13 @@ fn put_op(body: &mut Vec<u8>, op: &Op) {
         Op::ReadAhead { file, read_ahead: ReadAheadOp { range, .. } } => {
             put_numbers(body, 3, *file, &[range.start, range.end - range.start]);
         }
-        Op::Write { file, position, slices, durable } => {
+        Op::Write { file, position, slices, is_durable } => {
             put_numbers(body, 4, *file, &[*position]);
-            body.push(index_of(&DURABLE, durable));
+            body.push(u8::from(*is_durable));
             slices.iter().for_each(|slice| body.extend_from_slice(slice.bytes()));
         }
-        Op::BulkWrite { file, position, slices, is_awaited } => {
+        Op::DirectWrite { file, position, slices } => {
             put_numbers(body, 13, *file, &[*position]);
-            body.push(u8::from(*is_awaited));
-            slices.iter().for_each(|slice| body.extend_from_slice(slice.bytes()));
-        }
-        Op::DirectAppend { file, position, slices } => {
-            put_numbers(body, 14, *file, &[*position]);
             slices.iter().for_each(|slice| body.extend_from_slice(slice.bytes()));
         }
         Op::Sync { file } => put_numbers(body, 5, *file, &[]),
@@ -214,8 +192,8 @@ fn parse_op(body: &mut Body) -> Option<TracedOp> {
         3 => TracedOp::Read { file: body.file()?, position: body.u64()?, size: body.u64()? },
         4 => {
             let (file, position) = (body.file()?, body.u64()?);
-            let durable = *DURABLE.get(usize::from(body.u8()?))?;
-            TracedOp::Write { file, position, durable, bytes: body.rest() }
+            let is_durable = body.u8()? != 0;
+            TracedOp::Write { file, position, is_durable, bytes: body.rest() }
         }
         5 => TracedOp::Sync { file: body.file()? },
         6 => TracedOp::StartWriteback { file: body.file()?, position: body.u64()?, size: body.u64()? },
@@ -225,11 +203,7 @@ fn parse_op(body: &mut Body) -> Option<TracedOp> {
         10 => TracedOp::Rename { from: body.path()?, to: body.path()? },
         11 => TracedOp::Unlink { path: body.path()? },
         12 => TracedOp::RemoveDir { path: body.path()? },
-        13 => {
-            let (file, position, is_awaited) = (body.file()?, body.u64()?, body.u8()? != 0);
-            TracedOp::BulkWrite { file, position, is_awaited, bytes: body.rest() }
-        }
-        14 => TracedOp::DirectAppend { file: body.file()?, position: body.u64()?, bytes: body.rest() },
+        13 => TracedOp::DirectWrite { file: body.file()?, position: body.u64()?, bytes: body.rest() },
         _ => return None,
     })
 }

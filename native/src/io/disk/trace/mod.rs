@@ -70,10 +70,6 @@ impl<I: Io> Io for TraceIo<I> {
         self.record(&mut completions[before..]);
     }
 
-    fn supports_direct_append(&self) -> bool {
-        self.inner.supports_direct_append()
-    }
-
     fn in_flight(&self) -> usize {
         self.inner.in_flight()
     }

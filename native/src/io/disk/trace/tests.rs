@@ -1,6 +1,6 @@
 use super::*;
 use crate::io::disk::sim::{SimDisk, SimIo};
-use crate::io::{AlignedBuffer, Blocking, FileId, IoError, OpenMode, SyncMethod};
+use crate::io::{AlignedBuffer, Blocking, FileId, IoError, OpenMode};
 use proptest::prelude::*;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,11 +54,11 @@ fn operations_and_notes_are_recorded_in_order() {
     buffer.bytes_mut()[..6].copy_from_slice(b"abcdef");
     let mut blocking = Blocking::new(&mut io);
     let file = blocking.open(Path::new("/d/f"), OpenMode::Write).expect("opens");
-    blocking.write(file, 7, &[buffer.io_slice(0, 4), buffer.io_slice(4, 2)], Some(SyncMethod::Linked)).expect("writes");
+    blocking.write_durably(file, 7, &[buffer.io_slice(0, 4), buffer.io_slice(4, 2)]).expect("writes");
     trace.note(42, b"ack");
     let flushed_by_note = temp_file.records();
     assert_eq!(blocking.call(Op::Unlink { path: "/none".into() }), Err(IoError::NOT_FOUND));
-    let write = TracedOp::Write { file, position: 7, bytes: b"abcdef".to_vec(), durable: Some(SyncMethod::Linked) };
+    let write = TracedOp::Write { file, position: 7, bytes: b"abcdef".to_vec(), is_durable: true };
     let expected = vec![
         submit(0, 0, TracedOp::Open { path: "/d/f".into(), mode: OpenMode::Write }),
         complete(0, 0, Ok(u64::from(file.0))),
@@ -86,11 +86,15 @@ fn every_operation_reads_back_as_it_was_submitted() {
         io.submit(0, Op::Open { path: "/none/x".into(), mode });
         expected.push(TracedOp::Open { path: "/none/x".into(), mode });
     }
-    for durable in [None, Some(SyncMethod::Linked), Some(SyncMethod::Dsync)] {
-        io.submit(0, Op::Write { file, position: 1 << 40, slices: vec![buffer.io_slice(0, 5)], durable });
-        expected.push(TracedOp::Write { file, position: 1 << 40, bytes: vec![0; 5], durable });
+    for is_durable in [false, true] {
+        io.submit(0, Op::Write { file, position: 1 << 40, slices: vec![buffer.io_slice(0, 5)], is_durable });
+        expected.push(TracedOp::Write { file, position: 1 << 40, bytes: vec![0; 5], is_durable });
     }
     let rest = [
+        (
+            Op::DirectWrite { file, position: 4096, slices: vec![buffer.io_slice(0, 5)] },
+            TracedOp::DirectWrite { file, position: 4096, bytes: vec![0; 5] },
+        ),
         (Op::Close { file }, TracedOp::Close { file }),
         (Op::Read { file, position: 3, target: buffer.io_slice(0, 8) }, TracedOp::Read { file, position: 3, size: 8 }),
         (Op::Sync { file }, TracedOp::Sync { file }),

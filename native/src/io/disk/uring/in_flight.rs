@@ -1,4 +1,4 @@
-use crate::io::disk::write_chunks::ChunkedWrite;
+use super::direct_writes::DirectWrite;
 use crate::io::{FileId, SharedSlice, Token};
 use std::ffi::CString;
 
@@ -25,8 +25,14 @@ pub(super) enum Stage {
     Closing {
         slot: Option<u32>,
     },
-    /// One entry per chunk, all with the same user data.
-    Chunked(ChunkedWrite),
+    /// The two steps of a durable write of this size.
+    WritingBeforeSync {
+        size: u64,
+    },
+    SyncingWrite {
+        size: u64,
+    },
+    Direct(DirectWrite),
 }
 
 pub(super) struct InFlight {

@@ -1,13 +1,13 @@
 //! The io_uring implementation of `Io`. This file translates operations into submission entries and completions into
-//! results. `ring` manages the queues and wake-ups, `in_flight` holds the data that the kernel still reads, `writes` issues
-//! unsynced writes, and `threaded` runs the operations that go to worker threads.
+//! results. `ring` manages the queues and wake-ups, `in_flight` holds the data that the kernel still reads, and `writes` and
+//! `direct_writes` issue the two kinds of write. Read-aheads run on worker threads.
 
+mod direct_writes;
 mod in_flight;
 mod ring;
 pub(in crate::io) mod setup;
 #[cfg(test)]
 mod tests;
-mod threaded;
 mod writes;
 
 use super::calls::{c_string, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
@@ -16,23 +16,21 @@ use super::cold::{self, Locks};
 use super::direct_io::DirectDescriptors;
 use super::file_table::FileTable;
 use super::inline::InlineWrites;
-use super::page_cache::Purpose;
-use super::threads::{Call, FileTarget, Finished, Job};
+use super::threads::{Call, Finished, Job, Pool};
 use crate::io::{
-    descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, IoThreads, Op, OpenMode, PageCache, SharedFile, Token,
+    descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, IoThreads, Op, OpenMode, SharedFile, Token,
 };
+use direct_writes::BounceBuffers;
 use in_flight::{InFlight, InFlightTable, Retained, Stage};
 use io_uring::squeue::{Entry, Flags};
 use io_uring::types::{DestinationSlot, Fd, FsyncFlags};
 use io_uring::{opcode, types};
 use ring::{CompletedEntry, Ring};
-use std::collections::VecDeque;
 use std::ffi::CString;
 use std::os::fd::RawFd;
 use std::path::Path;
-use std::time::{Duration, Instant};
-use threaded::Threaded;
-use writes::{DirectWrite, InlineWrite};
+use std::time::Instant;
+use writes::InlineWrite;
 
 /// The most files in the ring's registered file table. Further files use ordinary descriptors.
 const SLOTS_MAX: u32 = 4096;
@@ -68,13 +66,16 @@ pub struct UringIo {
     inline: InlineWrites,
     inline_writes: Vec<InlineWrite>,
     created_at: Instant,
-    threaded: Threaded,
+    pool: Pool,
+    /// Jobs for the worker threads that are not flushed yet, and the number of all jobs that have not finished.
+    staged_jobs: Vec<Job>,
+    job_count: usize,
+    finished_jobs: Vec<Finished>,
     /// Completions not yet returned to the caller.
     done: Vec<Completion>,
     reaped: Vec<CompletedEntry>,
-    page_cache: PageCache,
     direct: DirectDescriptors,
-    direct_writes: VecDeque<DirectWrite>,
+    bounce_buffers: BounceBuffers,
     spare_iovecs: Vec<Vec<libc::iovec>>,
     in_flight: usize,
     locks: Locks,
@@ -98,7 +99,7 @@ impl UringIo {
         let mut ring = Ring::new(setup_result.ring, setup_result.is_deferred)?;
         // Without ftruncate in the ring, we need ordinary descriptors that we can truncate directly.
         let slots = if setup_result.can_set_size { register_slots(&mut ring) } else { 0 };
-        let threaded = Threaded::new(&IoThreads::default(), ring.event_fd());
+        let pool = Pool::new(&IoThreads::default(), ring.event_fd());
         Ok(Self {
             ring,
             files: FileTable::new(),
@@ -109,24 +110,19 @@ impl UringIo {
             inline: InlineWrites::new(),
             inline_writes: Vec::new(),
             created_at: Instant::now(),
-            threaded,
+            pool,
+            staged_jobs: Vec::new(),
+            job_count: 0,
+            finished_jobs: Vec::new(),
             done: Vec::new(),
             reaped: Vec::new(),
-            page_cache: PageCache::Buffered,
             direct: DirectDescriptors::default(),
-            direct_writes: VecDeque::new(),
+            bounce_buffers: BounceBuffers::default(),
             spare_iovecs: Vec::new(),
             in_flight: 0,
             locks: Locks::default(),
             cold_calls: 0,
         })
-    }
-
-    /// Sets the page cache mode for large buffered writes. The default is `Buffered`.
-    #[must_use]
-    pub fn with_page_cache(mut self, page_cache: PageCache) -> Self {
-        self.page_cache = page_cache;
-        self
     }
 
     // From operations to entries.
@@ -147,18 +143,12 @@ impl UringIo {
                 self.start_on(token, file, retained, |fd| opcode::Read::new(fd, pointer, size).offset(position).build());
                 Ok(())
             }
-            Op::Write { file, durable: Some(_), .. } | Op::DirectAppend { file, .. } | Op::ReadAhead { file, .. } => {
-                self.start_threaded(token, file, op)
+            Op::ReadAhead { file, read_ahead } => {
+                let Target::Descriptor(descriptor) = self.files.target(file) else { return Err(IoError::BAD_FILE) };
+                self.start_job(token, file, Call::ReadAhead { descriptor, read_ahead })
             }
-            Op::Write { file, position, slices, durable: None } => {
-                self.start_write(token, file, position, slices, Purpose::Ordinary);
-                Ok(())
-            }
-            Op::BulkWrite { position, slices, is_awaited, .. } => {
-                let purpose = Purpose::Bulk { is_awaited };
-                self.start_write(token, file.expect("a write has a file"), position, slices, purpose);
-                Ok(())
-            }
+            Op::Write { file, position, slices, is_durable } => self.start_write(token, file, position, slices, is_durable),
+            Op::DirectWrite { file, position, slices } => self.start_direct_write(token, file, position, slices),
             Op::Sync { file: id } => {
                 let flags = self.sync_flags(id);
                 let entry = self.entry_for(id, |fd| opcode::Fsync::new(fd).flags(flags).build());
@@ -202,21 +192,16 @@ impl UringIo {
         }
     }
 
-    fn start_threaded(&mut self, token: Token, file: FileId, op: Op) -> IoResult<()> {
-        let Target::Descriptor(descriptor) = self.files.target(file) else { return Err(IoError::BAD_FILE) };
-        let (is_direct, is_directory) = (self.files.is_direct(file), self.files.is_directory(file));
-        let direct_descriptor = match &op {
-            Op::DirectAppend { slices, .. } if self.supports_direct_append() => {
-                self.direct.descriptor_for(file, descriptor, slices)
-            }
-            _ => None,
-        };
-        let target = FileTarget { descriptor, direct_descriptor, is_direct, is_directory, page_cache: self.page_cache };
-        let call = Call::new(op, Some(target))?;
-        self.threaded.ensure_started()?;
-        self.threaded.start(token, file, call);
+    fn start_job(&mut self, token: Token, file: FileId, call: Call) -> IoResult<()> {
+        self.pool.ensure_started()?;
         self.files.begin(file);
+        self.stage_job(token, file, call);
         Ok(())
+    }
+
+    fn stage_job(&mut self, token: Token, file: FileId, call: Call) {
+        self.job_count += 1;
+        self.staged_jobs.push(Job { token, file: Some(file), opens: None, call });
     }
 
     fn start_open(&mut self, token: Token, path: &Path, mode: OpenMode) -> IoResult<()> {
@@ -224,7 +209,7 @@ impl UringIo {
         if mode == OpenMode::Direct {
             // This is a journal. Start the worker threads now so that a lack of threads fails the open. A failed journal
             // write later would stop all writing.
-            self.threaded.ensure_started()?;
+            self.pool.ensure_started()?;
         }
         // Writable files need an ordinary descriptor, because they may be written inline or by a worker thread.
         let is_written = matches!(mode, OpenMode::Write | OpenMode::CreateNew | OpenMode::Direct);
@@ -322,42 +307,32 @@ impl UringIo {
         self.ring.reap(&mut reaped);
         reaped.drain(..).for_each(|entry| self.complete(&entry));
         self.reaped = reaped;
-        self.reap_threaded();
+        self.reap_jobs();
     }
 
-    fn reap_threaded(&mut self) {
-        let mut finished = self.threaded.take_finished();
-        let had_any = !finished.is_empty();
-        finished.drain(..).for_each(|write| self.complete_threaded(write));
-        self.threaded.recycle(finished);
-        if had_any && !self.direct_writes.is_empty() {
-            self.send_threaded();
+    fn reap_jobs(&mut self) {
+        if self.job_count == 0 {
+            return;
         }
-    }
-
-    fn complete_threaded(&mut self, Finished { job, result, system_calls }: Finished) {
-        let Job { token, file, call, .. } = job;
-        let file = file.expect("a write has a file");
-        self.cold_calls += system_calls;
-        // The file system passed the direct I/O probe but rejected this write. Retry it as a buffered write.
-        if let (Call::WriteDirect { position, slices, .. }, Err(IoError(libc::EINVAL | libc::EOPNOTSUPP))) = (call, result) {
-            self.direct.disable(file);
-            return self.fall_back_to_buffered(token, file, position, slices);
+        let mut finished = std::mem::take(&mut self.finished_jobs);
+        self.pool.take_finished(&mut finished);
+        self.job_count -= finished.len();
+        for Finished { job, result, system_calls } in finished.drain(..) {
+            self.cold_calls += system_calls;
+            match job.call {
+                Call::Copy { .. } => self.on_copied(job.token as u32),
+                _ => self.finish(job.token, job.file, result),
+            }
         }
-        self.done.push(Completion { token, result });
-        self.end_operation(file);
+        self.finished_jobs = finished;
     }
 
     fn complete(&mut self, entry: &CompletedEntry) {
-        let index = entry.number as u32;
-        let operation = self.operations.get_mut(index);
-        let mut result = decode_result(entry.result);
-        if let Stage::Chunked(write) = &mut operation.stage {
-            let Some(whole) = write.record(result) else { return };
-            result = whole;
-        }
-        let operation = self.operations.remove(index);
-        let result = match operation.stage {
+        let InFlight { token, file, stage, retained } = self.operations.remove(entry.number as u32);
+        self.recycle(retained.iovecs);
+        let written_file = || file.expect("a write has a file");
+        let result = decode_result(entry.result);
+        let result = match stage {
             Stage::Opening { slot, is_direct, is_directory } => self.register_opened(slot, result, is_direct, is_directory),
             Stage::Closing { slot } => {
                 self.free_slots.extend(slot);
@@ -367,11 +342,20 @@ impl UringIo {
                 self.inline.sync_ended();
                 result
             }
-            Stage::Plain | Stage::Chunked(_) => result,
+            Stage::WritingBeforeSync { size } if result == Ok(size) => return self.sync_written(token, written_file(), size),
+            Stage::SyncingWrite { size } => result.map(|_| size),
+            Stage::Direct(write) => {
+                let Some(result) = self.on_part_written(token, written_file(), write, result) else { return };
+                result
+            }
+            Stage::Plain | Stage::WritingBeforeSync { .. } => result,
         };
-        self.recycle(operation.retained.iovecs);
-        self.done.push(Completion { token: operation.token, result });
-        if let Some(file) = operation.file {
+        self.finish(token, file, result);
+    }
+
+    fn finish(&mut self, token: Token, file: Option<FileId>, result: IoResult<u64>) {
+        self.done.push(Completion { token, result });
+        if let Some(file) = file {
             self.end_operation(file);
         }
     }
@@ -412,16 +396,15 @@ impl UringIo {
 
     /// Submits everything that is queued. Synced writes take longest, so they start first.
     fn send(&mut self) {
-        self.send_threaded();
+        self.send_jobs();
         self.ring.flush();
         self.run_truncations();
         self.write_inline();
         self.ring.submit();
     }
 
-    fn send_threaded(&mut self) {
-        self.start_direct_writes();
-        self.threaded.send();
+    fn send_jobs(&mut self) {
+        self.pool.send(&mut self.staged_jobs);
     }
 
     fn run_truncations(&mut self) {
@@ -430,8 +413,7 @@ impl UringIo {
             // SAFETY: the descriptor is open, because its Close waits for this operation.
             let failed = unsafe { libc::ftruncate(truncation.descriptor, truncation.size as libc::off_t) } == -1;
             let result = if failed { Err(IoError::last()) } else { Ok(0) };
-            self.done.push(Completion { token: truncation.token, result });
-            self.end_operation(truncation.file);
+            self.finish(truncation.token, Some(truncation.file), result);
         }
     }
 
@@ -439,9 +421,9 @@ impl UringIo {
         self.ring.submit();
         self.reap();
         while self.done.is_empty() {
-            match (self.threaded.is_busy(), self.ring.is_busy()) {
+            match (self.job_count > 0, self.ring.is_busy()) {
                 (true, true) => self.wait_for_either(),
-                (true, false) => self.threaded.wait(),
+                (true, false) => self.pool.wait(),
                 (false, true) => self.ring.wait(),
                 (false, false) => unreachable!("an operation is in flight, but neither the ring nor a worker thread has it"),
             }
@@ -452,7 +434,7 @@ impl UringIo {
     /// Sleeps until the ring or a worker thread has a completion. Both signal the same eventfd.
     fn wait_for_either(&mut self) {
         self.ring.submit();
-        self.threaded.watch();
+        self.pool.watch(false);
         self.ring.watch(false);
         if self.ring.end_reaping() {
             self.ring.sleep();
@@ -474,7 +456,7 @@ impl UringIo {
     }
 
     fn has_completions(&mut self) -> bool {
-        !self.done.is_empty() || self.ring.has_completions() || self.threaded.have_finished()
+        !self.done.is_empty() || self.ring.has_completions() || (self.job_count > 0 && self.pool.has_finished())
     }
 
     fn deliver(&mut self, completions: &mut Vec<Completion>) {
@@ -533,7 +515,7 @@ impl Io for UringIo {
         if self.in_flight == 0 {
             return;
         }
-        self.send_threaded();
+        self.send_jobs();
         self.ring.flush();
         self.ring.begin_reaping();
         self.run_truncations();
@@ -543,20 +525,12 @@ impl Io for UringIo {
         self.deliver(completions);
     }
 
-    fn caches_bulk_write(&self, size: u64) -> bool {
-        self.page_cache.caches_bulk_write(size)
-    }
-
-    fn supports_direct_append(&self) -> bool {
-        self.page_cache == PageCache::Direct
-    }
-
     fn forbid_inline_writes(&mut self) {
         self.inline.forbid();
     }
 
     fn share_threads(&mut self, threads: &IoThreads) {
-        self.threaded = Threaded::new(threads, self.ring.event_fd());
+        self.pool = Pool::new(threads, self.ring.event_fd());
     }
 
     fn open_shared(&mut self, path: &Path) -> Option<SharedFile> {
@@ -568,7 +542,7 @@ impl Io for UringIo {
     }
 
     fn wakeup_fd(&self) -> Option<RawFd> {
-        self.threaded.watch();
+        self.pool.watch(false);
         Some(self.ring.watch(!self.done.is_empty()))
     }
 
@@ -578,14 +552,6 @@ impl Io for UringIo {
 
     fn system_calls(&self) -> u64 {
         self.ring.system_calls + self.cold_calls
-    }
-
-    fn sync_busy_time(&self) -> Duration {
-        self.threaded.synced_time()
-    }
-
-    fn bounced_size(&self) -> u64 {
-        self.direct.bounced_size()
     }
 
     fn list(&mut self, directory: &Path) -> IoResult<Vec<DirEntry>> {

@@ -1,5 +1,6 @@
+use crate::io::disk::calls::iovec;
 use crate::io::os::doorbell::is_readable_within;
-use crate::io::{EventFd, IoResult};
+use crate::io::{EventFd, IoResult, SharedSlice};
 use io_uring::{squeue, IoUring};
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -10,6 +11,11 @@ use std::sync::Arc;
 pub(super) const QUEUE_ENTRIES: u32 = 256;
 pub(super) const COMPLETION_ENTRIES: u32 = 2048;
 const ENTER_GETEVENTS: u32 = 1;
+/// The most kernel workers. A sync, or a write that extends a file on ext4, occupies one until the device has responded. The
+/// default of four for each core would keep the queue shallow, and make journal writes wait behind background work.
+const WORKERS_MAX: u32 = 128;
+/// The most registered buffers. Further ones are used without.
+const BUFFERS_MAX: u32 = 64;
 
 /// One io_uring instance and its wake-up eventfd. Handles submission, reaping and wake-ups at the level of queue entries.
 ///
@@ -30,6 +36,7 @@ pub(super) struct Ring {
     /// Completions still expected from the kernel. Kept within the completion queue's capacity so that it never overflows.
     outstanding: usize,
     is_deferred: bool,
+    has_buffer_table: bool,
     has_watcher: Cell<bool>,
     pub system_calls: u64,
     /// Test hook: pretends that the task-run flag is set although the work is already done.
@@ -38,6 +45,9 @@ pub(super) struct Ring {
     /// Test hook: this many enters do nothing, as if the kernel could not reach its task work yet.
     #[cfg(test)]
     pub futile_enters: usize,
+    /// Entries staged so far.
+    #[cfg(test)]
+    pub staged_count: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -52,6 +62,9 @@ impl Ring {
         let event_fd = Arc::new(EventFd::new().map_err(|error| format!("eventfd: {error}"))?);
         // Register before the first submit, because operations submitted earlier would not signal it.
         ring.submitter().register_eventfd(event_fd.as_raw_fd()).map_err(|error| format!("IORING_REGISTER_EVENTFD: {error}"))?;
+        // The ring works without either, if a little slower.
+        let _ = ring.submitter().register_iowq_max_workers(&mut [WORKERS_MAX, 0]);
+        let has_buffer_table = may_lock_memory() && ring.submitter().register_buffers_sparse(BUFFERS_MAX).is_ok();
         let mut this = Self {
             ring,
             event_fd,
@@ -60,12 +73,15 @@ impl Ring {
             backlog: VecDeque::new(),
             outstanding: 0,
             is_deferred,
+            has_buffer_table,
             has_watcher: Cell::new(false),
-            system_calls: 4,
+            system_calls: 6,
             #[cfg(test)]
             has_stale_taskrun_flag: false,
             #[cfg(test)]
             futile_enters: 0,
+            #[cfg(test)]
+            staged_count: 0,
         };
         this.ring.completion().disable_eventfd();
         Ok(this)
@@ -87,12 +103,24 @@ impl Ring {
         Ok(self.ring.submitter().register_files_sparse(count)?)
     }
 
+    /// Registers memory under this index. The kernel keeps it pinned until the ring is closed. Returns false if it refuses.
+    pub fn register_buffer(&mut self, index: usize, memory: &SharedSlice) -> bool {
+        self.system_calls += u64::from(self.has_buffer_table);
+        // SAFETY: the kernel accesses the memory only for entries that name the index, and `stage` has a contract for those.
+        self.has_buffer_table
+            && unsafe { self.ring.submitter().register_buffers_update(index as u32, &[iovec(memory)], None) }.is_ok()
+    }
+
     // Submission.
 
     /// # Safety
     /// The memory that the entry points to must stay valid until its completion.
     pub unsafe fn stage(&mut self, entry: squeue::Entry) {
         self.staged.push_back(entry);
+        #[cfg(test)]
+        {
+            self.staged_count += 1;
+        }
     }
 
     /// Makes all staged entries part of the next submit.
@@ -268,6 +296,17 @@ impl Ring {
             self.system_calls += 1;
             self.event_fd.signal();
         }
+    }
+}
+
+/// Whether registered buffers are free of charge. They count against the user's RLIMIT_MEMLOCK, as rings do, so under the usual
+/// limit of 8 MiB they could keep another shard or process from creating its ring.
+pub(super) fn may_lock_memory() -> bool {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: `limit` is writable, and `geteuid` takes no arguments.
+    unsafe {
+        libc::geteuid() == 0
+            || (libc::getrlimit(libc::RLIMIT_MEMLOCK, &raw mut limit) == 0 && limit.rlim_cur == libc::RLIM_INFINITY)
     }
 }
 

@@ -1,7 +1,6 @@
 use super::*;
 use crate::io::disk::suite::{finish, patterned, run_again, Fixture};
-use crate::io::{AlignedBuffer, Blocking, EventFd, SyncMethod, BLOCK_SIZE};
-use std::os::fd::OwnedFd;
+use crate::io::{AlignedBuffer, Blocking, EventFd, BLOCK_SIZE};
 
 const BLOCK: u64 = BLOCK_SIZE as u64;
 
@@ -78,8 +77,12 @@ fn a_small_buffered_write_is_done_when_its_flush_returns() {
     let file = blocking.open(&fixture.path("f"), OpenMode::Write).expect("opens");
     let other = blocking.open(&fixture.path("g"), OpenMode::Write).expect("opens");
     let buffer = AlignedBuffer::new(BLOCK_SIZE);
-    let write =
-        |position| Op::Write { file, position, slices: vec![buffer.io_slice(0, 100), buffer.io_slice(100, 1)], durable: None };
+    let write = |position| Op::Write {
+        file,
+        position,
+        slices: vec![buffer.io_slice(0, 100), buffer.io_slice(100, 1)],
+        is_durable: false,
+    };
     let mut completions = Vec::new();
     io.submit(1, write(0));
     io.flush_and_take(&mut completions);
@@ -93,7 +96,7 @@ fn a_small_buffered_write_is_done_when_its_flush_returns() {
         io.wait(&mut completions);
     }
     io.submit(4, Op::Close { file });
-    io.submit(5, Op::Write { file: other, position: 0, slices: vec![buffer.io_slice(0, 8)], durable: None });
+    io.submit(5, Op::Write { file: other, position: 0, slices: vec![buffer.io_slice(0, 8)], is_durable: false });
     io.submit(6, Op::Close { file: other });
     while io.in_flight() > 0 {
         io.wait(&mut completions);
@@ -102,71 +105,38 @@ fn a_small_buffered_write_is_done_when_its_flush_returns() {
 }
 
 #[test]
-fn direct_writes_bypass_the_page_cache_and_their_descriptor_closes_with_the_file() {
+fn the_descriptor_for_direct_writes_closes_with_its_file() {
     let fixture = Fixture::uring();
-    if !PageCache::Direct.is_supported_in(&fixture.root) {
-        return;
-    }
-    for io in [UringIo::new().expect("io_uring"), UringIo::on_an_old_kernel()] {
-        let mut io = io.with_page_cache(PageCache::Direct);
-        let path = fixture.path("f");
-        let buffer = AlignedBuffer::new(1 << 20);
-        let file = Blocking::new(&mut io).open(&path, OpenMode::Write).expect("opens");
-        for (position, size) in [(0, 128 << 10), (128 << 10, 1 << 20)] {
-            let slices = vec![buffer.io_slice(0, size)];
-            let written = Blocking::new(&mut io).call(Op::BulkWrite { file, position, slices, is_awaited: false });
-            assert_eq!(written, Ok(size as u64));
+    for mut io in [UringIo::new().expect("io_uring"), UringIo::on_an_old_kernel()] {
+        let file = Blocking::new(&mut io).open(&fixture.path("f"), OpenMode::Write).expect("opens");
+        for position in [0, BLOCK] {
+            let slices = vec![AlignedBuffer::new(BLOCK_SIZE).io_slice(0, BLOCK_SIZE)];
+            assert_eq!(Blocking::new(&mut io).call(Op::DirectWrite { file, position, slices }), Ok(BLOCK));
         }
-        let shared = SharedFile::open(&path).expect("opens");
-        assert!((0..288).all(|page| !shared.is_resident(page * BLOCK, BLOCK_SIZE)));
         assert_eq!(io.direct.open_count(), 1);
-        assert_eq!(io.bounced_size(), (128 << 10) + (1 << 20));
         Blocking::new(&mut io).call(Op::Close { file }).expect("closes");
         assert_eq!(io.direct.open_count(), 0);
     }
 }
 
-/// Returns `None` if the file system does not support direct mode.
-fn open_for_direct_writes(fixture: &Fixture, path: &Path) -> Option<(UringIo, FileId)> {
-    PageCache::Direct.is_supported_in(&fixture.root).then(|| {
-        let mut io = UringIo::new().expect("io_uring").with_page_cache(PageCache::Direct);
-        let file = Blocking::new(&mut io).open(path, OpenMode::Write).expect("opens");
-        (io, file)
-    })
-}
-
-/// A descriptor that fails non-numeric writes with EINVAL, like a file system that accepts O_DIRECT on open but rejects the
-/// writes.
-fn rejecting_descriptor() -> OwnedFd {
-    std::fs::File::options().write(true).open("/proc/self/oom_score_adj").expect("opens").into()
-}
-
 #[test]
-fn rejected_direct_writes_fall_back_to_buffered_io() {
+fn a_large_durable_write_is_two_entries_and_a_close_waits_for_both() {
     let fixture = Fixture::uring();
-    let path = fixture.path("f");
-    let Some((mut io, file)) = open_for_direct_writes(&fixture, &path) else { return };
-    io.direct.put_descriptor(file, rejecting_descriptor());
-    let size = 128 << 10;
-    let buffer = patterned(8 * size, 5);
-    for round in 0..2 {
-        for token in round * 4..round * 4 + 4 {
-            let slices = vec![buffer.io_slice(token * size, size)];
-            io.submit(token as u64, Op::BulkWrite { file, position: (token * size) as u64, slices, is_awaited: false });
-        }
-        for completion in finish(&mut io) {
-            assert_eq!(completion.result, Ok(size as u64), "{}", completion.token);
-        }
-    }
-    assert!(std::fs::read(&path).expect("reads") == buffer.bytes());
-    // Only the writes already started in the first round were copied. Direct I/O was not tried again.
-    assert_eq!(io.bounced_size(), 2 * size as u64);
-    Blocking::new(&mut io).call(Op::Close { file }).expect("closes");
+    let mut io = UringIo::new().expect("io_uring");
+    let file = Blocking::new(&mut io).open(&fixture.path("f"), OpenMode::Direct).expect("opens");
+    let size = writes::THREADED_SIZE_MAX + BLOCK_SIZE;
+    let before = io.ring.staged_count;
+    io.submit(1, Op::Write { file, position: 0, slices: vec![patterned(size, 3).io_slice(0, size)], is_durable: true });
+    io.submit(2, Op::Close { file });
+    assert_eq!((io.ring.staged_count - before, io.job_count), (1, 0), "the sync is not linked to the write");
+    let completions: Vec<_> = finish(&mut io).iter().map(|done| (done.token, done.result)).collect();
+    assert_eq!(completions, [(1, Ok(size as u64)), (2, Ok(0))]);
+    assert_eq!(io.ring.staged_count - before, 3, "the write, its sync and the close");
 }
 
 /// Closes a journal file while its synced writes are still in flight.
 #[test]
-fn a_close_waits_for_synced_writes_and_those_bypass_the_ring() {
+fn a_close_waits_for_small_synced_writes_and_those_bypass_the_ring() {
     let fixture = Fixture::uring();
     let mut io = UringIo::new().expect("io_uring");
     let path = fixture.path("f");
@@ -175,8 +145,7 @@ fn a_close_waits_for_synced_writes_and_those_bypass_the_ring() {
     let before = io.ring.system_calls;
     for index in 0..8 {
         let slices = vec![buffer.io_slice(index * BLOCK_SIZE, BLOCK_SIZE)];
-        let durable = Some([SyncMethod::Linked, SyncMethod::Dsync][index % 2]);
-        io.submit(index as u64, Op::Write { file, position: index as u64 * BLOCK, slices, durable });
+        io.submit(index as u64, Op::Write { file, position: index as u64 * BLOCK, slices, is_durable: true });
     }
     io.flush();
     assert_eq!(io.ring.system_calls, before);
@@ -192,8 +161,7 @@ fn wait_returns_the_first_completion_from_either_a_thread_or_the_ring() {
     let mut io = UringIo::new().expect("io_uring");
     let file = Blocking::new(&mut io).open(&fixture.path("f"), OpenMode::Direct).expect("opens");
     let buffer = patterned(2 * BLOCK_SIZE, 3);
-    let write =
-        || Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, BLOCK_SIZE)], durable: Some(SyncMethod::Linked) };
+    let write = || Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, BLOCK_SIZE)], is_durable: true };
     Blocking::new(&mut io).call(write()).expect("writes");
     let mut reads_alone = 0;
     for _ in 0..100 {
@@ -210,24 +178,23 @@ fn wait_returns_the_first_completion_from_either_a_thread_or_the_ring() {
     assert!(reads_alone > 0, "no read ever completed before the synced write");
 }
 
-/// A worker thread with a direct write sleeps until a bounce buffer is free, so their number must be limited.
 #[test]
-fn many_direct_writes_leave_threads_free_for_journal_writes() {
+fn direct_writes_all_start_at_once_in_the_ring_and_reuse_their_bounce_buffers() {
     let fixture = Fixture::uring();
-    let path = fixture.path("f");
-    let Some((mut io, file)) = open_for_direct_writes(&fixture, &path) else { return };
+    let mut io = UringIo::new().expect("io_uring");
+    let file = Blocking::new(&mut io).open(&fixture.path("f"), OpenMode::Write).expect("opens");
     let (count, size) = (32, 128 << 10);
     let buffer = patterned(count * size, 7);
-    for index in 0..count {
-        let slices = vec![buffer.io_slice(index * size, size)];
-        io.submit(index as u64, Op::BulkWrite { file, position: (index * size) as u64, slices, is_awaited: false });
+    for _ in 0..2 {
+        let (entries, calls) = (io.ring.staged_count, io.cold_calls);
+        for index in 0..count {
+            let slices = vec![buffer.io_slice(index * size, size)];
+            io.submit(index as u64, Op::DirectWrite { file, position: (index * size) as u64, slices });
+        }
+        assert_eq!(io.job_count, count, "no write waits for a buffer");
+        assert!(finish(&mut io).iter().all(|done| done.result == Ok(size as u64)));
+        assert_eq!((io.ring.staged_count - entries, io.cold_calls - calls), (count, 0), "no thread makes a system call");
+        assert_eq!(io.bounce_buffers.registrations(), [ring::may_lock_memory(); 2]);
     }
-    io.submit(count as u64, Op::Close { file });
-    io.flush();
-    let bounced_size = io.bounced_size();
-    let completions = finish(&mut io);
-    assert_eq!(bounced_size, 2 * size as u64, "only two direct writes start at a time");
-    assert_eq!(completions.last().map(|last| (last.token, last.result)), Some((count as u64, Ok(0))));
-    assert_eq!(io.sync_busy_time(), Duration::ZERO, "none of them is a synced write");
-    assert!(std::fs::read(&path).expect("reads") == buffer.bytes());
+    assert!(std::fs::read(fixture.path("f")).expect("reads") == buffer.bytes());
 }

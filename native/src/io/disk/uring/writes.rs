@@ -1,15 +1,21 @@
-//! Issues unsynced writes in one of four ways: as a single entry, in chunks, with direct I/O, or inline on the submitting
-//! thread.
+//! `Op::Write` through io_uring. A write is one entry, and its sync a second one that is submitted when the write has completed.
+//! Two kinds of small write avoid the ring, because for them a wake-up costs as much as the work: a durable one runs on a worker
+//! thread (decision 0037), and one to the page cache may run inline.
 
 use super::in_flight::{InFlight, Retained, Stage};
 use super::{Target, UringIo};
 use crate::io::disk::calls::iovec;
-use crate::io::disk::page_cache::{Purpose, WriteMethod, WriteShape};
 use crate::io::disk::threads::Call;
-use crate::io::disk::write_chunks::{split_into_chunks, ChunkedWrite, Chunking};
-use crate::io::{Completion, FileId, IoError, IoResult, SharedSlice, Token, BLOCK_SIZE};
+use crate::io::{size_of_slices, FileId, IoError, IoResult, SharedSlice, Token, BLOCK_SIZE};
 use io_uring::opcode;
+use io_uring::squeue::Flags;
+use io_uring::types::FsyncFlags;
 use std::os::fd::RawFd;
+
+/// A durable write of up to this size runs on a worker thread, which wakes ours once instead of twice.
+pub(super) const THREADED_SIZE_MAX: usize = 32 << 10;
+static X: std::sync::LazyLock<usize> =
+    std::sync::LazyLock::new(|| std::env::var("XT").map_or(THREADED_SIZE_MAX, |x| x.parse().unwrap()));
 
 /// A small buffered write that `flush` performs inline.
 pub(super) struct InlineWrite {
@@ -23,106 +29,50 @@ pub(super) struct InlineWrite {
     size: u64,
 }
 
-/// A write of whole blocks that is queued for direct I/O.
-pub(super) struct DirectWrite {
-    token: Token,
-    file: FileId,
-    position: u64,
-    slices: Vec<SharedSlice>,
-}
-
 impl UringIo {
-    pub(super) fn start_write(&mut self, token: Token, id: FileId, position: u64, slices: Vec<SharedSlice>, purpose: Purpose) {
-        let size = slices.iter().map(|slice| slice.size() as u64).sum();
-        let shape = WriteShape { is_direct: self.files.is_direct(id), durable: None, purpose, position, size };
-        match self.page_cache.method_for(shape) {
-            WriteMethod::Plain(flags) => self.start_plain(token, id, slices, shape, flags),
-            WriteMethod::Chunked(chunking) => self.start_chunked(token, id, position, slices, chunking),
-            WriteMethod::Direct => {
-                self.files.begin(id);
-                self.direct_writes.push_back(DirectWrite { token, file: id, position, slices });
-            }
+    pub(super) fn start_write(
+        &mut self,
+        token: Token,
+        file: FileId,
+        position: u64,
+        slices: Vec<SharedSlice>,
+        is_durable: bool,
+    ) -> IoResult<()> {
+        let Target::Descriptor(descriptor) = self.files.target(file) else { return Err(IoError::BAD_FILE) };
+        let size = size_of_slices(&slices) as u64;
+        if is_durable && size <= *X as u64 {
+            return self.start_job(token, file, Call::Write { descriptor, position, slices, is_durable });
         }
-    }
-
-    fn start_plain(&mut self, token: Token, id: FileId, slices: Vec<SharedSlice>, shape: WriteShape, flags: libc::c_int) {
-        let WriteShape { position, size, .. } = shape;
         let mut iovecs = self.spare_iovecs.pop().unwrap_or_default();
         iovecs.extend(slices.iter().map(iovec));
-        if let Some(descriptor) = self.goes_inline(id, shape) {
-            self.files.begin(id);
-            self.inline_writes.push(InlineWrite { token, file: id, descriptor, position, iovecs, _source: slices, size });
-            return;
+        self.files.begin(file);
+        if !is_durable && self.goes_inline(file, position, size) {
+            self.inline_writes.push(InlineWrite { token, file, descriptor, position, iovecs, _source: slices, size });
+            return Ok(());
         }
-        let write = self.entry_for(id, |fd| match &slices[..] {
-            [slice] => opcode::Write::new(fd, slice.pointer(), slice.size() as u32).offset(position).rw_flags(flags).build(),
-            // The vector's heap allocation does not move when the vector is moved into the in-flight table.
-            _ => opcode::Writev::new(fd, iovecs.as_ptr(), iovecs.len() as u32).offset(position).rw_flags(flags).build(),
-        });
+        // The vector's heap allocation does not move when the vector is moved into the in-flight table.
+        let write =
+            self.entry_for(file, |fd| opcode::Writev::new(fd, iovecs.as_ptr(), iovecs.len() as u32).offset(position).build());
+        // Before a direct overwrite, ext4 updates the file's time stamp, and may wait for its own journal to do so even when told
+        // not to block. A kernel worker has to start the write, or this thread would hang with the disk (decision 0133).
+        let write = if self.files.is_direct(file) { write.flags(Flags::ASYNC) } else { write };
+        let stage = if is_durable { Stage::WritingBeforeSync { size } } else { Stage::Plain };
         let retained = Retained { iovecs, _source: slices, ..Retained::default() };
-        self.files.begin(id);
-        self.push(InFlight { token, file: Some(id), stage: Stage::Plain, retained }, write);
+        self.push(InFlight { token, file: Some(file), stage, retained }, write);
+        Ok(())
     }
 
-    /// Starts queued direct writes in FIFO order, as far as bounce buffers are available.
-    pub(super) fn start_direct_writes(&mut self) {
-        while self.threaded.can_start_direct_write() {
-            let Some(DirectWrite { token, file, position, slices }) = self.direct_writes.pop_front() else { return };
-            let direct_descriptor = match self.files.target(file) {
-                Target::Descriptor(own) if self.threaded.ensure_started().is_ok() => {
-                    self.direct.descriptor_for(file, own, &slices)
-                }
-                _ => None,
-            };
-            match direct_descriptor {
-                Some(descriptor) => self.threaded.start(token, file, Call::WriteDirect { descriptor, position, slices }),
-                None => self.fall_back_to_buffered(token, file, position, slices),
-            }
-        }
-    }
-
-    /// Immediately submits a write that cannot use direct I/O as a buffered write.
-    pub(super) fn fall_back_to_buffered(&mut self, token: Token, file: FileId, position: u64, slices: Vec<SharedSlice>) {
-        let size = slices.iter().map(|slice| slice.size() as u64).sum();
-        let shape = WriteShape { is_direct: false, durable: None, purpose: Purpose::Bulk { is_awaited: false }, position, size };
-        self.start_plain(token, file, slices, shape, self.page_cache.flags_of(shape));
+    /// Submits the sync of a durable write, all of whose bytes have been written.
+    pub(super) fn sync_written(&mut self, token: Token, file: FileId, size: u64) {
+        let sync = self.entry_for(file, |fd| opcode::Fsync::new(fd).flags(FsyncFlags::DATASYNC).build());
+        self.push(InFlight { token, file: Some(file), stage: Stage::SyncingWrite { size }, retained: Retained::default() }, sync);
         self.ring.flush_newest();
-        self.end_operation(file);
     }
 
-    fn goes_inline(&mut self, id: FileId, shape: WriteShape) -> Option<RawFd> {
-        let Target::Descriptor(descriptor) = self.files.target(id) else { return None };
-        // A dontcache write starts writeback immediately, which is a job for a kernel worker.
-        if shape.durable.is_some() || shape.is_direct || self.page_cache.bypasses_cache(shape) {
-            return None;
-        }
-        // This write completes a block whose start may have been evicted, in which case the kernel would first read it back.
-        if shape.size < BLOCK_SIZE as u64
-            && (shape.position + shape.size).is_multiple_of(BLOCK_SIZE as u64)
-            && shape.is_background()
-        {
-            return None;
-        }
-        self.inline.admits(shape.size, self.created_at.elapsed()).then_some(descriptor)
-    }
-
-    fn start_chunked(&mut self, token: Token, id: FileId, position: u64, slices: Vec<SharedSlice>, chunking: Chunking) {
-        let mut iovecs = self.spare_iovecs.pop().unwrap_or_default();
-        let chunks = split_into_chunks(chunking, position, &slices, &mut iovecs);
-        let first = iovecs.as_ptr();
-        let stage = Stage::Chunked(ChunkedWrite::new(chunks.len()));
-        self.files.begin(id);
-        let retained = Retained { iovecs, _source: slices, ..Retained::default() };
-        let number = u64::from(self.operations.insert(InFlight { token, file: Some(id), stage, retained }));
-        for chunk in chunks {
-            let count = chunk.iovecs.len() as u32;
-            // The vector's heap allocation does not move when the vector is moved into the in-flight table.
-            let vectors = first.wrapping_add(chunk.iovecs.start);
-            let entry = self
-                .entry_for(id, |fd| opcode::Writev::new(fd, vectors, count).offset(chunk.position).rw_flags(chunk.flags).build());
-            // SAFETY: the iovecs and their slices stay in the table until the last chunk completes.
-            unsafe { self.ring.stage(entry.user_data(number)) };
-        }
+    fn goes_inline(&mut self, file: FileId, position: u64, size: u64) -> bool {
+        // The start of a block may have been evicted since it was written, in which case the kernel would first read it back.
+        let completes_block = size < BLOCK_SIZE as u64 && (position + size).is_multiple_of(BLOCK_SIZE as u64);
+        !self.files.is_direct(file) && !completes_block && self.inline.admits(size, self.created_at.elapsed())
     }
 
     pub(super) fn write_inline(&mut self) {
@@ -135,8 +85,7 @@ impl UringIo {
             let now = self.created_at.elapsed();
             self.inline.record_duration(write.size, now - started, now);
             self.recycle(write.iovecs);
-            self.done.push(Completion { token: write.token, result });
-            self.end_operation(write.file);
+            self.finish(write.token, Some(write.file), result);
         }
         self.inline_writes = writes;
         self.inline.tick_ended();

@@ -2,7 +2,7 @@
 //! ones that readers take from ring memory.
 
 use super::positions::LogPosition;
-use crate::io::{AlignedBuffer, IoError, SharedSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, IoError, SharedSlice};
 use crate::storage::types::{Ack, Acks, FilePosition, Offset, RequestId};
 use std::collections::VecDeque;
 use std::ops::Deref;
@@ -125,7 +125,7 @@ enum WriteState {
 /// Dereferences to the batches that are not in their segment yet, in log order and without gaps.
 ///
 /// They are written either by one segment write at a time or by direct appends, never by both at once. A direct append is a
-/// whole-block segment write that a journal write waits for. Its batches stay here until that journal write is acknowledged.
+/// segment write that a journal write waits for. Its batches stay here until that journal write is acknowledged.
 #[derive(Default)]
 pub struct WriteQueue {
     batches: VecDeque<UnwrittenBatch>,
@@ -134,8 +134,6 @@ pub struct WriteQueue {
     state: WriteState,
     direct_appends_in_flight: TaskCount,
     unacknowledged_direct_appends: TaskCount,
-    /// The segment position at which the last direct append ends.
-    direct_append_end: FilePosition,
     /// Whether the partition is in write-back's queue by age, and in one of its queues of due writes.
     is_aging: bool,
     is_due: bool,
@@ -252,20 +250,13 @@ impl WriteQueue {
     #[must_use]
     pub fn direct_append_start(&self, segment: Offset) -> Option<FilePosition> {
         let first = self.front().filter(|batch| batch.segment == segment && self.state == WriteState::Idle)?;
-        let start = if self.unacknowledged_direct_appends.is_zero() {
-            first.position + first.written_prefix as u64
-        } else {
-            self.direct_append_end
-        };
-        start.is_aligned(BLOCK_SIZE as u64).then_some(start)
+        self.unacknowledged_direct_appends.is_zero().then_some(first.position + first.written_prefix as u64)
     }
 
-    pub fn begin_direct_append(&mut self, end: FilePosition) {
+    pub fn begin_direct_append(&mut self) {
         assert!(self.state == WriteState::Idle, "a direct append must not overlap a segment write");
-        assert!(end.is_aligned(BLOCK_SIZE as u64), "a direct append must end on a block boundary");
         self.direct_appends_in_flight.begin();
         self.unacknowledged_direct_appends.begin();
-        self.direct_append_end = end;
     }
 
     pub fn on_direct_append_done(&mut self) {

@@ -186,8 +186,8 @@ pub struct RecoveryPoint {
     unsynced: Unsynced,
     /// Number of truncations in this run.
     truncation_count: u32,
-    /// The shard sequence of the last truncation. Lower sequences describe the log before it.
-    truncation_sequence: Sequence,
+    /// The shard sequence of the last truncation or move. Entries before it may hold batches that are no longer in the log.
+    rewrite_sequence: Sequence,
 }
 
 impl RecoveryPoint {
@@ -233,15 +233,17 @@ impl RecoveryPoint {
         self.synced != durable || self.checkpointed != self.synced || self.unsynced != Unsynced::default()
     }
 
-    /// Whether both durable checkpoint records refer to this segment, with no truncation since. If so, recovery will find
-    /// the file, and replay will not overwrite its contents with truncated data. Both records must qualify because either
-    /// one may turn out to be corrupt.
+    /// Whether both durable checkpoint records are newer than the last truncation and move. If not, replay could write truncated
+    /// batches over what the segments hold now. Both records must qualify because either one may turn out to be corrupt.
     #[must_use]
-    pub fn is_segment_checkpointed(&self, segment: Offset) -> bool {
-        let covers = |record: &LogPosition| {
-            record.segment == segment && record.position > FilePosition::START && record.sequence >= self.truncation_sequence
-        };
-        [self.checkpointed, self.previously_checkpointed].iter().all(covers)
+    pub fn is_safe_from_replay(&self) -> bool {
+        [self.checkpointed, self.previously_checkpointed].iter().all(|record| record.sequence >= self.rewrite_sequence)
+    }
+
+    /// Whether the recovery point is after a batch of this segment, so that the file's directory entry is durable.
+    #[must_use]
+    pub fn has_synced_in(&self, segment: Offset) -> bool {
+        self.synced.segment == segment && self.synced.position > FilePosition::START
     }
 
     pub fn on_directory_changed(&mut self) {
@@ -266,10 +268,11 @@ impl RecoveryPoint {
         self.producers = producers;
     }
 
-    /// Includes a durable control entry that changed no file, in a log that is synced to its end.
+    /// Includes the durable entry of a move, which changed no file, in a log that is synced to its end.
     pub fn include_entry(&mut self, sequence: Sequence) {
         assert!(self.synced.sequence <= sequence, "journal sequences must ascend");
         self.synced.sequence = sequence;
+        self.rewrite_sequence = sequence;
     }
 
     /// Makes the next checkpoint sync and record the partition, even if no position has advanced.
@@ -293,6 +296,8 @@ impl RecoveryPoint {
     /// Records that the partition has moved to this shard, whose checkpoints do not include it yet.
     pub fn on_adopted(&mut self) {
         (self.checkpointed, self.previously_checkpointed) = Default::default();
+        // The adopt entry provides the sequence once it is durable.
+        self.rewrite_sequence = Sequence(u64::MAX);
     }
 
     /// Forgets the known boundary if its segment is below `base`, because those files were rewritten or removed.
@@ -302,7 +307,7 @@ impl RecoveryPoint {
 
     /// Records that the log now ends at `end`. `producers` is the state at that position.
     pub fn on_truncated(&mut self, end: LogPosition, producers: &mut ProducerState) {
-        assert!(self.truncation_sequence < end.sequence, "journal sequences must ascend");
+        assert!(self.rewrite_sequence < end.sequence, "journal sequences must ascend");
         if self.synced.is_beyond(end) {
             self.synced = end;
             self.producers = producers_at(producers, end.offset);
@@ -315,6 +320,6 @@ impl RecoveryPoint {
         self.known_boundary.take_if(|known| known.at.offset > end.offset);
         self.unsynced = Unsynced { has_directory: true, has_files: true };
         self.truncation_count += 1;
-        self.truncation_sequence = end.sequence;
+        self.rewrite_sequence = end.sequence;
     }
 }

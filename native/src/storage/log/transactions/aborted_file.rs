@@ -10,7 +10,7 @@
 use super::aborted::{AbortedEntry, AbortedList, Collector};
 use super::{put_offsets, take_offset};
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, OpenMode, SyncMethod};
+use crate::io::{AlignedBuffer, FileId, IoError, IoResult, OpenMode};
 use crate::protocol::records::sealed::{open, seal, Fields, FormatError, ENVELOPE_SIZE};
 use crate::storage::types::Offset;
 use std::path::{Path, PathBuf};
@@ -103,7 +103,7 @@ impl Spill {
             page.copy_from_slice(&seal(MAGIC, VERSION, &body));
         }
         let file = files.open(&directory.join(file_name(self.file.base)), OpenMode::Write).await?;
-        let written = files.write(file, self.position, &[buffer.io_slice(0, size)], Some(SyncMethod::Linked)).await;
+        let written = files.write_durably(file, self.position, &[buffer.io_slice(0, size)]).await;
         files.close(file).await?;
         written?;
         if self.position == 0 {

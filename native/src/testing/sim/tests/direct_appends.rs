@@ -9,8 +9,8 @@ use crate::io::IoError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::segment::SegmentName;
-use crate::storage::types::{FilePosition, Offset};
-use crate::storage::{AppendError, OfflineCause, OpenError, PartitionOp, ReadError, StoreConfig};
+use crate::storage::types::Offset;
+use crate::storage::{AppendError, BacklogConfig, OfflineCause, OpenError, PartitionOp, ReadError, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};
 use std::path::Path;
 
@@ -20,7 +20,7 @@ const BATCH: usize = 9_001;
 /// Creates one partition with one batch. Age-based flushes and checkpoints are disabled.
 fn fresh(seed: u64) -> Fixture {
     let ages = StoreConfig { write_age_max_ms: 600_000, checkpoint_age_max_ms: 600_000, ..small_config() };
-    let mut fixture = Fixture::with_config(seed, StoreConfig { direct_append_size_min: 4 << 10, ..ages });
+    let mut fixture = Fixture::with_config(seed, StoreConfig { backlog: BacklogConfig::fixed(4 << 10), ..ages });
     fixture.create(id(1), large_segments());
     fixture.append(id(1), &batch_of(0, 100));
     fixture
@@ -30,41 +30,31 @@ fn large_segments() -> LogConfig {
     LogConfig { segment_size_max: 2 << 20, ..small_log() }
 }
 
-/// Prepares the partition for direct appends: it has two batches, both checkpoint copies list its segment, and the segment
-/// is written up to a block boundary.
+/// Prepares the partition for direct appends: it has two batches, and both checkpoint copies list its segment.
 fn setup(seed: u64) -> Fixture {
     let mut fixture = fresh(seed);
     fixture.reopen_after_close();
-    fill_a_block(&mut fixture, 1);
+    fixture.append(id(1), &batch_of(1, BATCH));
     fixture
 }
 
-fn fill_a_block(fixture: &mut Fixture, partition: u8) {
-    fixture.append(id(partition), &batch_of(1, BATCH));
-    assert!(fixture.run_until(|fixture| fixture
-        .partition(id(partition))
-        .unwritten()
-        .direct_append_start(Offset(0))
-        .is_some_and(|start| start > FilePosition::START)));
-}
-
 fn append(fixture: &mut Fixture, contents: std::ops::Range<u64>) {
-    let before = fixture.disk.direct_appends();
+    let before = fixture.direct_appends();
     let count = contents.end - contents.start;
     fixture.append_each(id(1), contents, BATCH);
-    assert_eq!(fixture.disk.direct_appends() - before, count, "each journal write made one direct append");
+    assert_eq!(fixture.direct_appends() - before, count, "each journal write made one direct append");
 }
 
 #[test]
 fn a_marker_between_directly_appended_batches_is_replayed() {
     let mut fixture = setup(1);
-    let before = fixture.disk.direct_appends();
+    let before = fixture.direct_appends();
     fixture.verify((1, 0));
     fixture.submit(id(1), &data((1, 0), 0));
     fixture.submit(id(1), &batch_of(3, BATCH));
     fixture.try_submit(id(1), &marker((1, 0), false, 0), AppendOrigin::Coordinator);
     fixture.append(id(1), &batch_of(5, BATCH));
-    assert_eq!(fixture.disk.direct_appends() - before, 1);
+    assert_eq!(fixture.direct_appends() - before, 1);
     fixture.reopen_after_power_loss(1);
     assert_eq!(fixture.committed(), [0, 1, 3, 5]);
 }
@@ -85,11 +75,11 @@ fn power_loss_at_any_io_boundary_loses_no_acknowledged_batch() {
         let boundaries = fixture.disk.boundaries() - first;
         (fixture, boundaries)
     };
-    let (fixture, boundaries) = run(None);
+    let (mut fixture, boundaries) = run(None);
     assert!(
-        fixture.disk.direct_appends() > 3 && boundaries > 20,
+        fixture.direct_appends() > 3 && boundaries > 20,
         "{} direct appends, {boundaries} I/O boundaries",
-        fixture.disk.direct_appends()
+        fixture.direct_appends()
     );
     for count in 0..boundaries {
         for seed in 0..2 {
@@ -121,9 +111,9 @@ fn replay_does_not_overwrite_batches_appended_after_a_truncation() {
         // These batches are small enough to go in the journal, so replay rewrites them, up to the truncation.
         fixture.append_each(id(1), 2..12, 1500);
         fixture.truncate(id(1), 4);
-        let before = fixture.disk.direct_appends();
+        let before = fixture.direct_appends();
         fixture.append_each(id(1), 20..24, BATCH);
-        assert_eq!(fixture.disk.direct_appends(), before, "no direct appends until a checkpoint includes the truncation");
+        assert_eq!(fixture.direct_appends(), before, "no direct appends until a checkpoint includes the truncation");
         fixture.reopen_after_kill();
         assert_eq!(fixture.contents(id(1)), [0, 1, 2, 3, 20, 21, 22, 23], "seed {seed}");
     }
@@ -144,22 +134,40 @@ fn truncated_direct_appends_stay_removed() {
 }
 
 #[test]
-fn segment_missing_from_the_checkpoint_gets_no_direct_appends() {
-    for seed in 0..12 {
-        let mut fixture = setup(seed);
-        fixture.append_each(id(1), 2..5, BATCH);
-        let handle = fixture.handle(id(1));
-        assert!(fixture.partition(id(1)).segments().len() == 1);
-        // Roll to a new segment, whose directory entry is not durable yet.
-        fixture.append(id(1), &batch_of(4, 200 << 10));
-        while fixture.store().partition(handle).is_some_and(|state| state.segments().len() == 1) {
-            fixture.append(id(1), &batch_of(5, 200 << 10));
-        }
-        let before = fixture.disk.direct_appends();
-        fixture.append_each(id(1), 30..33, BATCH);
-        assert_eq!(fixture.disk.direct_appends(), before, "seed {seed}");
+fn a_new_segment_gets_direct_appends_once_its_directory_entry_is_durable() {
+    for (seed, count) in (0..24).zip([1, 3].into_iter().cycle()) {
+        let mut fixture = fresh(seed);
+        fixture.append(id(1), &batch_of(1, BATCH));
+        assert_eq!(fixture.direct_appends(), 0, "seed {seed}");
+        fixture.advance_ms(20);
+        append(&mut fixture, 2..2 + count);
+        assert_eq!(fixture.store().counters().checkpoints, 0);
         fixture.reopen_after_power_loss(seed);
-        fixture.assert_no_acked_data_lost();
+        assert_eq!(fixture.contents(id(1)), (0..2 + count).collect::<Vec<_>>(), "seed {seed}");
+    }
+}
+
+/// Makes direct appends to a segment that no checkpoint lists, and kills the process after their commit marker.
+fn with_unlisted_segment() -> Fixture {
+    let mut fixture = fresh(1);
+    fixture.append(id(1), &batch_of(1, BATCH));
+    fixture.advance_ms(20);
+    append(&mut fixture, 2..5);
+    fixture.advance_ms(100);
+    fixture.kill();
+    fixture
+}
+
+#[test]
+fn the_loss_of_a_segment_that_only_the_journal_lists_is_reported() {
+    let damages: [fn(&SimDisk, &Path); 2] = [SimDisk::remove_file, |disk, path| disk.set_file_size(path, 5 * 4096)];
+    for damage in damages {
+        let mut fixture = with_unlisted_segment();
+        damage(&fixture.disk, &fixture.paths().log(&id(1), SegmentName::appended(Offset(0))));
+        for _ in 0..2 {
+            let opened = fixture.try_open();
+            assert!(matches!(opened, Err(OpenError::Corrupt(_))), "{opened:?}");
+        }
     }
 }
 
@@ -250,15 +258,15 @@ fn without_commit_marker(seed: u64) -> Fixture {
     fixture.create(id(2), large_segments());
     fixture.append(id(2), &batch_of(0, 100));
     fixture.reopen_after_close();
-    fill_a_block(&mut fixture, 1);
-    fill_a_block(&mut fixture, 2);
+    fixture.append(id(1), &batch_of(1, BATCH));
+    fixture.append(id(2), &batch_of(1, BATCH));
     fixture.advance_ms(20);
-    let before = (fixture.disk.direct_appends(), fixture.store().journal_counters().writes);
+    let before = (fixture.direct_appends(), fixture.store().journal_counters().writes);
     let request_ids = [1, 2].map(|partition| fixture.submit(id(partition), &batch_of(2, BATCH)));
     for request_id in request_ids {
         fixture.await_response(request_id);
     }
-    assert_eq!((fixture.disk.direct_appends(), fixture.store().journal_counters().writes), (before.0 + 2, before.1 + 1));
+    assert_eq!((fixture.direct_appends(), fixture.store().journal_counters().writes), (before.0 + 2, before.1 + 1));
     fixture.kill();
     fixture
 }
@@ -318,22 +326,59 @@ fn last_journal_write_before_going_offline_gets_a_commit_marker() {
     }
 }
 
+/// Kills the process, and recovers once from each checkpoint copy with the other one corrupt.
+fn recover_from_each_checkpoint_copy(mut fixture: Fixture, mut check: impl FnMut(&mut Fixture)) {
+    let checkpoints = fixture.paths().checkpoints();
+    fixture.kill();
+    let snapshot = fixture.disk.snapshot();
+    for copy in ["00000.a", "00000.b"] {
+        fixture.disk.restore(&snapshot);
+        fixture.disk.flip_bit(&checkpoints.join(copy), 20, 1);
+        fixture.open();
+        check(&mut fixture);
+        fixture.kill();
+    }
+}
+
 #[test]
 fn older_checkpoint_copy_is_enough_for_recovery() {
     for seed in 0..12 {
         let mut fixture = fresh(seed);
         // This is the first checkpoint that lists the segment. The one written at startup does not.
         fixture.checkpoint();
-        fixture.append_each(id(1), 1..7, BATCH);
-        let checkpoints = fixture.paths().checkpoints();
-        fixture.kill();
-        let snapshot = fixture.disk.snapshot();
-        for copy in ["00000.a", "00000.b"] {
-            fixture.disk.restore(&snapshot);
-            fixture.disk.flip_bit(&checkpoints.join(copy), 20, 1);
-            fixture.open();
-            assert_eq!(fixture.contents(id(1)), (0..7).collect::<Vec<_>>(), "seed {seed}, {copy}");
-            fixture.kill();
-        }
+        append(&mut fixture, 1..7);
+        recover_from_each_checkpoint_copy(fixture, |fixture| assert_eq!(fixture.contents(id(1)), (0..7).collect::<Vec<_>>()));
     }
+}
+
+#[test]
+fn direct_appends_resume_when_both_checkpoint_copies_are_newer_than_a_truncation() {
+    for checkpoints in 1..=2 {
+        let mut fixture = setup(checkpoints);
+        fixture.append_each(id(1), 2..12, 1500);
+        fixture.truncate(id(1), 4);
+        (0..checkpoints).for_each(|_| fixture.checkpoint());
+        let before = fixture.direct_appends();
+        fixture.append_each(id(1), 20..24, BATCH);
+        assert_eq!(fixture.direct_appends() > before, checkpoints == 2);
+        recover_from_each_checkpoint_copy(fixture, |fixture| assert_eq!(fixture.contents(id(1)), [0, 1, 2, 3, 20, 21, 22, 23]));
+    }
+}
+
+/// Replay from the older copy creates the segment's file again, with the batches that the journal holds whole.
+#[test]
+fn a_deleted_segment_with_direct_appends_is_not_reported_as_damaged() {
+    let mut fixture = fresh(1);
+    fixture.create(id(2), LogConfig { segment_size_max: 5 * BATCH as u64, ..small_log() });
+    for content in 0..7 {
+        fixture.append(id(2), &batch_of(content, BATCH));
+        fixture.advance_ms(20);
+    }
+    let (first, second) =
+        (fixture.paths().log(&id(2), SegmentName::appended(Offset(0))), fixture.partition(id(2)).segments()[1].base);
+    assert!(fixture.direct_appends() > 1);
+    assert_eq!(fixture.partition_op(id(2), PartitionOp::LogStart { to: second }), Response::Done);
+    fixture.checkpoint();
+    assert!(fixture.run_until(|fixture| fixture.disk.file(&first).is_none()));
+    recover_from_each_checkpoint_copy(fixture, |fixture| assert_eq!(fixture.contents(id(2)), (second.0..7).collect::<Vec<_>>()));
 }

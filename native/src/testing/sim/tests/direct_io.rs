@@ -2,7 +2,7 @@
 
 use super::fixture::{batch_of, contents_of, id};
 use super::real_files::TempDir;
-use crate::io::{open_io, Io, IoChoice, PageCache};
+use crate::io::{open_io, Io, IoChoice};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::types::{Offset, RequestId};
@@ -15,7 +15,7 @@ const BATCHES: u64 = 60;
 const RUNS: u64 = 4;
 
 fn harness(directory: &TempDir) -> Harness {
-    let io_factory = || -> Box<dyn Io> { open_io(IoChoice::Uring, PageCache::Direct).expect("io_uring").io };
+    let io_factory = || -> Box<dyn Io> { open_io(IoChoice::Uring).expect("io_uring").io };
     // Disable age-based flushes and checkpoints. On a busy machine they would prevent large writes from accumulating.
     let ages = StoreConfig { write_age_max_ms: 600_000, checkpoint_age_max_ms: 600_000, ..small_config() };
     let mut config = StoreConfig { write_size: 160 << 10, unwritten_size_max: 1 << 20, ..ages };
@@ -51,9 +51,6 @@ fn append(harness: &Harness, shard: &mut RunningShard, contents: std::ops::Range
 #[test]
 fn direct_io_writes_survive_kills_and_clean_shutdowns() {
     let directory = TempDir::new("around");
-    if !PageCache::Direct.is_supported_in(directory.path()) {
-        return;
-    }
     let mut harness = harness(&directory);
     let config = LogConfig { batch_size_max: 64 << 10, ..LogConfig::default() };
     let path = DataPaths::new(&harness.data).log(&id(1), SegmentName::appended(Offset(0)));
@@ -66,9 +63,9 @@ fn direct_io_writes_survive_kills_and_clean_shutdowns() {
         }
         append(&harness, &mut shard, number * BATCHES..(number + 1) * BATCHES);
         assert!(
-            shard.store.io().bounced_size() > (BATCHES / 2) * BATCH as u64,
+            shard.store.counters().direct_write_bytes > (BATCHES / 2) * BATCH as u64,
             "run {number}: {}",
-            shard.store.io().bounced_size()
+            shard.store.counters().direct_write_bytes
         );
         // Even-numbered runs are dropped with writes in flight, like a killed process.
         if number % 2 == 1 {

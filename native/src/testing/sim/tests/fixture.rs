@@ -126,6 +126,11 @@ impl Fixture {
         &mut self.shard().store
     }
 
+    /// The number of direct appends since the store was opened.
+    pub fn direct_appends(&mut self) -> u64 {
+        self.store().journal_counters().direct_appends
+    }
+
     pub fn handle(&mut self, id: PartitionId) -> u32 {
         self.store().handle(&id).expect("a partition of this store")
     }

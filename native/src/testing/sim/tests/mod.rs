@@ -2,6 +2,7 @@
 
 mod anomalies;
 mod appends;
+mod backlog;
 pub(crate) mod compaction;
 mod concurrent_readers;
 mod corruption;

@@ -278,7 +278,7 @@ fn adopted_partition_is_not_marked_as_checkpointed_on_the_new_shard() {
     let request_id = pair.allocate_request_id();
     let store = &mut pair.node().shards[NEW].store;
     let handle = store.adopt(RequestId(request_id), &handover).expect("the shard is online");
-    assert!(!store.partition(handle).expect("held").recovery().is_segment_checkpointed(Offset(0)));
+    assert!(!store.partition(handle).expect("held").recovery().is_safe_from_replay());
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs the random workload and reference model on real files, with each production I/O backend.
 
-use crate::io::{open_io, Io, IoChoice, PageCache};
+use crate::io::{open_io, Io, IoChoice};
 use crate::testing::sim::audit::Shutdown;
 use crate::testing::sim::harness::{small_config, Harness, IoFactory};
 use crate::testing::sim::workload::{Workload, WorkloadOptions};
@@ -29,9 +29,7 @@ impl Drop for TempDir {
 
 fn check_guarantees(choice: IoChoice, name: &str) {
     let io_factory = |choice: IoChoice| -> IoFactory {
-        Box::new(move || -> Box<dyn Io> {
-            open_io(choice, PageCache::Buffered).expect("the I/O backend is available on this machine").io
-        })
+        Box::new(move || -> Box<dyn Io> { open_io(choice).expect("the I/O backend is available on this machine").io })
     };
     for seed in 0..4 {
         let directory = TempDir::new(&format!("{name}-{seed}"));

@@ -9,7 +9,7 @@ use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::types::Offset;
-use crate::storage::StoreConfig;
+use crate::storage::{BacklogConfig, StoreConfig};
 use crate::testing::sim::scale::Scale;
 
 /// Four batches make up one segment write, which is therefore block-aligned at both ends.
@@ -20,6 +20,13 @@ fn whole_blocks(content: u64) -> Vec<u8> {
     let batch = batch_of(content, BATCH - overhead);
     assert_eq!((batch.len(), Scale::Large.config().write_size), (BATCH, 4 * BATCH));
     batch
+}
+
+fn without_direct_appends(seed: u64) -> Fixture {
+    let mut fixture = Fixture::large(seed);
+    fixture.harness.config.backlog = BacklogConfig::NO_DIRECT_APPENDS;
+    fixture.reopen_after_close();
+    fixture
 }
 
 /// Appends `count` batches, stopping early on power loss.
@@ -45,7 +52,7 @@ fn fill(fixture: &mut Fixture, count: u64) {
 #[test]
 fn direct_io_writes_are_durable_after_a_checkpoint() {
     for seed in 0..20 {
-        let mut fixture = Fixture::large(seed);
+        let mut fixture = without_direct_appends(seed);
         fill(&mut fixture, 16);
         fixture.checkpoint();
         fixture.reopen_after_power_loss(seed);
@@ -57,7 +64,7 @@ fn direct_io_writes_are_durable_after_a_checkpoint() {
 #[test]
 fn unsynced_direct_io_writes_are_lost_in_some_power_losses() {
     let is_lost = |seed| {
-        let mut fixture = Fixture::large(seed);
+        let mut fixture = without_direct_appends(seed);
         fill(&mut fixture, 16);
         fixture.disk.set_faults(FaultPlan::new().always(OpKind::Sync, ".log", Fault::SyncLies));
         fixture.checkpoint();
@@ -71,7 +78,7 @@ fn unsynced_direct_io_writes_are_lost_in_some_power_losses() {
 #[test]
 fn power_loss_at_any_io_boundary_of_large_writes_loses_nothing() {
     let run = |crash_after: Option<u64>| {
-        let mut fixture = Fixture::large(3);
+        let mut fixture = without_direct_appends(3);
         let first = fixture.disk.boundaries();
         if let Some(count) = crash_after {
             fixture.disk.crash_after(count);
@@ -96,7 +103,7 @@ fn power_loss_at_any_io_boundary_of_large_writes_loses_nothing() {
 #[test]
 fn recovery_has_space_for_acked_batches_after_a_power_loss_on_a_full_disk() {
     for seed in 0..40 {
-        let mut fixture = Fixture::large(seed);
+        let mut fixture = without_direct_appends(seed);
         fill(&mut fixture, seed % 5 * 4);
         let request_ids: Vec<u64> = (100..106).map(|content| fixture.submit(id(1), &whole_blocks(content))).collect();
         fixture.await_response(request_ids[seed as usize % 6]);
@@ -137,7 +144,7 @@ fn segment_writes_stay_block_aligned_when_the_ring_is_full() {
         // A checkpoint forces out all durable data, aligned or not, so prevent checkpoints.
         fixture.harness.config.checkpoint_age_max_ms = 600_000;
         fixture.harness.config.journal.size_max = 64 << 20;
-        fixture.harness.config.direct_append_size_min = usize::MAX;
+        fixture.harness.config.backlog = BacklogConfig::NO_DIRECT_APPENDS;
         fixture.reopen_after_close();
         let config = LogConfig { segment_size_max: 64 << 20, ..Scale::Large.log() };
         (10..10 + partitions as u8).for_each(|number| fixture.create(id(number), config));
@@ -201,7 +208,7 @@ fn aged_data_is_written_completely_even_if_split_into_several_writes() {
 fn with_large_writes(write_age_max_ms: u64) -> Fixture {
     let mut fixture = Fixture::large(1);
     let ages = StoreConfig { write_age_max_ms, checkpoint_age_max_ms: 600_000, ..Scale::Large.config() };
-    fixture.harness.config = StoreConfig { write_size: 1 << 20, direct_append_size_min: usize::MAX, ..ages };
+    fixture.harness.config = StoreConfig { write_size: 1 << 20, backlog: BacklogConfig::NO_DIRECT_APPENDS, ..ages };
     fixture.harness.config.journal.size_max = 64 << 20;
     fixture.harness.ring_capacity = 8 << 20;
     fixture.reopen_after_close();
@@ -213,7 +220,8 @@ fn with_large_writes(write_age_max_ms: u64) -> Fixture {
 fn with_many_partitions(seed: u64) -> Fixture {
     let mut fixture = Fixture::large(seed);
     let ages = StoreConfig { write_age_max_ms: 600_000, checkpoint_age_max_ms: 600_000, ..Scale::Large.config() };
-    fixture.harness.config = StoreConfig { write_size: 1 << 20, direct_append_size_min: usize::MAX, open_files_max: 64, ..ages };
+    fixture.harness.config =
+        StoreConfig { write_size: 1 << 20, backlog: BacklogConfig::NO_DIRECT_APPENDS, open_files_max: 64, ..ages };
     fixture.harness.config.journal.size_max = 64 << 20;
     fixture.harness.ring_capacity = 8 << 20;
     fixture.reopen_after_close();

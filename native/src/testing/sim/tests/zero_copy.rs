@@ -4,7 +4,7 @@
 use super::compaction::keyed;
 use super::fixture::{batch_of, contents_of, id};
 use super::real_files::TempDir;
-use crate::io::{open_io, Io, IoChoice, PageCache, SharedFile};
+use crate::io::{open_io, Io, IoChoice, SharedFile};
 use crate::storage::cleaning::CompactionConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::{DataPaths, SegmentName};
@@ -34,19 +34,15 @@ impl Fixture {
     /// Writes four segments. The newest batches are also still in the ring.
     fn new(name: &str) -> Self {
         let directory = TempDir::new(&format!("lending-{name}"));
-        let io_factory = || -> Box<dyn Io> { open_io(IoChoice::Auto, PageCache::Buffered).expect("an I/O backend").io };
+        let io_factory = || -> Box<dyn Io> { open_io(IoChoice::Auto).expect("an I/O backend").io };
         let harness = Harness::on_real_files(Box::new(io_factory), directory.path().to_owned(), small_config());
         Self::populate(directory, harness, Durability::Buffered)
     }
 
-    /// Like `new`, but uses large dontcache or direct writes, which leave nothing in the page cache. Returns `None` if the
-    /// file system does not support that mode.
-    fn uncached(name: &str, page_cache: PageCache) -> Option<Self> {
+    /// Like `new`, but uses direct writes, which leave nothing in the page cache.
+    fn uncached(name: &str) -> Self {
         let directory = TempDir::new(&format!("lending-{name}"));
-        if !page_cache.is_supported_in(directory.path()) {
-            return None;
-        }
-        let io_factory = move || -> Box<dyn Io> { open_io(IoChoice::Auto, page_cache).expect("an I/O backend").io };
+        let io_factory = || -> Box<dyn Io> { open_io(IoChoice::Auto).expect("an I/O backend").io };
         let ages = StoreConfig {
             write_age_max_ms: 600_000,
             checkpoint_age_max_ms: 600_000,
@@ -56,7 +52,7 @@ impl Fixture {
         let mut harness = Harness::on_real_files(Box::new(io_factory), directory.path().to_owned(), ages);
         // Half of the ring is larger than one large write but smaller than the total appended.
         harness.ring_capacity = 512 << 10;
-        Some(Self::populate(directory, harness, Durability::Fsync))
+        Self::populate(directory, harness, Durability::Fsync)
     }
 
     fn populate(directory: TempDir, harness: Harness, durability: Durability) -> Self {
@@ -271,20 +267,18 @@ fn data_from_an_earlier_run_is_verified_before_zero_copy() {
 /// Kernel read-ahead can bring bytes into the page cache that have not been verified since they came from the device.
 #[test]
 fn data_written_past_the_page_cache_is_verified_before_zero_copy() {
-    for page_cache in [PageCache::DontCache, PageCache::Direct] {
-        let Some(mut fixture) = Fixture::uncached("past", page_cache) else { return };
-        fixture.checkpoint();
-        let file = std::fs::File::options().write(true).open(fixture.path(0)).expect("the segment");
-        file.write_all_at(&[0xff; 8], 5 * BATCH as u64 + 5000).expect("corrupts the segment");
-        std::fs::read(fixture.path(0)).expect("loads the segment into the page cache");
-        let read = fixture.read(0).expect("the batches before the corruption are intact");
-        assert_eq!(contents_of(&read), [0, 1, 2, 3, 4], "{page_cache:?}");
-        let slice = fixture.expect_region(0);
-        assert_eq!(fixture.bytes(&slice), read, "the range is verified now");
-        fixture.release(&slice);
-        let damaged = fixture.read(5);
-        assert!(matches!(damaged, Err(ReadError::Corrupt { .. })), "{page_cache:?}: {:?}", damaged.map(|bytes| bytes.len()));
-    }
+    let mut fixture = Fixture::uncached("past");
+    fixture.checkpoint();
+    let file = std::fs::File::options().write(true).open(fixture.path(0)).expect("the segment");
+    file.write_all_at(&[0xff; 8], 5 * BATCH as u64 + 5000).expect("corrupts the segment");
+    std::fs::read(fixture.path(0)).expect("loads the segment into the page cache");
+    let read = fixture.read(0).expect("the batches before the corruption are intact");
+    assert_eq!(contents_of(&read), [0, 1, 2, 3, 4]);
+    let slice = fixture.expect_region(0);
+    assert_eq!(fixture.bytes(&slice), read, "the range is verified now");
+    fixture.release(&slice);
+    let damaged = fixture.read(5);
+    assert!(matches!(damaged, Err(ReadError::Corrupt { .. })), "{:?}", damaged.map(|bytes| bytes.len()));
 }
 
 #[test]

@@ -68,9 +68,9 @@ impl Scenario {
     }
 }
 
-fn write(file: FileId, sector: u64, text: &str, durable: Option<SyncMethod>) -> TracedOp {
+fn write(file: FileId, sector: u64, text: &str, is_durable: bool) -> TracedOp {
     let bytes = text.bytes().flat_map(|byte| [byte; SECTOR]).collect();
-    TracedOp::Write { file, position: sector * SECTOR as u64, bytes, durable }
+    TracedOp::Write { file, position: sector * SECTOR as u64, bytes, is_durable }
 }
 
 fn size(text: &str) -> u64 {
@@ -85,12 +85,12 @@ fn strings(strings: &[&str]) -> BTreeSet<String> {
 fn any_subset_of_an_unsynced_write_may_survive() {
     let mut scenario = Scenario::new();
     let (file, _) = scenario.open_both();
-    scenario.run(write(file, 1, "ab", None), size("ab"));
+    scenario.run(write(file, 1, "ab", false), size("ab"));
     assert_eq!(scenario.sectors(), strings(&["--------", "-a------", "--b-----", "-ab-----"]));
     // The same holds for a write in flight: it can be torn too.
     let mut scenario = Scenario::new();
     let (file, _) = scenario.open_both();
-    scenario.submit(write(file, 1, "ab", Some(SyncMethod::Linked)));
+    scenario.submit(write(file, 1, "ab", true));
     assert_eq!(scenario.sectors(), strings(&["--------", "-a------", "--b-----", "-ab-----"]));
 }
 
@@ -98,8 +98,8 @@ fn any_subset_of_an_unsynced_write_may_survive() {
 fn a_sector_written_twice_may_hold_any_of_its_states() {
     let mut scenario = Scenario::new();
     let (file, _) = scenario.open_both();
-    scenario.run(write(file, 0, "a", None), size("a"));
-    scenario.run(write(file, 0, "b", None), size("b"));
+    scenario.run(write(file, 0, "a", false), size("a"));
+    scenario.run(write(file, 0, "b", false), size("b"));
     assert_eq!(scenario.sectors(), strings(&["--------", "a-------", "b-------"]));
 }
 
@@ -107,10 +107,10 @@ fn a_sector_written_twice_may_hold_any_of_its_states() {
 fn a_sync_covers_only_writes_completed_before_its_submission() {
     let mut scenario = Scenario::new();
     let (file, _) = scenario.open_both();
-    let late = scenario.submit(write(file, 3, "c", None));
-    scenario.run(write(file, 0, "a", None), size("a"));
+    let late = scenario.submit(write(file, 3, "c", false));
+    scenario.run(write(file, 0, "a", false), size("a"));
     let sync = scenario.submit(TracedOp::Sync { file });
-    scenario.run(write(file, 7, "z", None), size("z"));
+    scenario.run(write(file, 7, "z", false), size("z"));
     scenario.complete(late, size("c"));
     let all = ["---", "a--", "-c-", "--z", "ac-", "a-z", "-cz", "acz"];
     let unsynced: BTreeSet<String> = scenario
@@ -125,24 +125,18 @@ fn a_sync_covers_only_writes_completed_before_its_submission() {
 
 #[test]
 fn a_completed_durable_write_always_survives() {
-    for method in [SyncMethod::Linked, SyncMethod::Dsync] {
-        let mut scenario = Scenario::new();
-        let (file, _) = scenario.open_both();
-        scenario.run(write(file, 0, "a", None), size("a"));
-        scenario.run(write(file, 4, "xyz", Some(method)), size("xyz"));
-        let expected = match method {
-            SyncMethod::Linked => strings(&["a---xyz-"]),
-            SyncMethod::Dsync => strings(&["----xyz-", "a---xyz-"]),
-        };
-        assert_eq!(scenario.sectors(), expected, "{method:?}");
-    }
+    let mut scenario = Scenario::new();
+    let (file, _) = scenario.open_both();
+    scenario.run(write(file, 0, "a", false), size("a"));
+    scenario.run(write(file, 4, "xyz", true), size("xyz"));
+    assert_eq!(scenario.sectors(), strings(&["a---xyz-"]));
 }
 
 #[test]
 fn a_short_durable_write_is_not_durable() {
     let mut scenario = Scenario::new();
     let (file, _) = scenario.open_both();
-    scenario.run(write(file, 0, "ab", Some(SyncMethod::Linked)), size("a"));
+    scenario.run(write(file, 0, "ab", true), size("a"));
     assert_eq!(scenario.sectors(), strings(&["--------", "a-------"]));
 }
 
@@ -152,7 +146,7 @@ fn size_changes_need_a_sync_and_allocation_changes_no_contents() {
     let (file, _) = scenario.open_both();
     scenario.run(TracedOp::Allocate { file, position: 0, size: 1 << 20 }, 0);
     assert_eq!(scenario.sectors(), strings(&["--------"]));
-    scenario.run(write(file, 8, "a", None), size("a"));
+    scenario.run(write(file, 8, "a", false), size("a"));
     assert!(scenario.sectors().is_superset(&strings(&["--------", "--------\0", "--------a"])));
     scenario.run(TracedOp::SetSize { file, size: size("---") }, 0);
     assert!(scenario.sectors().contains("---") && scenario.sectors().contains("--------a"));
@@ -187,7 +181,7 @@ fn files_are_lost_if_their_directory_entry_is_not_durable() {
     scenario.run(TracedOp::MakeDir { path: "/d/e".into() }, 0);
     let inner = scenario.open("/d/e", OpenMode::Directory);
     let file = scenario.open("/d/e/g", OpenMode::Write);
-    scenario.run(write(file, 0, "g", Some(SyncMethod::Linked)), size("g"));
+    scenario.run(write(file, 0, "g", true), size("g"));
     scenario.run(TracedOp::Sync { file: inner }, 0);
     assert_eq!(scenario.names(), strings(&["f", "g f"]));
     let outer = scenario.open("/d", OpenMode::Directory);
@@ -199,7 +193,7 @@ fn files_are_lost_if_their_directory_entry_is_not_durable() {
 fn an_image_depends_only_on_its_seed() {
     let mut scenario = Scenario::new();
     let (file, _) = scenario.open_both();
-    scenario.run(write(file, 0, "abcdefgh", None), size("abcdefgh"));
+    scenario.run(write(file, 0, "abcdefgh", false), size("abcdefgh"));
     let files = |seed| scenario.disk.lose_power(seed).files();
     let first: Vec<_> = (0..20).map(files).collect();
     let again: Vec<_> = (0..20).map(files).collect();

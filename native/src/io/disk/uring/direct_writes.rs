@@ -1,0 +1,144 @@
+//! `Op::DirectWrite` through io_uring (decision 0023).
+//!
+//! ```text
+//!   take part of a bounce buffer ─► a worker thread copies the slices into it ─► one write entry ─► give the part back
+//! ```
+//! The copy runs on another thread so that it delays no acknowledgement. A write that is larger than a buffer repeats these
+//! steps. Buffers are allocated on demand and kept, so the submitter's limit on bytes in flight is what bounds their number.
+
+use super::in_flight::{InFlight, Retained, Stage};
+use super::ring::Ring;
+use super::{Target, UringIo};
+use crate::io::disk::direct_io::{take_front, BOUNCE_BUFFER_SIZE};
+use crate::io::disk::threads::Call;
+use crate::io::{size_of_slices, AlignedBuffer, FileId, IoError, IoResult, SharedSlice, Token};
+use io_uring::opcode;
+use io_uring::types::Fd;
+use std::collections::VecDeque;
+use std::os::fd::RawFd;
+
+/// A buffer is handed out in units of this size, one for each bit of a `u32`.
+const UNIT_SIZE: usize = BOUNCE_BUFFER_SIZE / u32::BITS as usize;
+
+/// The bounce buffers of one `Io`.
+#[derive(Default)]
+pub(super) struct BounceBuffers(Vec<BounceBuffer>);
+
+struct BounceBuffer {
+    memory: AlignedBuffer,
+    /// One bit for each unit that a write is using.
+    used: u32,
+    /// The kernel keeps its pages pinned, under the buffer's index, instead of pinning them for each write.
+    is_registered: bool,
+}
+
+/// Consecutive units of one buffer.
+struct Part {
+    buffer: usize,
+    units: u32,
+    memory: SharedSlice,
+}
+
+impl BounceBuffers {
+    /// Takes the first gap that is large enough, so that a light load keeps reusing the same warm memory.
+    fn take(&mut self, ring: &mut Ring, size: usize) -> Part {
+        let count = size.div_ceil(UNIT_SIZE).max(1) as u32;
+        let mask = u32::MAX >> (u32::BITS - count);
+        let gap_in = |buffer: &BounceBuffer| (0..=u32::BITS - count).find(|first| buffer.used & (mask << first) == 0);
+        let found = self.0.iter().enumerate().find_map(|(index, buffer)| Some((index, gap_in(buffer)?)));
+        let (index, first) = found.unwrap_or((self.0.len(), 0));
+        if found.is_none() {
+            let memory = AlignedBuffer::new(BOUNCE_BUFFER_SIZE);
+            let is_registered = ring.register_buffer(index, &memory.io_slice(0, BOUNCE_BUFFER_SIZE));
+            self.0.push(BounceBuffer { memory, used: 0, is_registered });
+        }
+        let buffer = &mut self.0[index];
+        buffer.used |= mask << first;
+        Part { buffer: index, units: mask << first, memory: buffer.memory.io_slice(first as usize * UNIT_SIZE, size) }
+    }
+
+    fn give_back(&mut self, part: &Part) {
+        self.0[part.buffer].used &= !part.units;
+    }
+
+    /// Whether each buffer is registered.
+    #[cfg(test)]
+    pub fn registrations(&self) -> Vec<bool> {
+        self.0.iter().map(|buffer| buffer.is_registered).collect()
+    }
+}
+
+/// A direct write whose next bytes are being copied to `part`, or written from it.
+pub(super) struct DirectWrite {
+    rest: Rest,
+    part: Part,
+}
+
+/// What remains of a direct write.
+struct Rest {
+    descriptor: RawFd,
+    start: u64,
+    written: u64,
+    /// The bytes that no part holds yet.
+    slices: VecDeque<SharedSlice>,
+}
+
+impl UringIo {
+    pub(super) fn start_direct_write(
+        &mut self,
+        token: Token,
+        file: FileId,
+        start: u64,
+        slices: Vec<SharedSlice>,
+    ) -> IoResult<()> {
+        let Target::Descriptor(buffered) = self.files.target(file) else { return Err(IoError::BAD_FILE) };
+        self.pool.ensure_started()?;
+        let descriptor = self.direct.descriptor_for(file, buffered);
+        self.files.begin(file);
+        self.start_copy(token, file, Rest { descriptor, start, written: 0, slices: slices.into() });
+        Ok(())
+    }
+
+    /// The job's token is the write's index in the table of operations.
+    fn start_copy(&mut self, token: Token, file: FileId, mut rest: Rest) {
+        let slices = take_front(&mut rest.slices, BOUNCE_BUFFER_SIZE);
+        let part = self.bounce_buffers.take(&mut self.ring, size_of_slices(&slices));
+        let call = Call::Copy { slices, target: part.memory.clone() };
+        let stage = Stage::Direct(DirectWrite { rest, part });
+        let index = self.operations.insert(InFlight { token, file: Some(file), stage, retained: Retained::default() });
+        self.stage_job(index.into(), file, call);
+    }
+
+    pub(super) fn on_copied(&mut self, index: u32) {
+        let Stage::Direct(DirectWrite { rest, part }) = &self.operations.get_mut(index).stage else {
+            unreachable!("only a direct write has a copy")
+        };
+        let (file, position) = (Fd(rest.descriptor), rest.start + rest.written);
+        let (pointer, size) = (part.memory.pointer(), part.memory.size() as u32);
+        let entry = match self.bounce_buffers.0[part.buffer].is_registered {
+            true => opcode::WriteFixed::new(file, pointer, size, part.buffer as u16).offset(position).build(),
+            false => opcode::Write::new(file, pointer, size).offset(position).build(),
+        };
+        // SAFETY: the table holds the part until completion.
+        unsafe { self.ring.stage(entry.user_data(index.into())) };
+        self.ring.flush_newest();
+    }
+
+    /// Returns the result of the whole write, or `None` if it continues with another part.
+    pub(super) fn on_part_written(
+        &mut self,
+        token: Token,
+        file: FileId,
+        DirectWrite { mut rest, part }: DirectWrite,
+        result: IoResult<u64>,
+    ) -> Option<IoResult<u64>> {
+        self.bounce_buffers.give_back(&part);
+        if result != Ok(part.memory.size() as u64) || rest.slices.is_empty() {
+            return Some(result.map(|count| rest.written + count));
+        }
+        rest.written += part.memory.size() as u64;
+        self.start_copy(token, file, rest);
+        self.send_jobs();
+        None
+    }
+}
