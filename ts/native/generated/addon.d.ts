@@ -296,8 +296,6 @@ export interface BindingDirectory {
   readonly directPositionAlignment: number
   /** Whether the kernel reports which pages are in the page cache. */
   readonly hasCachestat: boolean
-  /** The default page cache mode for large writes. Empty if `error` is set. */
-  readonly pageCache: 'direct' | 'dontcache' | 'buffered' | ''
 }
 
 export interface BindingDiskTimings {
@@ -315,14 +313,14 @@ export interface BindingDiskWorkload {
   /**
    * The workload to measure:
    *
-   * - "linked" or "dsync": synced journal writes.
-   * - "direct", "dontcache" or "buffered": segment writes with this page cache mode.
-   * - "stored-linked" or "stored-dsync": the same bytes written to both the journal and a segment.
+   * - "synced": synced journal writes.
+   * - "direct": segment writes with direct I/O.
+   * - "stored": the same bytes written to both the journal and a segment.
    * - "direct-append": direct appends to a segment, bypassing the journal.
    * - "preallocate": preallocation of segment space.
    * - "read": reads that bypass the page cache.
    */
-  readonly method: 'linked' | 'dsync' | 'direct' | 'dontcache' | 'buffered' | 'stored-linked' | 'stored-dsync' | 'direct-append' | 'preallocate' | 'read'
+  readonly method: 'synced' | 'direct' | 'stored' | 'direct-append' | 'preallocate' | 'read'
   /** Whether to keep every core busy meanwhile, so that no wake-up from an idle state is measured. */
   readonly areCoresAwake: boolean
   readonly size: number
@@ -584,7 +582,6 @@ export interface BindingOpenOptions {
   readonly nodeShards?: number
   /** Maximum size of one journal, in bytes. */
   readonly journalSize: number
-  readonly sync: 'linked' | 'dsync'
   readonly batchSizeMax: number
   readonly quarantineCorrupt: boolean
   /** Id of the opening node, 1 or greater. An unowned directory is assigned to it. If absent, any owner is accepted. */
@@ -592,8 +589,6 @@ export interface BindingOpenOptions {
   /** Path of a file that receives a trace of all I/O on the directory. An existing file is replaced. */
   readonly ioTrace?: string
   readonly io: 'auto' | 'uring' | 'fallback'
-  /** Page cache mode for large segment writes. `auto` avoids the page cache where the kernel and the filesystem allow it. */
-  readonly pageCache: 'auto' | 'direct' | 'dontcache' | 'buffered'
   readonly tuning?: LogTuning
   /** 16 fresh random bytes. */
   readonly nonce: Uint8Array
@@ -1331,8 +1326,6 @@ export interface LogTuning {
   readonly journalWritesMax?: number
   /** While other journal writes are in flight, a write waits until it has this many bytes or one of them completes. */
   readonly journalWriteSizeMin?: number
-  /** A partition with at least this many bytes in one journal write bypasses the journal with a direct append to its segment. */
-  readonly directAppendSizeMin?: number
   /** Maximum in-flight segment writes per shard. */
   readonly segmentWritesMax?: number
   /** Maximum bytes preallocated in a segment at once. */
@@ -1535,8 +1528,6 @@ export interface RecoveryReport {
   readonly io: 'uring' | 'fallback'
   /** Why "auto" did not choose io_uring, or empty. */
   readonly whyNotUring: string
-  /** The mode in use for large segment writes: direct I/O, dropped from the page cache once on disk, or buffered. */
-  readonly pageCache: 'direct' | 'dontcache' | 'buffered'
   /** The requested maximum batch size, reduced if a journal cannot hold a batch that large. */
   readonly batchSizeMax: number
 }
@@ -1690,6 +1681,10 @@ export interface StoreCounters {
   readonly segmentSize: number
   /** Segment bytes that were copied into aligned bounce buffers for direct I/O. */
   readonly bouncedSize: number
+  /** Bytes that were written only to their segments, and not to the journal. */
+  readonly directAppendSize: number
+  /** The journal has a standing backlog, which means that the drive is the limit. */
+  readonly isBacklogged: boolean
   readonly checkpoints: number
   readonly fileSyncs: number
   /** Bytes prefetched and verified by read-ahead. */
