@@ -16,10 +16,9 @@ import { startNode } from './node-process.mjs';
  * @property {string} [topic] It is created or altered to have the partitions and configs below.
  * @property {number} [partitions] The batches go to this many partitions in turn.
  * @property {Readonly<Record<string, string>>} [configs]
- * @property {(ack: AckedBatch) => void} [onAck]
+ * @property {number} [inFlightMax] Batches that await their response.
+ * @property {(ack: AckedBatch, values: Values) => void} [onAck]
  */
-
-const inFlightMax = 16;
 
 /** The node responded to a batch with an error, as opposed to closing the connection. */
 export class BatchRejected extends Error {}
@@ -30,7 +29,11 @@ export class BatchRejected extends Error {}
  * @param {Iterable<Values>} batches
  * @param {WriteOptions} options
  */
-export async function writeBatches(node, batches, { topic = 'lines', partitions = 1, configs = {}, onAck } = {}) {
+export async function writeBatches(
+  node,
+  batches,
+  { topic = 'lines', partitions = 1, configs = {}, inFlightMax = 16, onAck } = {},
+) {
   await prepareTopic(node.url, topic, partitions, configs);
   const [host = '', port] = node.kafka.split(':');
   const profile = { clientId: 'batch-writer', brokerName: 'node', requestTimeoutMs: 60_000 };
@@ -43,7 +46,7 @@ export async function writeBatches(node, batches, { topic = 'lines', partitions 
     for (let next = remaining.next(); next.done !== true; next = remaining.next()) {
       const ack = await send(connection, topic, sentCount++ % partitions, next.value);
       acks.push(ack);
-      onAck?.(ack);
+      onAck?.(ack, next.value);
     }
   };
   await Promise.all(Array.from({ length: inFlightMax }, sendInTurn)).finally(() => connection.close());

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 const blockSize = 4096;
 const journalMagic = 0x4d524a31;
 const metadataMagic = 0x4d524d4a;
+const [firstEntryAt, entrySize, directAppendFlag] = [80, 92, 2];
 
 /**
  * Flips one bit, durably.
@@ -47,6 +48,18 @@ export function journalWrites(data) {
     .map((writes) => writes.filter(({ incarnation, entriesCount }) => incarnation === latest && entriesCount > 0))
     .map((writes) => writes.sort((a, b) => a.number - b.number))
     .filter((writes) => writes.length > 0);
+}
+
+/**
+ * Whether an entry in the first block of a journal write describes a direct append (journal/entry.rs).
+ * @param {Extent} write
+ */
+export function hasDirectAppend({ file, position }) {
+  const descriptor = openSync(file, 'r');
+  const block = read(descriptor, position, blockSize);
+  closeSync(descriptor);
+  const flags = Array.from({ length: block.readUint16LE(70) }, (_, at) => block.readUint16LE(firstEntryAt + at * entrySize + 2));
+  return flags.some((bits) => (bits & directAppendFlag) !== 0);
 }
 
 /**

@@ -31,8 +31,9 @@ const runAsync = promisify(execFile);
  * path ── ext4 ── partition of a loop device ── image ── backing ext4 ── loop device ── tmpfs
  * ```
  *
- * Freezing the backing filesystem blocks every write to the image, which is how a hung device behaves. Use this class only
- * in a private mount namespace: each layer is released with the one above it, and all of them with the namespace.
+ * Freezing the backing filesystem blocks every write to the image, which is how a hung device behaves. The image's page cache is
+ * the device's volatile write cache: a flush syncs it. Use this class only in a private mount namespace: each layer is released
+ * with the one above it, and all of them with the namespace.
  */
 export class FaultyDisk {
   /** The mount point. @readonly */
@@ -57,8 +58,9 @@ export class FaultyDisk {
    * @param {number} sizeMiB XFS needs at least 300.
    * @param {string} [parent] The directory in which to mount.
    * @param {'ext4' | 'xfs'} [filesystem]
+   * @param {{ canLoseWriteCache?: boolean }} [options] Gives the backing filesystem the journal that `loseWriteCache` needs.
    */
-  constructor(sizeMiB, parent = tmpdir(), filesystem = 'ext4') {
+  constructor(sizeMiB, parent = tmpdir(), filesystem = 'ext4', { canLoseWriteCache = false } = {}) {
     this.#filesystem = filesystem;
     this.#host = mkdtempSync(join(parent, 'millrace-disk-'));
     this.path = join(this.#host, 'disk');
@@ -70,10 +72,15 @@ export class FaultyDisk {
     mkdirSync(this.#backing);
     const backingImage = `${this.#backing}.image`;
     run('truncate', '-s', `${Math.ceil(sizeMiB * 1.05) + 8}M`, backingImage);
-    run('mkfs.ext4', '-q', '-m', '0', '-b', '4096', '-N', '16', '-O', '^has_journal,^resize_inode', backingImage);
-    run('mount', '-o', 'loop,noatime,nobarrier', backingImage, this.#backing);
+    const journal = canLoseWriteCache ? ['-J', 'size=4'] : ['-O', '^has_journal'];
+    run('mkfs.ext4', '-q', '-m', '0', '-b', '4096', '-N', '16', '-O', '^resize_inode', ...journal, backingImage);
+    this.#mountBacking();
     run('truncate', '-s', `${sizeMiB + 1}M`, this.#image);
     this.#format();
+  }
+
+  #mountBacking() {
+    run('mount', '-t', 'ext4', '-o', 'loop,noatime,nobarrier', `${this.#backing}.image`, this.#backing);
   }
 
   #format() {
@@ -188,9 +195,26 @@ export class FaultyDisk {
     await release?.();
   }
 
-  /** Loses everything that has not reached the device, and mounts the filesystem again. Kill the node first. */
-  async cutPower() {
-    await runAsync('perl', ['-e', shutDownScript, this.path]);
+  /**
+   * Loses everything that has not reached the device, and mounts the filesystem again.
+   * @param {() => Promise<unknown>} [killNode] Called after the cut. Without it, kill the node first.
+   */
+  async cutPower(killNode) {
+    await shutDown(this.path);
+    await killNode?.();
+    await this.replace();
+  }
+
+  /**
+   * Like `cutPower`, but also loses the writes that the device has completed and not flushed, such as those with O_DIRECT.
+   * @param {() => Promise<unknown>} [killNode]
+   */
+  async loseWriteCache(killNode) {
+    await shutDown(this.#backing);
+    await killNode?.();
+    await this.unmount();
+    await unmount(this.#backing);
+    this.#mountBacking();
     await this.replace();
   }
 
@@ -253,6 +277,11 @@ async function freeze(path) {
     holder.stdin.end();
     await exited;
   };
+}
+
+/** @param {string} path */
+function shutDown(path) {
+  return runAsync('perl', ['-e', shutDownScript, path]);
 }
 
 /** Retries, because a killed process or a loop device may still be releasing its files. @param {string} path */

@@ -1,9 +1,10 @@
+import { execFileSync } from 'node:child_process';
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@millrace/client';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { flipBit, journalWrites, metadataFrames, segmentBatches, segmentFiles } from '../../support/bit-rot.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { FaultyClock } from '../../support/faulty-clock.mjs';
@@ -41,6 +42,23 @@ test('a power cut keeps what was synced and loses the page cache', async () => {
   writeFileSync(join(disk.path, 'cached'), 'cached');
   await disk.cutPower();
   expect(['synced', 'cached'].filter(isOnDisk)).toEqual(['synced']);
+});
+
+test.for([
+  ['cutPower', 'new'],
+  ['loseWriteCache', 'old'],
+] as const)('after %s, a block that was overwritten with O_DIRECT and not synced has its %s content', async ([cut, expected]) => {
+  const cached = new FaultyDisk(96, undefined, 'ext4', { canLoseWriteCache: true });
+  onTestFinished(() => cached.remove());
+  const file = join(cached.path, 'block');
+  const write = (text: string, conversions: string) =>
+    execFileSync('dd', [`of=${file}`, 'bs=4096', 'oflag=direct', `conv=${conversions}`, 'status=none'], {
+      input: text.padEnd(4096),
+    });
+  write('old', 'fsync');
+  write('new', 'notrunc');
+  await cached[cut]();
+  expect(readFileSync(file, 'utf8').trim()).toBe(expected);
 });
 
 test('a rollback loses what was synced after the snapshot', async () => {

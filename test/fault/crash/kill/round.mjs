@@ -9,7 +9,7 @@ import { Random } from './random.mjs';
 /** @typedef {import('./history.mjs').DumpedBatch} DumpedBatch */
 
 const main = fileURLToPath(new URL('../../../../dist/cli/main.js', import.meta.url));
-const topic = 'killed';
+export const topic = 'killed';
 const outputSizeMax = 1 << 30;
 
 /** A process that has not exited this long after being told to stop is considered hung. */
@@ -97,8 +97,11 @@ async function waitForRandomMoment(random, mayBeEarly, hasStarted) {
   return sleep(random.chance(0.3) ? random.between(0, 10) : random.between(10, 500));
 }
 
-/** @param {string} data @param {History} history @param {string} ending @param {string} described */
-function checkDirectory(data, history, ending, described) {
+/**
+ * Checks a stopped node's directory with `log verify` and `log dump`. Only the ending `kill` may leave a torn tail.
+ * @param {string} data @param {History} history @param {string} ending @param {string} described
+ */
+export function checkDirectory(data, history, ending, described) {
   const verified = millrace('verify', data);
   // The process was killed before it created its directory, so there is nothing to verify.
   if (history.ackedCount === 0 && verified.status === 1) return;
