@@ -147,6 +147,19 @@ const sections: Readonly<Record<string, readonly Chart[]>> = {
       byNode('millrace_shard_journal_used_ratio', '', 'max'),
     ),
     chart(
+      'Written once and twice',
+      'Bps',
+      'Synced records go either straight to their segments, or to the journal and later to their segments.',
+      total(rate('shard_direct_appended_bytes_total'), 'once'),
+      total(rate('shard_journal_written_bytes_total'), 'twice'),
+    ),
+    chart(
+      'Journals with a backlog',
+      'short',
+      'Shards whose records queue for the journal, usually because the drive is the limit.',
+      byNode('millrace_shard_journal_backlogged'),
+    ),
+    chart(
       'Compaction backlog',
       'bytes',
       'Closed segments that wait for the log cleaner.',

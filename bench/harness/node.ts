@@ -58,7 +58,7 @@ export const guarantees: Readonly<Record<Durability, string>> = {
 };
 
 /** How a node started here syncs data before it sends a durable acknowledgement. */
-export const syncMethod = 'linked fdatasync';
+export const syncMethod = 'write, then fdatasync';
 
 export async function createTopic({ address }: MillraceNode, name: string, durability: Durability): Promise<void> {
   const client = await sdk.connect(address);

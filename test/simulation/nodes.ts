@@ -66,7 +66,6 @@ const commonSettings = {
   'message-size-max': '1MiB',
   memory: '128MiB',
   'http-server': 'node',
-  'page-cache': 'buffered',
   // A lost topic must not be replaced by an empty one.
   'auto-create-topics-enable': false,
   'unclean-recovery-timeout-ms': uncleanRecoveryMs,

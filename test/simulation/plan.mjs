@@ -134,8 +134,6 @@ export function planOf(seed) {
     settings: {
       journal: random.pick(['2MiB', '4MiB', '24MiB', '24MiB']),
       'checkpoint-interval-ms': random.pick([500, 3000, 10_000]),
-      'direct-append-size-min': random.pick(['32KiB', '384KiB']),
-      sync: random.pick(['linked', 'dsync']),
       'follower-reads': random.chance(0.75),
       'replica-lag-time-max-ms': random.pick([2000, 5000]),
       'replica-stall-time-max-ms': random.pick([0, 0, 100]),

@@ -237,12 +237,9 @@ function openDirectory(
     clock,
     io: config.io,
     ...(config['io-trace'] !== undefined && { ioTrace: config['io-trace'] }),
-    pageCache: config['page-cache'],
-    sync: config.sync,
     tuning: {
       journalWritesMax: config['journal-writes-max'],
       journalWriteSizeMin: config['journal-write-size-min'],
-      directAppendSizeMin: config['direct-append-size-min'],
       segmentWritesMax: config['segment-writes-max'],
       segmentPreallocateMax: config['segment-preallocate-max'],
       checkpointIntervalMs: config['checkpoint-interval-ms'],

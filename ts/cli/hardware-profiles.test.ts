@@ -2,7 +2,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { readBrokerConfig } from '../model/config/broker-config-reader.js';
+import { defaultMemory, defaultShards } from '../model/config/sizing.js';
 import { bundledProfiles, findProfile, tunedProfileFile } from './hardware-profiles.js';
+import { predictionsOf } from './load/qualify.js';
 
 let folder: string;
 beforeEach(() => {
@@ -16,6 +19,24 @@ test('every bundled profile loads and is named after its file', () => {
   const names = bundledProfiles();
   expect(names).toContain('laptop');
   expect(names.map((name) => findProfile(name, [folder])?.profile.name)).toEqual(names);
+});
+
+test.each([
+  ['nvme-small', 8, 32],
+  ['nvme-large', 32, 128],
+])('%s gives its server of %i cores and %i GiB no fewer shards and no less memory than the defaults', (name, coresCount, gib) => {
+  const config = readBrokerConfig({ profile: { name, settings: findProfile(name, [])?.profile.settings ?? {} } });
+  if (!config.ok) throw new Error(config.error);
+  const { memory, shards = defaultShards(coresCount, memory) } = config.value;
+  expect(shards).toBeGreaterThanOrEqual(defaultShards(coresCount));
+  expect(memory ?? Infinity).toBeGreaterThanOrEqual(defaultMemory(gib * 2 ** 30, shards));
+});
+
+test('a bundled profile that claims to be measured has the measurements that tune takes today', () => {
+  const verified = bundledProfiles()
+    .flatMap((name) => findProfile(name, []) ?? [])
+    .filter(({ profile }) => profile.isVerified);
+  for (const found of verified) expect(predictionsOf(found), found.file).toHaveLength(3);
 });
 
 test("defaults to the data directory's tuned profile, preferring the one inside it over the one next to it", () => {

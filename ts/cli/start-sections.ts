@@ -84,13 +84,10 @@ export const startSections: readonly HelpSection[] = [
   advanced('Storage tuning', [
     'profile',
     'journal',
-    'sync',
     'io',
     'io-trace',
-    'page-cache',
     'journal-writes-max',
     'journal-write-size-min',
-    'direct-append-size-min',
     'segment-writes-max',
     'segment-preallocate-max',
     'checkpoint-interval-ms',

@@ -24,13 +24,9 @@ const measure = (io: BindingDiskWorkload['io'], method: BindingDiskWorkload['met
   return error === '' ? count : error;
 };
 
-test('measures every disk workload and leaves no files behind', () => {
-  const io = probeUring().error === '' ? 'uring' : 'fallback';
-  for (const method of ['linked', 'dsync', 'buffered', 'stored-linked', 'stored-dsync', 'preallocate', 'read'] as const)
-    expect([method, measure(io, method)]).toEqual([method, 5]);
+test('measures every disk workload with each I/O backend, and leaves no files behind', () => {
+  for (const io of probeUring().error === '' ? (['uring', 'fallback'] as const) : (['fallback'] as const))
+    for (const method of ['synced', 'stored', 'direct-append', 'direct', 'preallocate', 'read'] as const)
+      expect([io, method, measure(io, method)]).toEqual([io, method, 5]);
   expect(readdirSync(folder)).toEqual([]);
-});
-
-test('reports a workload that the kernel or filesystem does not support', () => {
-  expect(measure('fallback', 'direct-append')).toBe('direct appends are not supported here');
 });

@@ -78,8 +78,6 @@ export interface DataDirectoryOptions {
   readonly batchSizeMax: number;
   readonly clock: LogClock;
   readonly io?: IoName;
-  readonly pageCache?: BindingOpenOptions['pageCache'];
-  readonly sync?: BindingOpenOptions['sync'];
   /** Fail instead of initializing a directory that no node has used before. */
   readonly mustExist?: boolean;
   readonly quarantineCorrupt?: boolean;
@@ -113,25 +111,8 @@ export class DataDirectory {
   }
 
   static open(options: DataDirectoryOptions): Result<DataDirectory, Failure> {
-    const {
-      clock,
-      io = 'auto',
-      pageCache = 'auto',
-      sync = 'linked',
-      quarantineCorrupt = false,
-      mustExist = false,
-      ...rest
-    } = options;
-    const complete = {
-      ...rest,
-      io,
-      pageCache,
-      sync,
-      quarantineCorrupt,
-      mustExist,
-      nonce: randomBytes(16),
-      wallMs: clock.wallMs(),
-    };
+    const { clock, io = 'auto', quarantineCorrupt = false, mustExist = false, ...rest } = options;
+    const complete = { ...rest, io, quarantineCorrupt, mustExist, nonce: randomBytes(16), wallMs: clock.wallMs() };
     const opened = resultOf(loadAddon().openDataDirectory(complete));
     return opened.ok ? ok(new DataDirectory(opened.value)) : opened;
   }

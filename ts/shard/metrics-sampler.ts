@@ -10,6 +10,7 @@ const counted = [
   'journalWrites',
   'journalBusyTime',
   'journalSize',
+  'directAppendSize',
   'journalEntries',
   'segmentWrites',
   'segmentSize',
@@ -36,6 +37,7 @@ const gauges = [
   'lastStableLagMax',
   'journalBusy',
   'journalUsed',
+  'isBacklogged',
   'dataSize',
   'keyIndexSize',
   'keyIndexLag',
@@ -87,6 +89,7 @@ export class MetricsSampler {
     for (const [name, counter] of this.#counters) counter.add(counters[name] - counter.value);
     this.#commitLatency.add(this.#store.takeJournalWriteTimes());
     this.#gauges.journalUsed.set(counters.journalUsed);
+    this.#gauges.isBacklogged.set(Number(counters.isBacklogged));
     const indexSizes = this.#sampleKeyIndexes();
     this.#usage = this.#store.topics().map((topic) => ({ ...topic, size: topic.size + (indexSizes.get(topic.topicId) ?? 0) }));
     this.#gauges.partitions.set(sumOf(this.#usage, ({ partitionsCount }) => partitionsCount));

@@ -24,7 +24,21 @@ export const shardMetrics = {
     'ratio',
     'Fraction of the journal in use, sampled every few seconds. 1 means that a write is waiting for space.',
   ),
-  journalSize: counter('shard_journal_written', 'bytes', 'Bytes written to the journal.'),
+  isBacklogged: gauge(
+    'shard_journal_backlogged',
+    'none',
+    '1 while records arrive faster than the journal acknowledges them, usually because the drive is the limit. Direct appends then start at a smaller size.',
+  ),
+  journalSize: counter(
+    'shard_journal_written',
+    'bytes',
+    'Bytes written to the journal. Its records are written again, to their segments.',
+  ),
+  directAppendSize: counter(
+    'shard_direct_appended',
+    'bytes',
+    'Bytes of synced batches that were written only once, straight to their segments.',
+  ),
   journalEntries: counter('shard_journal_entries', 'none', 'Journal entries written, for batches and partition operations.'),
   segmentWrites: counter('shard_segment_writes', 'none', 'Writes to segment files.'),
   segmentSize: counter('shard_segment_written', 'bytes', 'Bytes written to segment files.'),

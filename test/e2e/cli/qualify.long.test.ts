@@ -52,6 +52,7 @@ test('qualify writes a page and a valid profile that do not identify the host, a
   const { status, stdout, stderr } = await result;
   expect(status, stderr).toBe(0);
   expect(stderr).toContain('step 3 of 3');
+  expect(stdout).toMatch(/journal writes .*thread pool.*\n +segment writes .*thread pool.*\n.*\n +I\/O backend/);
   expect(stdout).toMatch(/record check.*catch-up +records\/s/s);
   expectUnchanged();
   expect(readdirSync(output)).toEqual(['box.html', 'box.json']);

@@ -73,16 +73,7 @@ test.each([
   'on the %s path with --shards %s, slow readers get every byte from memory and from files',
   { timeout: 120_000 },
   async (path, shards) => {
-    const storage = [
-      '--memory',
-      '192MiB',
-      '--journal',
-      '8MiB',
-      '--page-cache',
-      'buffered',
-      '--socket-send-buffer-bytes',
-      '128KiB',
-    ];
+    const storage = ['--memory', '192MiB', '--journal', '8MiB', '--socket-send-buffer-bytes', '128KiB'];
     const { node, openKafka, openWebSocket } = await securedNodeOn(path, [...storage, '--shards', shards]);
     const [kafka, live] = [await openKafka(), await openWebSocket()];
     await live.request({ createTopic: { name: topic, partitions: 1, configs: { 'segment.bytes': String(4 << 20) } } });

@@ -46,11 +46,14 @@ function batchOf(number: number): Uint8Array {
 }
 
 /** Starts a node, writes far more data than its rings hold, and returns it with a client. */
-async function filledNode(options: readonly string[] = [], requestPath: RequestPath = 'fast', segmentSize = 4 * mebibyte) {
+async function filledNode(options: readonly string[] = [], requestPath: RequestPath = 'fast', topicConfigs = {}) {
   const data = join(await newDirectory(), 'data');
   const node = await startNode(data, ['--memory', '192MiB', '--journal', '8MiB', ...options], onPath(requestPath));
   const client = await KafkaSocket.open(node.kafka);
-  const configs = [{ name: 'segment.bytes', value: String(segmentSize) }];
+  const configs = Object.entries({ 'segment.bytes': 4 * mebibyte, ...topicConfigs }).map(([name, value]) => ({
+    name,
+    value: String(value),
+  }));
   const wanted = { name: topic, numPartitions: 1, replicationFactor: 1, assignments: [], configs };
   await client.request(createTopics, 7, { topics: [wanted] });
   await append(client, 0, count);
@@ -104,9 +107,9 @@ const segmentsIn = (data: string) => {
 
 test.each([
   ['buffered', 10_000_000],
-  ['dontcache', 0],
-])('with --page-cache %s, a reader gets every byte unchanged', async (pages, least) => {
-  const { node, client } = await filledNode(['--page-cache', pages]);
+  ['fsync', 0],
+])('with durability %s, a reader gets every byte unchanged', async (durability, least) => {
+  const { node, client } = await filledNode([], 'fast', { durability });
   let next = 0;
   while (next < count) {
     const { records, errorCode } = await fetched(client, next);
@@ -129,7 +132,7 @@ function dropPages(path: string): void {
 }
 
 test('scattered evicted pages are read and verified again, and the fetch still uses sendfile', async () => {
-  const { node, client, data } = await filledNode(['--page-cache', 'buffered']);
+  const { node, client, data } = await filledNode([], 'fast', { durability: 'buffered' });
   const readAll = async () => {
     for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
     return sentFromFiles(node.url);
@@ -156,7 +159,7 @@ const dropAllPages = (path: string) => execFileSync('dd', [`if=${path}`, 'iflag=
 
 /** A freshly started node with one segment that has never been read and is not in the page cache. */
 async function coldNode(options: readonly string[], whileStopped?: (path: string) => void, requestPath: RequestPath = 'fast') {
-  const filled = await filledNode([], 'fast', 64 * mebibyte);
+  const filled = await filledNode([], 'fast', { 'segment.bytes': 64 * mebibyte });
   filled.client.close();
   expect(await filled.node.kill('SIGTERM')).toBe(0);
   const [path] = segmentsIn(filled.data) as [string];
@@ -187,11 +190,10 @@ test.each([
 });
 
 test.each([
-  ['dontcache', 1, true],
-  ['dontcache', 2, false],
-  ['buffered', 1, false],
-])('with --page-cache %s, data read %i times is evicted: %s', async (pages, times, isEvicted) => {
-  const { client, path } = await coldNode(['--page-cache', pages]);
+  [1, true],
+  [2, false],
+])('data read %i times is evicted: %s', async (times, isEvicted) => {
+  const { client, path } = await coldNode([]);
   for (let next = 0; next < times * count; ) {
     const from = next % count;
     next += checkBatches((await fetched(client, from)).records, from) - from;
@@ -226,7 +228,7 @@ test.each(requestPaths)('a corrupt batch found by read-ahead is never sent (%s p
 });
 
 test('a batch corrupted after it was verified and evicted is never sent', async () => {
-  const { client, path } = await coldNode(['--page-cache', 'buffered']);
+  const { client, path } = await coldNode([]);
   for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
   corrupt(path);
   dropAllPages(path);
@@ -236,7 +238,7 @@ test('a batch corrupted after it was verified and evicted is never sent', async 
 test.each(requestPaths)(
   'DeleteRecords removes files under a stalled reader, which never gets wrong data (%s path)',
   async (requestPath) => {
-    const { node, client, data } = await filledNode(['--page-cache', 'buffered', '--shards', '2'], requestPath);
+    const { node, client, data } = await filledNode(['--shards', '2'], requestPath);
     const slow = await KafkaSocket.open(node.kafka);
     slow.socket.pause();
     // More than the socket buffers hold, so a response stays partly sent.
@@ -261,7 +263,7 @@ test.each(requestPaths)(
 );
 
 test.each(requestPaths)('a response resumes after a full socket, and later ones follow it (%s path)', async (requestPath) => {
-  const { node } = await filledNode(['--page-cache', 'buffered', '--shards', '2'], requestPath);
+  const { node } = await filledNode(['--shards', '2'], requestPath);
   const slow = await KafkaSocket.open(node.kafka);
   slow.socket.pause();
   const offsets = Array.from({ length: 40 }, (_, index) => (index % 15) * 10);
@@ -275,7 +277,7 @@ test.each(requestPaths)('a response resumes after a full socket, and later ones 
 });
 
 test('a closed connection releases its leases, so a concurrent shutdown completes', async () => {
-  const { node } = await filledNode(['--page-cache', 'buffered']);
+  const { node } = await filledNode();
   const slow = await KafkaSocket.open(node.kafka);
   slow.socket.pause();
   const ends = Array.from({ length: 40 }, (_, index) => fetched(slow, (index % 10) * 10).catch(() => undefined));

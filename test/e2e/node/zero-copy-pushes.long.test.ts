@@ -22,7 +22,7 @@ afterEach(() => {
 const mebibyte = 1 << 20;
 const count = 200;
 const topic = 'zero-copy';
-const storage = ['--journal', '8MiB', '--page-cache', 'buffered'];
+const storage = ['--journal', '8MiB'];
 const options = [...storage, '--memory', '192MiB'];
 const textOf = (number: number) => `${number}:${String.fromCharCode(97 + (number % 26)).repeat(100_000)}`;
 

@@ -199,7 +199,6 @@ test('the lock is held until the last holder closes, and closed objects fail wit
 
 test.each([
   [{ io: 'magic' as 'auto' }, 'wrong-setting'],
-  [{ sync: 'never' as 'linked' }, 'wrong-setting'],
   [{ shards: 0 }, 'wrong-setting'],
 ])('rejects the invalid options %j', async (options, code) => {
   const data = await newDirectory();

@@ -15,6 +15,7 @@ import { choose } from '../tune/choose.js';
 import { measureHost, probedDirectory, profileOf } from '../tune/measure-host.js';
 import { otherLoadWarnings, watchOtherLoad } from '../tune/other-load.js';
 import { predict } from '../tune/predict.js';
+import { backendRows, rowsText } from '../tune/report.js';
 import { diskOf } from '../tune/topology.js';
 import { startTrialNode } from '../tune/trial-node.js';
 
@@ -47,11 +48,12 @@ export const command = defineCommand({
     terminal.error('millrace: step 2 of 3: measuring the drives and cores\n');
     const measurements = await measureHost(paths, durationFactor, terminal);
     if (measurements === undefined) return 'failed';
+    terminal.out(`\n${rowsText(backendRows(measurements))}`);
 
     terminal.error(`millrace: step 3 of 3: five loads of up to ${seconds} s each, on a temporary node\n`);
     const directories = paths.map(probedDirectory);
     const freeSizes = directories.map((directory) => statfsSync(directory)).map(({ bavail, bsize }) => bavail * bsize);
-    // A quarter of the free space leaves room for the journals, which hold the same bytes again.
+    // A quarter of the free space leaves room for the journals, which may hold the same bytes again.
     const loadSizeMax = Math.min(sizeMax, Math.floor(Math.min(...freeSizes) / 4));
     const otherLoad = watchOtherLoad(directories.map(diskOf));
     const node = await startTrialNode(directories, profileOf(measurements, choose(measurements)));

@@ -7,7 +7,7 @@ import { dataDefault, requestedDirectories } from '../settings.js';
 import { choose } from '../tune/choose.js';
 import { measureHost, probedDirectory, profileOf } from '../tune/measure-host.js';
 import { predict } from '../tune/predict.js';
-import { choicesText, measurementsText, predictionsText } from '../tune/report.js';
+import { choicesText, measurementRows, predictionsText, rowsText } from '../tune/report.js';
 import { startTrialNode } from '../tune/trial-node.js';
 
 /** Duration of each trial workload, after a one-second warm-up. */
@@ -40,7 +40,7 @@ export const command = defineCommand({
     const measurements = await measureHost(paths, thorough ? 4 : 1, terminal);
     if (measurements === undefined) return 'failed';
     const print = json ? () => undefined : terminal.out;
-    print(`Measurements (in ${probedDirectory(data)}):\n${measurementsText(measurements)}`);
+    print(`Measurements (in ${probedDirectory(data)}):\n${rowsText(measurementRows(measurements))}`);
     const choices = choose(measurements);
     const predictions = predict(measurements);
     const file = output ?? tunedProfileFile(data);

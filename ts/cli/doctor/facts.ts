@@ -15,7 +15,7 @@ import {
 } from '../../native/doctor.js';
 import { type ServerLibrary, serverLibrary } from '../../native/server-library.js';
 import { type Device, devicesAt } from '../tune/topology.js';
-import { findMount, type Limit, type Mount, mayLockMemory, parseLimit, parseStatusNumber } from './proc.js';
+import { findMount, type Limit, type Mount, parseLimit, parseStatusNumber } from './proc.js';
 
 /** Raw facts about this machine. verdicts.ts evaluates them. */
 export interface Facts {
@@ -36,9 +36,7 @@ export interface Facts {
   readonly seccompMode: number | undefined;
   readonly openFiles: Limit | undefined;
   readonly memlock: Limit | undefined;
-  readonly mayLockMemory: boolean;
-  /** Locked and pinned memory of all this user's processes that are visible in /proc. */
-  readonly userLockedSize: number;
+  readonly isRoot: boolean;
   readonly dataDirectory: string;
   /** Where the probes ran: the data directory, or its nearest existing ancestor. */
   readonly probedDirectory: string;
@@ -51,18 +49,14 @@ export interface Facts {
 
 export interface SyncFact extends Pick<BindingDiskTimings, 'error' | 'p50Us' | 'p99Us' | 'count'> {
   readonly io: BindingDiskWorkload['io'];
-  readonly method: 'linked' | 'dsync';
   readonly areCoresAwake: boolean;
 }
 
-// Parameters of each of the four sync measurements, which together take under three seconds.
-const syncProbeOptions = { size: 4096, depth: 1, budgetMs: 600, countMax: 200 };
+const syncProbeOptions = { method: 'synced', size: 4096, depth: 1, budgetMs: 600, countMax: 200 } as const;
 
 export async function gatherFacts(data: string): Promise<Facts> {
   const dataDirectory = resolve(data);
   const probedDirectory = realpathSync(nearestExisting(dataDirectory));
-  // Read this before creating any io_uring instance, because the kernel releases pinned memory only shortly after one is closed.
-  const lockedSize = userLockedSize();
   const uring = probeUring();
   const directory = probeDirectory(probedDirectory);
   const status = read('/proc/self/status') ?? '';
@@ -81,8 +75,7 @@ export async function gatherFacts(data: string): Promise<Facts> {
     seccompMode: parseStatusNumber(status, 'Seccomp'),
     openFiles: parseLimit(limits, 'Max open files'),
     memlock: parseLimit(limits, 'Max locked memory'),
-    mayLockMemory: mayLockMemory(status),
-    userLockedSize: lockedSize,
+    isRoot: process.geteuid?.() === 0,
     dataDirectory,
     probedDirectory,
     mount: findMount(read('/proc/self/mountinfo') ?? '', probedDirectory),
@@ -99,12 +92,10 @@ export function nearestExisting(path: string): string {
 // Each measurement blocks this thread. Yield between them so that Ctrl-C is handled.
 async function measureSyncs(path: string, io: BindingDiskWorkload['io']): Promise<readonly SyncFact[]> {
   const facts: SyncFact[] = [];
-  for (const method of ['linked', 'dsync'] as const) {
-    for (const areCoresAwake of [false, true]) {
-      await nextTick();
-      const { error, p50Us, p99Us, count } = measureDisk(path, { io, method, areCoresAwake, ...syncProbeOptions });
-      facts.push({ io, method, areCoresAwake, error, p50Us, p99Us, count });
-    }
+  for (const areCoresAwake of [false, true]) {
+    await nextTick();
+    const { error, p50Us, p99Us, count } = measureDisk(path, { io, areCoresAwake, ...syncProbeOptions });
+    facts.push({ io, areCoresAwake, error, p50Us, p99Us, count });
   }
   return facts;
 }
@@ -112,19 +103,6 @@ async function measureSyncs(path: string, io: BindingDiskWorkload['io']): Promis
 function numaNodeCount(): number {
   const nodes = '/sys/devices/system/node';
   return existsSync(nodes) ? readdirSync(nodes).filter((name) => /^node\d+$/.test(name)).length : 1;
-}
-
-// The kernel accounts locked and pinned memory per user, so the user's other processes share the limit. Buffers registered
-// with io_uring are charged to the user too, and appear as pinned.
-function userLockedSize(): number {
-  const uid = process.getuid?.();
-  const userProcesses = readdirSync('/proc')
-    .filter((name) => /^\d+$/.test(name))
-    .map((pid) => read(`/proc/${pid}/status`))
-    .filter((status) => status !== undefined)
-    .filter((status) => parseStatusNumber(status, 'Uid') === uid);
-  const sizeOf = (status: string) => (parseStatusNumber(status, 'VmLck') ?? 0) + (parseStatusNumber(status, 'VmPin') ?? 0);
-  return userProcesses.reduce((sum, status) => sum + sizeOf(status), 0);
 }
 
 // Extracts the selected value from a sysfs list such as `always [madvise] never`.
@@ -136,7 +114,7 @@ function numberIn(text: string | undefined): number | undefined {
   return text === undefined ? undefined : Number(text);
 }
 
-/** Returns undefined if the file cannot be read. Processes may exit during the scan, and containers hide some files. */
+/** Returns undefined if the file cannot be read. Containers hide some files. */
 function read(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');

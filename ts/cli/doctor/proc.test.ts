@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { findMount, mayLockMemory, parseLimit, parseStatusNumber } from './proc.js';
+import { findMount, parseLimit, parseStatusNumber } from './proc.js';
 
 const limits = `Limit                     Soft Limit           Hard Limit           Units
 Max open files            1024                 524288               files
@@ -12,13 +12,10 @@ test('parseLimit handles numbers, unlimited and a missing row', () => {
   expect(parseLimit(limits, 'Max open')).toBeUndefined();
 });
 
-test('parses counts, sizes and capabilities from /proc/PID/status', () => {
+test('parses a number from /proc/PID/status', () => {
   const status = 'Name:\tnode\nVmLck:\t      12 kB\nSeccomp:\t2\nCapEff:\t0000000000004000\n';
-  expect(parseStatusNumber(status, 'VmLck')).toBe(12288);
   expect(parseStatusNumber(status, 'Seccomp')).toBe(2);
   expect(parseStatusNumber(status, 'VmPin')).toBeUndefined();
-  expect(mayLockMemory(status)).toBe(true);
-  expect(mayLockMemory(status.replace('4000', '2000'))).toBe(false);
 });
 
 const mountinfo = `27 1 254:0 / / rw,relatime - ext4 /dev/vda rw,discard

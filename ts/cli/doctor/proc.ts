@@ -16,18 +16,10 @@ function limitOf(text: string): number {
   return text === 'unlimited' ? Number.POSITIVE_INFINITY : Number(text);
 }
 
-/** Parses a numeric field of /proc/PID/status, converting kB to bytes. */
+/** Parses a numeric field of /proc/PID/status. */
 export function parseStatusNumber(status: string, field: string): number | undefined {
-  const found = [...status.matchAll(/^(\w+):[ \t]+(\d+)( kB)?/gm)].find(([, name]) => name === field);
-  return found === undefined ? undefined : Number(found[2]) * (found[3] === undefined ? 1 : 1024);
-}
-
-const capIpcLock = 14n;
-
-/** Whether /proc/self/status shows CAP_IPC_LOCK, which lifts the memlock limit. */
-export function mayLockMemory(status: string): boolean {
-  const found = /^CapEff:\s+([0-9a-f]+)/m.exec(status);
-  return found !== null && ((BigInt(`0x${found[1]}`) >> capIpcLock) & 1n) === 1n;
+  const found = [...status.matchAll(/^(\w+):[ \t]+(\d+)/gm)].find(([, name]) => name === field);
+  return found === undefined ? undefined : Number(found[2]);
 }
 
 export interface Mount {

@@ -5,7 +5,7 @@ import type { Facts, SyncFact } from './facts.js';
 import { type Row, table } from './format.js';
 import { canRun, evaluateChecks } from './verdicts.js';
 
-const sync: SyncFact = { io: 'uring', method: 'linked', areCoresAwake: false, error: '', p50Us: 90, p99Us: 200, count: 200 };
+const sync: SyncFact = { io: 'uring', areCoresAwake: false, error: '', p50Us: 90, p99Us: 200, count: 200 };
 
 /** A machine that passes every check. */
 const healthy: Facts = {
@@ -22,8 +22,7 @@ const healthy: Facts = {
   seccompMode: 0,
   openFiles: { soft: 1_048_576, hard: 1_048_576 },
   memlock: { soft: Number.POSITIVE_INFINITY, hard: Number.POSITIVE_INFINITY },
-  mayLockMemory: false,
-  userLockedSize: 0,
+  isRoot: false,
   dataDirectory: '/srv/data',
   probedDirectory: '/srv/data',
   mount: { point: '/srv', type: 'xfs', source: '/dev/nvme0n1', options: ['rw', 'noatime'] },
@@ -36,14 +35,8 @@ const healthy: Facts = {
     directMemoryAlignment: 4,
     directPositionAlignment: 512,
     hasCachestat: true,
-    pageCache: 'direct',
   },
-  syncs: [
-    sync,
-    { ...sync, areCoresAwake: true },
-    { ...sync, method: 'dsync' },
-    { ...sync, method: 'dsync', areCoresAwake: true },
-  ],
+  syncs: [sync, { ...sync, areCoresAwake: true }],
 };
 
 const forbidden = {
@@ -52,6 +45,7 @@ const forbidden = {
   hasDeferTaskrun: false,
   registeredSizeMax: 0,
 };
+const lowMemlock = { soft: 8 << 20, hard: Number.POSITIVE_INFINITY };
 const problems = (facts: Partial<Facts>): readonly Row[] =>
   evaluateChecks({ ...healthy, ...facts }).filter(({ verdict }) => verdict !== 'ok');
 
@@ -88,19 +82,8 @@ test.each<[string, Partial<Facts>, string, string]>([
     'reads of old data',
     'cachestat',
   ],
-  [
-    'writes that cannot bypass the page cache',
-    { directory: { ...healthy.directory, pageCache: 'buffered' } },
-    'large writes',
-    '6.14 or newer',
-  ],
   ['io_uring without DEFER_TASKRUN', { uring: { ...healthy.uring, hasDeferTaskrun: false } }, 'io_uring', 'DEFER_TASKRUN'],
-  [
-    'a low memlock limit',
-    { uring: { ...healthy.uring, registeredSizeMax: 4 * 2 ** 20 } },
-    'memlock',
-    '4 MiB of 64 MiB of ring memory can',
-  ],
+  ['a memlock limit', { memlock: lowMemlock }, 'memlock', 'LimitMEMLOCK=infinity'],
   ['huge pages disabled', { hugePages: 'never' }, 'huge pages', 'echo madvise'],
   ['a low open file limit', { openFiles: { soft: 1024, hard: 4096 } }, 'open files', 'LimitNOFILE'],
   ['a slow clock source', { clockSource: 'hpet' }, 'clock source', 'tsc'],
@@ -156,17 +139,15 @@ test.each<[string, Partial<Facts['directory']>, string]>([
   expect(canRun(rows)).toBe(false);
 });
 
-test('ignores a low memlock limit with CAP_IPC_LOCK or without io_uring', () => {
-  const low = { ...healthy.uring, registeredSizeMax: 0 };
-  expect(problems({ uring: low, mayLockMemory: true })).toEqual([]);
-  expect(problems({ uring: forbidden }).map(({ check }) => check)).toEqual(['io_uring']);
+test('ignores a low memlock limit for root or without io_uring', () => {
+  expect(problems({ memlock: lowMemlock, isRoot: true })).toEqual([]);
+  expect(problems({ memlock: lowMemlock, uring: forbidden }).map(({ check }) => check)).toEqual(['io_uring']);
 });
 
 test('the advice for a slow sync depends on the other sync measurements', () => {
   const slow = { ...sync, p50Us: 4000 };
   const adviceFor = (...syncs: SyncFact[]) => problems({ syncs }).map(({ advice }) => advice);
   expect(adviceFor(slow, { ...sync, areCoresAwake: true })[0]).toContain('deep sleep states');
-  expect(adviceFor(slow, { ...sync, method: 'dsync' })[0]).toContain('RWF_DSYNC is faster');
   expect(adviceFor(slow)[0]).toContain('this device is slow');
 });
 

@@ -4,35 +4,22 @@ import type { Facts, SyncFact } from './facts.js';
 import { microseconds, type Row, row, size } from './format.js';
 import type { Limit } from './proc.js';
 
-const methodNames = { linked: 'write → fdatasync', dsync: 'RWF_DSYNC' } as const;
 /** Roughly one tick of a 250 Hz kernel. A sync this slow was probably waiting for the scheduler rather than the device. */
 const slowUs = 3_000;
 const fewSamples = 20;
 
-/**
- * One row per sync method and CPU state. The faster method varies by machine, so both are shown and `millrace tune` picks
- * one.
- */
-function syncRows(syncs: readonly SyncFact[]): readonly Row[] {
-  return syncs.map((sync) => syncRow(sync, syncs));
-}
-
 function syncRow(sync: SyncFact, all: readonly SyncFact[]): Row {
   const check = `sync (cores ${sync.areCoresAwake ? 'busy' : 'idle'})`;
-  const method = methodNames[sync.method];
-  if (sync.error !== '') return row(check, `${method}: ${sync.error}`, 'warn', 'the node would use the other sync method');
+  if (sync.error !== '') return row(check, sync.error, 'warn', 'a synced write failed; check the kernel log for drive errors');
   const few = sync.count < fewSamples ? `, only ${sync.count} samples` : '';
-  const value = `${method}: p50 ${microseconds(sync.p50Us)}, p99 ${microseconds(sync.p99Us)} (${sync.io}${few})`;
-  return sync.p50Us < slowUs ? row(check, value) : row(check, value, 'warn', slowSyncAdvice(sync, all));
+  const value = `p50 ${microseconds(sync.p50Us)}, p99 ${microseconds(sync.p99Us)} (${sync.io}${few})`;
+  return sync.p50Us < slowUs ? row(check, value) : row(check, value, 'warn', slowSyncAdvice(all));
 }
 
-function slowSyncAdvice(sync: SyncFact, all: readonly SyncFact[]): string {
-  const usable = all.filter(({ error, p50Us }) => error === '' && p50Us < slowUs);
-  if (usable.some(({ method, areCoresAwake }) => method === sync.method && areCoresAwake && !sync.areCoresAwake)) {
+function slowSyncAdvice(all: readonly SyncFact[]): string {
+  if (all.some(({ error, p50Us, areCoresAwake }) => areCoresAwake && error === '' && p50Us < slowUs)) {
     return 'CPU cores enter deep sleep states between syncs; use tuned-adm profile latency-performance, or boot with idle=poll';
   }
-  const other = usable.find(({ method }) => method !== sync.method);
-  if (other !== undefined) return `${methodNames[other.method]} is faster here; millrace tune will select it`;
   return 'this device is slow to sync; an NVMe drive with power-loss protection syncs in well under 100 µs';
 }
 
@@ -77,8 +64,10 @@ function serverRow({ server, node }: Facts): Row {
   return row(check, `node:http, because uWebSockets.js ${reason}`, 'warn', advice);
 }
 
-/** Evaluates the facts and returns every check, in the order in which an operator should fix them. Pure. */
-/** The machine's own checks use the facts that were gathered with the first data directory. */
+/**
+ * Evaluates the facts and returns every check, in the order in which an operator should fix them. The machine's own checks use
+ * the facts that were gathered with the first data directory.
+ */
 export function evaluateChecks(facts: Facts, ...furtherDrives: readonly Facts[]): readonly Row[] {
   return [
     kernelRow(facts),
@@ -86,11 +75,13 @@ export function evaluateChecks(facts: Facts, ...furtherDrives: readonly Facts[])
     uringRow(facts),
     socketsRow(facts),
     fetchRow(facts),
-    pageCacheRow(facts),
     hugePagesRow(facts.hugePages),
     memlockRow(facts),
     openFilesRow(facts.openFiles),
-    ...[facts, ...furtherDrives].flatMap((drive) => [...directoryRows(drive), ...syncRows(drive.syncs)]),
+    ...[facts, ...furtherDrives].flatMap((drive) => [
+      ...directoryRows(drive),
+      ...drive.syncs.map((sync) => syncRow(sync, drive.syncs)),
+    ]),
     clockRow(facts.clockSource),
     coresRow(facts),
   ];
@@ -131,15 +122,6 @@ function fetchRow({ directory }: Facts): Row {
   return row(check, 'copied through memory', 'warn', advice);
 }
 
-// Allocating new page cache pages costs more CPU than all other work on a large batch.
-function pageCacheRow({ directory }: Facts): Row {
-  const check = 'large writes';
-  if (directory.error !== '' || directory.pageCache === 'direct') return row(check, 'direct I/O (bypass the page cache)');
-  if (directory.pageCache === 'dontcache') return row(check, 'dontcache (dropped from the page cache after writeback)');
-  const advice = 'buffered writes use more CPU; Linux 6.14 or newer supports dontcache writes on ext4 and xfs';
-  return row(check, 'buffered (through the page cache)', 'warn', advice);
-}
-
 // Device I/O is set up page by page, so huge pages make it cheaper. See decision 0023.
 function hugePagesRow(mode: string | undefined): Row {
   const check = 'huge pages';
@@ -149,15 +131,12 @@ function hugePagesRow(mode: string | undefined): Row {
   return row(check, mode ?? 'none', 'warn', advice);
 }
 
-const registeredRecommended = 64 * 2 ** 20;
-
-function memlockRow({ memlock, mayLockMemory, userLockedSize, uring }: Facts): Row {
-  const limit = memlock === undefined ? 'unknown' : `${size(memlock.soft)} soft, ${size(memlock.hard)} hard`;
-  const used = `${size(userLockedSize)} in use by this user's processes`;
-  const value = `${limit}${mayLockMemory ? ', lifted by CAP_IPC_LOCK' : ''}; ${used}`;
-  if (mayLockMemory || uring.error !== '' || uring.registeredSizeMax >= registeredRecommended) return row('memlock', value);
-  const fits = uring.registeredSizeMax === 0 ? 'nothing' : size(uring.registeredSizeMax);
-  const advice = `${fits} of ${size(registeredRecommended)} of ring memory can be registered with io_uring, and the rest runs unregistered; set LimitMEMLOCK=infinity (systemd) or ulimit -l unlimited`;
+// The same condition as `may_lock_memory` in native/src/io/disk/uring/ring.rs.
+function memlockRow({ memlock, isRoot, uring }: Facts): Row {
+  const value = memlock === undefined ? 'unknown' : `${size(memlock.soft)} soft, ${size(memlock.hard)} hard`;
+  if (isRoot || uring.error !== '' || memlock?.soft === Number.POSITIVE_INFINITY) return row('memlock', value);
+  const advice =
+    'write buffers are not registered with io_uring, which costs slightly more CPU; set LimitMEMLOCK=infinity (systemd) or ulimit -l unlimited';
   return row('memlock', value, 'warn', advice);
 }
 

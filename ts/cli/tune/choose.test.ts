@@ -1,14 +1,26 @@
 import { expect, test } from 'vitest';
 import { profileSettings, readProfile } from '../../model/config/hardware-profile.js';
 import { choose, reasonsOf, settingsOf } from './choose.js';
-import type { DirectAppendPoint, Measurements, SyncPoint } from './measurements.js';
+import { type Measurements, type SyncPoint, type WritePoint, writeKinds } from './measurements.js';
+import { backendRows } from './report.js';
 
 const GiB = 2 ** 30;
 const cores = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
 
-const sync = (method: SyncPoint['method'], depth: number, size: number, p50Us: number, countPerSecond = 1000): SyncPoint => {
-  return { method, depth, size, areCoresAwake: false, p50Us, p99Us: p50Us * 3, countPerSecond };
+const sync = (depth: number, size: number, p50Us: number, countPerSecond = 1000): SyncPoint => {
+  return { depth, size, areCoresAwake: false, p50Us, p99Us: p50Us * 3, countPerSecond };
 };
+
+/** io_uring does every kind of write at 1500 MB/s and 0.4 CPU seconds per GB. The arguments are the thread pool's figures. */
+function writesWith(...threads: readonly (readonly [rate: number, cpu: number])[]): readonly WritePoint[] {
+  return writeKinds.flatMap((kind, index) => {
+    const [rate = 0, cpu = 0] = threads[index] ?? [];
+    return [
+      { kind, io: 'uring', rate: 1500, cpu: 0.4 },
+      { kind, io: 'fallback', rate, cpu },
+    ];
+  });
+}
 
 /** A server with one disk and one NUMA node. */
 const server: Measurements = {
@@ -23,23 +35,11 @@ const server: Measurements = {
   memorySize: 32 * GiB,
   io: 'uring',
   syncs: [
-    sync('linked', 1, 4096, 100),
-    { ...sync('linked', 1, 4096, 90), areCoresAwake: true },
-    sync('dsync', 1, 4096, 98),
-    ...[800, 1900, 2000, 2010].map((count, index) => sync('linked', index + 1, 256 * 1024, 500, count)),
+    sync(1, 4096, 100),
+    { ...sync(1, 4096, 90), areCoresAwake: true },
+    ...[800, 1900, 2000, 2010].map((count, index) => sync(index + 1, 256 * 1024, 500, count)),
   ],
-  segmentWrites: [
-    { use: 'direct', rate: 900, cpu: 0.3 },
-    { use: 'buffered', rate: 1500, cpu: 0.5 },
-  ],
-  ioBackends: [
-    { io: 'uring', rate: 500, cpu: 0.4 },
-    { io: 'fallback', rate: 600, cpu: 0.3 },
-  ],
-  directAppends: [
-    { method: 'journal', size: 384 * 1024, rate: 200 },
-    { method: 'segment', size: 384 * 1024, rate: 300 },
-  ],
+  writes: writesWith([1400, 0.4], [1400, 0.4], [1400, 0.4]),
   preallocation: { size: 2 ** 24, p50Us: 100, p99Us: 200 },
   backgroundLoad: 0,
   latencies: { journalWrites: [0.1], roundTrips: [0.2] },
@@ -56,15 +56,7 @@ const chosen = (found: Partial<Measurements>) => settingsOf(choose({ ...server, 
 
 test('produces a valid profile for a typical server', () => {
   const settings = chosen({});
-  expect(settings).toEqual({
-    shards: 7,
-    memory: '2048MiB',
-    journal: '1024MiB',
-    sync: 'linked',
-    'journal-writes-max': 3,
-    'page-cache': 'direct',
-    'segment-writes-max': 16,
-  });
+  expect(settings).toEqual({ shards: 7, journal: '1024MiB' });
   expect(readProfile('p', { name: 'p', about: '', isVerified: true, settings })).toMatchObject({ ok: true });
 });
 
@@ -85,7 +77,7 @@ test('a single core still gets one shard', () => {
   expect(chosen({ topology: { ...server.topology, cores: [0], physicalCores: [0] } })).toMatchObject({ shards: 1 });
 });
 
-test('scales memory with the threads, and limits shards when memory is short', () => {
+test('limits shards when memory is short', () => {
   const many = {
     cores: cores(0, 17),
     physicalCores: cores(0, 17),
@@ -93,62 +85,52 @@ test('scales memory with the threads, and limits shards when memory is short', (
     diskNode: undefined,
     nics: [],
   };
-  expect(chosen({ topology: many, memorySize: 64 * GiB })).toMatchObject({ memory: '4096MiB' });
-  expect(chosen({ topology: many, memorySize: 2 * GiB })).toMatchObject({ shards: 8, memory: '512MiB' });
-});
-
-test('rates a sync method by its worst mode, and keeps the default unless the other is significantly faster', () => {
-  const linked = sync('linked', 1, 4096, 300);
-  const [good, bad] = [sync('dsync', 1, 4096, 100), { ...sync('dsync', 1, 4096, 4000), areCoresAwake: true }];
-  expect(chosen({ syncs: [linked, good] })).toMatchObject({ sync: 'dsync' });
-  expect(chosen({ syncs: [linked, good, bad] })).toMatchObject({ sync: 'linked' });
-  expect(chosen({ syncs: [linked, { ...good, p50Us: 290 }] })).toMatchObject({ sync: 'linked' });
-  expect(chosen({ syncs: [good] })).toMatchObject({ sync: 'dsync' });
+  expect(chosen({ topology: many, memorySize: 64 * GiB })).toMatchObject({ shards: 16 });
+  expect(chosen({ topology: many, memorySize: 2 * GiB })).toMatchObject({ shards: 8 });
 });
 
 test('keeps the default number of concurrent journal writes unless another is significantly faster', () => {
   const journalWrites = (...counts: readonly number[]) => {
-    return { syncs: counts.map((count, index) => sync('linked', index + 2, 256 * 1024, 500, count)) };
+    return { syncs: counts.map((count, index) => sync(index + 2, 256 * 1024, 500, count)) };
   };
-  expect(chosen(journalWrites(2000, 1900, 2100))).toMatchObject({ 'journal-writes-max': 3 });
+  expect(chosen(journalWrites(2000, 1900, 2100))).not.toHaveProperty('journal-writes-max');
   expect(chosen(journalWrites(1000, 1100, 2000))).toMatchObject({ 'journal-writes-max': 4 });
 });
 
-test('changes the write depth and the I/O backend when that is significantly faster', () => {
-  const rates = [100, 200, 900].map((rate, index) => ({ depth: 4 ** (index + 1), rate }));
-  const threads = { io: 'fallback', rate: 900, cpu: 0.3 } as const;
-  const uring = { io: 'uring', rate: 500, cpu: 0.4 } as const;
-  expect(chosen({ segmentWriteDepths: rates, ioBackends: [uring, threads] })).toMatchObject({
-    'segment-writes-max': 64,
-    io: 'fallback',
-  });
-  expect(chosen({ ioBackends: [threads] })).not.toHaveProperty('io');
+test('changes the number of segment writes in flight when that is significantly faster', () => {
+  const segmentWriteDepths = [100, 200, 900].map((rate, index) => ({ depth: 4 ** (index + 1), rate }));
+  expect(chosen({ segmentWriteDepths })).toMatchObject({ 'segment-writes-max': 64 });
+});
+
+test('chooses the thread pool only if it is better at most kinds of write and worse at none', () => {
+  const [faster, cheaper, equal, slower] = [
+    [2500, 0.6],
+    [1500, 0.2],
+    [1600, 0.35],
+    [900, 0.1],
+  ] as const;
+  expect(chosen({ writes: writesWith(faster, cheaper, equal) })).toMatchObject({ io: 'fallback' });
+  expect(chosen({ writes: writesWith(faster, equal, equal) })).not.toHaveProperty('io');
+  expect(chosen({ writes: writesWith(faster, faster, slower) })).not.toHaveProperty('io');
+  expect(chosen({ writes: server.writes.filter(({ io }) => io === 'fallback') })).not.toHaveProperty('io');
+});
+
+test('the report says which I/O backend is better for each kind of write, and which one to use', () => {
+  expect(backendRows({ ...server, writes: writesWith([900, 0.4], [1500, 0.2], [1400, 0.4]) })).toEqual([
+    ['journal writes', 'io_uring 1.5 GB/s at 0.40 CPU s/GB, thread pool 900 MB/s at 0.40 CPU s/GB: io_uring is better'],
+    ['segment writes', expect.stringMatching(/: thread pool is better$/)],
+    ['direct appends', expect.stringMatching(/: about equal$/)],
+    ['I/O backend', 'keep io_uring: of 3 kinds of write, io_uring is better at 1 and the thread pool at 1'],
+  ]);
 });
 
 test('raises the minimum group commit size when the fixed cost per sync is high', () => {
   const journalWrites = (small: number, large: number) => {
-    return chosen({ syncs: [sync('linked', 1, 4096, small), sync('linked', 1, 256 * 1024, large)] });
+    return chosen({ syncs: [sync(1, 4096, small), sync(1, 256 * 1024, large)] });
   };
   expect(journalWrites(140, 680)).not.toHaveProperty('journal-write-size-min');
   expect(journalWrites(8000, 10_000)).toMatchObject({ 'journal-write-size-min': '1024KiB' });
   expect(journalWrites(20, 700)).toMatchObject({ 'journal-write-size-min': '16KiB' });
-});
-
-test('sets the direct append threshold to the smallest size that pays off, or very high if none does', () => {
-  const chosenBy = (...rates: readonly (readonly [journal: number, segment: number])[]) => {
-    const directAppends = rates.flatMap(([journal, segment], index): readonly DirectAppendPoint[] => {
-      const size = [128, 384, 1024][index] ?? 0;
-      return [
-        { method: 'journal', size: size * 1024, rate: journal },
-        { method: 'segment', size: size * 1024, rate: segment },
-      ];
-    });
-    return chosen({ directAppends })['direct-append-size-min'];
-  };
-  expect(chosenBy([100, 110], [200, 190], [300, 500])).toBeUndefined();
-  expect(chosenBy([100, 150], [200, 300], [300, 500])).toBe('128KiB');
-  expect(chosenBy([100, 50], [200, 100], [300, 290])).toBe('1024KiB');
-  expect(chosenBy([100, 50], [200, 100], [300, 100])).toBe('8MiB');
 });
 
 test('preallocates enough to last until the next preallocation completes', () => {
@@ -162,23 +144,8 @@ test('gives a reason for every setting, including those left at their default', 
 });
 
 test('keeps the default for anything that could not be measured', () => {
-  const nothing = {
-    syncs: [],
-    segmentWrites: [],
-    segmentWriteDepths: [],
-    ioBackends: [],
-    directAppends: [],
-    preallocation: undefined,
-  };
-  const settings = chosen(nothing);
-  expect(Object.keys(settings)).toEqual(['shards', 'memory', 'journal']);
-});
-
-test('ignores a page cache mode that uses little CPU but is far too slow', () => {
-  const slow = { use: 'direct', rate: 100, cpu: 0.1 } as const;
-  expect(chosen({ segmentWrites: [slow, { use: 'dontcache', rate: 1500, cpu: 0.4 }] })).toMatchObject({
-    'page-cache': 'dontcache',
-  });
+  const settings = chosen({ syncs: [], writes: [], segmentWriteDepths: [], preallocation: undefined });
+  expect(Object.keys(settings)).toEqual(['shards', 'journal']);
 });
 
 test('produces a valid profile for a very large machine', () => {

@@ -2,11 +2,12 @@ import { brokerSettings } from '../../model/config/broker-config.js';
 import { formatCores } from '../../model/config/core-list.js';
 import type { ProfileSettings } from '../../model/config/hardware-profile.js';
 import { defaultMemory, defaultShards } from '../../model/config/sizing.js';
+import { bestRate, ioChoice } from './backends.js';
 import { type Choice, significanceRatio } from './choice.js';
-import { directAppendChoice, reserveChoice, segmentWritesChoice } from './choose-segments.js';
-import type { Measurements, SegmentWritePoint, StorePoint, SyncMethod, SyncPoint } from './measurements.js';
+import type { DepthPoint, Measurements, SyncPoint } from './measurements.js';
 import type { Topology } from './topology.js';
 
+const KiB = 1024;
 const MiB = 2 ** 20;
 const million = 1e6;
 
@@ -20,20 +21,17 @@ export function choose(measurements: Measurements): readonly Choice[] {
   const shardLimit = defaultShards(coresCount, defaultMemory(measurements.memorySize, defaultShards(coresCount)));
   const drivesCount = measurements.drives?.length ?? 1;
   const shards = drivesCount * Math.max(1, Math.floor(shardLimit / drivesCount));
-  const sync = chooseSync(measurements.syncs);
+  const segmentRate = bestRate(measurements.writes, 'segment writes');
   return [
     shardsChoice(measurements.topology, shards, drivesCount, coresCount < localCores.length ? coresCount : undefined),
     coresChoice(measurements.topology, localCores, shards),
-    memoryChoice(measurements, shards),
-    journalChoice(measurements.segmentWrites),
-    ...sync,
-    ...journalWritesChoice(measurements.syncs, chosenSyncMethod(sync)),
-    ...groupCommitSizeChoice(measurements.syncs, chosenSyncMethod(sync)),
-    ...directAppendChoice(measurements.directAppends),
-    ...ioChoice(measurements.ioBackends),
-    ...pageCacheChoice(measurements.segmentWrites),
-    ...segmentWritesChoice(measurements.segmentWriteDepths),
-    ...reserveChoice(measurements),
+    { setting: 'memory', reason: 'the default follows the RAM and the number of shards' },
+    journalChoice(segmentRate),
+    ...depthChoice('journal-writes-max', journalWriteDepths(measurements.syncs)),
+    ...groupCommitSizeChoice(measurements.syncs),
+    ioChoice(measurements.writes),
+    ...depthChoice('segment-writes-max', measurements.segmentWriteDepths),
+    ...reserveChoice(measurements, segmentRate),
     ...socketChoices,
   ];
 }
@@ -83,11 +81,6 @@ function coresChoice({ numaNodes, diskNode, nics }: Topology, localCores: readon
   return { setting: 'cores', value: formatCores(localCores.slice(-shards)), reason };
 }
 
-function memoryChoice({ memorySize }: Measurements, shards: number): Choice {
-  const value = `${Math.floor(defaultMemory(memorySize, shards) / MiB)}MiB`;
-  return { setting: 'memory', value, reason: 'the default for this RAM and number of shards' };
-}
-
 /** The default limit on journal data that a restart has to replay. */
 const replayLimit = 128 * MiB;
 
@@ -95,67 +88,35 @@ const replayLimit = 128 * MiB;
  * Acks stall when the journal is full. It must hold the replay limit plus the data that arrives while a checkpoint syncs
  * the segments.
  */
-function journalChoice(segmentWrites: readonly SegmentWritePoint[]): Choice {
-  const rate = Math.max(0, ...segmentWrites.map(({ rate }) => rate)) * million;
-  const size = 2 ** Math.ceil(Math.log2(replayLimit + rate / 2));
+function journalChoice(rate: number): Choice {
+  const size = 2 ** Math.ceil(Math.log2(replayLimit + (rate * million) / 2));
   const value = `${Math.min(Math.max(size, 256 * MiB), 1024 * MiB) / MiB}MiB`;
-  return {
-    setting: 'journal',
-    value,
-    reason: `the replay limit plus half a second of writes at ${Math.round(rate / million)} MB/s`,
-  };
+  return { setting: 'journal', value, reason: `the replay limit plus half a second of writes at ${Math.round(rate)} MB/s` };
 }
 
-/** Rates each sync method by the worse of its latencies with idle and with busy cores, because both occur in production. */
-function chooseSync(syncs: readonly SyncPoint[]): readonly Choice[] {
-  const worst = (method: SyncMethod) => {
-    const single = syncs.filter((point) => point.method === method && point.depth === 1 && point.size === 4096);
-    return single.length === 0 ? Number.POSITIVE_INFINITY : Math.max(...single.map(({ p50Us }) => p50Us));
-  };
-  const linked = worst('linked');
-  const dsync = worst('dsync');
-  if (linked === Number.POSITIVE_INFINITY && dsync === linked) return [];
-  const value = dsync < linked * significanceRatio ? 'dsync' : 'linked';
-  const text = (us: number) => (us === Number.POSITIVE_INFINITY ? 'unsupported' : `${Math.round(us)} µs`);
-  return [
-    {
-      setting: 'sync',
-      value,
-      reason: `write + fdatasync ${text(linked)}, RWF_DSYNC ${text(dsync)} (the worse of idle and busy cores)`,
-    },
-  ];
+/** The candidates are two to four concurrent journal writes (durability.md rule 24). More would not raise the throughput. */
+function journalWriteDepths(syncs: readonly SyncPoint[]): readonly DepthPoint[] {
+  const points = syncs.filter(({ size, depth }) => size === 256 * KiB && depth >= 2 && depth <= 4);
+  return points.map(({ depth, size, countPerSecond }) => ({ depth, rate: (countPerSecond * size) / million }));
 }
 
-function chosenSyncMethod(sync: readonly Choice[]): SyncMethod {
-  return sync[0]?.value === 'dsync' ? 'dsync' : 'linked';
-}
-
-/** Chooses two to four concurrent journal writes (durability.md rule 24). More would only affect latency, not throughput. */
-function journalWritesChoice(syncs: readonly SyncPoint[], method: SyncMethod): readonly Choice[] {
-  const points = syncs.filter(
-    (point) => point.method === method && point.size === 256 * 1024 && point.depth >= 2 && point.depth <= 4,
-  );
-  const best = Math.max(0, ...points.map(({ countPerSecond }) => countPerSecond));
-  const good = points.filter(({ countPerSecond }) => countPerSecond >= best * significanceRatio);
-  const chosen = good.find(({ depth }) => depth === brokerSettings['journal-writes-max'].default) ?? good[0];
-  if (chosen === undefined) return [];
-  const rates = points.map(({ depth, countPerSecond, size }) => `${depth}: ${Math.round((countPerSecond * size) / million)}`);
-  return [
-    {
-      setting: 'journal-writes-max',
-      value: chosen.depth,
-      reason: `MB/s for 256 KiB journal writes, by queue depth: ${rates.join(', ')}`,
-    },
-  ];
+/** Keeps the default number of writes in flight unless another is significantly faster. */
+function depthChoice(setting: 'journal-writes-max' | 'segment-writes-max', points: readonly DepthPoint[]): readonly Choice[] {
+  const best = Math.max(0, ...points.map(({ rate }) => rate));
+  const good = points.filter(({ rate }) => rate >= best * significanceRatio).map(({ depth }) => depth);
+  const [value] = good;
+  if (value === undefined) return [];
+  const rates = points.map(({ depth, rate }) => `${depth}: ${Math.round(rate)}`).join(', ');
+  const reason = `MB/s for 256 KiB writes, by queue depth: ${rates}`;
+  return [good.includes(brokerSettings[setting].default) ? { setting, reason } : { setting, value, reason }];
 }
 
 /**
  * Chooses the minimum group commit size. A journal write has a fixed cost and a cost per byte. At twice the size where the
  * two are equal, the fixed cost is a third of the total, so waiting for more data gains little.
  */
-function groupCommitSizeChoice(syncs: readonly SyncPoint[], method: SyncMethod): readonly Choice[] {
-  const timeOf = (size: number) =>
-    syncs.find((point) => point.method === method && point.size === size && point.depth === 1 && !point.areCoresAwake)?.p50Us;
+function groupCommitSizeChoice(syncs: readonly SyncPoint[]): readonly Choice[] {
+  const timeOf = (size: number) => syncs.find((point) => point.size === size && point.depth === 1 && !point.areCoresAwake)?.p50Us;
   const small = timeOf(4096);
   const large = timeOf(256 * 1024);
   if (small === undefined || large === undefined || large <= small) return [];
@@ -169,16 +130,21 @@ function groupCommitSizeChoice(syncs: readonly SyncPoint[], method: SyncMethod):
   return [{ setting: 'journal-write-size-min', value: `${Math.min(Math.max(size, 16 * 1024), MiB) / 1024}KiB`, reason }];
 }
 
-function ioChoice(ioBackends: readonly StorePoint[]): readonly Choice[] {
-  const [uring, threads] = (['uring', 'fallback'] as const).map((io) => ioBackends.find((point) => point.io === io));
-  if (threads === undefined) return [];
-  if (uring === undefined) return [{ setting: 'io', reason: 'io_uring is unavailable, which the node detects automatically' }];
-  const text = ({ rate, cpu }: StorePoint) => `${Math.round(rate)} MB/s at ${cpu.toFixed(2)} CPU seconds per GB`;
-  const reason = `io_uring ${text(uring)}, thread pool ${text(threads)}`;
-  const areThreadsBetter = uring.rate < threads.rate * significanceRatio && threads.cpu < uring.cpu;
-  return areThreadsBetter
-    ? [{ setting: 'io', value: 'fallback', reason }]
-    : [{ setting: 'io', reason: `${reason}; no reason to change it` }];
+const defaultReserve = 16 * MiB;
+
+/**
+ * Chooses the preallocation size. The next preallocation starts when a quarter of the previous one is left
+ * (storage/append.rs). That quarter must last until it completes, or appends stall.
+ */
+function reserveChoice({ preallocation }: Measurements, rate: number): readonly Choice[] {
+  if (preallocation === undefined || rate === 0) return [];
+  // 1 MB/s is one byte per microsecond.
+  const growth = rate * preallocation.p99Us;
+  const setting = 'segment-preallocate-max';
+  const reason = `preallocation takes ${Math.round(preallocation.p99Us)} µs at p99, during which a segment grows by up to ${Math.ceil(growth / KiB)} KiB`;
+  if (growth * 4 <= defaultReserve) return [{ setting, reason: `${reason}; a quarter of the default covers that` }];
+  const size = Math.min(2 ** Math.ceil(Math.log2(growth * 4)), brokerSettings['segment-preallocate-max'].max);
+  return [{ setting, value: `${size / MiB}MiB`, reason: `${reason}; a quarter of this size must cover that` }];
 }
 
 /** Settings whose default is best on every machine measured so far. */
@@ -189,14 +155,3 @@ const socketChoices: readonly Choice[] = [
   },
   { setting: 'socket.send.buffer.bytes', reason: 'same as for the receive buffer' },
 ];
-
-function pageCacheChoice(segmentWrites: readonly SegmentWritePoint[]): readonly Choice[] {
-  const fastest = Math.max(0, ...segmentWrites.map(({ rate }) => rate));
-  const fastEnough = segmentWrites.filter(({ rate }) => rate >= fastest / 4);
-  const least = Math.min(...fastEnough.map(({ cpu }) => cpu));
-  // Of the modes with similar CPU cost, take the first in the node's own order of preference.
-  const cheapest = fastEnough.find(({ cpu }) => cpu * significanceRatio <= least);
-  if (cheapest === undefined) return [];
-  const costs = segmentWrites.map(({ use, cpu, rate }) => `${use} ${cpu.toFixed(2)} at ${Math.round(rate)} MB/s`).join(', ');
-  return [{ setting: 'page-cache', value: cheapest.use, reason: `CPU seconds per GB: ${costs}` }];
-}

@@ -3,43 +3,47 @@ import { codecLoaders } from '@millrace/client/internal/core/compression/loaders
 import { brokerSettings } from '../../model/config/broker-config.js';
 import { crc32c } from '../../native/codec.js';
 import { copierOf } from '../../native/copy.js';
-import { measureDisk, measureRoundTrip, probeDirectory, probeUring } from '../../native/doctor.js';
+import { measureDisk, measureRoundTrip, probeUring } from '../../native/doctor.js';
 import { availableResources } from '../../native/resources.js';
-import { directAppendSizes } from './choose-segments.js';
+import { backendNames } from './backends.js';
 import { measureClient, measureEcho } from './client-pace.js';
 import { toDistribution } from './distribution.js';
-import type {
-  CodecPoint,
-  DepthPoint,
-  DirectAppendPoint,
-  Distribution,
-  DrivePoint,
-  Measurements,
-  PageCacheMode,
-  PreallocationLatency,
-  ReadPoint,
-  SegmentWritePoint,
-  SteadyLatencies,
-  StorePoint,
-  SyncMethod,
-  SyncPoint,
+import {
+  type CodecPoint,
+  type DepthPoint,
+  type Distribution,
+  type DrivePoint,
+  type Measurements,
+  type PreallocationLatency,
+  type ReadPoint,
+  type SteadyLatencies,
+  type SyncPoint,
+  type WriteKind,
+  type WritePoint,
+  writeKinds,
 } from './measurements.js';
 import { diskOf, topologyAt } from './topology.js';
-import { steady } from './workloads.js';
+import { ingest, steady } from './workloads.js';
 
 const MiB = 2 ** 20;
 const million = 1e6;
 
-/** Maximum bytes written by one segment write measurement, regardless of its time budget. */
+/** Maximum bytes written by one throughput measurement, regardless of its time budget. */
 const fillSizeMax = 192 * MiB;
 
 /** Maximum number of preallocations to measure. Each one briefly uses disk space. */
 const reservationsMax = 32;
 
 const runCount = 3;
-const methods = ['linked', 'dsync'] as const;
 
-type SyncParams = Pick<SyncPoint, 'method' | 'depth' | 'size' | 'areCoresAwake'>;
+/** The journal and the segments get as much in flight as the default settings allow. Direct appends imitate the ingest workload. */
+const writeWorkloads = {
+  'journal writes': { method: 'synced', size: MiB, depth: brokerSettings['journal-writes-max'].default },
+  'segment writes': { method: 'direct', size: MiB, depth: brokerSettings['segment-writes-max'].default / 4 },
+  'direct appends': { method: 'direct-append', size: 256 * 1024, depth: ingest.partitions },
+} as const;
+
+type SyncParams = Pick<SyncPoint, 'depth' | 'size' | 'areCoresAwake'>;
 
 type ProgressCallback = (label: string) => void;
 
@@ -65,9 +69,7 @@ export class MachineProbe {
       ...availableResources(),
       io: this.#io,
       syncs: await this.#syncs(),
-      segmentWrites: await this.#segmentWrites(),
-      ioBackends: await this.#ioBackends(),
-      directAppends: await this.#directAppends(),
+      writes: await this.#writes(),
       preallocation: await this.#step('segment preallocation', () => this.#preallocation()),
       latencies: await this.#latencies(),
       segmentWriteDepths: await this.#segmentWriteDepths(),
@@ -82,14 +84,14 @@ export class MachineProbe {
 
   /** Takes the few measurements by which drives are compared. `path` is the drive's data directory. */
   async drive(path: string): Promise<DrivePoint> {
-    const single = { method: 'linked', depth: 1, size: 4096, areCoresAwake: false } as const;
+    const single = { depth: 1, size: 4096, areCoresAwake: false };
     const sync = await this.#bestOfRuns(
       [single],
       () => `${path}, syncs`,
-      (params) => this.#sync(this.#io, params),
+      (params) => this.#sync(params),
       ({ p50Us }) => p50Us,
     );
-    const fill = await this.#step(`${path}, segments`, () => this.#fill('direct'));
+    const fill = await this.#step(`${path}, segments`, () => this.#write('segment writes', this.#io));
     return { path, disk: diskOf(this.#directory), syncP50Us: sync[0]?.p50Us, syncP99Us: sync[0]?.p99Us, rate: fill?.rate };
   }
 
@@ -121,15 +123,12 @@ export class MachineProbe {
   }
 
   async #syncs(): Promise<readonly SyncPoint[]> {
-    const each = (size: number, depths: readonly number[]) =>
-      methods.flatMap((method) => depths.map((depth) => ({ method, depth, size, areCoresAwake: false })));
-    const singles = methods.flatMap((method) =>
-      [false, true].map((areCoresAwake) => ({ method, depth: 1, size: 4096, areCoresAwake })),
-    );
+    const each = (size: number, depths: readonly number[]) => depths.map((depth) => ({ depth, size, areCoresAwake: false }));
+    const singles = [false, true].map((areCoresAwake) => ({ depth: 1, size: 4096, areCoresAwake }));
     const compared = [...singles, ...each(256 * 1024, [1, 2, 3, 4])];
     const curve = [...each(4096, [2, 3, 4, 8]), ...each(MiB, [1, 2, 3, 4])];
-    const label = ({ method, depth, size }: SyncParams) => `${nameOf(method)}, ${size / 1024} KiB at queue depth ${depth}`;
-    const sync = (params: SyncParams) => this.#sync(this.#io, params);
+    const label = ({ depth, size }: SyncParams) => `synced writes, ${size / 1024} KiB at queue depth ${depth}`;
+    const sync = (params: SyncParams) => this.#sync(params);
     const points = [...(await this.#bestOfRuns(compared, label, sync, ({ p50Us }) => p50Us))];
     for (const params of curve) {
       const point = await this.#step(label(params), () => sync(params));
@@ -138,66 +137,30 @@ export class MachineProbe {
     return points;
   }
 
-  #sync(io: Measurements['io'], { method, ...params }: SyncParams): SyncPoint | undefined {
-    const bounds = { budgetMs: this.#budgetMs / runCount, countMax: 1_000_000 };
-    const { error, p50Us, p99Us, count, elapsedMs } = measureDisk(this.#directory, { io, method, ...params, ...bounds });
-    return error === '' ? { method, ...params, p50Us, p99Us, countPerSecond: (count * 1000) / elapsedMs } : undefined;
+  #sync(params: SyncParams): SyncPoint | undefined {
+    const workload = { io: this.#io, method: 'synced', budgetMs: this.#budgetMs / runCount, countMax: 1_000_000 } as const;
+    const { error, p50Us, p99Us, count, elapsedMs } = measureDisk(this.#directory, { ...workload, ...params });
+    return error === '' ? { ...params, p50Us, p99Us, countPerSecond: (count * 1000) / elapsedMs } : undefined;
   }
 
-  #segmentWrites(): Promise<readonly SegmentWritePoint[]> {
-    const uses = ['direct', 'dontcache', 'buffered'] as const;
+  #writes(): Promise<readonly WritePoint[]> {
+    const backends = this.#io === 'uring' ? (['uring', 'fallback'] as const) : (['fallback'] as const);
     return this.#bestOfRuns(
-      uses,
-      (use) => `segments, ${use}`,
-      (use) => this.#fill(use),
-      ({ cpu }) => cpu,
-    );
-  }
-
-  #fill(use: PageCacheMode): SegmentWritePoint | undefined {
-    const params = { io: this.#io, method: use, areCoresAwake: false, size: MiB, depth: 4, budgetMs: this.#budgetMs * 2 };
-    const before = process.cpuUsage();
-    const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, countMax: fillSizeMax / MiB });
-    const { user, system } = process.cpuUsage(before);
-    const written = (count * MiB) / million;
-    return error === '' ? { use, rate: (written * 1000) / elapsedMs, cpu: (user + system) / 1000 / written } : undefined;
-  }
-
-  #ioBackends(): Promise<readonly StorePoint[]> {
-    const variants = this.#io === 'uring' ? (['uring', 'fallback'] as const) : (['fallback'] as const);
-    return this.#bestOfRuns(
-      variants,
-      (io) => `journal and segment writes, ${io === 'uring' ? 'io_uring' : 'thread pool'}`,
-      (io) => this.#store(io),
+      writeKinds.flatMap((kind) => backends.map((io) => ({ kind, io }))),
+      ({ kind, io }) => `${kind}, ${backendNames[io]}`,
+      ({ kind, io }) => this.#write(kind, io),
       ({ rate }) => 1 / rate,
     );
   }
 
-  #store(io: StorePoint['io']): StorePoint | undefined {
-    const depth = brokerSettings['journal-writes-max'].default;
-    const params = { io, method: 'stored-linked', areCoresAwake: false, size: MiB, depth, budgetMs: this.#budgetMs } as const;
+  #write(kind: WriteKind, io: WritePoint['io']): WritePoint | undefined {
+    const workload = writeWorkloads[kind];
+    const bounds = { budgetMs: this.#budgetMs, countMax: fillSizeMax / workload.size };
     const before = process.cpuUsage();
-    const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, countMax: fillSizeMax / MiB });
+    const { error, count, elapsedMs } = measureDisk(this.#directory, { io, areCoresAwake: false, ...workload, ...bounds });
     const { user, system } = process.cpuUsage(before);
-    const stored = (count * MiB) / million;
-    return error === '' ? { io, rate: (stored * 1000) / elapsedMs, cpu: (user + system) / 1000 / stored } : undefined;
-  }
-
-  #directAppends(): Promise<readonly DirectAppendPoint[]> {
-    const variants = directAppendSizes.flatMap((size) => (['journal', 'segment'] as const).map((method) => ({ method, size })));
-    return this.#bestOfRuns(
-      variants,
-      ({ method, size }) => `${size / 1024} KiB appends to the ${method}`,
-      (variant) => this.#directAppend(variant),
-      ({ rate }) => 1 / rate,
-    );
-  }
-
-  #directAppend({ method, size }: Pick<DirectAppendPoint, 'method' | 'size'>): DirectAppendPoint | undefined {
-    const params = { io: this.#io, areCoresAwake: false, size, depth: 1, budgetMs: this.#budgetMs / 2 } as const;
-    const work = { method: method === 'journal' ? 'stored-linked' : 'direct-append', countMax: fillSizeMax / size } as const;
-    const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, ...work });
-    return error === '' ? { method, size, rate: (count * size) / 1000 / elapsedMs } : undefined;
+    const written = (count * workload.size) / million;
+    return error === '' ? { kind, io, rate: (written * 1000) / elapsedMs, cpu: (user + system) / 1000 / written } : undefined;
   }
 
   #preallocation(): PreallocationLatency | undefined {
@@ -225,23 +188,15 @@ export class MachineProbe {
 
   #steadyJournalWrites(budgetMs: number): Distribution {
     const bounds = { budgetMs, intervalUs: 1_000_000 / steady.ratePerSecond, countMax: 1_000_000 };
-    const params = { io: this.#io, method: 'linked', areCoresAwake: false, size: 4096, depth: 1, ...bounds } as const;
+    const params = { io: this.#io, method: 'synced', areCoresAwake: false, size: 4096, depth: 1, ...bounds } as const;
     return measureDisk(this.#directory, params).spreadUs.map((us) => us / 1000);
   }
 
   /** Measures segment write throughput by queue depth, to find the depth at which the disk saturates. */
   #segmentWriteDepths(): Promise<readonly DepthPoint[]> {
     const size = 256 * 1024;
-    const { pageCache } = probeDirectory(this.#directory);
     const depthPoint = (depth: number): DepthPoint | undefined => {
-      const params = {
-        io: this.#io,
-        method: pageCache || 'buffered',
-        areCoresAwake: false,
-        size,
-        depth,
-        budgetMs: this.#budgetMs / 2,
-      } as const;
+      const params = { io: this.#io, method: 'direct', areCoresAwake: false, size, depth, budgetMs: this.#budgetMs / 2 } as const;
       const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, countMax: fillSizeMax / 2 / size });
       return error === '' ? { depth, rate: (count * size) / 1000 / elapsedMs } : undefined;
     };
@@ -315,10 +270,6 @@ export class MachineProbe {
     }
     return points;
   }
-}
-
-function nameOf(method: SyncMethod): string {
-  return method === 'linked' ? 'write + fdatasync' : 'writes with RWF_DSYNC';
 }
 
 /** Typical JSON records: the same fields with varying values. */

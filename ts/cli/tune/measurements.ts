@@ -3,12 +3,8 @@ import type { Topology } from './topology.js';
 // Raw results of the tuner's measurements. Times are in microseconds, rates in MB/s (10^6 bytes), and CPU cost in
 // milliseconds per MB.
 
-export type SyncMethod = 'linked' | 'dsync';
-export type PageCacheMode = 'direct' | 'dontcache' | 'buffered';
-
 /** Synced journal writes. */
 export interface SyncPoint {
-  readonly method: SyncMethod;
   readonly size: number;
   /** Number of writes in flight at once. */
   readonly depth: number;
@@ -18,14 +14,19 @@ export interface SyncPoint {
   readonly countPerSecond: number;
 }
 
-/** Filling a new file the way a segment is written, including the final sync. */
-export interface SegmentWritePoint {
-  readonly use: PageCacheMode;
+/** The ways in which a node writes large amounts of data. */
+export const writeKinds = ['journal writes', 'segment writes', 'direct appends'] as const;
+export type WriteKind = (typeof writeKinds)[number];
+
+/** One kind of write with one I/O backend, including its syncs. */
+export interface WritePoint {
+  readonly kind: WriteKind;
+  readonly io: Measurements['io'];
   readonly rate: number;
   readonly cpu: number;
 }
 
-/** Segment write throughput with `depth` writes of 256 KiB in flight. */
+/** Throughput with `depth` writes of 256 KiB in flight. */
 export interface DepthPoint {
   readonly depth: number;
   readonly rate: number;
@@ -37,22 +38,6 @@ export interface ReadPoint {
   readonly depth: number;
   readonly p50Us: number;
   readonly p99Us: number;
-  readonly rate: number;
-}
-
-/** 1 MiB journal writes with the same bytes also written to segments, using one I/O backend. */
-export interface StorePoint {
-  readonly io: 'uring' | 'fallback';
-  /** Record throughput, which is half of the bytes written. */
-  readonly rate: number;
-  readonly cpu: number;
-}
-
-/** Sequential appends that either go through the journal and then to a segment, or directly to the segment. */
-export interface DirectAppendPoint {
-  readonly method: 'journal' | 'segment';
-  readonly size: number;
-  /** Record throughput. */
   readonly rate: number;
 }
 
@@ -103,10 +88,7 @@ export interface Measurements {
   readonly backgroundLoad: number;
   readonly io: 'uring' | 'fallback';
   readonly syncs: readonly SyncPoint[];
-  readonly segmentWrites: readonly SegmentWritePoint[];
-  readonly ioBackends: readonly StorePoint[];
-  /** Contains no `segment` points if direct appends are unavailable. */
-  readonly directAppends: readonly DirectAppendPoint[];
+  readonly writes: readonly WritePoint[];
   readonly preallocation: PreallocationLatency | undefined;
   readonly latencies: SteadyLatencies;
   readonly segmentWriteDepths: readonly DepthPoint[];

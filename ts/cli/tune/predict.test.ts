@@ -11,9 +11,7 @@ const server: Measurements = {
   memorySize: 2 ** 34,
   io: 'uring',
   syncs: [],
-  segmentWrites: [],
-  ioBackends: [{ io: 'uring', rate: 1000, cpu: 0.3 }],
-  directAppends: [],
+  writes: [{ kind: 'direct appends', io: 'uring', rate: 1000, cpu: 0.3 }],
   preallocation: undefined,
   backgroundLoad: 0,
   latencies: { journalWrites: [0.1], roundTrips: [0.2] },
@@ -50,7 +48,7 @@ test('steady latency is one journal write plus one round trip, with slow outlier
 });
 
 test('a slow disk limits producers but not consumers', () => {
-  const disk = { ioBackends: [{ io: 'uring', rate: 52.4288, cpu: 0.3 }] } as const;
+  const disk = { writes: [{ kind: 'direct appends', io: 'uring', rate: 52.4288, cpu: 0.3 }] } as const;
   const { ingest, catchUp } = predicted(disk);
   expect(ingest.limit).toBe('disk');
   expect(ingest.rate * 1024).toBeCloseTo(50 * 2 ** 20);

@@ -1,3 +1,4 @@
+import { bestRate } from './backends.js';
 import { convolve, quantileOf } from './distribution.js';
 import type { Measurements } from './measurements.js';
 import { ingest, markSize, steady, type WorkloadName } from './workloads.js';
@@ -78,9 +79,10 @@ function predictSaturated(
   return { workload, rate: (ingest.recordsPerBatch * million) / periodUs, p50Ms: meanMs * p50, p99Ms: meanMs * p99, limit };
 }
 
-/** Disk time per batch, which is written twice: to the journal and to its segment. */
-function diskUs({ ioBackends }: Measurements): number {
-  return ioBackends.length === 0 ? 0 : batchSize / Math.max(...ioBackends.map(({ rate }) => rate));
+/** Disk time per batch. When the disk is the limit, the journal has a backlog, so batches of this size become direct appends. */
+function diskUs({ writes }: Measurements): number {
+  const rate = bestRate(writes, 'direct appends');
+  return rate === 0 ? 0 : batchSize / rate;
 }
 
 /** Cores not used by other programs. The scheduler is assumed to give us at least half of all cores. */

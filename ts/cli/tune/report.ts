@@ -1,21 +1,23 @@
 import type { NetworkCard } from '../../native/network.js';
 import { columns } from '../client/columns.js';
 import { microseconds } from '../doctor/format.js';
+import { backendNames, betterBackend, ioChoice } from './backends.js';
 import type { Choice } from './choice.js';
-import type { DrivePoint, Measurements, ReadPoint, SyncPoint } from './measurements.js';
+import { type DrivePoint, type Measurements, type ReadPoint, type SyncPoint, writeKinds } from './measurements.js';
 import type { Prediction } from './predict.js';
 import { type WorkloadName, workloadTexts } from './workloads.js';
 
 const million = 1e6;
 
-export function measurementsText(measurements: Measurements): string {
-  const rows = measurementRows(measurements);
+type Row = readonly [subject: string, text: string];
+
+export function rowsText(rows: readonly Row[]): string {
   const width = Math.max(...rows.map(([name]) => name.length));
   return rows.map(([name, text]) => `  ${name.padEnd(width)}  ${text}\n`).join('');
 }
 
 /** Formats the measurements, one row per subject. */
-export function measurementRows(measurements: Measurements): readonly (readonly [string, string])[] {
+export function measurementRows(measurements: Measurements): readonly Row[] {
   const { topology, roundTrip } = measurements;
   const nodes = topology.numaNodes.length;
   return [
@@ -23,11 +25,9 @@ export function measurementRows(measurements: Measurements): readonly (readonly 
       'cores',
       `${topology.physicalCores.length}, ${nodes} NUMA ${nodes === 1 ? 'node' : 'nodes'}; other programs used ${measurements.backgroundLoad.toFixed(1)} cores`,
     ],
-    ...(['linked', 'dsync'] as const).flatMap((method) =>
-      syncRows(measurements.syncs.filter((point) => point.method === method)),
-    ),
+    ...syncRows(measurements.syncs),
+    ...backendRows(measurements),
     ...readRows(measurements.reads),
-    ['segments', measurements.segmentWrites.map(({ use, rate: filled }) => `${use} ${rate(filled)}`).join(', ')],
     ...(measurements.drives ?? []).map((drive) => [`drive ${drive.disk}`, driveText(drive)] as const),
     ['network', nicsText(topology.nics)],
     ['loopback', `${microseconds(roundTrip.p50Us)} round trip (p99 ${microseconds(roundTrip.p99Us)})`],
@@ -44,12 +44,21 @@ function driveText({ path, syncP50Us, syncP99Us = 0, rate: written }: DrivePoint
   return `${path}: sync ${sync}, segments ${written === undefined ? 'failed' : rate(written)}`;
 }
 
-const methodNames = { linked: 'fdatasync', dsync: 'RWF_DSYNC' } as const;
+/** Compares the I/O backends for each kind of write, and ends with the one to use. */
+export function backendRows({ writes }: Measurements): readonly Row[] {
+  const rows = writeKinds.map((kind): Row => {
+    const points = writes.filter((point) => point.kind === kind);
+    const figures = points.map((point) => `${backendNames[point.io]} ${rate(point.rate)} at ${point.cpu.toFixed(2)} CPU s/GB`);
+    const better = betterBackend(writes, kind);
+    const verdict = better === undefined ? 'about equal' : `${backendNames[better]} is better`;
+    return [kind, points.length < 2 ? (figures[0] ?? 'failed') : `${figures.join(', ')}: ${verdict}`];
+  });
+  return [...rows, ['I/O backend', ioChoice(writes).reason]];
+}
 
-/** Rows for one sync method: the latency of a single write, and throughput by queue depth. */
-function syncRows(points: readonly SyncPoint[]): readonly (readonly [string, string])[] {
-  const [first] = points;
-  if (first === undefined) return [];
+/** The latency of a single synced write, and throughput by queue depth. */
+function syncRows(points: readonly SyncPoint[]): readonly Row[] {
+  if (points.length === 0) return [];
   const single = points.filter(({ size, depth }) => size === 4096 && depth === 1);
   const latencies = single.map(({ areCoresAwake, p50Us, p99Us }) => {
     return `${areCoresAwake ? 'cores busy' : 'cores idle'} ${microseconds(p50Us)} (p99 ${microseconds(p99Us)})`;
@@ -60,15 +69,14 @@ function syncRows(points: readonly SyncPoint[]): readonly (readonly [string, str
     const rates = points.filter(({ size }) => size === kib * 1024);
     return `${kib} KiB ${rates.map(({ countPerSecond, size }) => Math.round((countPerSecond * size) / million)).join(', ')} MB/s`;
   });
-  const name = methodNames[first.method];
   return [
-    [name, `4 KiB ${latencies.join(', ')}; by queue depth ${counts.join(', ')}`],
+    ['syncs', `4 KiB ${latencies.join(', ')}; by queue depth ${counts.join(', ')}`],
     ['', `${large.join('; ')} at queue depths 1, 2, 3 and 4`],
   ];
 }
 
 /** One row per read size: the latency of a single read, and throughput by queue depth. */
-function readRows(reads: readonly ReadPoint[]): readonly (readonly [string, string])[] {
+function readRows(reads: readonly ReadPoint[]): readonly Row[] {
   const sizes = [...new Set(reads.map(({ size }) => size))];
   return sizes.map((size, index) => {
     const points = reads.filter((point) => point.size === size);

@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { readBrokerConfig } from './broker-config-reader.js';
 
 test('a value that a setting does not have is rejected with its choices', () => {
-  expect(readBrokerConfig({ options: { 'page-cache': 'keep' } })).toEqual({
+  expect(readBrokerConfig({ options: { io: 'keep' } })).toEqual({
     ok: false,
-    error: '--page-cache must be one of auto, direct, dontcache, buffered, not "keep"',
+    error: '--io must be one of auto, uring, fallback, not "keep"',
   });
 });
 

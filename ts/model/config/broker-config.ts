@@ -167,7 +167,7 @@ export const brokerSettings = {
     default: 3,
     min: 1,
     max: 4,
-    help: 'Maximum number of writes in flight per journal.',
+    help: 'Maximum number of writes in flight per journal. A journal that has a standing backlog uses one.',
   },
   'journal-write-size-min': {
     kind: 'size',
@@ -176,20 +176,13 @@ export const brokerSettings = {
     max: 8 * 2 ** 20,
     help: 'Minimum size of a journal write while others are in flight. A smaller write waits until it reaches this size or another write completes.',
   },
-  'direct-append-size-min': {
-    kind: 'size',
-    value: 'SIZE',
-    default: '384KiB',
-    min: 2 ** 15,
-    help: 'Size at which appends bypass the journal. If a group commit holds at least this much for one partition, that data is written only to its segment.',
-  },
   'segment-writes-max': {
     kind: 'count',
     value: 'N',
     default: 16,
     min: 1,
     max: 256,
-    help: 'Maximum number of segment writes in flight per shard.',
+    help: 'Maximum number of direct segment writes in flight per shard. Together they hold at most this many times 256 KiB.',
   },
   'segment-preallocate-max': {
     kind: 'size',
@@ -218,23 +211,11 @@ export const brokerSettings = {
     value: 'FILE',
     help: 'For crash tests: record every disk operation of the logs in this file, with the bytes written. It slows the node, and the file grows without limit.',
   },
-  'page-cache': {
-    kind: 'choice',
-    choices: ['auto', 'direct', 'dontcache', 'buffered'],
-    default: 'auto',
-    help: 'Page cache mode for segment writes of 128 KiB or more. direct writes whole blocks with direct I/O. dontcache writes to disk at once and then drops the pages. buffered leaves the pages cached until the kernel reclaims them. auto picks the first of these that the kernel and the filesystem support; dontcache needs Linux 6.14.',
-  },
   'http-server': {
     kind: 'choice',
     choices: ['auto', 'library', 'node'],
     default: 'auto',
     help: 'HTTP server for REST, the console and health checks. library uses uWebSockets.js and node uses node:http. auto means library where its binary loads, and node elsewhere.',
-  },
-  sync: {
-    kind: 'choice',
-    choices: ['linked', 'dsync'],
-    default: 'linked',
-    help: 'How journal writes are synced. linked follows each write with fdatasync, and dsync writes with RWF_DSYNC.',
   },
   'quarantine-corrupt': {
     kind: 'flag',

@@ -13,9 +13,7 @@ const [which = '', data = '', survivors = ''] = process.argv.slice(2);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const shards = 2;
-/** Low enough that 40 kB batches are appended directly to their segment. */
-const tuning = { directAppendSizeMin: 1 << 15 };
-const directory = must(DataDirectory.open({ data, shards, journalSize: 1 << 20, batchSizeMax: 1 << 20, tuning, clock }));
+const directory = must(DataDirectory.open({ data, shards, journalSize: 1 << 20, batchSizeMax: 1 << 20, clock }));
 
 /** Small segments and indexes. Nothing expires, so that the directory's contents do not depend on the day it is opened. */
 const common = { segmentSizeMax: 2048, indexInterval: 256, retentionMs: -1, retentionSize: -1, batchSizeMax: 1 << 16 };
@@ -26,7 +24,7 @@ const topics = ensureTopics(directory, [
   { name: 'stamped', partitions: 1, settings: { ...common, isLogAppendTime: true } },
   { name: 'changed', partitions: 3, settings: common },
   { name: 'deleted', partitions: 1, settings: common },
-  { name: 'large', partitions: 1, settings: { ...common, segmentSizeMax: 1 << 20 } },
+  { name: 'large', partitions: 1, settings: { ...common, segmentSizeMax: 1 << 20, batchSizeMax: 1 << 19 } },
 ]);
 
 /** @param {string} name */
@@ -197,7 +195,8 @@ function lastRun() {
   }
   for (let sequence = 14; sequence < 20; sequence += 2) append(partition('idempotent', 0), fromProducer(sequence));
   append(partition('stamped', 0), batch(['c', 'd']));
-  for (const letter of ['l', 'm']) append(partition('large', 0), batch([letter.repeat(40_000)]));
+  // These batches are large enough to be appended directly to their segment.
+  for (const letter of ['l', 'm']) append(partition('large', 0), batch([letter.repeat(400_000)]));
   changeEverything();
   process.kill(process.pid, 'SIGKILL');
 }
