@@ -21,10 +21,13 @@ export function startClientProcess<Client extends Record<keyof Client, Method>>(
   return {
     pid: child.pid ?? Number.NaN,
     /** Calls must not overlap. */
-    async call<Name extends keyof Client>(method: Name, ...args: Parameters<Client[Name]>) {
+    async call<Name extends keyof Client>(
+      method: Name,
+      ...args: Parameters<Client[Name]>
+    ): Promise<Awaited<ReturnType<Client[Name]>>> {
       child.send([method, args]);
       const [{ result }] = await once(child, 'message');
-      return result as Awaited<ReturnType<Client[Name]>>;
+      return result;
     },
     kill: () => void child.kill('SIGKILL'),
   };
