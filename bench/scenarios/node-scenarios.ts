@@ -56,6 +56,21 @@ export const nodeScenarios: readonly Scenario[] = [
     showsLines: true,
   },
   {
+    name: 'catch-up',
+    program: 'catch-up.js',
+    cases: cases('Kafka protocol', 'WebSocket', 'WebSocket buffered', 'WebSocket proxied', 'SDK'),
+    coresAwake: ['none'],
+    headline: { ours: 'cold_p99_ms', peer: 'alone_p99_ms', unit: 'ms p99' },
+    goals: [atMost('cold_p99_ratio', 2)],
+    remarks: [
+      remark('cached_p99_ratio', 'times the usual p99 if the backlog is cached'),
+      remark('shared_p99_ratio', 'on a shared connection'),
+      remark('cold_mb_per_s', 'MB/s for the reader'),
+      remark('reader_alone_mb_per_s', 'without the quiet topic'),
+    ],
+    secondsMax: 180,
+  },
+  {
     name: 'fan-out',
     program: 'fan-out.js',
     cases: cases('1000 at 50'),

@@ -18,6 +18,9 @@ use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
+/// The most bytes that wait in the kernel in front of a live push, on a connection that also reads old batches.
+const SHARED_UNSENT_SIZE_MAX: u32 = 128 << 10;
+
 enum Source {
     Local(TailReader),
     Remote { link: LinkId, fetch: Fetch, is_in_flight: bool },
@@ -104,7 +107,7 @@ impl Feeds {
     }
 
     /// Queues pushes. The caller must send them and then release the ring leases.
-    pub(super) fn push<S: Sockets>(&mut self, env: &mut Environment, net: &Net<S>, out: &mut Outgoing) {
+    pub(super) fn push<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, out: &mut Outgoing) {
         let (now, room) = (env.now, self.unsent_size_max.saturating_sub(net.buffered_memory()));
         if self.cursors.run(&mut ThreadHost { sources: &mut self.sources, env, net }, now, room, &mut self.pushes) {
             env.links.wake_local();
@@ -122,7 +125,7 @@ fn count_feed(links: &mut Links, reader: &TailReader, change: i32) {
 struct ThreadHost<'run, S: Sockets> {
     sources: &'run mut FxHashMap<FeedId, Source>,
     env: &'run mut Environment,
-    net: &'run Net<S>,
+    net: &'run mut Net<S>,
 }
 
 impl<S: Sockets> Host for ThreadHost<'_, S> {
@@ -145,5 +148,9 @@ impl<S: Sockets> Host for ThreadHost<'_, S> {
 
     fn is_writable(&self, socket: ConnectionNumber) -> bool {
         self.net.is_writable(socket)
+    }
+
+    fn keep_queue_short(&mut self, socket: ConnectionNumber) {
+        self.net.limit_unsent(socket, SHARED_UNSENT_SIZE_MAX);
     }
 }

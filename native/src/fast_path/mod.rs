@@ -84,6 +84,12 @@ use routing::RoutingTable;
 use served_feeds::ServedFeeds;
 use store_events::LocalShard;
 
+/// The bytes that a Kafka connection may send from files at a time while its thread has live traffic (decision 0044). A producer's
+/// share of a tick is the same.
+const CATCH_UP_TURN_SIZE: usize = 256 << 10;
+/// A thread has live traffic for this long after it has handled a new record.
+const LIVE_MS: u64 = 1000;
+
 #[derive(Clone, Copy, Debug)]
 pub struct FastPathSettings {
     /// Maximum record bytes in one Fetch response.
@@ -149,6 +155,7 @@ pub struct Environment {
     now: Now,
     /// The current time in microseconds, for latency measurements.
     now_us: u64,
+    live_until_ms: u64,
     is_stopping: bool,
     pub times: LatencyHistogram,
     pub counters: FastPathCounters,
@@ -159,6 +166,19 @@ impl Environment {
     #[must_use]
     pub fn has_links(&self) -> bool {
         !self.links.is_empty()
+    }
+
+    fn note_live_traffic(&mut self) {
+        self.live_until_ms = self.now.monotonic_ms + LIVE_MS;
+    }
+
+    /// The most bytes that a reader which is catching up may send before the thread serves others.
+    fn catch_up_size_max(&self) -> usize {
+        if self.now.monotonic_ms < self.live_until_ms {
+            CATCH_UP_TURN_SIZE
+        } else {
+            usize::MAX
+        }
     }
 
     /// Whether frames may be held until JavaScript finishes earlier requests. They may not while JavaScript is itself
@@ -208,6 +228,7 @@ impl FastPath {
                 request_budget: MemoryBudget::new(settings.request_size_max),
                 now: Now::default(),
                 now_us: 0,
+                live_until_ms: 0,
                 is_stopping: false,
                 times,
                 counters: FastPathCounters::default(),
@@ -219,6 +240,7 @@ impl FastPath {
     /// socket events through `KafkaRequests::take_events`, store events in the store's own queue.
     pub fn run<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store, now: Now, now_us: u64) {
         (self.env.now, self.env.now_us) = (now, now_us);
+        net.set_file_size_per_turn(self.env.catch_up_size_max());
         self.env.links.take_deferred_batches();
         self.shard.publish_tails(&mut self.env.links, store);
         self.handle_events_before_timeout(store, now);
@@ -248,6 +270,7 @@ impl FastPath {
         self.served_feeds.serve(&mut self.env);
         self.env.record_checks.end_run();
         if store.has_journal_write_in_flight() {
+            self.env.note_live_traffic();
             self.env.links.local_mailbox().set_awaits_journal();
         }
         self.env.links.wake_others();
@@ -257,6 +280,7 @@ impl FastPath {
         self.forwarded.start_unblocked(&mut self.env);
         let mut received = std::mem::take(&mut self.env.peer_frames.received);
         for (link, event) in received.drain(..) {
+            self.env.note_live_traffic();
             match event {
                 LinkEvent::Append { id, append } => self.forwarded.on_append(&mut self.env, link, id, append),
                 LinkEvent::Appended { id, result } => self.env.forwarder.on_appended(link, id, result),
@@ -378,6 +402,9 @@ impl FastPath {
     }
 
     fn handle_message(&mut self, store: &mut Store, message: Message) {
+        if matches!(message, Message::Appended(_) | Message::Advanced(_)) {
+            self.env.note_live_traffic();
+        }
         match message {
             Message::Appended(result) => match source_of(result.request_id) {
                 Source::Kafka => self.kafka.produces.on_appended(&mut self.kafka.clients, result),

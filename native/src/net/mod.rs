@@ -85,6 +85,8 @@ struct Environment {
     now_ms: u64,
     /// The earliest time at which a connection may time out.
     deadline_ms: Option<u64>,
+    /// The most bytes that a connection sends from files before the next poll.
+    file_size_per_turn: usize,
     /// Events that the caller has not taken yet.
     events: VecDeque<NetEvent>,
     diagnostics: Diagnostics,
@@ -135,7 +137,15 @@ impl<S: Sockets> Net<S> {
         let (events, diagnostics, counters) = Default::default();
         Ok(Self {
             sockets,
-            env: Environment { settings, now_ms: 0, deadline_ms: None, events, diagnostics, counters },
+            env: Environment {
+                settings,
+                now_ms: 0,
+                deadline_ms: None,
+                file_size_per_turn: usize::MAX,
+                events,
+                diagnostics,
+                counters,
+            },
             connections: Connections::default(),
             listeners: Listeners::new(limiter, settings.framing),
             handshakes: Handshakes::default(),
@@ -441,6 +451,18 @@ impl<S: Sockets> Net<S> {
     /// Like `flush`, but buffers nothing. For callers that can rebuild their chunks at any time.
     pub fn send_unbuffered(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
         self.flush_with(chunks, unfinished, |_, _, _, _| {});
+    }
+
+    /// Sets the most bytes that a connection sends from files before the next poll.
+    pub fn set_file_size_per_turn(&mut self, size: usize) {
+        self.env.file_size_per_turn = size;
+    }
+
+    /// See `Sockets::limit_unsent`.
+    pub fn limit_unsent(&mut self, number: ConnectionNumber, size: u32) {
+        if let Some(connection) = self.connections.get(number) {
+            self.sockets.limit_unsent(connection.socket, size);
+        }
     }
 
     /// Whether the connection is open, and its socket has accepted everything so far.

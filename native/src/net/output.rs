@@ -10,6 +10,9 @@
 //! A chunk may also be a file region (durability.md rule 18), which is sent with sendfile and never copied. Its unsent part
 //! goes back to the caller too. If a region cannot be sent without waiting for the disk, the caller must immediately read it
 //! another way.
+//!
+//! File regions are old data. While the thread has live traffic, a connection sends only one turn's share of them in a flush.
+//! Its socket then counts as full until the next poll, so the event loop serves everything else first (decision 0044).
 
 use super::connections::{Connection, Connections};
 use super::event::ConnectionNumber;
@@ -73,6 +76,8 @@ pub struct FullSockets {
 enum SocketState {
     Writable,
     Full,
+    /// The socket has space, but the connection has sent its share of file bytes.
+    TurnEnded,
     /// The socket has space, but the next chunk cannot be sent from its file.
     Unreadable,
     Failed(IoError),
@@ -89,6 +94,8 @@ struct FlushEntry {
     chunks_sent: usize,
     /// Bytes sent over all its chunks.
     bytes_sent: usize,
+    /// The bytes that it may still send from files.
+    file_size_left: usize,
     state: SocketState,
 }
 
@@ -174,11 +181,14 @@ impl Flusher {
         chunks: &[SendChunk],
         is_full: fn(&Connection) -> Option<bool>,
     ) {
-        self.group(connections, chunks, is_full);
+        self.group(connections, chunks, is_full, env.file_size_per_turn);
         while self.gather(chunks) {
             self.send_gathered(sockets, env, chunks);
         }
-        for entry in &self.entries {
+        for entry in &mut self.entries {
+            if entry.state == SocketState::TurnEnded {
+                entry.state = sockets.watch(entry.socket, entry.number).map_or_else(SocketState::Failed, |()| SocketState::Full);
+            }
             let connection = connections.live(entry.number);
             connection.output.flush_index = None;
             if entry.bytes_sent > 0 {
@@ -215,6 +225,7 @@ impl Flusher {
         }
         for (send, index) in spans.drain(..).zip(span_senders.drain(..)) {
             env.counters.file_size += send.sent as u64;
+            entries[index].file_size_left -= send.sent;
             on_sent(&mut entries[index], send.sent, send.span.size);
             match send.result {
                 Ok(()) => {}
@@ -225,7 +236,13 @@ impl Flusher {
     }
 
     /// Links the chunks of each connection into a list.
-    fn group(&mut self, connections: &mut Connections, chunks: &[SendChunk], is_full: fn(&Connection) -> Option<bool>) {
+    fn group(
+        &mut self,
+        connections: &mut Connections,
+        chunks: &[SendChunk],
+        is_full: fn(&Connection) -> Option<bool>,
+        file_size_max: usize,
+    ) {
         let Self { entries, links, .. } = self;
         assert!(entries.is_empty(), "the results of the last flush must have been taken");
         links.clear();
@@ -248,6 +265,7 @@ impl Flusher {
                     last: index,
                     chunks_sent: 0,
                     bytes_sent: 0,
+                    file_size_left: file_size_max,
                     state: if is_full { SocketState::Full } else { SocketState::Writable },
                 });
             }
@@ -264,7 +282,12 @@ impl Flusher {
             advance(chunks, links, entry, 0);
             let Some(first) = entry.next else { continue };
             if let Source::File(span) = chunks[first as usize].source {
-                spans.push(SendSpan { socket: entry.socket, span: span.from(entry.at), sent: 0, result: Ok(()) });
+                if entry.file_size_left == 0 {
+                    entry.state = SocketState::TurnEnded;
+                    continue;
+                }
+                let span = FileSpan { size: entry.file_size_left.min(span.size - entry.at), ..span.from(entry.at) };
+                spans.push(SendSpan { socket: entry.socket, span, sent: 0, result: Ok(()) });
                 span_senders.push(index);
                 continue;
             }

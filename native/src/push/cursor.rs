@@ -1,7 +1,7 @@
 //! One step of one cursor: it sends a push, or finds out what it has to wait for.
 
 use super::feed::{Feed, RecentPayloads};
-use super::flow::{Outlet, Subscription, Turn};
+use super::flow::{Outlet, Subscription, Traffic, Turn};
 use super::hub::{lock, Hub};
 use super::matcher::{Progress, Recent};
 use super::payload::{Payload, SelectedRecords};
@@ -189,9 +189,12 @@ impl Attached<'_> {
             Some(_) if self.cursor.pace == Pace::Behind => self.join(pass, recent).and_then(|()| self.send_selected(pass)),
             Some(_) => self.send_selected(pass),
         };
+        if self.cursor.pace != Pace::Behind && self.outlet.traffic == Traffic::NothingLive {
+            self.outlet.traffic = Traffic::Live;
+        }
         match outcome {
             Ok(next) | Err(Refusal::Wait(next)) => next,
-            Err(Refusal::NeedsRead) => self.request_read(),
+            Err(Refusal::NeedsRead) => self.request_read(pass.host),
         }
     }
 
@@ -201,13 +204,21 @@ impl Attached<'_> {
         Next::Later
     }
 
-    fn request_read(&mut self) -> Next {
+    fn request_read(&mut self, host: &mut impl Host) -> Next {
         self.fall_behind();
         let (push_size_max, is_latest) = (self.env.settings.push_size_max, self.subscription.is_latest());
-        // A filtered read leaves credit for the live cursors of other partitions, which would otherwise have to leave their
-        // audiences.
-        let share = self.subscription.credit.left().div_ceil(if self.subscription.selection.is_some() { 2 } else { 1 });
-        let size_max = if is_latest { push_size_max } else { push_size_max.min(share) };
+        let credit = self.subscription.credit.left();
+        let size_max = match self.subscription.selection {
+            Some(_) if is_latest => push_size_max,
+            // A filtered read leaves credit for the live cursors of other partitions, which would otherwise have to leave their
+            // audiences.
+            Some(_) => push_size_max.min(credit.div_ceil(2)),
+            None => push_size_max.min(credit).min(self.outlet.next_read_size_max()),
+        };
+        if let (None, Some(socket), Traffic::Live) = (&self.subscription.selection, self.outlet.socket, self.outlet.traffic) {
+            self.outlet.traffic = Traffic::Mixed;
+            host.keep_queue_short(socket);
+        }
         if self.subscription.credit.start_read(self.cursor.turn(self.id), if is_latest { 0 } else { size_max }) {
             (self.cursor.state, self.cursor.served_at) = (State::Stopped, self.subscription.credit.count_turn());
             self.env.events.push(Event::CursorRead { cursor: self.id, position: self.cursor.position, size_max });
@@ -435,7 +446,7 @@ impl Attached<'_> {
             return Err(Refusal::Wait(Next::Later));
         }
         pass.room -= framed_size;
-        self.outlet.on_pushed(pass.number, size);
+        self.outlet.on_pushed(pass.number, size, self.cursor.pace != Pace::Behind);
         self.subscription.credit.spend(size);
         self.cursor.served_at = self.subscription.credit.count_turn();
         pass.filled.extend(self.is_outlet_busy(pass).then_some(self.subscription.outlet));

@@ -7,6 +7,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 const SPARE_GRANTS: u64 = 8;
+/// A live push cannot overtake a message that has started. So after each one, this many reads of the log are small.
+const SMALL_READS_COUNT: u8 = 64;
+const SMALL_READ_SIZE: usize = 256 << 10;
 
 /// Cursors that wait for the same thing, oldest first. A removed cursor stays listed for a while, so that removing it is cheap.
 #[derive(Default)]
@@ -146,11 +149,23 @@ impl Credit {
     }
 }
 
+/// What an outlet has carried so far.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Traffic {
+    #[default]
+    NothingLive,
+    Live,
+    /// A cursor has read stored batches from the log after one was live.
+    Mixed,
+}
+
 #[derive(Default)]
 pub struct Outlet {
     /// `None` for a connection without a native socket, whose pushes TypeScript sends.
     pub socket: Option<ConnectionNumber>,
     pub is_paused: bool,
+    pub traffic: Traffic,
+    small_reads_left: u8,
     /// The cursors that wait for socket space or an allowance.
     pub waiting: WaitList,
     quota: Quota,
@@ -204,7 +219,17 @@ impl Outlet {
         }
     }
 
-    pub fn on_pushed(&mut self, run: u64, size: usize) {
+    /// Counts a read of the log, and returns the most bytes that it may push.
+    pub fn next_read_size_max(&mut self) -> usize {
+        let Some(left) = self.small_reads_left.checked_sub(1) else { return usize::MAX };
+        self.small_reads_left = left;
+        SMALL_READ_SIZE
+    }
+
+    pub fn on_pushed(&mut self, run: u64, size: usize, is_live: bool) {
+        if is_live {
+            self.small_reads_left = SMALL_READS_COUNT;
+        }
         self.round = (run, self.size_in_run(run) + size);
         self.allowance = self.allowance.saturating_sub(size);
     }

@@ -201,4 +201,6 @@ pub trait Host {
 
     /// Whether the socket accepts more bytes. After returning false, the host calls `Cursors::on_writable` later.
     fn is_writable(&self, socket: ConnectionNumber) -> bool;
+    /// Called once for a socket that carries both live pushes and old batches, which must not pile up in front of them.
+    fn keep_queue_short(&mut self, socket: ConnectionNumber);
 }

@@ -50,6 +50,8 @@ impl Host for Log {
     fn is_writable(&self, _: ConnectionNumber) -> bool {
         false
     }
+
+    fn keep_queue_short(&mut self, _: ConnectionNumber) {}
 }
 
 struct Subscriber {

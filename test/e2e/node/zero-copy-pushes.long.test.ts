@@ -94,6 +94,22 @@ test('data that was read once is sent to later readers with sendfile, with its o
   expect(epochs.filter(({ reported, stored }) => reported !== stored)).toEqual([]);
 });
 
+test('a live push on a connection that is behind with another topic waits for one push of old batches and 128 KiB', async () => {
+  const { node, producer } = await filledNode();
+  await producer.request({ createTopic: { name: 'quiet', partitions: 1 } });
+  const client = await open(node);
+  await client.request({ subscribe: { subscriptionId: 1, topic: 'quiet', credit: mebibyte } });
+  client.stall();
+  void client.request({ subscribe: { subscriptionId: 2, topic, credit: 1 << 30, start: { beginning: {} } } });
+  const stalledCount = async () => totalOf('millrace_gateway_websocket_stalled_connections', await currentMetricsOf(node.url));
+  await expect.poll(stalledCount, { timeout: 20_000 }).toBe(1);
+  await producer.produce('quiet', batchOf(['live'], Date.now()));
+  client.resume();
+  await client.until(() => client.records.length === count + 1);
+  // A push holds at most 10 records, and the client's own buffers a few. The kernel's send buffer would hold another 30.
+  expect(client.records.findIndex(({ value }) => value === 'live')).toBeLessThanOrEqual(20);
+});
+
 /** Evicts a file from the page cache, as the kernel does under memory pressure. */
 function dropPages(path: string): void {
   execFileSync('sync', [path]);

@@ -1,6 +1,7 @@
 //! Tests that cursors follow the logs of this thread, of other threads and of other nodes without JavaScript.
 
 use super::fixture::{Fixture, TOPIC};
+use super::frames::produce;
 use super::messages::{batch, message, WebSocketClient, WebSocketFixture};
 use super::replicated::{elect, following, receive};
 use super::threads::Pair;
@@ -13,6 +14,7 @@ use crate::push::{
 use crate::replication::frame::{Fetch, Frame};
 use crate::replication::{LinkEvent, LinkId};
 use crate::storage::types::{Offset, PartitionId};
+use crate::testing::sim::tests::fixture::batch_of;
 use crate::testing::sim::tests::replica_fixture::leaders_batch;
 use crate::testing::sim::tests::transactions::{data, marker};
 
@@ -121,6 +123,31 @@ fn a_cursor_stops_at_its_credit_and_catches_up_after_a_credit_message() {
     // No subscription has the number 8.
     subscribed.reader.send(&[0xb2, 1, 4, 8, 8, 0x10, 1]);
     assert!(subscribed.pushes().is_empty() && subscribed.needs_javascript());
+}
+
+#[test]
+fn reads_of_the_log_are_small_for_a_while_after_a_live_push_on_the_same_connection() {
+    let mut subscribed = Subscribed::local(Fixture::standard(9), 4 << 20);
+    subscribed.cursors().close_cursor(CURSOR);
+    let mut writer = subscribed.server.fixture.connect();
+    for content in 0..300 {
+        writer.send(&produce(0, -1, "t", &[(0, batch_of(content, 4000))]));
+        subscribed.server.fixture.await_produce_response(&mut writer);
+    }
+    let read_size = |subscribed: &mut Subscribed, id| {
+        subscribed.cursors().open_cursor(id, SUBSCRIPTION, FEED, Offset(300));
+        subscribed.cursors().start_cursor(id, Position::default());
+        subscribed.server.settle();
+        let [Event::CursorRead { size_max, .. }] = subscribed.cursors().take_events()[..] else { panic!("expected one read") };
+        subscribed.cursors().close_cursor(id);
+        size_max
+    };
+    subscribed.cursors().open_cursor(CursorId(9), SUBSCRIPTION, FEED, Offset(300));
+    subscribed.cursors().start_cursor(CursorId(9), Position { next: Offset(300), ..Position::default() });
+    assert_eq!(read_size(&mut subscribed, CursorId(10)), 1 << 20);
+    subscribed.produce(1);
+    let sizes: Vec<usize> = (11..76).map(|id| read_size(&mut subscribed, CursorId(id))).collect();
+    assert_eq!((&sizes[..64], sizes[64]), (&[256 << 10; 64][..], 1 << 20));
 }
 
 #[test]

@@ -190,6 +190,19 @@ fn fetch_with_large_min_bytes_does_not_wait_when_the_log_has_more() {
 }
 
 #[test]
+fn sends_from_files_are_limited_only_while_the_thread_has_live_traffic() {
+    let mut fixture = Fixture::standard(5);
+    let mut client = fixture.connect();
+    fill(&mut fixture, &mut client, 0..1, 100);
+    assert_eq!(fixture.fast_path.env.catch_up_size_max(), 256 << 10);
+    (0..50).for_each(|_| fixture.run());
+    fixture.elapsed_ms = 1000;
+    client.send(&fetch(1, DEFAULT_FETCH, "t", &[(0, 0)]));
+    fixture.await_fetch_response(&mut client);
+    assert_eq!(fixture.fast_path.env.catch_up_size_max(), usize::MAX);
+}
+
+#[test]
 fn only_the_first_batch_may_exceed_the_response_limit() {
     let mut fixture = Fixture::standard(5);
     let mut client = fixture.connect();

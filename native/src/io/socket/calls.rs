@@ -50,7 +50,7 @@ fn set(fd: RawFd, level: libc::c_int, option: libc::c_int) -> IoResult<()> {
     set_to(fd, level, option, 1)
 }
 
-fn set_to(fd: RawFd, level: libc::c_int, option: libc::c_int, value: libc::c_int) -> IoResult<()> {
+pub(super) fn set_to(fd: RawFd, level: libc::c_int, option: libc::c_int, value: libc::c_int) -> IoResult<()> {
     // SAFETY: `value` is a readable int.
     checked(unsafe { libc::setsockopt(fd, level, option, (&raw const value).cast(), size_of::<libc::c_int>() as u32) }).map(drop)
 }

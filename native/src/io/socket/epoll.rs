@@ -82,8 +82,17 @@ impl Sockets for EpollSockets {
         let mut event = libc::epoll_event { events: interest as u32, u64: number };
         let (epoll, pointer) = (self.epoll.as_raw_fd(), &raw mut event);
         // SAFETY: the pointer refers to one readable event.
-        self.retry_on_eintr(|| unsafe { libc::epoll_ctl(epoll, libc::EPOLL_CTL_ADD, socket.0, pointer) as libc::ssize_t })
-            .map(drop)
+        let mut control = |op| self.retry_on_eintr(|| unsafe { libc::epoll_ctl(epoll, op, socket.0, pointer) as libc::ssize_t });
+        match control(libc::EPOLL_CTL_ADD) {
+            Err(IoError::EXISTS) => control(libc::EPOLL_CTL_MOD).map(drop),
+            added => added.map(drop),
+        }
+    }
+
+    fn limit_unsent(&mut self, socket: SocketId, size: u32) {
+        self.system_calls += 1;
+        // If this fails, the send buffer remains the only limit.
+        let _ = calls::set_to(socket.0, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, size as libc::c_int);
     }
 
     fn poll(&mut self, ready: &mut Vec<Readiness>) {

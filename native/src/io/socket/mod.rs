@@ -106,7 +106,11 @@ pub trait Sockets {
     fn accept(&mut self, listener: SocketId) -> IoResult<(SocketId, SocketAddr)>;
     /// Takes over a connected TCP socket, and enables TCP_NODELAY and keepalive. Fails if the descriptor is anything else.
     fn adopt(&mut self, descriptor: OwnedFd) -> IoResult<SocketId>;
+    /// Starts reporting the socket's readiness. Watching it again makes the next `poll` report it if it is still writable.
     fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()>;
+    /// Makes the socket count as full while the kernel holds this many bytes that it has not sent (TCP_NOTSENT_LOWAT). Bytes in
+    /// flight do not count, so the limit does not depend on the round-trip time.
+    fn limit_unsent(&mut self, _socket: SocketId, _size: u32) {}
     /// Appends the available readiness events. Never blocks.
     fn poll(&mut self, ready: &mut Vec<Readiness>);
     /// Whether `poll` would return events that the wake-up descriptor does not signal. Check this before sleeping.
@@ -212,6 +216,10 @@ impl<T: Sockets + ?Sized> Sockets for Box<T> {
 
     fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()> {
         (**self).watch(socket, number)
+    }
+
+    fn limit_unsent(&mut self, socket: SocketId, size: u32) {
+        (**self).limit_unsent(socket, size);
     }
 
     fn poll(&mut self, ready: &mut Vec<Readiness>) {

@@ -243,7 +243,7 @@ impl Sockets for SimSockets {
     fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()> {
         let mut network = self.network.borrow_mut();
         let connection = network.connections.get_mut(&socket.0).ok_or(IoError::BAD_FILE)?;
-        connection.number = Some(number);
+        connection.wants_writable |= connection.number.replace(number).is_some();
         connection.force_readable = true;
         Ok(())
     }

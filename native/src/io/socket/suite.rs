@@ -30,6 +30,7 @@ over_all!(
     a_full_socket_is_reported_writable_when_it_drains,
     vectored_sends_keep_their_order,
     a_file_send_resumes_after_the_socket_drains,
+    a_writable_socket_is_reported_each_time_that_it_is_watched_again,
     a_reset_is_a_distinct_error,
     the_peer_sees_eof_after_close_or_shutdown,
     listening_on_a_port_in_use_fails,
@@ -356,6 +357,14 @@ fn a_full_socket_is_reported_writable_when_it_drains(fixture: &mut Fixture) {
         fixture.poll_events();
     }
     panic!("the socket was reported writable but accepts nothing");
+}
+
+fn a_writable_socket_is_reported_each_time_that_it_is_watched_again(fixture: &mut Fixture) {
+    let (socket, number, _peer) = fixture.connect();
+    for _ in 0..3 {
+        assert_eq!(fixture.sockets.watch(socket, number), Ok(()));
+        fixture.wait_for(number, |ready| ready.is_writable);
+    }
 }
 
 fn a_file_send_resumes_after_the_socket_drains(fixture: &mut Fixture) {

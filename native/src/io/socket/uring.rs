@@ -119,6 +119,10 @@ impl Sockets for UringSockets {
         self.polled.watch(socket, number)
     }
 
+    fn limit_unsent(&mut self, socket: SocketId, size: u32) {
+        self.polled.limit_unsent(socket, size);
+    }
+
     fn poll(&mut self, ready: &mut Vec<Readiness>) {
         self.polled.poll(ready);
     }

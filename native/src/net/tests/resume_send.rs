@@ -42,6 +42,27 @@ fn buffered_output_is_sent_between_ticks_and_writable_follows_at_once() {
     assert!(!harness.net.is_output_idle(number), "the caller still holds the file region");
 }
 
+#[test]
+fn a_connection_sends_one_turn_of_file_bytes_for_each_poll_and_delays_no_other() {
+    let (mut harness, peer, number) = with_send_buffer(4, 1 << 20);
+    let (live_peer, live) = harness.connected();
+    let bytes = body(7, 3500);
+    let (memory, file) = (buffer_of(&bytes), SharedFile::unlinked(&bytes));
+    harness.net.set_file_size_per_turn(1000);
+    let chunks = [of_file(number, &file, 0, 600), of_file(number, &file, 600, 2900), owned(live, &memory, 3500)];
+    let mut unfinished = Vec::new();
+    harness.net.send_unbuffered(&chunks, &mut unfinished);
+    assert_eq!((peer.read(usize::MAX), live_peer.read(usize::MAX)), (bytes[..1000].to_vec(), bytes.clone()));
+    for from in [1000, 2000, 3000] {
+        assert_eq!(std::mem::take(&mut unfinished).len(), 1);
+        harness.net.poll_io(harness.now_ms);
+        assert_eq!(std::mem::take(harness.net.events()), [NetEvent::Writable { connection: number }]);
+        harness.net.send_unbuffered(&[of_file(number, &file, from, 3500 - from)], &mut unfinished);
+        assert_eq!(peer.read(usize::MAX), bytes[from..3500.min(from + 1000)]);
+    }
+    assert!(unfinished.is_empty() && harness.net.is_output_idle(number));
+}
+
 /// Mixes file regions, owned bytes and borrowed memory in any order, with readers of any speed and irregular ticks.
 #[test]
 fn every_byte_is_sent_once_and_in_order_for_any_chunks_and_ticks() {

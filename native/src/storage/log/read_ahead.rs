@@ -143,8 +143,20 @@ impl ReadAhead {
         (stream.verified, stream.fresh_from) = (to, None);
     }
 
-    /// Marks the due job as in flight. `is_fresh` is true if no other stream has read the range. Data that is read twice is
-    /// likely to be read again, so it stays cached.
+    /// Whether another active stream reads an earlier part of the same partition, and will therefore need this one's pages.
+    #[must_use]
+    pub fn is_followed(&self, id: ReadAheadId, now_ms: u64) -> bool {
+        let place = (id.key.base, self.streams[&id].reader.start);
+        self.streams.iter().any(|(other_id, other)| {
+            // A stream that has reached the end of its segment stays listed, but has nothing ahead of its reader.
+            let is_reading = other.state == State::InFlight || other.reader.end < other.verified.position;
+            let is_behind = other_id.key.partition == id.key.partition && (other_id.key.base, other.reader.start) < place;
+            is_behind && is_reading && now_ms < other.used_ms + IDLE_MS
+        })
+    }
+
+    /// Marks the due job as in flight. `is_fresh` is true if no other stream has read the range or is about to. Data that is
+    /// read twice is likely to be read again, so it stays cached.
     ///
     /// Returns the range to drop from the page cache: fresh data so far behind the reader that no socket still references it
     /// and nearby readers have passed it too.
@@ -252,6 +264,19 @@ mod tests {
             assert!(verified == SIZE || (STRIDE..=2 * STRIDE + 10).contains(&(verified - reader - 50)), "{verified} at {reader}");
         }
         assert!(dropped >= SIZE - 4 * STRIDE, "{dropped}");
+    }
+
+    #[test]
+    fn a_stream_is_followed_only_by_an_active_one_further_back_in_its_partition() {
+        let (mut read_ahead, behind) = one_stream();
+        let ahead = [KEY, FileKey { base: Offset(7), ..KEY }, FileKey { partition: 2, ..KEY }].map(|key| {
+            read_ahead.start(key, span(5000, 5100), 0);
+            read_ahead.record_read(key, span(5100, 5200), 0).expect("the read is sequential")
+        });
+        assert_eq!(ahead.map(|id| read_ahead.is_followed(id, 0)), [false; 3], "nothing has been read ahead yet");
+        run_due_jobs(&mut read_ahead, behind, true);
+        assert_eq!(ahead.map(|id| read_ahead.is_followed(id, 0)), [true, true, false]);
+        assert!(!read_ahead.is_followed(behind, 0) && !read_ahead.is_followed(ahead[0], IDLE_MS));
     }
 
     #[test]

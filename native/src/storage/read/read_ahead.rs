@@ -127,7 +127,8 @@ impl ReadAheadJobs {
             // As with writes, small ranges stay in the page cache.
             let is_fresh = zero_copy.verified.record_read_ahead(key, until)
                 && until - from.position >= cx.env.config.direct_write_size_min as u64;
-            let drop_range = self.streams.start_job(stream, is_fresh);
+            let is_followed = self.streams.is_followed(stream, cx.env.now.monotonic_ms);
+            let drop_range = self.streams.start_job(stream, is_fresh && !is_followed);
             return Some(ReadAheadJob { stream, file, from, until, drop_range });
         }
     }

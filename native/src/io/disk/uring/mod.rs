@@ -140,7 +140,11 @@ impl UringIo {
             Op::Read { position, target, .. } => {
                 let (pointer, size) = (target.pointer(), target.size() as u32);
                 let retained = Retained { _target: Some(target), ..Retained::default() };
-                self.start_on(token, file, retained, |fd| opcode::Read::new(fd, pointer, size).offset(position).build());
+                // Unless it is sent to a worker, the kernel allocates pages and copies on this thread, which takes milliseconds.
+                let flags = if size >= 128 << 10 { Flags::ASYNC } else { Flags::empty() };
+                self.start_on(token, file, retained, |fd| {
+                    opcode::Read::new(fd, pointer, size).offset(position).build().flags(flags)
+                });
                 Ok(())
             }
             Op::ReadAhead { file, read_ahead } => {

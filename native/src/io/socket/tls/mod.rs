@@ -177,6 +177,10 @@ impl Sockets for TlsSockets {
         self.inner.watch(socket, number)
     }
 
+    fn limit_unsent(&mut self, socket: SocketId, size: u32) {
+        self.inner.limit_unsent(socket, size);
+    }
+
     fn poll(&mut self, ready: &mut Vec<Readiness>) {
         let known = ready.len();
         self.inner.poll(ready);
