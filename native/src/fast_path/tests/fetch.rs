@@ -195,8 +195,11 @@ fn sends_from_files_are_limited_only_while_the_thread_has_live_traffic() {
     let mut client = fixture.connect();
     fill(&mut fixture, &mut client, 0..1, 100);
     assert_eq!(fixture.fast_path.env.catch_up_size_max(), 256 << 10);
-    (0..50).for_each(|_| fixture.run());
-    fixture.elapsed_ms = 1000;
+    // The store's timers for that append run first.
+    for elapsed_ms in [0, 60_000, 62_000, 64_000] {
+        fixture.elapsed_ms = elapsed_ms;
+        (0..200).for_each(|_| fixture.run());
+    }
     client.send(&fetch(1, DEFAULT_FETCH, "t", &[(0, 0)]));
     fixture.await_fetch_response(&mut client);
     assert_eq!(fixture.fast_path.env.catch_up_size_max(), usize::MAX);
