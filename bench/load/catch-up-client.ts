@@ -1,4 +1,4 @@
-// A client process of the catch-up scenario. It writes to the quiet topic and times the arrivals, reads the backlog, or does both.
+// A client process of the catch-up scenario. It writes to the quiet topic and times arrivals, reads the backlog, or does both.
 
 import assert from 'node:assert';
 import { execFile } from 'node:child_process';

@@ -6,9 +6,9 @@
 // - `cached`: the same, from the page cache;
 // - `shared`: the quiet topic's consumer also reads the backlog from the drive, on its one connection.
 //
-// A reader with its own connection stands for a client on another machine. It runs at idle priority, so that its CPU time does not
-// delay the others. A case is `Kafka protocol`, `WebSocket` or `SDK`. `buffered` may follow for a quiet topic that is not synced,
-// or `proxied` for consumers on a second node. `--against` measures another built checkout instead of this one.
+// A reader with its own connection stands for a client on another machine. It runs at idle priority, so that its CPU time does
+// not delay the others. A case is `Kafka protocol`, `WebSocket` or `SDK`. `buffered` may follow for a quiet topic that is not
+// synced, or `proxied` for consumers on a second node. `--against` measures another built checkout instead of this one.
 // ```
 // node dist/bench/scenarios/catch-up.js --directory DIR --case WebSocket [--against CHECKOUT] [--quick]
 // ```

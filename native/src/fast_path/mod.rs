@@ -84,8 +84,8 @@ use routing::RoutingTable;
 use served_feeds::ServedFeeds;
 use store_events::LocalShard;
 
-/// The bytes that a Kafka connection may send from files at a time while its thread has live traffic (decision 0044). A producer's
-/// share of a tick is the same.
+/// The bytes that a Kafka connection may send from files at a time while its thread has live traffic (decision 0044).
+/// A producer's share of a tick is the same.
 const CATCH_UP_TURN_SIZE: usize = 256 << 10;
 /// A thread has live traffic for this long after it has handled a new record.
 const LIVE_MS: u64 = 1000;
