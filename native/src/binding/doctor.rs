@@ -18,7 +18,6 @@ pub struct BindingUring {
     pub error: String,
     pub has_single_issuer: bool,
     pub has_defer_taskrun: bool,
-    pub registered_size_max: f64,
 }
 
 /// Result of probing the socket backend. `fallback_reason` is empty if the preferred backend is available.
@@ -52,11 +51,10 @@ pub struct BindingDiskWorkload {
     ///
     /// - "synced": synced journal writes.
     /// - "direct": segment writes with direct I/O.
-    /// - "stored": the same bytes written to both the journal and a segment.
     /// - "direct-append": direct appends to a segment, bypassing the journal.
     /// - "preallocate": preallocation of segment space.
     /// - "read": reads that bypass the page cache.
-    #[napi(ts_type = "'synced' | 'direct' | 'stored' | 'direct-append' | 'preallocate' | 'read'")]
+    #[napi(ts_type = "'synced' | 'direct' | 'direct-append' | 'preallocate' | 'read'")]
     pub method: String,
     /// Whether to keep every core busy meanwhile, so that no wake-up from an idle state is measured.
     pub are_cores_awake: bool,
@@ -128,7 +126,6 @@ pub fn binding_probe_uring() -> BindingUring {
             error: String::new(),
             has_single_issuer: probe.has_single_issuer,
             has_defer_taskrun: probe.has_defer_taskrun,
-            registered_size_max: probe.registered_size_max as f64,
         },
         Err(error) => BindingUring { error, ..Default::default() },
     })
@@ -193,7 +190,6 @@ fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasu
     };
     let work = match workload.method.as_str() {
         "synced" => DiskWorkload::Synced,
-        "stored" => DiskWorkload::Stored,
         "direct-append" => DiskWorkload::DirectAppend,
         "preallocate" => DiskWorkload::Preallocate,
         "direct" => DiskWorkload::SequentialWrite,

@@ -1,13 +1,18 @@
 //! Tells whether the drive is what limits a shard, and from that how large a direct append must be to pay (decision 0037).
 //!
-//! A drive that keeps up empties the journal's queue again and again, and a burst or a slow sync fills it only for a moment. A
-//! drive that is the limit leaves a *standing backlog*. Small writes that overlap do not count as one, however busy they keep the
-//! journal: their producers wait for the drive's latency, which a direct append would raise, and not for its bandwidth.
+//! The sign is a *standing backlog*: for a third of the time, a journal write has been in flight for long while much else waits.
+//! Weaker signs would mislead, because direct appends save bandwidth but cost CPU and latency:
+//! - A journal that is always busy may have many small writes, whose producers wait for the drive's latency.
+//! - A queue that is never empty may be due to busy cores. Direct appends would then slow the journal, and so keep the queue.
+//! - A single slow sync says nothing about the next.
 
 #[derive(Clone, Copy, Debug)]
 pub struct BacklogConfig {
-    /// Unacknowledged bytes in the journal that count as a backlog.
+    /// A journal write counts as a backlog if it takes this long, while this many bytes are unacknowledged.
+    pub write_ms_min: u64,
     pub size_min: usize,
+    /// From this many unacknowledged bytes on, a write counts however fast it is.
+    pub large_size_min: usize,
     /// How long a backlog must last to be a standing one.
     pub duration_ms: u64,
     /// A partition's share of a journal write is appended directly from this size on, which costs no more CPU than a second write.
@@ -25,16 +30,25 @@ impl BacklogConfig {
     #[cfg(any(test, feature = "testing"))]
     #[must_use]
     pub const fn fixed(size: usize) -> Self {
-        Self { size_min: usize::MAX, duration_ms: 1, direct_append_size_min: size, backlogged_direct_append_size_min: size }
+        Self {
+            write_ms_min: 0,
+            size_min: usize::MAX,
+            large_size_min: usize::MAX,
+            duration_ms: 1,
+            direct_append_size_min: size,
+            backlogged_direct_append_size_min: size,
+        }
     }
 }
 
 impl Default for BacklogConfig {
     fn default() -> Self {
         // The cluster simulator's clients write little.
-        let (scale, duration_ms) = if cfg!(feature = "simulation") { (16, 1) } else { (1, 50) };
+        let (scale, write_ms_min, duration_ms) = if cfg!(feature = "simulation") { (16, 0, 1) } else { (1, 20, 50) };
         Self {
+            write_ms_min,
             size_min: (256 << 10) / scale,
+            large_size_min: 16 << 20,
             duration_ms,
             direct_append_size_min: (384 << 10) / scale,
             backlogged_direct_append_size_min: (24 << 10) / scale,
@@ -42,38 +56,64 @@ impl Default for BacklogConfig {
     }
 }
 
-/// Time without a backlog counts this many times as much as time with one, so a backlog must be there for 80 % of the time.
-const DRAIN_FACTOR: u64 = 4;
-/// The level stops at this many times `duration_ms`. A long backlog then outlasts the pauses that its producers make.
-const LEVEL_MAX_FACTOR: u64 = 20;
+/// The level rises by this much for each millisecond with a backlog, and falls by one for each without.
+const RISE: u64 = 2;
+/// The level stops at this many times the one at which a backlog stands. A long backlog then outlasts its producers' pauses.
+const LEVEL_MAX_FACTOR: u64 = 5;
+
+/// The journal's unacknowledged bytes, and when its oldest write in flight was submitted.
+#[derive(Clone, Copy)]
+pub struct JournalLoad {
+    pub size: usize,
+    pub submitted_ms: u64,
+}
 
 /// A leaky bucket of the time that the journal has had a backlog.
 pub struct Backlog {
     config: BacklogConfig,
-    level_ms: u64,
+    level: u64,
     /// The last observation, which holds until the next.
     observed_ms: u64,
-    was_present: bool,
+    load: Option<JournalLoad>,
+    /// The time with a backlog has been counted up to here.
+    counted_ms: u64,
 }
 
 impl Backlog {
     #[must_use]
     pub fn new(config: BacklogConfig) -> Self {
-        Self { config, level_ms: 0, observed_ms: 0, was_present: false }
+        Self { config, level: 0, observed_ms: 0, load: None, counted_ms: 0 }
     }
 
-    /// Call this whenever the journal's unacknowledged bytes may have changed.
-    pub fn observe(&mut self, now_ms: u64, unacknowledged_size: usize) {
-        let elapsed_ms = now_ms.saturating_sub(std::mem::replace(&mut self.observed_ms, now_ms));
-        self.level_ms = match std::mem::replace(&mut self.was_present, unacknowledged_size >= self.config.size_min) {
-            true => (self.level_ms + elapsed_ms).min(LEVEL_MAX_FACTOR * self.config.duration_ms),
-            false => self.level_ms.saturating_sub(DRAIN_FACTOR * elapsed_ms),
+    /// Call this whenever the journal's load may have changed, with `None` if it has no write in flight.
+    pub fn observe(&mut self, now_ms: u64, load: Option<JournalLoad>) {
+        let BacklogConfig { write_ms_min, size_min, large_size_min, .. } = self.config;
+        let is_backlog = |load: &JournalLoad| {
+            load.size >= large_size_min || (load.size >= size_min && now_ms >= load.submitted_ms + write_ms_min)
         };
+        // A write turns out to be slow only after a while, and then all of its time counts.
+        if let Some(JournalLoad { submitted_ms, .. }) = std::mem::replace(&mut self.load, load).filter(is_backlog) {
+            self.level += (RISE + 1) * now_ms.saturating_sub(submitted_ms.max(self.counted_ms));
+            self.counted_ms = now_ms;
+        }
+        let elapsed_ms = now_ms.saturating_sub(std::mem::replace(&mut self.observed_ms, now_ms));
+        self.level = self.level.saturating_sub(elapsed_ms).min(LEVEL_MAX_FACTOR * self.standing_level());
+    }
+
+    fn standing_level(&self) -> u64 {
+        RISE * self.config.duration_ms
     }
 
     #[must_use]
     pub fn is_standing(&self) -> bool {
-        self.level_ms >= self.config.duration_ms
+        self.level >= self.standing_level()
+    }
+
+    /// When a standing backlog ends if the journal stays idle.
+    #[must_use]
+    pub fn deadline_ms(&self) -> Option<u64> {
+        (self.level > 0 && self.is_standing() && self.load.is_none())
+            .then(|| self.observed_ms + self.level - self.standing_level() + 1)
     }
 
     #[must_use]
@@ -89,12 +129,13 @@ impl Backlog {
 mod tests {
     use super::*;
 
-    /// Repeats a period with this many unacknowledged bytes and one with none. Returns whether a standing backlog was ever seen
-    /// in the last half, and whether it always was.
-    fn standing(size: usize, busy_ms: u64, idle_ms: u64) -> (bool, bool) {
+    /// Repeats one journal write of `write_ms`, with this many unacknowledged bytes, and then a pause. Returns whether a standing
+    /// backlog was ever seen after the first five seconds, and whether it always was.
+    fn standing(size: usize, write_ms: u64, pause_ms: u64) -> (bool, bool) {
         let mut backlog = Backlog::new(BacklogConfig::default());
-        let observe = |now_ms| {
-            backlog.observe(now_ms, if now_ms % (busy_ms + idle_ms) < busy_ms { size } else { 0 });
+        let observe = |now_ms: u64| {
+            let age_ms = now_ms % (write_ms + pause_ms);
+            backlog.observe(now_ms, (age_ms < write_ms).then_some(JournalLoad { size, submitted_ms: now_ms - age_ms }));
             backlog.is_standing()
         };
         let seen: Vec<bool> = (0..10_000).map(observe).collect();
@@ -102,20 +143,22 @@ mod tests {
     }
 
     #[test]
-    fn a_backlog_stands_if_it_is_large_and_nearly_always_there() {
-        assert_eq!(standing(5 << 20, 90, 10), (true, true), "the drive is the limit, and the producer pauses briefly");
-        assert_eq!(standing(5 << 20, 2, 1), (false, false), "the drive is idle for a third of the time");
-        assert_eq!(standing(5 << 20, 40, 1000), (false, false), "an occasional slow sync");
-        assert_eq!(standing(64 << 10, 1, 0), (false, false), "small writes that always overlap");
+    fn a_backlog_stands_if_large_writes_are_slow_for_much_of_the_time() {
+        assert_eq!(standing(5 << 20, 80, 0), (true, true), "a slow drive");
+        assert_eq!(standing(5 << 20, 50, 50), (true, true), "a drive whose quota is used up in half of each period");
+        assert_eq!(standing(32 << 20, 8, 0), (true, true), "a fast drive with a long queue");
+        assert_eq!(standing(5 << 20, 8, 0), (false, false), "busy cores");
+        assert_eq!(standing(5 << 20, 30, 200), (false, false), "an occasional slow sync");
+        assert_eq!(standing(64 << 10, 80, 0), (false, false), "small writes on a drive with a high latency");
     }
 
     #[test]
-    fn a_long_backlog_ends_after_a_quarter_of_a_second_without_one() {
+    fn a_long_backlog_ends_at_its_deadline_within_half_a_second() {
         let mut backlog = Backlog::new(BacklogConfig::default());
-        backlog.observe(0, 1 << 20);
-        backlog.observe(3_600_000, 0);
-        assert_eq!(backlog.direct_append_size_min(), 24 << 10);
-        backlog.observe(3_600_250, 0);
-        assert_eq!(backlog.direct_append_size_min(), 384 << 10);
+        backlog.observe(0, Some(JournalLoad { size: 1 << 20, submitted_ms: 0 }));
+        backlog.observe(3_600_000, None);
+        assert_eq!((backlog.direct_append_size_min(), backlog.deadline_ms()), (24 << 10, Some(3_600_401)));
+        backlog.observe(3_600_401, None);
+        assert_eq!((backlog.direct_append_size_min(), backlog.deadline_ms()), (384 << 10, None));
     }
 }

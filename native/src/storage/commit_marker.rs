@@ -23,7 +23,7 @@ impl CommitMarker {
 
     pub fn write_if_due(&self, env: &mut Environment, journal: &mut Journal<JournalTag>) {
         if self.deadline_ms(env, journal).is_some_and(|due_ms| env.now.monotonic_ms >= due_ms) {
-            journal.write_commit_marker(env.io.as_mut());
+            journal.write_commit_marker(env.io.as_mut(), env.now.monotonic_ms);
         }
     }
 

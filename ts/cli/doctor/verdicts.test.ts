@@ -16,7 +16,7 @@ const healthy: Facts = {
   numaNodeCount: 1,
   hugePages: 'madvise',
   clockSource: 'tsc',
-  uring: { error: '', hasSingleIssuer: true, hasDeferTaskrun: true, registeredSizeMax: 64 * 2 ** 20 },
+  uring: { error: '', hasSingleIssuer: true, hasDeferTaskrun: true },
   sockets: { error: '', kind: 'uring', fallbackReason: '' },
   uringDisabled: 0,
   seccompMode: 0,
@@ -43,7 +43,6 @@ const forbidden = {
   error: 'Operation not permitted (os error 1)',
   hasSingleIssuer: false,
   hasDeferTaskrun: false,
-  registeredSizeMax: 0,
 };
 const lowMemlock = { soft: 8 << 20, hard: Number.POSITIVE_INFINITY };
 const problems = (facts: Partial<Facts>): readonly Row[] =>

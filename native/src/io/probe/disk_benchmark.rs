@@ -11,9 +11,6 @@ use std::time::{Duration, Instant};
 pub enum DiskWorkload {
     /// Durable writes that cycle through a pre-written file, like the journal.
     Synced,
-    /// Like `Synced`, but each write is also copied to a new file that is synced at the end, like records going to the
-    /// journal and then to a segment.
-    Stored,
     /// A durable write to a new file plus a one-block journal entry in the pre-written file, like a direct append.
     DirectAppend,
     /// Sequential writes to a new file that is synced at the end, like segment writeback.
@@ -41,7 +38,7 @@ pub struct DiskBenchmark {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskMeasurement {
-    /// Latencies from submission to completion, sorted. Segment copies are not included.
+    /// Latencies from submission to completion, sorted.
     pub samples: Vec<Duration>,
     /// Total time, including the final sync of a new file.
     pub elapsed: Duration,
@@ -56,9 +53,6 @@ const READ_FILE_SIZE: usize = 64 << 20;
 /// stride visits all of them.
 const STRIDE: usize = 7919;
 
-/// The most segment copies in flight, as in real segment writeback.
-const COPIES_MAX: usize = 16;
-
 /// Space preallocated for the segment file, as for real segments. No measurement writes much more.
 const RESERVED_SIZE: u64 = 192 << 20;
 
@@ -70,12 +64,12 @@ pub fn measure_disk(io: &mut dyn Io, directory: &Path, spec: &DiskBenchmark) -> 
     let mode = if is_sequential(spec.work) { OpenMode::Write } else { OpenMode::Direct };
     let mut blocking = Blocking::new(io);
     let file = open_scratch(&mut blocking, directory, mode)?;
-    let copy = match spec.work {
-        DiskWorkload::Stored | DiskWorkload::DirectAppend => Some(open_segment(&mut blocking, directory)?),
+    let segment = match spec.work {
+        DiskWorkload::DirectAppend => Some(open_segment(&mut blocking, directory)?),
         _ => None,
     };
-    let measured = run_workload(&mut blocking, file, copy, spec);
-    for file in [Some(file), copy].into_iter().flatten() {
+    let measured = run_workload(&mut blocking, file, segment, spec);
+    for file in [Some(file), segment].into_iter().flatten() {
         blocking.close(file)?;
     }
     measured
@@ -98,17 +92,17 @@ fn open_scratch(io: &mut Blocking<'_>, directory: &Path, mode: OpenMode) -> IoRe
     io.open(scratch.path(), mode)
 }
 
-fn run_workload(io: &mut Blocking<'_>, file: FileId, copy: Option<FileId>, spec: &DiskBenchmark) -> IoResult<DiskMeasurement> {
+fn run_workload(io: &mut Blocking<'_>, file: FileId, segment: Option<FileId>, spec: &DiskBenchmark) -> IoResult<DiskMeasurement> {
     // Writes can share one buffer, but each read needs its own.
     let memory = AlignedBuffer::new(if spec.work == DiskWorkload::RandomRead { spec.size * spec.depth } else { spec.size });
     let cycle_length = cycle_length_of(spec);
     if !is_sequential(spec.work) {
         prepare(io, file, cycle_length * spec.size)?;
     }
-    let mut run = TimedIo::new(file, copy, spec, memory, cycle_length);
+    let mut run = TimedIo::new(file, segment, spec, memory, cycle_length);
     let begin = Instant::now();
     run.run_until(io.io(), begin + spec.budget);
-    if let Some(new) = copy.or((spec.work == DiskWorkload::SequentialWrite).then_some(file)) {
+    if let Some(new) = segment.or((spec.work == DiskWorkload::SequentialWrite).then_some(file)) {
         io.sync(new)?;
     }
     let elapsed = begin.elapsed();
@@ -134,29 +128,27 @@ fn prepare(io: &mut Blocking<'_>, file: FileId, size: usize) -> IoResult<()> {
 
 struct TimedIo<'ask> {
     file: FileId,
-    copy: Option<FileId>,
+    segment: Option<FileId>,
     spec: &'ask DiskBenchmark,
     memory: AlignedBuffer,
     /// Operations after which the position in the pre-written file wraps around.
     cycle_length: usize,
-    /// Start time per slot. A slot's index is the token of its operation; higher tokens belong to copies or to the slot's
+    /// Start time per slot. A slot's index is the token of its operation; higher tokens belong to the slot's
     /// direct append.
     started_at: Vec<Instant>,
     /// Operations in flight per slot. A direct append has two, and then the sync of its segment.
     in_flight: Vec<usize>,
     free: Vec<usize>,
     next: usize,
-    copies: usize,
-    copies_in_flight: usize,
     samples: Vec<Duration>,
     failure: Option<IoError>,
 }
 
 impl<'ask> TimedIo<'ask> {
-    fn new(file: FileId, copy: Option<FileId>, spec: &'ask DiskBenchmark, memory: AlignedBuffer, cycle_length: usize) -> Self {
+    fn new(file: FileId, segment: Option<FileId>, spec: &'ask DiskBenchmark, memory: AlignedBuffer, cycle_length: usize) -> Self {
         Self {
             file,
-            copy,
+            segment,
             spec,
             memory,
             cycle_length,
@@ -164,8 +156,6 @@ impl<'ask> TimedIo<'ask> {
             in_flight: vec![0; spec.depth],
             free: (0..spec.depth).collect(),
             next: 0,
-            copies: 0,
-            copies_in_flight: 0,
             samples: Vec::new(),
             failure: None,
         }
@@ -188,8 +178,7 @@ impl<'ask> TimedIo<'ask> {
 
     fn may_start(&self, end: Instant) -> bool {
         let is_wanted = self.next < self.spec.depth || Instant::now() < end;
-        let has_capacity = !self.free.is_empty() && self.copies_in_flight < COPIES_MAX;
-        self.failure.is_none() && has_capacity && self.next < self.spec.count_max && is_wanted
+        self.failure.is_none() && !self.free.is_empty() && self.next < self.spec.count_max && is_wanted
     }
 
     fn begin(&mut self, io: &mut dyn Io) {
@@ -202,7 +191,7 @@ impl<'ask> TimedIo<'ask> {
         let at = |number: usize| (number * size) as u64;
         let file = self.file;
         let op = match self.spec.work {
-            DiskWorkload::Synced | DiskWorkload::Stored => {
+            DiskWorkload::Synced => {
                 Op::Write { file, position: at(self.next % self.cycle_length), slices: vec![slice(0)], is_durable: true }
             }
             DiskWorkload::DirectAppend => {
@@ -218,7 +207,7 @@ impl<'ask> TimedIo<'ask> {
         self.started_at[slot] = Instant::now();
         self.in_flight[slot] = 1;
         io.submit(slot as u64, op);
-        if let (DiskWorkload::DirectAppend, Some(file)) = (self.spec.work, self.copy) {
+        if let (DiskWorkload::DirectAppend, Some(file)) = (self.spec.work, self.segment) {
             self.in_flight[slot] = 3;
             io.submit((self.spec.depth + slot) as u64, Op::DirectWrite { file, position: at(self.next), slices: vec![slice(0)] });
         }
@@ -232,12 +221,8 @@ impl<'ask> TimedIo<'ask> {
             Ok(_) => self.failure = Some(IoError::SHORT_WRITE),
             Err(error) => self.failure = Some(*error),
         }
-        if token >= depth && self.spec.work != DiskWorkload::DirectAppend {
-            self.copies_in_flight -= 1;
-            return;
-        }
         let slot = token % depth;
-        if let Some(file) = self.copy.filter(|_| token / depth == 1) {
+        if let Some(file) = self.segment.filter(|_| token / depth == 1) {
             io.submit((token + depth) as u64, Op::Sync { file });
         }
         self.in_flight[slot] -= 1;
@@ -246,9 +231,6 @@ impl<'ask> TimedIo<'ask> {
         }
         self.samples.push(self.started_at[slot].elapsed());
         self.free.push(slot);
-        if self.spec.work == DiskWorkload::Stored {
-            self.copy(io);
-        }
     }
 
     /// The expected result of the operation with this token.
@@ -259,15 +241,6 @@ impl<'ask> TimedIo<'ask> {
             DiskWorkload::DirectAppend if token >= 2 * self.spec.depth => 0,
             _ => self.spec.size,
         }
-    }
-
-    fn copy(&mut self, io: &mut dyn Io) {
-        let Some(file) = self.copy else { return };
-        let slices = vec![self.memory.io_slice(0, self.spec.size)];
-        let position = (self.copies * self.spec.size) as u64;
-        io.submit((self.spec.depth + self.copies) as u64, Op::DirectWrite { file, position, slices });
-        self.copies += 1;
-        self.copies_in_flight += 1;
     }
 }
 
@@ -281,7 +254,7 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("millrace-pace-{}", std::process::id()));
         std::fs::create_dir_all(&directory).unwrap();
         let mut io = FallbackIo::new().unwrap();
-        let synced = [DiskWorkload::Synced, DiskWorkload::Stored, DiskWorkload::DirectAppend];
+        let synced = [DiskWorkload::Synced, DiskWorkload::DirectAppend];
         for work in synced.into_iter().chain([DiskWorkload::SequentialWrite, DiskWorkload::Preallocate, DiskWorkload::RandomRead])
         {
             let spec = DiskBenchmark {

@@ -1,4 +1,4 @@
-use crate::io::{AlignedBuffer, IoError, IoResult};
+use crate::io::IoResult;
 use io_uring::{cqueue, squeue, Builder, IoUring};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -7,13 +7,9 @@ pub struct UringProbe {
     pub has_single_issuer: bool,
     /// IORING_SETUP_DEFER_TASKRUN, kernel 6.1.
     pub has_defer_taskrun: bool,
-    /// The largest of several trial sizes that could be registered as fixed buffers, or 0 if none could. The memlock limit
-    /// applies.
-    pub registered_size_max: u64,
 }
 
 const ENTRIES: u32 = 8;
-const REGISTERED_SIZES: [usize; 4] = [64 << 20, 16 << 20, 4 << 20, 1 << 20];
 
 /// Probes io_uring by creating rings. The error is the kernel's: EPERM from sysctl or seccomp, ENOSYS from seccomp or an old
 /// kernel.
@@ -21,22 +17,11 @@ pub fn probe_uring() -> IoResult<UringProbe> {
     builder().build(ENTRIES)?;
     let has_single_issuer = builder().setup_single_issuer().build(ENTRIES).is_ok();
     let has_defer_taskrun = builder().setup_single_issuer().setup_defer_taskrun().build(ENTRIES).is_ok();
-    let registered_size_max = REGISTERED_SIZES.into_iter().find(|&size| can_register(size).is_ok()).unwrap_or(0) as u64;
-    Ok(UringProbe { has_single_issuer, has_defer_taskrun, registered_size_max })
+    Ok(UringProbe { has_single_issuer, has_defer_taskrun })
 }
 
 fn builder() -> Builder<squeue::Entry, cqueue::Entry> {
     IoUring::builder()
-}
-
-fn can_register(size: usize) -> IoResult<()> {
-    let ring = builder().build(ENTRIES)?;
-    let buffer = AlignedBuffer::new(size);
-    let range = libc::iovec { iov_base: buffer.io_slice(0, size).pointer().cast(), iov_len: size };
-    // SAFETY: no operation uses the range, and the ring is dropped before the buffer.
-    unsafe { ring.submitter().register_buffers(&[range]) }.map_err(IoError::from)?;
-    drop(ring);
-    Ok(())
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use super::space::{JournalSpace, JOURNAL_START};
 use super::write_memory::{WriteBuffer, WriteMemory};
 use crate::io::{AlignedBuffer, FileId, Instant, Io, IoError, IoResult, Op, SharedSlice, Token, BLOCK_SIZE};
 use crate::latency_histogram::LatencyHistogram;
+use crate::storage::backlog::JournalLoad;
 use crate::storage::types::Sequence;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -79,6 +80,8 @@ struct JournalWrite<T> {
     gathered_size: usize,
     is_exclusive: bool,
     submitted: Instant,
+    /// The same on the store's clock.
+    submitted_ms: u64,
 }
 
 impl<T> JournalWrite<T> {
@@ -215,6 +218,13 @@ impl<T> Journal<T> {
         self.groups.iter().map(Group::payload_size).chain(self.in_flight.iter().map(|write| write.gathered_size)).sum()
     }
 
+    /// `None` unless a write is in flight.
+    #[must_use]
+    pub fn load(&self) -> Option<JournalLoad> {
+        let oldest = self.in_flight.front().filter(|_| self.failed.is_none())?;
+        Some(JournalLoad { size: self.unacknowledged_size(), submitted_ms: oldest.submitted_ms })
+    }
+
     /// Total time so far during which at least one write was in flight.
     #[must_use]
     pub fn busy_time(&self) -> Duration {
@@ -255,7 +265,7 @@ impl<T> Journal<T> {
 
     /// Submits a group and returns its write number. Call it before `Io::flush`. The write becomes durable only when
     /// `pending_direct_appends` direct appends have completed as well.
-    pub fn submit(&mut self, io: &mut dyn Io, mut group: Group<T>, pending_direct_appends: usize) -> u64 {
+    pub fn submit(&mut self, io: &mut dyn Io, mut group: Group<T>, pending_direct_appends: usize, now_ms: u64) -> u64 {
         assert!(self.failed.is_none(), "nothing is written to a journal that has failed (rule 9)");
         let is_exclusive = self.is_exclusive(&group);
         assert!(self.in_flight.is_empty() || !is_exclusive, "an oversize write must be alone in flight (rule 6)");
@@ -305,6 +315,7 @@ impl<T> Journal<T> {
             gathered_size,
             is_exclusive,
             submitted: Instant::now(),
+            submitted_ms: now_ms,
         });
         recycle(group.entries, &mut self.spare.entries);
         extent.number
@@ -413,9 +424,9 @@ impl<T> Journal<T> {
 
     /// Writes a commit marker: an empty journal write whose header records the last write as durable (rule 6). Nothing waits
     /// for it.
-    pub fn write_commit_marker(&mut self, io: &mut dyn Io) {
+    pub fn write_commit_marker(&mut self, io: &mut dyn Io, now_ms: u64) {
         if self.needs_commit_marker() {
-            self.submit(io, Group::default(), 0);
+            self.submit(io, Group::default(), 0, now_ms);
         }
     }
 

@@ -118,6 +118,7 @@ impl Store {
         self.commit_marker.write_if_due(&mut self.env, &mut self.journal);
         self.finish_tasks();
         self.submit_journal_writes();
+        self.env.backlog.observe(self.env.now.monotonic_ms, self.journal.load());
     }
 
     /// Submits the journal writes that are due. Once the store is offline the journal is preserved as it is, and only a
@@ -126,10 +127,9 @@ impl Store {
         if self.env.offline.is_some() {
             return;
         }
-        self.env.backlog.observe(self.env.now.monotonic_ms, self.journal.unacknowledged_size());
         while let Some(mut group) = self.journal.next_due(self.env.backlog.is_standing()) {
             let direct_appends = self.direct_appender.plan(&mut self.env, &self.partitions, &mut self.segments, &mut group);
-            let number = self.journal.submit(self.env.io.as_mut(), group, direct_appends.len());
+            let number = self.journal.submit(self.env.io.as_mut(), group, direct_appends.len(), self.env.now.monotonic_ms);
             self.direct_appender.submit(&mut self.env, &mut self.partitions, number, direct_appends);
         }
         self.journal.extend(self.env.io.as_mut(), self.env.backlog.is_standing());
@@ -425,7 +425,11 @@ impl Store {
         let (files, cleaning) = (self.segments.deadline_ms(&self.env), self.cleaning.deadline_ms());
         let reads = self.reads.deadline_ms(&self.env);
         let paused = self.env.tasks.has_paused().then_some(self.env.now.monotonic_ms + 1);
-        [write, commit_marker, checkpoint, deferred, replicas, files, cleaning, reads, paused].into_iter().flatten().min()
+        let backlog = self.env.backlog.deadline_ms();
+        [write, commit_marker, checkpoint, deferred, replicas, files, cleaning, reads, paused, backlog]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Shutdown does not wait for disk space or file descriptors. It fails instead, and the next start replays the journal.

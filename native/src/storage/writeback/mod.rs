@@ -373,8 +373,9 @@ fn awaits_direct_append(env: &Environment, state: &Partition) -> bool {
     env.backlog.is_standing() && env.offline.is_none() && may_append_directly(state)
 }
 
+/// The size includes a write in flight, so it is looked at again when that has completed.
 fn has_full_write(env: &Environment, state: &Partition) -> bool {
-    state.unwritten().size() >= env.config.write_size && !awaits_direct_append(env, state)
+    state.unwritten().size() >= env.config.write_size && !state.unwritten().is_writing() && !awaits_direct_append(env, state)
 }
 
 /// Sends a large write on from the page cache to the drive. Otherwise the next checkpoint would send many seconds of writes at

@@ -29,6 +29,8 @@ impl Scale {
                 direct_write_size_min: 6 << 10,
                 backlog: BacklogConfig {
                     size_min: 4 << 10,
+                    write_ms_min: 0,
+                    large_size_min: usize::MAX,
                     duration_ms: 1,
                     direct_append_size_min: 8 << 10,
                     backlogged_direct_append_size_min: 1 << 10,
@@ -47,8 +49,11 @@ impl Scale {
                     ..small.journal
                 },
                 write_size: 128 << 10,
+                writes_max: 16,
                 backlog: BacklogConfig {
                     size_min: 64 << 10,
+                    write_ms_min: 1,
+                    large_size_min: 256 << 10,
                     duration_ms: 2,
                     direct_append_size_min: 32 << 10,
                     backlogged_direct_append_size_min: 8 << 10,

@@ -14,8 +14,6 @@ use std::os::fd::RawFd;
 
 /// A durable write of up to this size runs on a worker thread, which wakes ours once instead of twice.
 pub(super) const THREADED_SIZE_MAX: usize = 32 << 10;
-static X: std::sync::LazyLock<usize> =
-    std::sync::LazyLock::new(|| std::env::var("XT").map_or(THREADED_SIZE_MAX, |x| x.parse().unwrap()));
 
 /// A small buffered write that `flush` performs inline.
 pub(super) struct InlineWrite {
@@ -40,7 +38,7 @@ impl UringIo {
     ) -> IoResult<()> {
         let Target::Descriptor(descriptor) = self.files.target(file) else { return Err(IoError::BAD_FILE) };
         let size = size_of_slices(&slices) as u64;
-        if is_durable && size <= *X as u64 {
+        if is_durable && size <= THREADED_SIZE_MAX as u64 {
             return self.start_job(token, file, Call::Write { descriptor, position, slices, is_durable });
         }
         let mut iovecs = self.spare_iovecs.pop().unwrap_or_default();

@@ -17,7 +17,7 @@ const BATCH: usize = 40_001;
 /// Creates partitions 10 and up, which no checkpoint lists.
 fn setup(seed: u64, partitions: u8, segment_size_max: u64, configure: impl FnOnce(&mut StoreConfig)) -> Fixture {
     let mut fixture = Fixture::large(seed);
-    let backlog = BacklogConfig { size_min: 64 << 10, duration_ms: 1, ..BacklogConfig::default() };
+    let backlog = BacklogConfig { write_ms_min: 0, size_min: 64 << 10, duration_ms: 1, ..BacklogConfig::default() };
     let ages = StoreConfig { write_age_max_ms: 600_000, checkpoint_age_max_ms: 600_000, ..Scale::Large.config() };
     fixture.harness.config = StoreConfig { backlog, open_files_max: 64, ..ages };
     fixture.harness.config.journal.size_max = 64 << 20;
