@@ -221,6 +221,14 @@ mod tests {
     }
 
     #[test]
+    fn only_a_write_that_starts_and_ends_on_block_boundaries_is_whole_blocks() {
+        for (position, size, is_whole) in [(4096, 8192, true), (4608, 8192, false), (4096, 8704, false)] {
+            let write = GatheredWrite { position: FilePosition(position), size, batches: 1, partial_size: 0, is_split: false };
+            assert_eq!(write.is_whole_blocks(), is_whole, "{write:?}");
+        }
+    }
+
+    #[test]
     fn after_a_journal_failure_only_durable_batches_are_written() {
         let memory = AlignedBuffer::new(3_000);
         let unwritten = unwritten_batches(&memory, 0, &[(1_000, false), (1_000, false), (1_000, false)]);
