@@ -315,12 +315,11 @@ export interface BindingDiskWorkload {
    *
    * - "synced": synced journal writes.
    * - "direct": segment writes with direct I/O.
-   * - "stored": the same bytes written to both the journal and a segment.
    * - "direct-append": direct appends to a segment, bypassing the journal.
    * - "preallocate": preallocation of segment space.
    * - "read": reads that bypass the page cache.
    */
-  readonly method: 'synced' | 'direct' | 'stored' | 'direct-append' | 'preallocate' | 'read'
+  readonly method: 'synced' | 'direct' | 'direct-append' | 'preallocate' | 'read'
   /** Whether to keep every core busy meanwhile, so that no wake-up from an idle state is measured. */
   readonly areCoresAwake: boolean
   readonly size: number
@@ -971,7 +970,6 @@ export interface BindingUring {
   readonly error: string
   readonly hasSingleIssuer: boolean
   readonly hasDeferTaskrun: boolean
-  readonly registeredSizeMax: number
 }
 
 /** A callback that runs on the calling thread's event loop once per wake-up, until `close` or the end of the thread. */
