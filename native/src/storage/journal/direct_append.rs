@@ -5,7 +5,7 @@
 //!   segment u64 · write position u64 · batch position u64 · size in segment u32 · batch header 61
 //!   · rest of the batch · CRC of these u32
 //! ```
-//! Direct appends write whole blocks only. The tail of the last batch is therefore stored in its descriptor, and reaches the
+//! A direct append ends on a block boundary. The tail of the last batch is therefore stored in its descriptor, and reaches the
 //! segment with the next write.
 
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};

@@ -33,12 +33,19 @@ impl FileKey {
     }
 }
 
+/// What is known about the directory entry of an open file. A file is closed before it is deleted, so this cannot outlive it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DirectoryEntry {
+    Unknown,
+    Syncing,
+    Durable,
+}
+
 struct OpenFile {
     file: FileId,
     leases: u32,
     used_at: u64,
-    /// The directory was synced since the file was opened. A file is closed before it is deleted, so this cannot outlive it.
-    has_durable_name: bool,
+    directory_entry: DirectoryEntry,
 }
 
 pub struct OpenFiles {
@@ -72,7 +79,7 @@ impl OpenFiles {
             open.leases += 1;
             return Some(file);
         }
-        self.files.insert(key, OpenFile { file, leases: 1, used_at, has_durable_name: false });
+        self.files.insert(key, OpenFile { file, leases: 1, used_at, directory_entry: DirectoryEntry::Unknown });
         None
     }
 
@@ -92,13 +99,8 @@ impl OpenFiles {
         self.files.get(&key).is_some_and(|open| open.leases > 0)
     }
 
-    #[must_use]
-    pub fn has_durable_name(&self, key: FileKey) -> bool {
-        self.files.get(&key).is_some_and(|open| open.has_durable_name)
-    }
-
-    pub fn on_name_synced(&mut self, key: FileKey) {
-        self.files.get_mut(&key).expect("a leased file must be open").has_durable_name = true;
+    pub fn directory_entry(&mut self, key: FileKey) -> &mut DirectoryEntry {
+        &mut self.files.get_mut(&key).expect("a leased file must be open").directory_entry
     }
 
     /// Removes a file that has no leases. The caller closes it.

@@ -111,7 +111,8 @@ pub struct Replay {
     unconfirmed_truncation: Option<Offset>,
     /// Other replicas can restore missing bytes, so a file that is too short is extended with zeros (rule 44).
     pub allows_holes: bool,
-    segments_with_holes: Vec<Offset>,
+    /// The segment and position at which each hole starts.
+    holes: Vec<(Offset, FilePosition)>,
     pub is_changed: bool,
     /// Bytes found in the files that are not part of the log.
     pub truncated_size: u64,
@@ -186,7 +187,7 @@ impl Replay {
             ends: HashMap::new(),
             unconfirmed_truncation: None,
             allows_holes: false,
-            segments_with_holes: Vec::new(),
+            holes: Vec::new(),
             is_changed: false,
             truncated_size: 0,
         }
@@ -337,9 +338,10 @@ impl Replay {
         if self.pending.is_empty() {
             return Ok(());
         }
-        let is_after_gap = self.pending_at > FilePosition(self.size_of(self.pending_segment));
+        let file_end = FilePosition(self.size_of(self.pending_segment));
+        let is_after_gap = self.pending_at > file_end;
         if is_after_gap && self.allows_holes {
-            self.segments_with_holes.push(self.pending_segment);
+            self.holes.push((self.pending_segment, file_end));
         } else if is_after_gap {
             // The bytes before these were truncated later or are lost. Writing past the gap would make the file look
             // complete to the next recovery.
@@ -404,6 +406,8 @@ impl Replay {
         }
         let (base, position) = (entry.value, u64::from(entry.size));
         self.changed_from = self.changed_from.min(base);
+        // Replay has found the direct appends that this truncation removed from the files missing.
+        self.holes.retain(|hole| *hole < (base, FilePosition(position)));
         self.trusted.retain(|(name, _)| name.base <= base);
         if let Some((_, size)) = self.trusted.iter_mut().find(|(name, _)| name.base == base) {
             *size = (*size).min(position);
@@ -460,6 +464,7 @@ impl Replay {
         }
         self.segments.clear();
         self.trusted.clear();
+        self.holes.clear();
         self.compaction.reset();
         self.log_start = to;
         self.epochs = LeaderEpochs::new();
@@ -492,6 +497,8 @@ impl Replay {
         let _ = self.epochs.drop_below(self.log_start.signed());
         self.compaction.truncate_to(self.cursor.offset);
         let short = self.check_trusted()?;
+        let first_needed = self.segments.iter().map(|segment| segment.base).rfind(|base| *base <= self.log_start);
+        self.holes.retain(|(segment, _)| Some(*segment) >= first_needed);
         self.extend_with_zeros(files, paths, &short).await?;
         // The record's producer state may be older than the last swap that the record includes.
         self.producers.transactions.aborted.forget_below(self.log_start.max(self.compaction.cleaned_to));
@@ -597,8 +604,7 @@ impl Replay {
         for &(name, size) in short {
             let resized = Some((paths.log(&self.id, name), size));
             unlink_and_truncate(files, Vec::new(), resized, Some(paths.partition(&self.id))).await?;
-            self.sizes.insert(name, size);
-            self.segments_with_holes.push(name.base);
+            self.holes.push((name.base, FilePosition(self.sizes.insert(name, size).unwrap_or(0))));
         }
         Ok(())
     }
@@ -664,7 +670,7 @@ impl Replay {
         let found = RecoveredLog { start, end, segments: self.segments, compaction, epochs, producers, known_boundary };
         let log = LocalLog::recovered(LogConfig { durability: self.durability, ..self.config }, found);
         let replica = Replica::recovered(self.high_watermark, start, end.offset);
-        Partition::recovered(id, self.ownership, log, replica, self.segments_with_holes)
+        Partition::recovered(id, self.ownership, log, replica, self.holes.into_iter().map(|(segment, _)| segment).collect())
     }
 
     pub fn record(&mut self) -> PartitionRecord {

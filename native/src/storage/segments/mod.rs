@@ -8,7 +8,7 @@ use super::environment::Environment;
 use super::partitions::Partitions;
 use super::{TaskResult, Waiter, IGNORED};
 use crate::io::{FileId, Op, OpenMode};
-use crate::storage::log::open_files::{FileKey, OpenFiles};
+use crate::storage::log::open_files::{DirectoryEntry, FileKey, OpenFiles};
 use crate::storage::types::FilePosition;
 use index::Indexes;
 use std::cmp::Ordering;
@@ -54,14 +54,9 @@ impl SegmentCache {
         self.open_files.is_leased(key) && self.open_files.file(key) == Some(file)
     }
 
-    /// Whether `on_name_synced` was called for the file since it was opened.
-    pub fn has_durable_name(&self, key: FileKey) -> bool {
-        self.open_files.has_durable_name(key)
-    }
-
-    /// Records that the directory entry of this leased file is durable.
-    pub fn on_name_synced(&mut self, key: FileKey) {
-        self.open_files.on_name_synced(key);
+    /// The file must be leased.
+    pub fn directory_entry(&mut self, key: FileKey) -> &mut DirectoryEntry {
+        self.open_files.directory_entry(key)
     }
 
     /// Keeps the file in use without opening it.

@@ -14,7 +14,7 @@ use crate::storage::partition_ops::retention::remove_all_old_segments;
 use crate::storage::partition_ops::PartitionOps;
 use crate::storage::read::aborted::on_searched;
 use crate::storage::read::{read_failed, search};
-use crate::storage::writeback::direct_append::FinishedDirectAppend;
+use crate::storage::writeback::direct_append::{self, FinishedDirectAppend};
 use crate::storage::writeback::{SegmentWrite, Writeback};
 use crate::storage::{
     repair, roles, Event, JournalTag, Now, OfflineCause, StoreError, TaskResult, Waiter, DIRECT_APPEND, IGNORED, JOURNAL,
@@ -128,7 +128,7 @@ impl Store {
             return;
         }
         while let Some(mut group) = self.journal.next_due(self.env.backlog.is_standing()) {
-            let direct_appends = self.direct_appender.plan(&mut self.env, &self.partitions, &mut self.segments, &mut group);
+            let direct_appends = direct_append::plan(&mut self.env, &self.partitions, &mut self.segments, &mut group);
             let number = self.journal.submit(self.env.io.as_mut(), group, direct_appends.len(), self.env.now.monotonic_ms);
             self.direct_appender.submit(&mut self.env, &mut self.partitions, number, direct_appends);
         }
@@ -201,7 +201,7 @@ impl Store {
                 }
             }
             TaskResult::DirectoriesSynced { keys, result } => {
-                let result = self.direct_appender.on_directories_synced(&mut self.env, &mut self.segments, &keys, result);
+                let result = direct_append::on_directories_synced(&mut self.segments, &keys, result);
                 self.check_segment_io(result);
             }
             TaskResult::FilesClosed { result } => self.check_segment_io(result),

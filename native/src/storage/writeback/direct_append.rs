@@ -26,7 +26,7 @@ use crate::storage::checkpointer::sync_all;
 use crate::storage::environment::Environment;
 use crate::storage::journal::direct_append::DirectAppend;
 use crate::storage::journal::group::Group;
-use crate::storage::log::open_files::FileKey;
+use crate::storage::log::open_files::{DirectoryEntry, FileKey};
 use crate::storage::log::partition::{Partition, WriteQueue};
 use crate::storage::partitions::Partitions;
 use crate::storage::segments::SegmentCache;
@@ -75,7 +75,7 @@ pub struct FinishedDirectAppend {
     pub result: IoResult<()>,
 }
 
-/// Plans rounds and runs them.
+/// Runs rounds.
 #[derive(Default)]
 pub struct DirectAppender {
     write_number: u64,
@@ -86,99 +86,9 @@ pub struct DirectAppender {
     /// The number of appends in `Step::Writing`, and the sum of their buffer sizes.
     writing: usize,
     writing_size: usize,
-    is_syncing_directories: bool,
 }
 
 impl DirectAppender {
-    /// Chooses which batches of the group to append directly, replaces them with descriptors, and returns the round.
-    pub fn plan(
-        &mut self,
-        env: &mut Environment,
-        partitions: &Partitions,
-        segments: &mut SegmentCache,
-        group: &mut Group<JournalTag>,
-    ) -> Vec<SegmentAppend> {
-        let size_min = env.backlog.direct_append_size_min();
-        if group.payload_size() < size_min {
-            return Vec::new();
-        }
-        let (mut round, mut tags, mut unnamed) = (Vec::new(), Vec::new(), Vec::new());
-        let mut ranges = BTreeMap::new();
-        for (handle, share) in shares(group).into_iter().filter(|(_, share)| share.size >= size_min) {
-            let key = FileKey::appended(handle, share.segments[0]);
-            let Some(state) = partitions.get(handle).filter(|state| may_append_directly(state)) else { continue };
-            let Some((gathered, rest)) = gather(state.unwritten(), &share) else { continue };
-            // Skip a file that is not open. The next background write opens it.
-            let Some(file) = segments.lease(key) else { continue };
-            if !state.recovery().has_synced_in(key.base) && !segments.has_durable_name(key) {
-                unnamed.push(key);
-                continue;
-            }
-            let GatheredWrite { position, size, .. } = gathered;
-            ranges.insert(handle, (position, position + size as u64));
-            round.push(SegmentAppend {
-                key,
-                file,
-                position,
-                rest,
-                buffer_size: size.min(BOUNCE_BUFFER_SIZE),
-                step: Step::Queued,
-            });
-            tags.push(JournalTag::DirectAppend(SegmentWrite {
-                partition: handle,
-                key,
-                file,
-                gathered,
-                is_awaited: false,
-                is_direct: true,
-            }));
-        }
-        self.sync_directories(env, partitions, segments, unnamed);
-        if round.is_empty() || group.use_direct_appends(&batch_locations(group, &ranges)) {
-            group.tags.extend(tags);
-            return round;
-        }
-        round.iter().for_each(|append| segments.release(append.key));
-        Vec::new()
-    }
-
-    /// Makes the names of new segments durable in the background, so that their later batches can be appended directly. It takes
-    /// over their leases, which keep the files from being deleted meanwhile.
-    fn sync_directories(
-        &mut self,
-        env: &mut Environment,
-        partitions: &Partitions,
-        segments: &mut SegmentCache,
-        keys: Vec<FileKey>,
-    ) {
-        if keys.is_empty() || self.is_syncing_directories || segments.is_out_of_files(env) {
-            return keys.into_iter().for_each(|key| segments.release(key));
-        }
-        self.is_syncing_directories = true;
-        let paths: Vec<_> = keys.iter().map(|key| env.paths.partition(&partitions.id_of(key.partition))).collect();
-        let files = env.files();
-        env.spawn(async move { TaskResult::DirectoriesSynced { keys, result: sync_all(&files, &[], &paths).await } });
-    }
-
-    /// An error means that the disk has failed.
-    pub fn on_directories_synced(
-        &mut self,
-        env: &mut Environment,
-        segments: &mut SegmentCache,
-        keys: &[FileKey],
-        result: IoResult<u64>,
-    ) -> IoResult<()> {
-        self.is_syncing_directories = false;
-        for key in keys {
-            if result.is_ok() {
-                segments.on_name_synced(*key);
-            }
-            segments.release(*key);
-        }
-        env.counters.file_syncs += result.unwrap_or(0);
-        result.map(drop).or_else(|error| if error.is_out_of_files() { Ok(()) } else { Err(error) })
-    }
-
     /// Starts the round of the journal write that was just submitted.
     pub fn submit(&mut self, env: &mut Environment, partitions: &mut Partitions, write_number: u64, round: Vec<SegmentAppend>) {
         if round.is_empty() {
@@ -264,6 +174,75 @@ impl DirectAppender {
         self.writing_size -= append.buffer_size;
         self.advance(env);
     }
+}
+
+/// Chooses which batches of the group to append directly, replaces them with descriptors, and returns the round.
+pub fn plan(
+    env: &mut Environment,
+    partitions: &Partitions,
+    segments: &mut SegmentCache,
+    group: &mut Group<JournalTag>,
+) -> Vec<SegmentAppend> {
+    let size_min = env.backlog.direct_append_size_min();
+    if group.payload_size() < size_min {
+        return Vec::new();
+    }
+    let (mut round, mut tags, mut new_segments) = (Vec::new(), Vec::new(), Vec::new());
+    let mut ranges = BTreeMap::new();
+    for (handle, share) in shares(group).into_iter().filter(|(_, share)| share.size >= size_min) {
+        let key = FileKey::appended(handle, share.segments[0]);
+        let Some(state) = partitions.get(handle).filter(|state| may_append_directly(state)) else { continue };
+        let Some((gathered, rest)) = gather(state.unwritten(), &share) else { continue };
+        // Skip a file that is not open. The next background write opens it.
+        let Some(file) = segments.lease(key) else { continue };
+        let entry = segments.directory_entry(key);
+        if !state.recovery().has_synced_in(key.base) && *entry != DirectoryEntry::Durable {
+            match std::mem::replace(entry, DirectoryEntry::Syncing) {
+                DirectoryEntry::Unknown => new_segments.push(key),
+                _ => segments.release(key),
+            }
+            continue;
+        }
+        let GatheredWrite { position, size, .. } = gathered;
+        ranges.insert(handle, (position, position + size as u64));
+        round.push(SegmentAppend { key, file, position, rest, buffer_size: size.min(BOUNCE_BUFFER_SIZE), step: Step::Queued });
+        tags.push(JournalTag::DirectAppend(SegmentWrite {
+            partition: handle,
+            key,
+            file,
+            gathered,
+            is_awaited: false,
+            is_direct: true,
+        }));
+    }
+    sync_directories(env, partitions, new_segments);
+    if round.is_empty() || group.use_direct_appends(&batch_locations(group, &ranges)) {
+        group.tags.extend(tags);
+        return round;
+    }
+    round.iter().for_each(|append| segments.release(append.key));
+    Vec::new()
+}
+
+/// Makes the directory entries of new segments durable in the background, so that their later batches can be appended directly.
+/// It takes over their leases, which keep the files from being deleted meanwhile.
+fn sync_directories(env: &mut Environment, partitions: &Partitions, keys: Vec<FileKey>) {
+    if keys.is_empty() {
+        return;
+    }
+    let paths: Vec<_> = keys.iter().map(|key| env.paths.partition(&partitions.id_of(key.partition))).collect();
+    let files = env.files();
+    env.counters.file_syncs += keys.len() as u64;
+    env.spawn(async move { TaskResult::DirectoriesSynced { keys, result: sync_all(&files, &[], &paths).await } });
+}
+
+/// An error means that the disk has failed. Without descriptors, the next large share tries again.
+pub fn on_directories_synced(segments: &mut SegmentCache, keys: &[FileKey], result: IoResult<u64>) -> IoResult<()> {
+    for key in keys {
+        *segments.directory_entry(*key) = if result.is_ok() { DirectoryEntry::Durable } else { DirectoryEntry::Unknown };
+        segments.release(*key);
+    }
+    result.map(drop).or_else(|error| if error.is_out_of_files() { Ok(()) } else { Err(error) })
 }
 
 /// Whether the state of the partition allows direct appends, if its share of a journal write is large enough.

@@ -8,7 +8,7 @@
 //! after background writes, which are large, numerous and slow.
 //!
 //! Under a standing backlog, write-back leaves to direct appends what they may take. It does not start a write because of its
-//! size, and never writes a batch that is still waiting for the journal, which would then write it a second time.
+//! size, and a background write stops before the batches that wait for the journal, which would write them a second time.
 
 pub mod direct_append;
 mod gather;

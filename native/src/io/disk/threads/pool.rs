@@ -9,6 +9,8 @@ const SYNCED_PER_DRIVE_MAX: usize = 128;
 /// A shard's journal writes, the extension of its journal and its checkpoint record.
 const SYNCED_PER_SHARD_MAX: usize = 8;
 const COPIES_PER_SHARD_MAX: usize = 2;
+/// Without io_uring, the syncs of a round of direct appends or of a checkpoint. Syncs that overlap share their flushes.
+const SYNCS_PER_SHARD_MAX: usize = 16;
 const OTHERS_PER_DRIVE_MAX: usize = 64;
 /// Two read-aheads and, without io_uring, four other calls.
 const OTHERS_PER_SHARD_MAX: usize = 6;
@@ -71,6 +73,7 @@ pub(in crate::io) struct Pool {
     shared: Arc<Shared>,
     synced: JobQueue<Submitted>,
     copies: JobQueue<Submitted>,
+    syncs: JobQueue<Submitted>,
     others: JobQueue<Submitted>,
     is_started: bool,
 }
@@ -78,8 +81,14 @@ pub(in crate::io) struct Pool {
 impl Pool {
     pub fn new(threads: &IoThreads, event_fd: Arc<EventFd>) -> Self {
         let shared = Shared { results: Mutex::default(), job_finished: Condvar::new(), event_fd };
-        let (synced, others) = (threads.synced.queue(SYNCED_PER_SHARD_MAX), threads.others.queue(OTHERS_PER_SHARD_MAX));
-        Self { shared: Arc::new(shared), synced, copies: threads.synced.queue(COPIES_PER_SHARD_MAX), others, is_started: false }
+        Self {
+            shared: Arc::new(shared),
+            synced: threads.synced.queue(SYNCED_PER_SHARD_MAX),
+            copies: threads.synced.queue(COPIES_PER_SHARD_MAX),
+            syncs: threads.others.queue(SYNCS_PER_SHARD_MAX),
+            others: threads.others.queue(OTHERS_PER_SHARD_MAX),
+            is_started: false,
+        }
     }
 
     /// Must succeed before the first job is sent. Fails if the system does not allow one thread of each kind.
@@ -97,6 +106,7 @@ impl Pool {
             let queue = match job.call {
                 Call::Write { is_durable: true, .. } => &self.synced,
                 Call::Copy { .. } => &self.copies,
+                Call::Sync { .. } => &self.syncs,
                 _ => &self.others,
             };
             queue.push(Submitted(job, Arc::clone(&self.shared)));

@@ -8,6 +8,7 @@
 
 use super::in_flight::{InFlight, Retained, Stage};
 use super::ring::Ring;
+use super::writes::OFF_THREAD;
 use super::{Target, UringIo};
 use crate::io::disk::direct_io::{take_front, BOUNCE_BUFFER_SIZE};
 use crate::io::disk::threads::Call;
@@ -120,7 +121,7 @@ impl UringIo {
             false => opcode::Write::new(file, pointer, size).offset(position).build(),
         };
         // SAFETY: the table holds the part until completion.
-        unsafe { self.ring.stage(entry.user_data(index.into())) };
+        unsafe { self.ring.stage(entry.flags(OFF_THREAD).user_data(index.into())) };
         self.ring.flush_newest();
     }
 

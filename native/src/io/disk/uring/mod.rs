@@ -211,8 +211,8 @@ impl UringIo {
     fn start_open(&mut self, token: Token, path: &Path, mode: OpenMode) -> IoResult<()> {
         let path = c_string(path)?;
         if mode == OpenMode::Direct {
-            // This is a journal. Start the worker threads now so that a lack of threads fails the open. A failed journal
-            // write later would stop all writing.
+            // This is a journal. Start our worker threads now so that a lack of threads fails the open. A failed small
+            // journal write later would stop all writing.
             self.pool.ensure_started()?;
         }
         // Writable files need an ordinary descriptor, because they may be written inline or by a worker thread.

@@ -15,6 +15,10 @@ use std::os::fd::RawFd;
 /// A durable write of up to this size runs on a worker thread, which wakes ours once instead of twice.
 pub(super) const THREADED_SIZE_MAX: usize = 32 << 10;
 
+/// Makes a kernel worker start a direct write. ext4 first updates the file's time stamp, and may wait for its own journal to do so
+/// even when told not to block. Our thread would then hang with the disk (decision 0133).
+pub(super) const OFF_THREAD: Flags = Flags::ASYNC;
+
 /// A small buffered write that `flush` performs inline.
 pub(super) struct InlineWrite {
     token: Token,
@@ -51,9 +55,7 @@ impl UringIo {
         // The vector's heap allocation does not move when the vector is moved into the in-flight table.
         let write =
             self.entry_for(file, |fd| opcode::Writev::new(fd, iovecs.as_ptr(), iovecs.len() as u32).offset(position).build());
-        // Before a direct overwrite, ext4 updates the file's time stamp, and may wait for its own journal to do so even when told
-        // not to block. A kernel worker has to start the write, or this thread would hang with the disk (decision 0133).
-        let write = if self.files.is_direct(file) { write.flags(Flags::ASYNC) } else { write };
+        let write = if self.files.is_direct(file) { write.flags(OFF_THREAD) } else { write };
         let stage = if is_durable { Stage::WritingBeforeSync { size } } else { Stage::Plain };
         let retained = Retained { iovecs, _source: slices, ..Retained::default() };
         self.push(InFlight { token, file: Some(file), stage, retained }, write);

@@ -3,6 +3,7 @@
 //! write whose direct appends did not reach the disk must be discarded.
 
 use super::fixture::{batch_of, buffered, id, Fixture, Response};
+use super::replica_fixture::role;
 use super::transactions::{data, marker};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::io::IoError;
@@ -131,6 +132,26 @@ fn truncated_direct_appends_stay_removed() {
             assert_eq!(fixture.contents(id(1)), [0, 1, 2, 20, 21], "seed {seed}");
         }
     }
+}
+
+/// Replay finds the file shorter than the direct appends before the truncation need. A log with holes would lose elections.
+#[test]
+fn a_follower_that_truncated_its_direct_appends_reports_no_holes() {
+    let ages = StoreConfig { write_age_max_ms: 600_000, checkpoint_age_max_ms: 600_000, ..small_config() };
+    let mut fixture =
+        Fixture::replica_with_config(1, StoreConfig { backlog: BacklogConfig::fixed(4 << 10), ..ages }, large_segments());
+    fixture.harness.has_other_nodes = true;
+    fixture.assign(&role(2, 1));
+    fixture.copy(0..1, 100);
+    fixture.checkpoint();
+    (1..6).for_each(|offset| fixture.copy(offset..offset + 1, BATCH));
+    assert_eq!(fixture.direct_appends(), 5);
+    fixture.assign(&role(3, 2));
+    assert_eq!(fixture.cut(2), Response::Done);
+    fixture.copy(2..3, 100);
+    fixture.reopen_after_kill();
+    assert_eq!(fixture.partition(id(1)).end(), Offset(3));
+    assert_eq!(fixture.partition(id(1)).damage().segments_with_holes, []);
 }
 
 #[test]
