@@ -6,6 +6,8 @@
 //! - A queue that is never empty may be due to busy cores. Direct appends would then slow the journal, and so keep the queue.
 //! - A single slow sync says nothing about the next.
 
+use super::journal::writer::JournalLoad;
+
 #[derive(Clone, Copy, Debug)]
 pub struct BacklogConfig {
     /// A journal write counts as a backlog if it takes this long, while this many bytes are unacknowledged.
@@ -60,13 +62,6 @@ impl Default for BacklogConfig {
 const RISE: u64 = 2;
 /// The level stops at this many times the one at which a backlog stands. A long backlog then outlasts its producers' pauses.
 const LEVEL_MAX_FACTOR: u64 = 5;
-
-/// The journal's unacknowledged bytes, and when its oldest write in flight was submitted.
-#[derive(Clone, Copy)]
-pub struct JournalLoad {
-    pub size: usize,
-    pub submitted_ms: u64,
-}
 
 /// A leaky bucket of the time that the journal has had a backlog.
 pub struct Backlog {

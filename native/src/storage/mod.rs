@@ -27,7 +27,7 @@
 
 mod aborted_upkeep;
 mod append;
-pub mod backlog;
+mod backlog;
 mod checkpointer;
 pub mod cleaning;
 mod commit_marker;

@@ -16,7 +16,6 @@ use super::space::{JournalSpace, JOURNAL_START};
 use super::write_memory::{WriteBuffer, WriteMemory};
 use crate::io::{AlignedBuffer, FileId, Instant, Io, IoError, IoResult, Op, SharedSlice, Token, BLOCK_SIZE};
 use crate::latency_histogram::LatencyHistogram;
-use crate::storage::backlog::JournalLoad;
 use crate::storage::types::Sequence;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -62,6 +61,13 @@ pub struct JournalCounters {
     pub direct_appends: u64,
     pub direct_append_bytes: u64,
     pub extensions: u64,
+}
+
+/// The journal's unacknowledged bytes, and when its oldest write in flight was submitted.
+#[derive(Clone, Copy)]
+pub struct JournalLoad {
+    pub size: usize,
+    pub submitted_ms: u64,
 }
 
 struct JournalWrite<T> {

@@ -5,6 +5,7 @@ use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::AlignedBuffer;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::types::{Offset, RequestId};
+use crate::storage::BacklogConfig;
 use crate::testing::sim::scale::Scale;
 
 /// Number of partitions with large writes pending.
@@ -14,6 +15,7 @@ const BUSY: u8 = 12;
 fn with_busy_partitions(seed: u64) -> Fixture {
     let mut fixture = Fixture::large(seed);
     fixture.harness.config.open_files_max = 64;
+    fixture.harness.config.backlog = BacklogConfig::NO_DIRECT_APPENDS;
     fixture.reopen_after_close();
     for number in 2..2 + BUSY {
         fixture.create(id(number), Scale::Large.log());
