@@ -184,11 +184,11 @@ fn direct_writes_all_start_at_once_in_the_ring_and_reuse_their_bounce_buffers() 
     let mut io = UringIo::new().expect("io_uring");
     let file = Blocking::new(&mut io).open(&fixture.path("f"), OpenMode::Write).expect("opens");
     let (count, size) = (32, 128 << 10);
-    let buffer = patterned(count * size, 7);
+    let buffer = patterned(count + size, 7);
     for _ in 0..2 {
         let (entries, calls) = (io.ring.staged_count, io.cold_calls);
         for index in 0..count {
-            let slices = vec![buffer.io_slice(index * size, size)];
+            let slices = vec![buffer.io_slice(index, size)];
             io.submit(index as u64, Op::DirectWrite { file, position: (index * size) as u64, slices });
         }
         assert_eq!(io.job_count, count, "no write waits for a buffer");
@@ -196,5 +196,6 @@ fn direct_writes_all_start_at_once_in_the_ring_and_reuse_their_bounce_buffers() 
         assert_eq!((io.ring.staged_count - entries, io.cold_calls - calls), (count, 0), "no thread makes a system call");
         assert_eq!(io.bounce_buffers.registrations(), [ring::may_lock_memory(); 2]);
     }
-    assert!(std::fs::read(fixture.path("f")).expect("reads") == buffer.bytes());
+    let written = std::fs::read(fixture.path("f")).expect("reads");
+    assert!(written.chunks(size).eq((0..count).map(|index| &buffer.bytes()[index..index + size])));
 }

@@ -99,7 +99,7 @@ fn a_lone_small_record_costs_one_journal_write_and_no_other_sync_even_after_a_ba
     assert_eq!(counts(&mut fixture), (writes + 1, file_syncs));
 }
 
-/// The backlog stands from the start. The segments are new and roll, and write-back keeps leaving them in the middle of a block.
+/// The backlog stands from the start. The segments are new and roll, and each pause leaves them in the middle of a block.
 #[test]
 fn power_loss_at_any_io_boundary_of_a_backlog_loses_no_acknowledged_batch() {
     let run = |crash_after: Option<u64>| {
@@ -109,11 +109,10 @@ fn power_loss_at_any_io_boundary_of_a_backlog_loses_no_acknowledged_batch() {
         });
         let first = fixture.disk.boundaries();
         crash_after.into_iter().for_each(|count| fixture.disk.crash_after(count));
-        produce(&mut fixture, 2, 26, 4, |fixture, content| {
-            if content % 5 == 0 {
-                fixture.store().flush_all();
-            }
-        });
+        for _ in 0..3 {
+            produce(&mut fixture, 2, 9, 4, |_, _| ());
+            fixture.run_until_idle_or_power_loss();
+        }
         let boundaries = fixture.disk.boundaries() - first;
         (fixture, boundaries)
     };

@@ -15,6 +15,7 @@ const BUSY: u8 = 12;
 fn with_busy_partitions(seed: u64) -> Fixture {
     let mut fixture = Fixture::large(seed);
     fixture.harness.config.open_files_max = 64;
+    fixture.harness.config.writes_max = 1;
     fixture.harness.config.backlog = BacklogConfig::NO_DIRECT_APPENDS;
     fixture.reopen_after_close();
     for number in 2..2 + BUSY {
