@@ -80,7 +80,7 @@ impl Backlog {
         Self { config, level: 0, observed_ms: 0, load: None, counted_ms: 0 }
     }
 
-    /// Call this whenever the journal's load may have changed, with `None` if it has no write in flight.
+    /// Call this whenever the journal's load may have changed, with `None` if it is idle.
     pub fn observe(&mut self, now_ms: u64, load: Option<JournalLoad>) {
         let BacklogConfig { write_ms_min, size_min, large_size_min, .. } = self.config;
         let is_backlog = |load: &JournalLoad| {

@@ -137,6 +137,7 @@ pub struct Journal<T> {
     /// Since when writes have been in flight without a break, and the length of all earlier such periods.
     busy_since: Option<Instant>,
     busy_time: Duration,
+    last_submitted_ms: u64,
     pub counters: JournalCounters,
     /// Latency from submitting a write to acknowledging it. Writes without entries are excluded because nothing waits for them.
     pub times: LatencyHistogram,
@@ -185,6 +186,7 @@ impl<T> Journal<T> {
             memory: WriteMemory::new(config.depth, config.size_max),
             token_base,
             busy_since: None,
+            last_submitted_ms: 0,
             busy_time: Duration::ZERO,
             counters: JournalCounters::default(),
             times: LatencyHistogram::new(Vec::new()),
@@ -224,11 +226,11 @@ impl<T> Journal<T> {
         self.groups.iter().map(Group::payload_size).chain(self.in_flight.iter().map(|write| write.gathered_size)).sum()
     }
 
-    /// `None` unless a write is in flight.
+    /// `None` if the journal is idle. While it waits for space, its last write counts as still in flight.
     #[must_use]
     pub fn load(&self) -> Option<JournalLoad> {
-        let oldest = self.in_flight.front().filter(|_| self.failed.is_none())?;
-        Some(JournalLoad { size: self.unacknowledged_size(), submitted_ms: oldest.submitted_ms })
+        let submitted_ms = self.in_flight.front().map_or(self.last_submitted_ms, |oldest| oldest.submitted_ms);
+        (!self.is_idle()).then(|| JournalLoad { size: self.unacknowledged_size(), submitted_ms })
     }
 
     /// Total time so far during which at least one write was in flight.
@@ -306,6 +308,7 @@ impl<T> Journal<T> {
         self.counters.direct_appends += pending_direct_appends as u64;
         self.counters.direct_append_bytes += group.direct_append_size as u64;
         self.busy_since.get_or_insert_with(Instant::now);
+        self.last_submitted_ms = now_ms;
         let op = Op::Write { file: self.file, position: extent.position, slices, is_durable: true };
         io.submit(self.token_base + extent.number, op);
         self.in_flight.push_back(JournalWrite {

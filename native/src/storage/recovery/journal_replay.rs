@@ -251,7 +251,7 @@ fn payload_of(write: &ScannedWrite, entry: &Entry) -> Payload {
 async fn verify_direct_appends(
     files: &Files,
     write: &ScannedWrite,
-    replays: &Replays,
+    replays: &mut Replays,
     context: &ReplayContext,
 ) -> IoResult<Option<Vec<(PartitionId, String)>>> {
     let mut batches: BTreeMap<(PartitionId, Offset), Vec<&Entry>> = BTreeMap::new();
@@ -265,22 +265,34 @@ async fn verify_direct_appends(
             batches.entry((id, segment)).or_default().push(entry);
         }
     }
-    let mut unreadable = Vec::new();
+    let (mut unreadable, mut is_torn) = (Vec::new(), false);
     for ((id, segment), entries) in batches {
-        let file = files.open(&context.paths.log(&id, SegmentName::appended(segment)), OpenMode::Read).await?;
+        let file = files.open(&context.paths.log(&id, SegmentName::appended(segment)), OpenMode::Write).await?;
+        wait_for_direct_writes(files, file).await;
         files.sync(file).await?;
+        // The append may have reached the file only after its size was listed.
+        let last = write.descriptor(entries[entries.len() - 1]).expect("checked by the scan").0.direct_append;
+        let end = last.position.0 + u64::from(last.size);
+        if files.read(file, end - 1, AlignedBuffer::new(1).io_slice(0, 1)).await == Ok(1) {
+            replays.get_mut(&id).expect("only replayed partitions are verified").raise_size(segment, end);
+        }
         let are_intact = are_direct_appends_intact(files, file, write, &entries).await;
         files.close(file).await?;
         match are_intact {
-            Ok(true) => {}
-            Ok(false) => return Ok(None),
+            Ok(are_intact) => is_torn |= !are_intact,
             Err(error) if error.is_unreadable() => {
                 unreadable.push((id, format!("{id:?}: cannot read the end of segment {segment}: {error}")))
             }
             Err(error) => return Err(error),
         }
     }
-    Ok(Some(unreadable))
+    Ok((!is_torn).then_some(unreadable))
+}
+
+/// A write that a killed process gave to io_uring may still be on its way, and a sync does not wait for it. ext4 and XFS wait for
+/// all direct writes to a file before they allocate, whatever the result.
+pub(super) async fn wait_for_direct_writes(files: &Files, file: FileId) {
+    let _ = files.call(Op::Allocate { file, position: 0, size: BLOCK_SIZE as u64 }).await;
 }
 
 async fn are_direct_appends_intact(files: &Files, file: FileId, write: &ScannedWrite, entries: &[&Entry]) -> IoResult<bool> {

@@ -19,7 +19,7 @@ mod tail_scan;
 use super::checkpointer::sync_all;
 use super::reserve::release_reserve;
 use crate::io::disk::task::{block_on, Files};
-use crate::io::{DirEntry, Io, IoError, IoResult, Op, OpenMode, BLOCK_SIZE};
+use crate::io::{DirEntry, Io, IoError, IoResult, OpenMode, BLOCK_SIZE};
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::ab_file::AbFile;
 use crate::storage::journal::checkpoint::Checkpoint;
@@ -331,9 +331,7 @@ impl Recovery<'_> {
         let (outcome, replays, touched) = block_on(self.io, |files| async move {
             let replayed = async {
                 let file = files.open(&path, OpenMode::Direct).await.map_err(ReplayFailure::from_journal_error)?;
-                // A write that a killed process gave to io_uring may still be on its way, and must not land on a later one. ext4
-                // and XFS wait for all direct writes to a file before they allocate, whatever the result.
-                let _ = files.call(Op::Allocate { file, position: 0, size: BLOCK_SIZE as u64 }).await;
+                journal_replay::wait_for_direct_writes(&files, file).await;
                 // Sync the journal first. Writes that a killed process had not synced are replayed into the segments, so
                 // they must stay valid.
                 files.sync(file).await?;

@@ -349,18 +349,22 @@ impl Replay {
             return Ok(());
         }
         self.changed_from = self.changed_from.min(self.pending_segment);
-        let name = SegmentName::appended(self.pending_segment);
-        let file = files.open(&paths.log(&self.id, name), OpenMode::Write).await?;
+        let file = files.open(&paths.log(&self.id, SegmentName::appended(self.pending_segment)), OpenMode::Write).await?;
         let slices: Vec<SharedSlice> = self.pending.iter().map(|(slice, _)| slice.clone()).collect();
         let written = files.write(file, self.pending_at.0, &slices).await;
         // Start write-back now, while the device is otherwise idle, so that the final sync has less to do.
         let (position, size) = (self.pending_at.0, self.pending_size as u64);
         let _ = files.call(Op::StartWriteback { file, position, size }).await;
         files.close(file).await?;
-        let size = self.sizes.entry(name).or_default();
-        *size = (*size).max(self.pending_at.0 + self.pending_size as u64);
+        self.raise_size(self.pending_segment, position + size);
         self.clear_pending();
         written
+    }
+
+    /// Records that the file of a segment has at least this size.
+    pub fn raise_size(&mut self, segment: Offset, size_min: u64) {
+        let size = self.sizes.entry(SegmentName::appended(segment)).or_default();
+        *size = size_min.max(*size);
     }
 
     fn clear_pending(&mut self) {

@@ -99,6 +99,28 @@ fn a_lone_small_record_costs_one_journal_write_and_no_other_sync_even_after_a_ba
     assert_eq!(counts(&mut fixture), (writes + 1, file_syncs));
 }
 
+#[test]
+fn waiting_for_the_journal_to_grow_counts_as_a_backlog() {
+    let mut fixture = setup(1, 1, 64 << 20, |config| {
+        config.backlog = BacklogConfig { size_min: 64 << 10, duration_ms: 1000, ..BacklogConfig::NO_DIRECT_APPENDS };
+    });
+    fixture.disk.set_faults(FaultPlan::new().always(OpKind::Allocate, ".journal", Fault::Late).always(
+        OpKind::Sync,
+        ".log",
+        Fault::Late,
+    ));
+    for content in 0..35 {
+        fixture.submit(id(10), &batch_of(content, BATCH));
+    }
+    let start_ms = fixture.harness.now().monotonic_ms;
+    assert!(fixture.poll_until(|fixture| {
+        fixture.disk.advance(10_000_000);
+        fixture.harness.now().monotonic_ms > start_ms + 2000
+    }));
+    assert!(!fixture.store().has_journal_write_in_flight() && fixture.store().is_backlogged());
+    fixture.disk.set_faults(FaultPlan::new());
+}
+
 /// The backlog stands from the start. The segments are new and roll, and each pause leaves them in the middle of a block.
 #[test]
 fn power_loss_at_any_io_boundary_of_a_backlog_loses_no_acknowledged_batch() {
