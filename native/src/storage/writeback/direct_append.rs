@@ -126,7 +126,7 @@ impl DirectAppender {
         let head_size = (position.next_multiple_of(BLOCK_SIZE as u64) - position) as usize;
         let slices = take_front(&mut append.rest, if head_size > 0 { head_size } else { usize::MAX });
         let size = size_of_slices(&slices) as u64;
-        append.position = append.position + size;
+        append.position += size;
         append.step = Step::Writing { size };
         env.counters.count_segment_write(size, head_size == 0);
         let op = match head_size {
