@@ -24,8 +24,8 @@ const sectorSize = 512;
 const toolSecondsMax = 60;
 
 /**
- * A limit of cgroup v1 applies only to the tasks of its own cgroup, and the kernel's write-back threads are in the root. So only a
- * limit in the root, on a server that runs there too, covers every write to the device.
+ * A limit of cgroup v1 applies only to the tasks of its own cgroup, and the kernel's write-back threads are in the root. So only
+ * a limit in the root, on a server that runs there too, covers every write to the device.
  */
 const limitsFile = '/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device';
 

@@ -21,8 +21,9 @@ interface PendingRequest {
 }
 
 /**
- * A minimal client connection to any Kafka-compatible broker. Responses arrive in request order. It sends only the requests that it
- * is given. ts/kafka-client negotiates versions first, which would be part of the operation counts and of start and login times.
+ * A minimal client connection to any Kafka-compatible broker. Responses arrive in request order. It sends only the requests that
+ * it is given. ts/kafka-client negotiates versions first, which would be part of the operation counts and of start and login
+ * times.
  */
 export class KafkaConnection {
   readonly #socket: Socket;

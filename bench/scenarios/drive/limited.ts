@@ -1,5 +1,5 @@
-// Kafka's producer tool writes 1 KiB records as fast as it can to a drive of limited bandwidth. Each run has a new drive, node and
-// topic, so the cost of growing the journal and of starting segments is counted. A run ends when the node has stopped and the
+// Kafka's producer tool writes 1 KiB records as fast as it can to a drive of limited bandwidth. Each run has a new drive, node
+// and topic, so the cost of growing the journal and of starting segments is counted. A run ends when the node has stopped and the
 // filesystem is synced, so every deferred write is counted too.
 
 import { readdirSync, statSync } from 'node:fs';

@@ -1,5 +1,6 @@
 // A load that looks like production, against Apache Kafka: TLS, JSON records with keys at a fixed rate, and 100 partitions. One
-// group reads the records as they arrive, and another starts when half of them are written. Each broker has a drive without a limit.
+// group reads the records as they arrive, and another starts when half of them are written. Each broker has a drive without a
+// limit.
 
 import { createHash, randomUUID } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -18,7 +18,8 @@ use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
-/// The most bytes that wait in the kernel in front of a live push, on a connection that also reads old batches.
+/// TCP_NOTSENT_LOWAT for a connection that carries both live and catch-up traffic. It limits how much old data a live push
+/// waits behind in the socket's send buffer.
 const SHARED_UNSENT_SIZE_MAX: u32 = 128 << 10;
 
 enum Source {

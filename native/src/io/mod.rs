@@ -102,7 +102,8 @@ pub enum Op {
         read_ahead: ReadAheadOp,
     },
     /// A vectored write of at most `IOV_MAX` slices. Completes with the number of bytes written. After a short write, none
-    /// of the bytes count as durable. With `is_durable`, an fdatasync follows a complete write, and success means that both succeeded.
+    /// of the bytes count as durable. With `is_durable`, an fdatasync follows a complete write, and success means that both
+    /// succeeded.
     Write {
         file: FileId,
         position: u64,

@@ -85,7 +85,7 @@ struct Environment {
     now_ms: u64,
     /// The earliest time at which a connection may time out.
     deadline_ms: Option<u64>,
-    /// The most bytes that a connection sends from files before the next poll.
+    /// Limit on the segment bytes that one connection sends in one iteration of the event loop.
     file_size_per_turn: usize,
     /// Events that the caller has not taken yet.
     events: VecDeque<NetEvent>,
@@ -453,7 +453,7 @@ impl<S: Sockets> Net<S> {
         self.flush_with(chunks, unfinished, |_, _, _, _| {});
     }
 
-    /// Sets the most bytes that a connection sends from files before the next poll.
+    /// Limits the segment bytes that one connection sends in one iteration of the event loop.
     pub fn set_file_size_per_turn(&mut self, size: usize) {
         self.env.file_size_per_turn = size;
     }

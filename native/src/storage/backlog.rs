@@ -17,7 +17,8 @@ pub struct BacklogConfig {
     pub large_size_min: usize,
     /// How long a backlog must last to be a standing one.
     pub duration_ms: u64,
-    /// A partition's share of a journal write is appended directly from this size on, which costs no more CPU than a second write.
+    /// A partition's share of a journal write is appended directly from this size on, which costs no more CPU than a second
+    /// write.
     pub direct_append_size_min: usize,
     /// The same under a standing backlog. Below it, the file system's own writes and the partial blocks outweigh the saving.
     pub backlogged_direct_append_size_min: usize,

@@ -17,7 +17,8 @@ pub struct StoreConfig {
     /// Size of one segment write, a whole number of blocks. A partition accumulates this much before writing, unless its
     /// batches get too old.
     pub write_size: usize,
-    /// From this size on, the whole blocks of a background write use direct I/O, and its partial edge blocks are written separately.
+    /// From this size on, the whole blocks of a background write use direct I/O, and its partial edge blocks are written
+    /// separately.
     pub direct_write_size_min: usize,
     /// When batches go directly to their segments instead of the journal.
     pub backlog: BacklogConfig,

@@ -80,8 +80,8 @@ const withoutNode = [
 ];
 /**
  * Commands tested elsewhere. `start` does not exit, and readme.test.ts runs it. `tune` measures for half a minute, so it has its
- * own test below. security.long.test.ts runs the commands that need a secured node, and reassignment.long.test.ts the one that needs several nodes. load.long.test.ts
- * runs the `load` commands, and qualify.long.test.ts runs `qualify`.
+ * own test below. security.long.test.ts runs the commands that need a secured node, and reassignment.long.test.ts the one that
+ * needs several nodes. load.long.test.ts runs the `load` commands, and qualify.long.test.ts runs `qualify`.
  */
 const elsewhere = [
   'start',

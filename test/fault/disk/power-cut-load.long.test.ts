@@ -100,7 +100,10 @@ function newDisk(filesystem: 'ext4' | 'xfs'): FaultyDisk {
   return disk;
 }
 
-/** A node's data directory, and everything that was acknowledged in it. Each batch has one record, which repeats its number. */
+/**
+ * A node's data directory, with the list of batches that the node has acknowledged.
+ * Each batch has one record, whose contents are derived from the batch's number so that they can be checked.
+ */
 class DataDirectory {
   readonly #disk: FaultyDisk;
   readonly #data: string;

@@ -36,7 +36,9 @@ const reservationsMax = 32;
 
 const runCount = 3;
 
-/** The journal and the segments get as much in flight as the default settings allow. Direct appends imitate the ingest workload. */
+/**
+ * The journal and the segments get as much in flight as the default settings allow. Direct appends imitate the ingest workload.
+ */
 const writeWorkloads = {
   'journal writes': { method: 'synced', size: MiB, depth: brokerSettings['journal-writes-max'].default },
   'segment writes': { method: 'direct', size: MiB, depth: brokerSettings['segment-writes-max'].default / 4 },

@@ -64,7 +64,7 @@ pub fn take_front(slices: &mut VecDeque<SharedSlice>, size: usize) -> Vec<Shared
     taken
 }
 
-/// Copies the slices to the start of `target`, one after the other. Returns the number of bytes.
+/// Concatenates the slices into `target`, which is part of a bounce buffer. Returns the number of bytes copied.
 ///
 /// # Safety
 /// Nothing else may access `target` meanwhile.

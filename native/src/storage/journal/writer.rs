@@ -86,7 +86,7 @@ struct JournalWrite<T> {
     gathered_size: usize,
     is_exclusive: bool,
     submitted: Instant,
-    /// The same on the store's clock.
+    /// The submission time on the store's clock, which the simulator controls.
     submitted_ms: u64,
 }
 

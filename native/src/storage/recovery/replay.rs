@@ -410,7 +410,7 @@ impl Replay {
         }
         let (base, position) = (entry.value, u64::from(entry.size));
         self.changed_from = self.changed_from.min(base);
-        // Replay has found the direct appends that this truncation removed from the files missing.
+        // A gap at or after the truncation point is not damage: the truncation removed those bytes from the file.
         self.holes.retain(|hole| *hole < (base, FilePosition(position)));
         self.trusted.retain(|(name, _)| name.base <= base);
         if let Some((_, size)) = self.trusted.iter_mut().find(|(name, _)| name.base == base) {

@@ -45,7 +45,7 @@ pub struct SegmentAppend {
     /// The bytes that have not been submitted yet, and their position.
     position: FilePosition,
     rest: VecDeque<SharedSlice>,
-    /// What it counts for against `WRITING_SIZE_MAX`.
+    /// The bounce buffer space that this append needs, which counts against `WRITING_SIZE_MAX`.
     buffer_size: usize,
     step: Step,
 }

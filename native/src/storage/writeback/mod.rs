@@ -302,8 +302,8 @@ impl Writeback {
             let offset = if before.segment == batch.segment { before.offset } else { batch.segment };
             let begin = BatchStart { offset, position: batch.position };
             let end = BatchStart { offset: batch.after.offset, position: batch.after.position };
-            // The batch was verified in memory and written unchanged. If any part of it may have bypassed the page cache, including
-            // a part written earlier, it is verified again when it is read back from the device.
+            // The batch was verified in memory and written unchanged. If any part of it may have bypassed the page cache,
+            // including a part written earlier, it is verified again when it is read back from the device.
             if !write.is_direct && batch.written_prefix == 0 {
                 builder.add_batch(begin, end, left == 0, |from, to| cx.reads.mark_verified(write.key, from, to));
             }
@@ -373,7 +373,8 @@ fn awaits_direct_append(env: &Environment, state: &Partition) -> bool {
     env.backlog.is_standing() && env.offline.is_none() && may_append_directly(state)
 }
 
-/// The size includes a write in flight, so it is looked at again when that has completed.
+/// Whether the partition has enough unwritten data for a full-size write. False while a write is in flight, because the
+/// unwritten size still includes that write's bytes.
 fn has_full_write(env: &Environment, state: &Partition) -> bool {
     state.unwritten().size() >= env.config.write_size && !state.unwritten().is_writing() && !awaits_direct_append(env, state)
 }

@@ -55,7 +55,7 @@ pub fn run(seed: u64, data: &Path, trace: &Path, omitted_sync: Option<OmittedSyn
     trace.flush().map_err(|error| format!("cannot write the trace: {error}"))
 }
 
-/// Every third scenario uses segment writes large enough for direct I/O.
+/// The size preset for a seed. One seed in three gets `Scale::Large`, whose segment writes are large enough for direct I/O.
 #[must_use]
 pub fn scale_of(seed: u64) -> Scale {
     if seed.is_multiple_of(3) {

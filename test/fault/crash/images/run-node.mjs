@@ -24,7 +24,8 @@ async function record() {
     partitions: random.between(1, 4),
     onAck: (ack) => acks.push({ position: statSync(trace).size, note: ackNote(ack) }),
   });
-  // The format is in native/src/io/disk/trace/format.rs. Each ack goes before the first record that was incomplete when it arrived.
+  // The format is in native/src/io/disk/trace/format.rs. Each ack goes before the first record that was incomplete when it
+  // arrived.
   const bytes = readFileSync(trace);
   const parts = [];
   let start = 0;

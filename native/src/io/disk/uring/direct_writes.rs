@@ -100,7 +100,8 @@ impl UringIo {
         Ok(())
     }
 
-    /// The job's token is the write's index in the table of operations.
+    /// Has a worker thread copy the write's next bytes into a bounce buffer. `on_copied` then submits them. The copy job's token
+    /// is the write's index in `self.operations`.
     fn start_copy(&mut self, token: Token, file: FileId, mut rest: Rest) {
         let slices = take_front(&mut rest.slices, BOUNCE_BUFFER_SIZE);
         let part = self.bounce_buffers.take(&mut self.ring, size_of_slices(&slices));

@@ -299,8 +299,8 @@ impl Ring {
     }
 }
 
-/// Whether registered buffers are free of charge. They count against the user's RLIMIT_MEMLOCK, as rings do, so under the usual
-/// limit of 8 MiB they could keep another shard or process from creating its ring.
+/// Whether the process may lock unlimited memory. Registered buffers count against the user's RLIMIT_MEMLOCK, as rings do, so
+/// under the usual limit of 8 MiB they could keep another shard or process from creating its ring.
 pub(super) fn may_lock_memory() -> bool {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: `limit` is writable, and `geteuid` takes no arguments.

@@ -15,8 +15,8 @@ use std::os::fd::RawFd;
 /// A durable write of up to this size runs on a worker thread, which wakes ours once instead of twice.
 pub(super) const THREADED_SIZE_MAX: usize = 32 << 10;
 
-/// Makes a kernel worker start a direct write. ext4 first updates the file's time stamp, and may wait for its own journal to do so
-/// even when told not to block. Our thread would then hang with the disk (decision 0133).
+/// Makes a kernel worker start a direct write. ext4 first updates the file's time stamp, and may wait for its own journal to do
+/// so even when told not to block. Our thread would then hang with the disk (decision 0133).
 pub(super) const OFF_THREAD: Flags = Flags::ASYNC;
 
 /// A small buffered write that `flush` performs inline.
