@@ -69,7 +69,8 @@ export interface Listener {
   onOpen?(welcome: Welcome): void;
   /** The client is about to drop the connection and reconnect. Requests are still sent, but get no response. */
   onReset?(): void;
-  onLost?(): void;
+  /** `isHandover` is true if a welcomed connection replaces this one. `onOpen` then follows in the same task. */
+  onLost?(isHandover: boolean): void;
   /**
    * The connection is still open, but a ping has gone unanswered or the node is isolated. Pushes may be missing since this
    * monotonic time.
@@ -175,6 +176,11 @@ export class Connection {
   /** Makes the connection ping early if nothing more arrives, so that `onStall` reports a dead link within seconds. */
   expectPushes(): void {
     if (this.welcome !== undefined) this.#stalls.expectPushes(this.#settings.paceMs);
+  }
+
+  /** Reports that an expected message is late. The connection pings at once, and checks the node if that gets no response. */
+  suspect(): void {
+    this.#handleEvent({ type: 'suspect' });
   }
 
   /** Converts the node's time in a message that has just arrived to the local monotonic clock. 0, for no time, becomes now. */
@@ -651,6 +657,6 @@ export class Connection {
     this.#tokenRefresh?.close();
     this.#runtime.observe('connection.lost', { url: this.#addresses.current, code, reason: cause });
     this.#pending.failAll(this.#closeError ?? connectionLost(cause));
-    for (const listener of [...this.#listeners]) listener.onLost?.();
+    for (const listener of [...this.#listeners]) listener.onLost?.(false);
   }
 }

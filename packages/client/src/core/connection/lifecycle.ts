@@ -41,7 +41,7 @@ export type Phase =
   | { readonly name: 'closed' };
 
 export type LifecycleEvent =
-  | { readonly type: 'opened' | 'drained' | 'tick' | 'received' | 'close' }
+  | { readonly type: 'opened' | 'drained' | 'tick' | 'received' | 'suspect' | 'close' }
   /** The network may be available again: skip the backoff, or ping a connection that appears open. */
   | { readonly type: 'wake' }
   | { readonly type: 'handshake-complete'; readonly idleMsMax: number }
@@ -103,6 +103,9 @@ export function decide(phase: Phase, event: LifecycleEvent, now: number, setting
             ? { ...phase, responseDeadline: Number.POSITIVE_INFINITY }
             : phase,
       };
+    case 'suspect':
+      if (phase.name !== 'open' || Number.isFinite(phase.responseDeadline)) return { phase };
+      return ping(phase, now, now + settings.pingTimeoutMs);
     case 'wake':
       return wake(phase, now, settings);
     case 'tick':
