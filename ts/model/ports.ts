@@ -151,6 +151,8 @@ export interface ReadResult extends PartitionOffsets {
    * Batches that have any are never returned as a file region.
    */
   readonly aborted?: readonly AbortedTransaction[] | undefined;
+  /** Compaction may have removed tombstones below this offset from the replica that was read. Absent or 0 if it has not. */
+  readonly purgedBelow?: number | undefined;
 }
 
 /** Which records a read of the key index wants. The result may have others too, so the caller filters it again. */
@@ -170,8 +172,8 @@ export interface KeyQuery {
 export interface KeyRead {
   /** Every wanted record below their `next`, in memory that stays valid. If absent, the caller must read the log at `from`. */
   readonly batches?: Batches | undefined;
-  /** Whether compaction may have removed tombstones from their range. */
-  readonly isCompacted: boolean;
+  /** See `ReadResult.purgedBelow`. */
+  readonly purgedBelow: number;
   /** Without batches: the record at `from` is wanted, and no other near it. */
   readonly isIsolated: boolean;
   /** The offsets that the index has. */

@@ -164,6 +164,7 @@ export interface ReadResult<Outcome> {
   readonly logStart: number;
   readonly highWatermark: number;
   readonly lastStable: number;
+  readonly purgedBelow: number;
   readonly found: Outcome;
 }
 
@@ -176,6 +177,8 @@ export interface Extent {
   readonly highWatermark: number;
   /** Committed readers may be served below this offset. */
   readonly lastStable: number;
+  /** Compaction may have removed tombstones below this offset. */
+  readonly purgedBelow: number;
   /** False on a follower, and on a new leader until its high watermark has reached the start of its epoch. */
   readonly isHighWatermarkKnown: boolean;
   /** The highest position that a consumer can have reached. With a single replica, this is the high watermark. */
@@ -189,10 +192,14 @@ const fileRegionResult = -100;
 
 /** Numbers per producer: id, epoch, last sequence, timestamp, coordinator epoch, and first offset of its open transaction. */
 const producerWords = 6;
-/** Numbers that precede the result of a read: log start offset, high watermark and last stable offset. */
-const readHeadWords = 3;
+/** Numbers that precede the result of a read: log start offset, high watermark, last stable offset and `purgedBelow`. */
+const readHeadWords = 4;
 const eventsPerCall = 512;
 const slicesMax = 256;
+
+function readResultOf<Outcome>(words: Float64Array, found: Outcome): ReadResult<Outcome> {
+  return { logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, lastStable: words[2] ?? 0, purgedBelow: words[3] ?? 0, found };
+}
 
 /**
  * One shard's store. Errors are returned as values, and results arrive as events, in one N-API call per wake-up.
@@ -278,7 +285,7 @@ export class LogStore {
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;
     if (!this.#native.extent(handle, words)) return undefined;
-    const followersCount = words[7] ?? -1;
+    const followersCount = words[8] ?? -1;
     return {
       logStart: words[0] ?? 0,
       size: words[1] ?? 0,
@@ -287,7 +294,8 @@ export class LogStore {
       isHighWatermarkKnown: words[4] === 1,
       logEnd: words[5] ?? 0,
       lastStable: words[6] ?? 0,
-      followers: followersCount < 0 ? undefined : Array.from(words.subarray(8, 8 + 2 * followersCount)),
+      purgedBelow: words[7] ?? 0,
+      followers: followersCount < 0 ? undefined : Array.from(words.subarray(9, 9 + 2 * followersCount)),
     };
   }
 
@@ -478,12 +486,7 @@ export class LogStore {
     const words = this.#readWords;
     const result = this.#native.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, true, words);
     if (result !== fileRegionResult) return this.#decodeRead(result);
-    return ok({
-      logStart: words[0] ?? 0,
-      highWatermark: words[1] ?? 0,
-      lastStable: words[2] ?? 0,
-      found: decodeFileRegion(words, readHeadWords),
-    });
+    return ok(readResultOf(words, decodeFileRegion(words, readHeadWords)));
   }
 
   /** Like `read`, in the log as it was in an earlier generation. It fails as out of range once those files are deleted. */
@@ -506,8 +509,8 @@ export class LogStore {
 
   #decodeRead(result: number): Result<ReadResult<ReadOutcome>, StoreFailure> {
     const words = this.#readWords;
-    if (result < -1) return failed(storeFailureOf(-1 - result, words[3] ?? 0, words[4] ?? 0, words[5] ?? 0));
-    return ok({ logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, lastStable: words[2] ?? 0, found: this.#found(result) });
+    if (result < -1) return failed(storeFailureOf(-1 - result, words[4] ?? 0, words[5] ?? 0, words[6] ?? 0));
+    return ok(readResultOf(words, this.#found(result)));
   }
 
   #found(result: number): ReadOutcome {

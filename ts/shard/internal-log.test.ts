@@ -43,7 +43,13 @@ class Harness {
     },
     read: (_handle, requestId, from, limit, sizeMax) => {
       this.reads.push({ requestId, from, limit, sizeMax });
-      return ok({ logStart: this.logStart, highWatermark: this.highWatermark, lastStable: 0, found: 'pending' as const });
+      return ok({
+        logStart: this.logStart,
+        highWatermark: this.highWatermark,
+        lastStable: 0,
+        purgedBelow: 0,
+        found: 'pending' as const,
+      });
     },
     takeRead: (_handle, _requestId, target) => {
       target.set(this.stored);
@@ -54,6 +60,7 @@ class Harness {
       return {
         logStart,
         highWatermark,
+        purgedBelow: 0,
         lastStable: 0,
         logEnd,
         isHighWatermarkKnown: true,

@@ -42,7 +42,7 @@ interface Read {
   readonly generation: number;
 }
 
-type Offsets = Pick<Extent, 'logStart' | 'highWatermark' | 'lastStable'>;
+type Offsets = Pick<Extent, 'logStart' | 'highWatermark' | 'lastStable'> & Pick<ReadHead, 'purgedBelow'>;
 
 interface Search {
   readonly gateway: ShardEnd;
@@ -195,13 +195,13 @@ export class Reads {
     const aborted = range.isCommitted && batches.aborted.length > 0 ? batches.aborted : undefined;
     gateway.bytes(partition.handle, requestId, { size: bytes.length, reservedSize, allowPooledBuffer, aborted }, (target) => {
       copy(target, 0, bytes);
-      const { logStart, highWatermark, lastStable } = this.#offsetsAfter(partition, next);
-      return { logStart, highWatermark, lastStable, next, generation, ...endsOfBatches(bytes) };
+      const { logStart, highWatermark, lastStable, purgedBelow } = this.#offsetsAfter(partition, next);
+      return { logStart, highWatermark, lastStable, purgedBelow, next, generation, ...endsOfBatches(bytes) };
     });
     freeBuffer(bytes);
   }
 
-  #replyWithFileRegion(read: Read, { logStart, highWatermark, lastStable }: Offsets, slice: FileRegion): void {
+  #replyWithFileRegion(read: Read, { logStart, highWatermark, lastStable, purgedBelow }: Offsets, slice: FileRegion): void {
     const { gateway, partition, requestId } = read;
     const { base, next, leaderEpoch } = slice;
     // A reply with aborted transactions goes by message port, where the recall of its lease could overtake it.
@@ -214,7 +214,7 @@ export class Reads {
     gateway.fileRegion(
       partition.handle,
       requestId,
-      { logStart, highWatermark, lastStable, base, next, leaderEpoch, generation: partition.generation },
+      { logStart, highWatermark, lastStable, purgedBelow, base, next, leaderEpoch, generation: partition.generation },
       slice,
     );
   }
@@ -232,7 +232,7 @@ export class Reads {
 
   /** The partition's current offsets, once a read has returned the batches up to `next`. It may have been deleted since. */
   #offsetsAfter({ handle, logStart }: Partition, next: number): Offsets {
-    return this.#store.extent(handle) ?? { logStart, highWatermark: next, lastStable: next };
+    return this.#store.extent(handle) ?? { logStart, highWatermark: next, lastStable: next, purgedBelow: next };
   }
 
   /** Releases a lease that the gateway has finished with, even if its partition no longer exists. */
@@ -275,8 +275,8 @@ export class Reads {
     const aborted = size > 0 ? abortedBelow(allowed, next) : undefined;
     gateway.bytes(handle, requestId, { size, reservedSize, allowPooledBuffer, aborted }, (target) => {
       assert(this.#store.takeRead(handle, storeRequestId, target), 'the bytes of a completed read can be taken once');
-      const { logStart, highWatermark, lastStable } = this.#offsetsAfter(partition, next);
-      return { logStart, highWatermark, lastStable, next, generation, ...endsOfBatches(target) };
+      const { logStart, highWatermark, lastStable, purgedBelow } = this.#offsetsAfter(partition, next);
+      return { logStart, highWatermark, lastStable, purgedBelow, next, generation, ...endsOfBatches(target) };
     });
   }
 
@@ -365,7 +365,7 @@ function bytesOf({ ring, offset, size }: HotSlice, rings: readonly Uint8Array[])
 
 /** Builds the header of a reply with slices. The leader epoch is read from the last batch itself. */
 export function headOf(
-  { logStart, highWatermark, lastStable }: Offsets,
+  { logStart, highWatermark, lastStable, purgedBelow }: Offsets,
   { leaderEpoch, generation }: Partition,
   slices: readonly HotSlice[],
   rings: readonly Uint8Array[],
@@ -373,12 +373,13 @@ export function headOf(
   const first = slices[0];
   const last = slices.at(-1);
   if (first === undefined || last === undefined)
-    return { logStart, highWatermark, lastStable, isCommitted: false, generation, base: 0, next: 0, leaderEpoch };
+    return { logStart, highWatermark, lastStable, purgedBelow, isCommitted: false, generation, base: 0, next: 0, leaderEpoch };
   const ends = endsOfBatches(bytesOf(last, rings));
   return {
     logStart,
     highWatermark,
     lastStable,
+    purgedBelow,
     isCommitted: false,
     generation,
     base: first.base,

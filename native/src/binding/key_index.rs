@@ -154,7 +154,7 @@ pub struct BindingKeyQuery {
 pub struct BindingKeyRead {
     pub range: Option<BindingBatchRange>,
     pub bytes: Option<Uint8Array>,
-    pub is_compacted: bool,
+    pub purged_below: i64,
     pub is_isolated: bool,
     pub index_start: i64,
     pub index_end: i64,
@@ -162,14 +162,14 @@ pub struct BindingKeyRead {
 }
 
 impl BindingKeyRead {
-    fn of(Selected { found, indexed }: Selected, base: i64, duration: Duration) -> Self {
+    fn of(Selected { found, indexed, purged_below }: Selected, base: i64, duration: Duration) -> Self {
         let (index_start, index_end, duration_ms) = (indexed.start.signed(), indexed.end.signed(), duration.as_secs_f64() * 1e3);
-        let read = Self { index_start, index_end, duration_ms, ..Self::default() };
+        let read = Self { index_start, index_end, duration_ms, purged_below: purged_below.signed(), ..Self::default() };
         match found {
             Found::Nothing { is_isolated } => Self { is_isolated, ..read },
-            Found::Records { batches, next, leader_epoch, is_compacted } => {
+            Found::Records { batches, next, leader_epoch } => {
                 let range = Some(BindingBatchRange { base, next: next.signed(), leader_epoch });
-                Self { range, bytes: Some(batches.into()), is_compacted, ..read }
+                Self { range, bytes: Some(batches.into()), ..read }
             }
         }
     }
@@ -182,8 +182,7 @@ pub fn select_by_key(id: u32, request: BindingKeyQuery, done: Function<BindingKe
         let Some(open) = INDEXES.get(id) else { return Some(BindingKeyRead::default()) };
         let BindingKeyQuery { is_committed, is_latest, sample_ms, from, size_max, .. } = request;
         let range = Offset(from as u64)..Offset(request.until as u64);
-        if let Some(indexed) = open.index.range().filter(|indexed| !indexed.contains(&range.start)) {
-            let selected = Selected { found: Found::Nothing { is_isolated: false }, indexed };
+        if let Some(selected) = open.index.miss(range.start) {
             return Some(BindingKeyRead::of(selected, from, Duration::ZERO));
         }
         let keys = request.keys.zip(request.prefixes).map(|(keys, prefixes)| KeySet::new(latin1(&keys), latin1(&prefixes)));

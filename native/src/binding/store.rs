@@ -450,8 +450,8 @@ impl BindingStore {
         header[3] = f64::from(u8::from(!self.events.is_empty()));
     }
 
-    /// Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark and the
-    /// last stable offset, followed by the result. The return value is:
+    /// Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark, the
+    /// last stable offset and `purged_below`, followed by the result. The return value is:
     ///
     /// - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
     /// - 0: no records yet

@@ -217,9 +217,11 @@ impl KeyIndex {
         selected
     }
 
-    /// The offsets that the index has. `None` until it is loaded.
-    pub fn range(&self) -> Option<Range<Offset>> {
-        self.loading.is_completed().then(|| run::range_of(lock(&self.state).valid_runs()))
+    /// The result of a select from this offset, if the index is known not to have it. Does no I/O.
+    pub fn miss(&self, from: Offset) -> Option<Selected> {
+        let state = self.loading.is_completed().then(|| lock(&self.state))?;
+        let (indexed, purged_below) = (run::range_of(state.valid_runs()), state.log.compaction.purged_below);
+        (!indexed.contains(&from)).then_some(Selected { found: Found::Nothing { is_isolated: false }, indexed, purged_below })
     }
 
     /// The bytes of the index's files, and of the log after its end.

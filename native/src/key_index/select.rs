@@ -28,11 +28,13 @@ pub struct Selected {
     pub found: Found,
     /// The offsets that the index has.
     pub indexed: Range<Offset>,
+    /// Compaction may have removed tombstones below this offset.
+    pub purged_below: Offset,
 }
 
 pub enum Found {
-    /// Uncompressed batches with every wanted record below `next`. `is_compacted` means that tombstones may be missing.
-    Records { batches: Vec<u8>, next: Offset, leader_epoch: i32, is_compacted: bool },
+    /// Uncompressed batches with every wanted record below `next`.
+    Records { batches: Vec<u8>, next: Offset, leader_epoch: i32 },
     /// The caller must read the log at the start of the range. For an isolated record, one batch is enough.
     Nothing { is_isolated: bool },
 }
@@ -55,7 +57,7 @@ impl Source<'_> {
         let plan = is_covered.then(|| self.plan(disk, query, from..until).ok()).flatten();
         let found = plan.and_then(|plan| Some(self.read(disk, plan.postings_from(from)?, from..plan.range.end, size_max)));
         let found = found.unwrap_or(Found::Nothing { is_isolated: false });
-        Selected { found, indexed }
+        Selected { found, indexed, purged_below: self.log.compaction.purged_below }
     }
 
     fn is_outdated(&self) -> bool {
@@ -91,7 +93,7 @@ impl Source<'_> {
         // A client resumes with this epoch. A later one does no harm, because the log of each has everything below `next`.
         let leader_epoch = log.epoch_before(next.max(log.start + 1)).max(0);
         let batches: Vec<_> = page.records.encode(range.start, next, leader_epoch).iter().map(|batch| batch.to_vec()).collect();
-        Found::Records { batches: batches.concat(), next, leader_epoch, is_compacted: range.start < log.compaction.purged_below }
+        Found::Records { batches: batches.concat(), next, leader_epoch }
     }
 }
 

@@ -20,25 +20,27 @@ removeDirectoriesAfterwards();
 const count = 12;
 
 /** Every fourth batch has a key of its own, and the others share one. */
-function batchAt(index: number): Uint8Array {
+function batchAt(index: number, isTombstone = false): Uint8Array {
   const key = Buffer.from(index % 4 === 0 ? `key-${index}` : 'shared');
-  const plan = new BatchPlan([{ timestamp: 1000, key, value: Buffer.alloc(20_000, index) }]);
+  const plan = new BatchPlan([{ timestamp: 1000, key, value: isTombstone ? null : Buffer.alloc(20_000, index) }]);
   const bytes = new Uint8Array(plan.size);
   plan.write(bytes, crc32c);
   return bytes;
 }
 
-async function dirtyLog(fileDeleteDelayMs: number) {
+async function dirtyLog(fileDeleteDelayMs: number, tombstoneAt = -1) {
   const { port, subsystem, duty, handles, topicId } = await startLink();
   const { assignments, cleaning } = subsystem.shard;
   const [handle] = handles;
-  for (let index = 0; index < count; index++) expect((await append(port, handle, batchAt(index))).ok).toBe(true);
+  for (let index = 0; index < count; index++)
+    expect((await append(port, handle, batchAt(index, index === tombstoneAt))).ok).toBe(true);
   const compaction = { lagMinMs: 0, lagMaxMs: 1, deleteRetentionMs: 0, dirtyRatioMin: 0, fileDeleteDelayMs };
   await new Promise((resolve) => {
     assignments.assign({ shard: 0, host: [{ topicId, partition: 0, settings, compaction }], remove: [] }, resolve);
     duty.wakeSoon();
   });
-  await expect.poll(() => cleaning.survey()[0]?.isDue, { timeout: 10_000, interval: 10 }).toBe(true);
+  const untilDue = () => expect.poll(() => cleaning.survey()[0]?.isDue, { timeout: 10_000, interval: 10 }).toBe(true);
+  await untilDue();
 
   const compact = () => {
     const [log] = cleaning.survey();
@@ -58,7 +60,8 @@ async function dirtyLog(fileDeleteDelayMs: number) {
   const reread = (batches: Batches) =>
     new Promise<Buffer | undefined>((resolve) => fetch.reread(routed, batches, (bytes) => resolve(bytes && Buffer.from(bytes))));
   const readInPlace = (from: number) => request<ReadResult>((done) => port.read(handle, offset(from), 1 << 20, done, true));
-  return { compact, hold, reread, readInPlace };
+  const read = (from: number) => request<ReadResult>((done) => port.read(handle, offset(from), 1 << 20, done));
+  return { compact, untilDue, hold, reread, read, readInPlace };
 }
 
 test('a response that began before a swap is read again with its own bytes, and a new one spans the gaps', async () => {
@@ -81,4 +84,15 @@ test('a response cannot be read again once the files that it began with are dele
   const before = await hold(0);
   compact();
   await expect.poll(async () => (await reread(before))?.length, { timeout: 10_000, interval: 10 }).toBeUndefined();
+});
+
+test('every read says below which offset compaction has removed tombstones, also if it finds no batches', async () => {
+  const { compact, untilDue, read, readInPlace } = await dirtyLog(0, 4);
+  const purged = async () =>
+    [await read(0), await readInPlace(0), await read(count)].map((result) => result.ok && result.value.purgedBelow);
+  compact();
+  expect(await purged()).toEqual([0, 0, 0]);
+  await untilDue();
+  compact();
+  expect(await purged()).toEqual([5, 5, 5]);
 });

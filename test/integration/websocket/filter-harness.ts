@@ -330,7 +330,8 @@ export class FilterHarness {
 
   /** Returns as little as the key index may. native/src/key_index/tests.rs checks the real one. */
   #select({ keys, isLatest, isolation, from, until, sizeMax }: KeyQuery): KeyRead {
-    const read = { isCompacted: this.isCompacted, isIsolated: false, indexStart: 0, indexEnd: this.#indexEnd, durationMs: 0 };
+    const purgedBelow = this.isCompacted ? until : 0;
+    const read = { purgedBelow, isIsolated: false, indexStart: 0, indexEnd: this.#indexEnd, durationMs: 0 };
     const end = Math.min(until, this.#indexEnd);
     if (from >= end) return read;
     const stored = this.partition.batches.flatMap(({ bytes }) => {

@@ -88,6 +88,7 @@ const readHeader = typed<ReadHeader>({
   batches: batchRange,
   aborted: optional(array(typed({ producerId: count, firstOffset: offset }))),
   isCommitted: optional(boolean),
+  purgedBelow: optional(count),
 });
 const description = typed<PartitionDescription>({
   ...offsets,
@@ -122,7 +123,7 @@ const keyQuery = typed<KeyQuery>({
 });
 const keyReadHeader = object({
   batches: batchRange,
-  isCompacted: boolean,
+  purgedBelow: count,
   isIsolated: boolean,
   indexStart: count,
   indexEnd: count,

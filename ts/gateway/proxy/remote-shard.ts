@@ -339,7 +339,7 @@ function batchesOf({ batches }: Pick<ReadHeader, 'batches'>, bytes: Uint8Array):
 
 function withBatches(header: ReadHeader, bytes: Uint8Array): ReadResult {
   const batches = batchesOf(header, bytes);
-  return batches === undefined ? offsetsOf(header) : { ...offsetsOf(header), batches, aborted: header.aborted };
+  return { ...offsetsOf(header), batches, aborted: batches && header.aborted, purgedBelow: header.purgedBelow };
 }
 
 function tailOf(header: ReadHeader, bytes: Uint8Array): Tail {

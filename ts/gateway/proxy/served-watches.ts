@@ -108,7 +108,8 @@ export class ServedWatches {
 
 export function readHeaderOf(read: ReadResult & Pick<Tail, 'isCommitted'>): ReadHeader {
   const { batches, aborted, isCommitted } = read;
-  if (batches === undefined) return offsetsOf(read);
+  const purgedBelow = read.purgedBelow || undefined;
+  if (batches === undefined) return { ...offsetsOf(read), purgedBelow };
   const { base, next, leaderEpoch } = batches;
-  return { ...offsetsOf(read), batches: { base, next, leaderEpoch }, aborted, isCommitted };
+  return { ...offsetsOf(read), batches: { base, next, leaderEpoch }, aborted, isCommitted, purgedBelow };
 }

@@ -122,8 +122,8 @@ export class Scanner {
 
   /** Copies batches out of the shard's memory. Returns `undefined` if too many copies exist. */
   #tryCopy(read: ReadResult, from: Offset): Result<ChunkRead, Failure> | undefined {
-    const { batches, logStart, highWatermark, lastStable } = read;
-    if (batches === undefined) return ok({ logStart, highWatermark, lastStable, chunk: undefined });
+    const { batches, logStart, highWatermark, lastStable, purgedBelow } = read;
+    if (batches === undefined) return ok({ logStart, highWatermark, lastStable, purgedBelow, chunk: undefined });
     const stored = Buffer.concat(batches.parts);
     const visible = withoutAborted({ ...read, batches: { ...batches, parts: [stored] } });
     if (!visible.ok) return visible;
@@ -137,7 +137,7 @@ export class Scanner {
       hasGaps: hasGaps(stored, from),
       release: () => this.#chunks.release(batches.size),
     };
-    return ok({ logStart, highWatermark, lastStable, chunk });
+    return ok({ logStart, highWatermark, lastStable, purgedBelow, chunk });
   }
 
   /** Makes the reads that a native scan asks for, and runs its steps, while `isWanted`. */
@@ -157,9 +157,9 @@ export class Scanner {
   ): Steps<ScanEnd | ReadStep> {
     const selected = source.select === undefined ? ok(undefined) : yield* source.select(step);
     if (!selected.ok) return { kind: 'failed', failure: selected.error };
-    const { batches, isCompacted = false, isIsolated, indexEnd = 0 } = selected.value ?? {};
+    const { batches, purgedBelow = 0, isIsolated, indexEnd = 0 } = selected.value ?? {};
     if (batches === undefined) return yield* this.#runOnLog(scan, step.from, isIsolated ? 1 : readSize, source, isWanted);
-    scan.onRead(batches, isCompacted);
+    scan.onRead(batches, step.from < purgedBelow);
     const next = yield* this.#runOn(scan, { base: batches.base, bytes: batches.parts[0] ?? noBytes }, isWanted);
     if (next.kind !== 'read') return next;
     if (next.from >= indexEnd) return yield* this.#runOnLog(scan, next.from, readSize, source, isWanted);

@@ -815,8 +815,8 @@ export interface BindingStore {
   /** Returns the events that did not fit in the last call, or that `close` produced. */
   takeEvents(words: BorrowedArray): void
   /**
-   * Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark and the
-   * last stable offset, followed by the result. The return value is:
+   * Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark, the
+   * last stable offset and `purged_below`, followed by the result. The return value is:
    *
    * - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
    * - 0: no records yet
@@ -1274,7 +1274,7 @@ export interface KeyQuery {
 export interface KeyRead {
   readonly range?: BatchRange
   readonly bytes?: Uint8Array
-  readonly isCompacted: boolean
+  readonly purgedBelow: number
   readonly isIsolated: boolean
   readonly indexStart: number
   readonly indexEnd: number

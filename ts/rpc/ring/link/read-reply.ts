@@ -28,7 +28,8 @@ export interface ReplySlot {
 const baseWord = 3;
 const isCommittedWord = 6;
 const generationWord = 7;
-const countWord = 8;
+const purgedBelowWord = 8;
+const countWord = 9;
 
 /** Decodes the three words with which a read header, a description and the reply to a watch begin. */
 export function offsetsAt({ word }: ReplySlot, words: Float64Array): PartitionOffsets {
@@ -93,8 +94,9 @@ function batchesOf(slot: ReplySlot, words: Float64Array, parts: readonly Uint8Ar
 export function decodeHeldRead(slot: ReplySlot, words: Float64Array, release: () => void): HeldRead {
   const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
   const { bytes, aborted } = slot;
-  if (bytes === undefined || bytes.length === 0) return { logStart, highWatermark, lastStable, batches: undefined };
-  return { logStart, highWatermark, lastStable, batches: { ...batchesOf(slot, words, [bytes]), release }, aborted };
+  const purgedBelow = words[slot.word + purgedBelowWord];
+  if (bytes === undefined || bytes.length === 0) return { logStart, highWatermark, lastStable, purgedBelow, batches: undefined };
+  return { logStart, highWatermark, lastStable, purgedBelow, batches: { ...batchesOf(slot, words, [bytes]), release }, aborted };
 }
 
 /** Decodes a read reply that holds a file region. */
@@ -104,6 +106,7 @@ export function decodeFileRegionReply({ word }: ReplySlot, words: Float64Array) 
     logStart: offsetOf(at(0)),
     highWatermark: offsetOf(at(1)),
     lastStable: offsetOf(at(2)),
+    purgedBelow: at(purgedBelowWord),
     batches: {
       base: offsetOf(at(baseWord)),
       next: offsetOf(at(baseWord + 1)),
@@ -125,14 +128,15 @@ export function completeRead(
   done: (result: Result<ReadResult, Failure>) => void,
 ): boolean {
   const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
+  const purgedBelow = words[slot.word + purgedBelowWord];
   if (countOf(slot, words) === 0) {
-    done(ok({ logStart, highWatermark, lastStable, batches: undefined }));
+    done(ok({ logStart, highWatermark, lastStable, purgedBelow, batches: undefined }));
     return true;
   }
   const batches =
     slot.kind === replyKind.bytes ? batchesOf(slot, words, [bytesOf(slot, words, data)]) : hotBatches(hot, slot, words);
   if (batches === undefined) return false;
-  done(ok({ logStart, highWatermark, lastStable, batches, aborted: slot.aborted }));
+  done(ok({ logStart, highWatermark, lastStable, purgedBelow, batches, aborted: slot.aborted }));
   freeBuffer(slot.bytes);
   return true;
 }

@@ -46,6 +46,8 @@ export interface ReadHead {
   readonly isCommitted?: boolean;
   /** See `Batches.generation`. */
   readonly generation?: number;
+  /** See `ReadResult.purgedBelow`. */
+  readonly purgedBelow?: number | undefined;
 }
 
 export interface AppendedReply {
@@ -337,7 +339,8 @@ function putHead(words: Float64Array, at: number, head: ReadHead, count: number)
   words[at + 5] = head.leaderEpoch;
   words[at + 6] = head.isCommitted === true ? 1 : 0;
   words[at + 7] = head.generation ?? 0;
-  words[at + 8] = count;
+  words[at + 8] = head.purgedBelow ?? 0;
+  words[at + 9] = count;
 }
 
 /** The reply's size in words. */
