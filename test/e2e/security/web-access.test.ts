@@ -36,7 +36,7 @@ describe('on a secured node', () => {
     return () => admin.destroy();
   });
 
-  test('wrong credentials, an oversized hello and a request before the welcome all close the connection', async () => {
+  test('wrong credentials and an oversized hello close the connection, and drop the requests behind them', async () => {
     const wrong = [{ username: 'alice', password: 'wrong' }, userAuth('unknown'), { token: 'a.b.c' }];
     const rejected = await Promise.all(wrong.map((auth) => logIn(node.gateway, auth)));
     expect(rejected.map(({ closed }) => closed?.code)).toEqual([4115, 4115, 4115]);

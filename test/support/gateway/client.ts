@@ -33,7 +33,7 @@ export class Client {
     options: {
       host?: string;
       headers?: Record<string, string>;
-      protocol?: string;
+      protocol?: string | string[];
       keepsRecords?: boolean;
       tls?: ClientOptions;
     } = {},

@@ -71,6 +71,11 @@ const messagesPerLogin = 20;
 /** Visitors that pinged every second and reconnected all at once would cost more than their records. */
 const pace = { msPerConnection: 10, msMin: 1500, msMax: 15_000 };
 
+export function visitorPaceMs({ subscriptions, operations }: ConnectionPorts): number {
+  const crowdMs = subscriptions.sendBudget.flowsCount * pace.msPerConnection;
+  return crowdMs > pace.msMin ? Math.min(crowdMs, pace.msMax, Math.floor(operations.limits.idleMsMax / 3)) : 0;
+}
+
 type Request = ClientMessage & { readonly body: RequestName };
 
 /** The transport of one WebSocket connection. */
@@ -151,6 +156,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   #throttle: MessageThrottle | undefined;
   /** Releases the memory of a visitor's waiting requests, by request id. */
   #waiting: Map<number, () => void> | undefined;
+  /** Lets the transport deliver the messages that follow Hello. Set during the login. */
+  #readOn: (() => void) | undefined;
   #isClosedByNode = false;
   client: string | undefined;
 
@@ -177,10 +184,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   get paceMs(): number {
-    const crowdMs = this.#ports.subscriptions.sendBudget.flowsCount * pace.msPerConnection;
-    return this.principal.visitor && crowdMs > pace.msMin
-      ? Math.min(crowdMs, pace.msMax, Math.floor(this.#session.limits.idleMsMax / 3))
-      : 0;
+    return this.principal.visitor ? visitorPaceMs(this.#ports) : 0;
   }
 
   get subscriptionsMax(): number {
@@ -220,7 +224,25 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       if (!isBinary) this.#applyVerdict(this.#session.onText());
       else if (bytes.length > this.#session.messageSizeMax) this.#applyVerdict(this.#session.onTooLarge(bytes.length));
     }
-    this.#requests.submit(bytes, buffer);
+    this.#requests.submit(bytes, buffer && !this.#session.isOpen ? this.#untilLoggedIn(buffer) : buffer);
+  }
+
+  /**
+   * Before a login, the transport delivers one message at a time. Hello counts as done only when its login has ended, so the
+   * requests behind it stay unread in the socket, or in a receive buffer under the limits of native/src/net/login.rs.
+   */
+  #untilLoggedIn(buffer: ReceiveBuffer): ReceiveBuffer {
+    const done = () => {
+      if (this.#session.isLoggingIn && !this.flow.isClosed) this.#readOn = done;
+      else buffer.done?.();
+    };
+    return { release: () => buffer.release(), done };
+  }
+
+  #resumeReading(): void {
+    const readOn = this.#readOn;
+    this.#readOn = undefined;
+    readOn?.();
   }
 
   /** Counts a frame that no quota could delay, and closes a visitor that sends too many. */
@@ -367,6 +389,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       if (limits !== undefined) this.#socket.limitVisitor?.(2 * limits.messageSizeMax);
       this.#welcome(requestId, shared);
       this.#reportSlowPathState();
+      this.#resumeReading();
     });
   }
 
@@ -439,6 +462,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     if (this.flow.isClosed) return;
     this.flow.isClosed = true;
     this.#requests.close();
+    this.#resumeReading();
     this.identity.close();
     // The subscriptions return their unused allowance to the quota.
     this.subscriptions.close();

@@ -1,4 +1,5 @@
 import { formatAddress } from '@millrace/common/quantities';
+import { subprotocol } from '@millrace/protocol/websocket';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Rejection } from '../http/admission.js';
 import type { HttpServerPorts } from '../http/server.js';
@@ -6,8 +7,6 @@ import type { ReceiveBuffer } from '../requests/queue.js';
 import type { GatewayListenerSettings } from '../settings.js';
 import type { Socket } from './connection.js';
 import type { AppendResult } from './messages/produce.js';
-
-export const subprotocol = 'millrace.v1';
 
 /** The settings and callbacks that a listener needs from the gateway. */
 export interface WebSocketListenerPorts extends HttpServerPorts {

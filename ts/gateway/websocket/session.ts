@@ -99,6 +99,10 @@ export class Session {
     return this.#phase === 'open';
   }
 
+  get isLoggingIn(): boolean {
+    return this.#phase === 'login';
+  }
+
   get messageSizeMax(): number {
     const { messageSizeMax, helloSizeMax = messageSizeMax } = this.#limits;
     return this.isOpen ? messageSizeMax : Math.min(helloSizeMax, messageSizeMax);
@@ -181,6 +185,7 @@ export class Session {
   onMessage(incoming: Incoming, nowMs: number): Verdict {
     if (this.#phase === 'closing') return nothing;
     this.#lastActivityMs = nowMs;
+    // A socket is not read during its login, so this concerns only in-process connections.
     if (this.#phase === 'login') return this.#outOfOrder('after a hello with credentials, wait for the welcome');
     return this.#phase === 'handshake' ? this.#onFirstMessage(incoming) : this.#onOpen(incoming);
   }

@@ -16,7 +16,7 @@ interface Target {
 }
 
 interface Page extends Target {
-  readonly WebSocket: new (url: string, subprotocol: string) => BrowserSocket;
+  readonly WebSocket: new (url: string, protocols: string[]) => BrowserSocket;
   readonly location?: { readonly protocol: string; readonly host: string };
   readonly document?: Target & { readonly visibilityState: string };
   readonly navigator?: { readonly userAgent: string };

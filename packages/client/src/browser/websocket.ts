@@ -1,9 +1,10 @@
 import { rejectedHeader } from '@millrace/protocol/errors';
-import { type Dial, subprotocol } from '../core/connection/transport.js';
+import { protocolsWith } from '@millrace/protocol/websocket';
+import type { Dial } from '../core/connection/transport.js';
 import { type BrowserSocket, page } from './page.js';
 
-export const dial: Dial = (url, events) => {
-  const socket: BrowserSocket = new page.WebSocket(url, subprotocol);
+export const dial: Dial = (url, events, hello) => {
+  const socket: BrowserSocket = new page.WebSocket(url, protocolsWith(hello));
   const closing = new AbortController();
   let hasOpened = false;
   socket.binaryType = 'arraybuffer';
@@ -21,6 +22,7 @@ export const dial: Dial = (url, events) => {
     events.onClose(rejection === undefined ? { code, reason } : { code, reason: rejection, isRejected: true });
   };
   return {
+    hasSentHello: hello !== undefined,
     send: (bytes) => socket.send(bytes),
     close: (code, reason) => {
       closing.abort();

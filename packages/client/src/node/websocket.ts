@@ -1,7 +1,8 @@
 import type { Socket } from 'node:net';
+import { protocolsWith } from '@millrace/protocol/websocket';
 import { WebSocket } from 'ws';
 import { checkSslOptions, type SslOptions } from '../core/connection/ssl.js';
-import { type Dial, subprotocol } from '../core/connection/transport.js';
+import type { Dial } from '../core/connection/transport.js';
 import { largeMessageSizeMin, maskedFrameOf } from './masked-frame.js';
 import { adviceFor, tlsOptionsOf } from './tls.js';
 
@@ -9,20 +10,20 @@ import { adviceFor, tlsOptionsOf } from './tls.js';
 const messageSizeMax = 256 * 1024 * 1024;
 const handshakeTimeoutMs = 10_000;
 
-export const dial: Dial = (url, events) => open(url, events, {});
+export const dial: Dial = (url, events, hello) => open(url, events, hello, {});
 
 export function dialWithSsl(ssl: SslOptions): Dial {
   checkSslOptions(ssl);
   const tlsOptions = tlsOptionsOf(ssl);
-  return (url, events) => open(url, events, tlsOptions);
+  return (url, events, hello) => open(url, events, hello, tlsOptions);
 }
 
 /**
  * Uses the `ws` package because Node 20 has no built-in WebSocket. Per-message compression is off, since producers already
  * compress batches if they want to.
  */
-function open(url: string, events: Parameters<Dial>[1], tlsOptions: object): ReturnType<Dial> {
-  const socket = new WebSocket(url, subprotocol, {
+function open(url: string, events: Parameters<Dial>[1], hello: Uint8Array | undefined, tlsOptions: object): ReturnType<Dial> {
+  const socket = new WebSocket(url, protocolsWith(hello), {
     ...tlsOptions,
     perMessageDeflate: false,
     maxPayload: messageSizeMax,
@@ -41,6 +42,7 @@ function open(url: string, events: Parameters<Dial>[1], tlsOptions: object): Ret
   });
   socket.on('close', (code, reason) => events.onClose({ code, reason: reason.toString() || failure }));
   return {
+    hasSentHello: hello !== undefined,
     send: (bytes) => {
       // Without compression `ws` queues nothing, so a frame that bypasses it keeps its place.
       const isLarge = bytes.length >= largeMessageSizeMin;

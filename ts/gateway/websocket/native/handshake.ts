@@ -1,21 +1,28 @@
 import { createHash } from 'node:crypto';
+import { helloIn, subprotocol } from '@millrace/protocol/websocket';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { RequestHead } from '../../../native/generated/addon.js';
 import type { CloseCode } from '../../../native/net-abi.js';
 import type { Rejection } from '../../http/admission.js';
 import { hasToken, isHandshake } from '../../http/message.js';
 import { tooManyFromAddress } from '../../sockets/client-addresses.js';
-import { checkUpgrade, subprotocol, type UpgradeRejection, type WebSocketListenerPorts } from '../listener.js';
+import { checkUpgrade, type UpgradeRejection, type WebSocketListenerPorts } from '../listener.js';
 
 // The WebSocket opening handshake (RFC 6455, section 4.2). Decides from a connection's first request whether to upgrade it,
 // reject it or relay it as plain HTTP.
 
 export type HandshakeOutcome =
   /** Not a WebSocket upgrade. Relay the connection to the HTTP server. */
-  | { readonly do: 'forward' }
-  /** Send this response to complete the upgrade. */
-  | { readonly do: 'accept'; readonly response: string; readonly client: ClientTransport }
-  | HandshakeRejection;
+  { readonly do: 'forward' } | Upgrade | HandshakeRejection;
+
+/** Send the response to complete the upgrade. */
+export interface Upgrade {
+  readonly do: 'accept';
+  readonly response: string;
+  readonly client: ClientTransport;
+  /** The connection's first message, if the request carries it. */
+  readonly hello: Uint8Array | undefined;
+}
 
 /** A rejected handshake. Send the response and close the connection. */
 export interface HandshakeRejection {
@@ -53,8 +60,10 @@ export function evaluateHandshake(
   if (!keyPattern.test(key)) return reject('400 Bad Request', 'Sec-WebSocket-Key is missing or invalid');
   const client = ports.addresses.clientOf(transport, header);
   const rejection = checkUpgrade(header, client, ports);
-  if (rejection === undefined) return { do: 'accept', response: upgradeResponse(key), client };
-  return rejectUpgrade(rejection, client);
+  if (rejection !== undefined) return rejectUpgrade(rejection, client);
+  const encoded = helloIn(header('sec-websocket-protocol'));
+  const hello = encoded === undefined ? undefined : Buffer.from(encoded, 'base64url');
+  return { do: 'accept', response: upgradeResponse(key), client, hello };
 }
 
 export function rejectUpgrade({ status, reason, by }: UpgradeRejection, client: ClientTransport): HandshakeRejection {

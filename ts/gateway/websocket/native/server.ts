@@ -24,7 +24,7 @@ import { busiestMax, type TrafficSource } from '../../sockets/traffic.js';
 import { closeCodes } from '../frames.js';
 import { listenErrorMessage, type WebSocketListenerPorts } from '../listener.js';
 import { FragmentMemory, MessageAssembler } from '../message-assembler.js';
-import { evaluateHandshake, type HandshakeRejection, rejectMalformed, rejectUpgrade } from './handshake.js';
+import { evaluateHandshake, type HandshakeRejection, rejectMalformed, rejectUpgrade, type Upgrade } from './handshake.js';
 import { PassthroughStream } from './passthrough.js';
 import { Relay } from './relay.js';
 import { Sender } from './sender.js';
@@ -255,8 +255,8 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
       },
     };
     try {
-      if (head === handshakeHead) this.#handleHandshake(number, bytes);
-      else if (this.#handleFrame(number, head, bytes, buffer)) return;
+      if (head === handshakeHead ? this.#handleHandshake(number, bytes, buffer) : this.#handleFrame(number, head, bytes, buffer))
+        return;
     } catch (error) {
       this.#ports.onException(error, this.#net.peer(number));
       this.#sender.abort(number);
@@ -265,18 +265,20 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     buffer.done();
   }
 
-  #handleHandshake(number: number, bytes: Uint8Array): void {
+  /** Returns true if the connection has taken over the buffer. */
+  #handleHandshake(number: number, bytes: Uint8Array, buffer: ReceiveBuffer): boolean {
     const transport = this.#awaitingHandshake.get(number)?.transport;
-    if (transport === undefined) return;
+    if (transport === undefined) return false;
     this.#awaitingHandshake.delete(number);
     const outcome = evaluateHandshake(parseRequestHead(bytes), transport, this.#ports);
     if (outcome.do === 'reject') this.#reject(number, outcome);
     else if (outcome.do === 'forward') this.#forward(number, transport, bytes);
     else {
       const rejection = this.#ports.enter(outcome.client);
-      if (rejection === undefined) this.#open(number, outcome.client, Buffer.from(outcome.response));
-      else this.#reject(number, rejectUpgrade(rejection, outcome.client));
+      if (rejection === undefined) return this.#open(number, outcome, buffer);
+      this.#reject(number, rejectUpgrade(rejection, outcome.client));
     }
+    return false;
   }
 
   #forward(number: number, transport: ClientTransport, head: Uint8Array): void {
@@ -298,7 +300,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     this.#sender.closeConnection(number);
   }
 
-  #open(number: number, transport: ClientTransport, response: Uint8Array): void {
+  #open(number: number, { client: transport, response, hello }: Upgrade, buffer: ReceiveBuffer): boolean {
     const evict = () => socket.closeWithError(closeCodes.tryLater, 'overloaded');
     const assembler = new MessageAssembler(this.#ports.helloSizeMax ?? this.#ports.messageSizeMax, this.#fragmentMemory, evict);
     assembler.isUntrusted = this.#ports.helloSizeMax !== undefined;
@@ -306,12 +308,17 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     const events = this.#ports.open(socket);
     if (events === undefined) {
       this.#sender.abort(number);
-      return;
+      return false;
     }
     if (transport.isForwarded) this.#net.setClientAddress(number, transport.host);
     socket.events = events;
     this.#sockets.set(number, socket);
-    this.#sender.send(number, [response]);
+    this.#sender.send(number, [Buffer.from(response)]);
+    if (hello === undefined) return false;
+    // Hello is a copy, so it holds no receive memory while it waits for its turn.
+    buffer.release();
+    events.onMessage(hello, true, { ...buffer, release: noop });
+    return true;
   }
 
   /** Returns true if the connection has taken over the buffer. */

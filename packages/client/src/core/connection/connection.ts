@@ -11,6 +11,7 @@ import type {
   Welcome,
 } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { upgradeHelloSizeMax } from '@millrace/protocol/websocket';
 import {
   ClusterChangedError,
   ConnectionError,
@@ -39,7 +40,15 @@ import { NodeClock } from './node-clock.js';
 import { extractResponse, PendingRequests } from './pending.js';
 import { StallWatch } from './stall-watch.js';
 import { TokenRefresh } from './token-refresh.js';
-import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type MessageCodec, type Transport } from './transport.js';
+import {
+  type CloseInfo,
+  closeCodeBase,
+  closedNormally,
+  type Dial,
+  type MessageCodec,
+  type Transport,
+  type TransportEvents,
+} from './transport.js';
 
 export interface ConnectionSettings extends LifecycleSettings {
   /** Client name and version, shown in the server's log. */
@@ -137,6 +146,10 @@ export class Connection {
   readonly #stalls: StallWatch;
   /** The credentials in the latest Hello. */
   #login: Draft<Credentials> | undefined;
+  /** The token that is being fetched for the current attempt. */
+  #nextLogin: Promise<Draft<Credentials>> | undefined;
+  /** Set from an upgrade request with Hello until the next message. A proxy may reject the header, so it is not repeated. */
+  #isUpgradeHelloUnanswered = false;
   /** Set while the connection is open, if its token can be replaced. */
   #tokenRefresh: TokenRefresh | undefined;
   #cancelTick: () => void = () => undefined;
@@ -365,7 +378,7 @@ export class Connection {
         end(timedOut(name, timeoutMs));
       });
       // A property after a spread would give each message its own hidden class in V8, which makes encoding several times slower.
-      this.#send({ requestId: id, ...body });
+      if (responseType !== 'welcome' || !this.#transport?.hasSentHello) this.#send({ requestId: id, ...body });
     });
   }
 
@@ -397,7 +410,7 @@ export class Connection {
   #runAction(action: LifecycleAction): void {
     switch (action) {
       case 'dial':
-        this.#dial();
+        this.#startAttempt();
         return;
       case 'handshake':
         this.#logIn();
@@ -416,13 +429,33 @@ export class Connection {
     }
   }
 
+  /** A token is fetched while the client dials. If its function returns at once, it is still in time for the upgrade request. */
+  #startAttempt(): void {
+    const source = this.#settings.credentials;
+    const nextLogin = source === undefined || source.current !== undefined ? undefined : source.get();
+    this.#nextLogin = nextLogin;
+    nextLogin?.catch(() => undefined);
+    if (nextLogin === undefined) this.#dial();
+    else queueMicrotask(() => this.#phase.name === 'dialing' && this.#nextLogin === nextLogin && this.#dial());
+  }
+
+  /** Returns the Hello for the upgrade request, if it may go there. A password never does, because proxies may log headers. */
+  #upgradeHello(): Uint8Array | undefined {
+    const source = this.#settings.credentials;
+    this.#login = source?.current;
+    if (this.#isUpgradeHelloUnanswered || (source !== undefined && !('token' in (this.#login ?? {})))) return undefined;
+    const hello = this.#runtime.messages.encode({ requestId: 1, hello: this.#hello });
+    this.#isUpgradeHelloUnanswered = hello.length <= upgradeHelloSizeMax;
+    return this.#isUpgradeHelloUnanswered ? hello : undefined;
+  }
+
   #dial(): void {
     const url = this.#addresses.advance();
     this.#goodbye = undefined;
     this.#runtime.observe('connection.connecting', { url });
     // Ignore events from transports that have been replaced.
     const isCurrent = () => this.#transport === transport;
-    const transport = this.#runtime.dial(url, {
+    const events: TransportEvents = {
       onOpen: () => isCurrent() && this.#handleEvent({ type: 'opened' }),
       onMessage: (bytes) => isCurrent() && this.#handleMessage(bytes),
       onClose: (closed) => {
@@ -430,7 +463,8 @@ export class Connection {
         this.#transport = undefined;
         this.#handleTransportClosed(closed);
       },
-    });
+    };
+    const transport = this.#runtime.dial(url, events, this.#upgradeHello());
     this.#transport = transport;
   }
 
@@ -453,12 +487,12 @@ export class Connection {
 
   #logIn(): void {
     const source = this.#settings.credentials;
-    if (source === undefined || source.current !== undefined) {
-      this.#sendHello(source?.current);
+    const transport = this.#transport;
+    if (source === undefined || source.current !== undefined || transport?.hasSentHello) {
+      this.#sendHello(transport?.hasSentHello ? this.#login : source?.current);
       return;
     }
-    const transport = this.#transport;
-    source.get().then(
+    (this.#nextLogin ?? source.get()).then(
       (credentials) => this.#transport === transport && this.#sendHello(credentials),
       (error: Error) => {
         this.tokenError = error;
@@ -570,6 +604,7 @@ export class Connection {
     // Update the state without rescheduling the timer for every message. The next tick re-evaluates the deadline.
     this.#phase = this.#decide({ type: 'received' }).phase;
     this.#nodeCheck?.onMessage();
+    this.#isUpgradeHelloUnanswered = false;
     const decoded = this.#runtime.messages.decode(bytes);
     this.#stalls.onMessage();
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);

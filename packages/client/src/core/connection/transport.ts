@@ -19,14 +19,14 @@ export interface TransportEvents {
 }
 
 export interface Transport {
+  /** Set if the upgrade request carries the Hello that `dial` was given. Otherwise the caller sends it after `onOpen`. */
+  readonly hasSentHello?: boolean;
   /** The caller must not modify the bytes afterwards. */
   send(bytes: Uint8Array): void;
   close(code: number, reason: string): void;
 }
 
-export type Dial = (url: string, events: TransportEvents) => Transport;
-
-export const subprotocol = 'millrace.v1';
+export type Dial = (url: string, events: TransportEvents, hello?: Uint8Array) => Transport;
 
 /** A connection-level error closes the WebSocket with this base plus its ErrorCode. */
 export const closeCodeBase = 4000;
