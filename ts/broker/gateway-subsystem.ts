@@ -257,6 +257,10 @@ export class GatewaySubsystem {
     return this.#gateway.sampleTraffic();
   }
 
+  handOverClients(reason: string, reconnectAfterMs: number): Promise<void> {
+    return this.#gateway.web.handOver(reason, reconnectAfterMs);
+  }
+
   async drain(reason: string, reconnectAfterMs: number): Promise<void> {
     await this.#gateway.drain(reason, { reconnectAfterMs, waitMs: drainMs });
   }

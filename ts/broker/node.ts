@@ -662,8 +662,10 @@ export class Node {
     if (this.#logDedup.isNew(topic, error)) this.#log.warn({ failure }, `${feature} are unavailable: could not create ${topic}`);
   }
 
-  /** Hands over leaderships, completes requests in flight, disconnects clients, checkpoints and releases the data. */
+  /** Hands over visitors and leaderships, completes requests in flight, disconnects clients, checkpoints and releases the data. */
   async stop(reason: string): Promise<readonly string[]> {
+    this.#health.drain();
+    await Promise.all(this.#threads.map((thread) => thread.call.handOverClients(reason, reconnectAfterMs)));
     this.#tls.clients?.stop();
     this.#tls.peers?.stop();
     this.#drives.stop();
@@ -674,7 +676,6 @@ export class Node {
     this.#verdict.stop();
     const cleanerStopped = this.#cleaner.stop();
     const repairStopped = this.#repair.stop();
-    this.#health.drain();
     await this.#controlPlane.handOver();
     await this.#services.stop();
     await Promise.all(this.#threads.map((thread) => thread.call.drain(reason, reconnectAfterMs)));

@@ -1,4 +1,4 @@
-import { gatewayUrl } from '@millrace/client/internal/core/connection/gateway-url';
+import { gatewayUrls } from '@millrace/client/internal/core/connection/gateway-url';
 import { expect, test } from 'vitest';
 import { connectToModel, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
@@ -61,8 +61,9 @@ test('an unknown topic fails immediately unless this client just created it', as
 });
 
 test('converts every address form to the gateway URL', () => {
+  const gatewayUrl = (address: string) => gatewayUrls(address, false)[0];
   expect(gatewayUrl('localhost:9080')).toBe('ws://localhost:9080/v1');
   expect(gatewayUrl('https://example.org')).toBe('wss://example.org/v1');
-  expect(gatewayUrl('ws://h:1/x')).toBe('ws://h:1/x');
+  for (const path of ['/x', '/x/', '/x/v1']) expect(gatewayUrl(`ws://h:1${path}`)).toBe('ws://h:1/x/v1');
   for (const wrong of ['', 'ftp://h', 'h:port']) expect(() => gatewayUrl(wrong)).toThrow('invalid gateway address');
 });

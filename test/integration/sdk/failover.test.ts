@@ -1,5 +1,6 @@
 import { type Client, text } from '@millrace/client';
 import { describe, expect, test } from 'vitest';
+import { SeededRandom } from '../../support/control-plane/scheduler.js';
 import { ModelNodes } from './model-nodes.js';
 import { wireError } from './model-session.js';
 
@@ -31,6 +32,32 @@ describe('choosing a node', () => {
     nodes[1].kill();
     await model.run(0);
     expect(client.nodeId).toBe(3);
+  });
+
+  test('clients with a token spread over the nodes, and those of a dead node spread over the others', async () => {
+    const model = new ModelNodes();
+    const random = new SeededRandom(1);
+    model.random = () => random.below(1000) / 1000;
+    const clients = Array.from({ length: 300 }, () => model.newClient({ auth: { token: 'a' } }));
+    const pinned = model.newClient({ auth: { token: 'a' }, shuffleAddresses: false }, 'node:3,node:2,node:1');
+    await model.run(0);
+    const on = (nodeId: number, among = clients) => among.filter((client) => client.nodeId === nodeId);
+    expect(Math.min(on(1).length, on(2).length, on(3).length)).toBeGreaterThan(75);
+    const displaced = on(1);
+    model.nodes[0].kill();
+    await model.run(0);
+    expect(Math.min(on(2, displaced).length, on(3, displaced).length)).toBeGreaterThan(30);
+    expect(pinned.nodeId).toBe(3);
+  });
+
+  test('a slow attempt still wins after the next address has been dialed', async () => {
+    const model = new ModelNodes();
+    const client = model.newClient();
+    const release = model.nodes[0].congest();
+    model.nodes[1].state = 'frozen';
+    await model.run(7000);
+    release();
+    expect([client.nodeId, model.nodes.map(({ links }) => links.size), model.dialed.length]).toEqual([1, [1, 0, 0], 2]);
   });
 
   test('backs off only after a full round, and reports why each address failed', async () => {
@@ -126,11 +153,11 @@ describe('choosing a node', () => {
 });
 
 describe('leaving a node whose connection stays open', () => {
-  test('leaves a frozen node within 3 s, for one that responds', async () => {
+  test('leaves a frozen node within 3 s, and passes over another within 1.5 s', async () => {
     const { model, client, nodes } = await connected();
     nodes[0].state = 'frozen';
     nodes[1].state = 'frozen';
-    await model.run(3000);
+    await model.run(4500);
     expect([client.nodeId, model.losses]).toEqual([3, ['the node stopped responding']]);
     expect(nodes.map(({ links }) => links.size)).toEqual([0, 0, 1]);
   });
@@ -205,10 +232,140 @@ describe('leaving a node whose connection stays open', () => {
     const { model, client, nodes } = await connected();
     for (const node of nodes) node.isIsolated = true;
     await model.run(20_000);
-    expect([client.nodeId, model.losses, nodes[1].dialsCount]).toEqual([1, [], 8]);
+    expect([client.nodeId, model.losses, nodes[1].dialsCount]).toEqual([1, [], 7]);
     nodes[1].isIsolated = false;
     await model.run(5000);
     expect(client.nodeId).toBe(2);
+  });
+});
+
+describe('behind a load balancer', () => {
+  async function balanced(paceMs = 0) {
+    const model = new ModelNodes();
+    for (const node of model.nodes) node.paceMs = paceMs;
+    const connection = await model.open();
+    const events: string[] = [];
+    connection.listen({
+      onLost: (isHandover) => events.push(isHandover ? 'handover' : 'lost'),
+      onOpen: ({ nodeId }) => events.push(`node ${nodeId}`),
+      onPush: () => events.push('push'),
+    });
+    await model.run(1200);
+    return { model, nodes: model.nodes, connection, events };
+  }
+
+  test('leaves a frozen node within 3 s, on the connection that found another', async () => {
+    const { model, nodes, events } = await balanced();
+    nodes[0].state = 'frozen';
+    await model.run(3000);
+    expect([events, model.dialed.length]).toEqual([['lost', 'node 2'], 2]);
+  });
+
+  test('tries again if the balancer chooses the frozen node', async () => {
+    const { model, nodes, events } = await balanced();
+    model.balanced = [3, 1, 1];
+    nodes[0].state = 'frozen';
+    await model.run(5000);
+    expect(events).toEqual(['lost', 'node 3']);
+  });
+
+  test('leaves an isolated node for one that is not', async () => {
+    const { model, nodes, events } = await balanced();
+    nodes[0].isIsolated = true;
+    nodes[1].isIsolated = true;
+    await model.run(2000);
+    expect(events).toEqual(['lost', 'node 3']);
+  });
+
+  test('moves a few times at most while each new connection starts with a message that takes 8 s', async () => {
+    const { model, nodes, connection } = await balanced();
+    for (let session = 0; session < connection.session && session < 10; ) {
+      session = connection.session;
+      const release = nodes[(connection.welcome?.nodeId ?? 0) - 1]?.congest();
+      for (let ms = 0; ms < 8000 && connection.session === session; ms += 100) await model.run(100);
+      if (connection.session === session) release?.();
+    }
+    await model.run(10_000);
+    expect(connection.session).toBeLessThanOrEqual(4);
+  });
+
+  test('keeps receiving after a goodbye until another node has welcomed it', async () => {
+    const { model, nodes, connection, events } = await balanced(15_000);
+    nodes[0].sayGoodbye(500);
+    await new Promise(setImmediate);
+    model.clock.advance(0);
+    const release = nodes[1].congest();
+    await model.run(5000);
+    model.server.notify({ push: {} });
+    await model.run(0);
+    expect([events, connection.welcome]).toEqual([['push'], undefined]);
+    release();
+    expect([events.slice(0, 3), nodes[0].links.size, model.dialed.length]).toEqual([['push', 'handover', 'node 2'], 0, 2]);
+  });
+
+  test('drops the connection after a goodbye if no node takes the client, and keeps trying', async () => {
+    const { model, nodes, events } = await balanced();
+    for (const node of nodes) node.state = 'dead';
+    nodes[0].sayGoodbye(500);
+    await model.run(200);
+    expect([events[0], nodes[0].links.size]).toEqual(['lost', 0]);
+    nodes[2].state = 'up';
+    await model.run(5000);
+    expect(events.at(-1)).toBe('node 3');
+  });
+
+  test('pings every 5 s while messages arrive, and less often in a crowd', async () => {
+    for (const [paceMs, expected] of [
+      [0, 6],
+      [15_000, 2],
+    ] as const) {
+      const { model, nodes } = await balanced(paceMs);
+      nodes[0].pingsCount = 0;
+      for (let second = 0; second < 30; second++) {
+        model.server.notify({ push: {} });
+        await model.run(1000);
+      }
+      expect(nodes[0].pingsCount).toBe(expected);
+    }
+  });
+
+  test('a visitor in a crowd leaves a frozen node within 9 s of a late heartbeat, however often that is reported', async () => {
+    const { model, nodes, connection, events } = await balanced(15_000);
+    model.random = () => 0.999;
+    nodes[0].state = 'frozen';
+    for (let ms = 0; ms < 9000; ms += 100) {
+      connection.suspect();
+      await model.run(100);
+    }
+    expect([events, model.dialed.length]).toEqual([['lost', 'node 2'], 2]);
+  });
+
+  test('a visitor of a killed node waits for a busy node without trying again', async () => {
+    const { model, nodes, events } = await balanced(15_000);
+    nodes[0].kill();
+    nodes[1].state = 'frozen';
+    await model.run(15_000);
+    expect([events, model.dialed.length]).toEqual([['lost'], 2]);
+  });
+
+  test('a wake-up ends the pause between attempts', async () => {
+    const { model, nodes, connection } = await balanced();
+    for (const node of nodes) node.kill();
+    await model.run(20_000);
+    expect(model.dialed.length).toBeLessThan(13);
+    for (const node of nodes) node.state = 'up';
+    connection.wake();
+    await model.run(0);
+    expect(connection.welcome).toBeDefined();
+  });
+
+  test('stays connected if timers fire once a minute, as in a hidden page', async () => {
+    const { model, events } = await balanced();
+    for (let minute = 0; minute < 5; minute++) {
+      model.clock.nowMs += 60_000;
+      await model.run(0);
+    }
+    expect([events, model.dialed.length]).toEqual([[], 1]);
   });
 });
 

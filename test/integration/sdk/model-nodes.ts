@@ -1,5 +1,6 @@
 import { Client, type ConnectOptions } from '@millrace/client/internal/core/client';
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
+import { Connection } from '@millrace/client/internal/core/connection/connection';
 import type { Dial, TransportEvents } from '@millrace/client/internal/core/connection/transport';
 import { DirectConnection } from '@millrace/client/internal/core/direct/direct-connection';
 import { nodeRuntime } from '@millrace/client/internal/node/runtime';
@@ -22,6 +23,9 @@ class ModelNode {
   state: 'up' | 'dead' | 'frozen' = 'up';
   isIsolated = false;
   hasUnreachableLeader = false;
+  /** A crowded node asks its clients to slow down with this. */
+  paceMs = 0;
+  pingsCount = 0;
   clusterId = 'model';
   dialsCount = 0;
   /** Whether the node has not learned of any topic yet, and rejects subscriptions. */
@@ -72,9 +76,14 @@ export class ModelNodes {
   readonly directLosses: string[] = [];
   readonly dialed: string[] = [];
 
+  /** The nodes to which the address `balancer` leads, one attempt after the other. */
+  balanced = [1, 2, 3];
+  random = () => 0.5;
+  #balancedCount = 0;
+
   readonly #dial: Dial = (url, events) => {
     this.dialed.push(url);
-    const nodeId = Number(new URL(url).port);
+    const nodeId = Number(new URL(url).port || this.balanced[this.#balancedCount++ % this.balanced.length]);
     const node = this.nodes[nodeId - 1];
     if (node === undefined) throw new Error(`no node at ${url}`);
     node.dialsCount++;
@@ -100,6 +109,7 @@ export class ModelNodes {
       const decoded = decodeClientMessage(bytes);
       if (node.state !== 'up' || !decoded.ok) return;
       const message = decoded.value;
+      if (message.body === 'ping') node.pingsCount++;
       if (message.body === 'produce') for (const { partition } of message.produce.entries) node.produced.add(partition);
       if (message.body !== 'subscribe' || !node.isLagging) return transport.send(bytes);
       setImmediate(() =>
@@ -108,6 +118,18 @@ export class ModelNodes {
     };
     return { send, close };
   };
+
+  /** Opens a bare connection. */
+  async open(urls = ['ws://balancer/v1']): Promise<Connection> {
+    const times = { requestTimeoutMs: 30_000, connectTimeoutMs: 5_000, pingTimeoutMs: 30_000 };
+    const connection = new Connection(
+      { urls, client: 'test', backoff: { initialMs: 100, maxMs: 5_000 }, ...times },
+      { ...nodeRuntime, dial: this.#dial, clock: this.clock, random: () => this.random() },
+    );
+    onTestFinished(() => connection.close());
+    await this.run(0);
+    return connection;
+  }
 
   /** Creates a client, without waiting for its connection. By default it uses one node at a time, as a browser does. */
   newClient(options: ConnectOptions = {}, addresses = 'node:1, node:2,node:3'): Client {
@@ -118,7 +140,7 @@ export class ModelNodes {
         name: 'test',
         dial: this.#dial,
         clock: this.clock,
-        random: () => 0.5,
+        random: () => this.random(),
         codecs: codecLoaders,
         messages: nodeRuntime.messages,
         observe: (name, detail) => {
@@ -152,7 +174,7 @@ export class ModelNodes {
 }
 
 function asSentBy(
-  { clusterId, pushed, isIsolated, hasUnreachableLeader }: ModelNode,
+  { clusterId, pushed, isIsolated, hasUnreachableLeader, paceMs }: ModelNode,
   nodeId: number,
   bytes: Uint8Array,
 ): Uint8Array {
@@ -161,7 +183,8 @@ function asSentBy(
   const message = decoded.value;
   const { requestId } = message;
   if (message.body === 'push') pushed.add(message.push.partition);
-  if (message.body === 'pong') return encodeServerMessage({ requestId, pong: { isIsolated, hasUnreachableLeader } });
+  if (message.body === 'pong') return encodeServerMessage({ requestId, pong: { isIsolated, hasUnreachableLeader, paceMs } });
   if (message.body !== 'welcome') return bytes;
-  return encodeServerMessage({ requestId, welcome: { ...message.welcome, nodeId, clusterId, isIsolated, hasUnreachableLeader } });
+  const own = { nodeId, clusterId, isIsolated, hasUnreachableLeader, limits: { ...message.welcome.limits, paceMs } };
+  return encodeServerMessage({ requestId, welcome: { ...message.welcome, ...own } });
 }

@@ -63,7 +63,14 @@ test('browser: the bundle is small, self-contained and imports no Node modules',
 
 test('browser: the bundle round-trips records and loads its codecs from sibling files', async () => {
   const before = Reflect.get(globalThis, 'WebSocket');
-  Reflect.set(globalThis, 'WebSocket', WebSocket);
+  // Unlike that of `ws`, a browser's socket does not throw an error that has no listener.
+  class PageSocket extends WebSocket {
+    constructor(url: string, protocols: string[]) {
+      super(url, protocols);
+      this.on('error', () => undefined);
+    }
+  }
+  Reflect.set(globalThis, 'WebSocket', PageSocket);
   const listeners = new Map<string, () => void>();
   Reflect.set(globalThis, 'addEventListener', (name: string, callback: () => void) => listeners.set(name, callback));
   Reflect.set(globalThis, 'removeEventListener', (name: string) => listeners.delete(name));

@@ -47,7 +47,12 @@ const service = startService();
 
 async function startService(): Promise<object> {
   const options = { clientId: `millrace-${name}`, directConnections: false };
-  const client = new Client('localhost', options, { ...nodeRuntime, clock, dial: (_, events) => gateway.dial(events) });
+  const client = new Client('localhost', options, {
+    ...nodeRuntime,
+    clock,
+    isInProcess: true,
+    dial: (_, events) => gateway.dial(events),
+  });
   const [start] = await Promise.all([loaders[name](), client.waitUntilConnected(60_000)]);
   return start({
     client,

@@ -359,6 +359,10 @@ export class DataThread {
     return (await Promise.all(this.gateways.map((gateway) => gateway.sampleTraffic()))).flat();
   }
 
+  async handOverClients(reason: string, reconnectAfterMs: number): Promise<void> {
+    await Promise.all(this.gateways.map((gateway) => gateway.handOverClients(reason, reconnectAfterMs)));
+  }
+
   async drain(reason: string, reconnectAfterMs: number): Promise<void> {
     for (const { groups } of this.#shards.values()) groups.drain();
     await Promise.all(this.gateways.map((gateway) => gateway.drain(reason, reconnectAfterMs)));

@@ -1,4 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
+import { sleep } from '@millrace/common/async';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import { networkOf } from '@millrace/protocol/security/host';
@@ -17,6 +18,12 @@ import type { UpgradeRejection, WebSocketListenerPorts } from '../websocket/list
 import { NativeWebSocketServer } from '../websocket/native/server.js';
 import { ResponseBatcher } from '../websocket/response-batcher.js';
 import type { ServerContext } from './servers.js';
+
+/**
+ * A stopping thread lets `movingMax` clients move at once, so a crowd leaves as fast as the other nodes admit it. However slow they
+ * are, the goodbyes take at most `msPerClient` each and `spreadMsMax` in all. The last clients then get `lastMs`, or more in a crowd.
+ */
+const handover = { movingMax: 64, msPerClient: 4, spreadMsMax: 8_000, lastMs: 1_000, pollMs: 10 };
 
 /** Serves the WebSocket and HTTP clients of one gateway, which share its listeners. Owns the open WebSocket connections. */
 export class WebClients {
@@ -103,6 +110,31 @@ export class WebClients {
   /** Closes all WebSocket connections except those of the node's own services. */
   endSessions(failure: Failure): void {
     for (const connection of [...this.#connections]) if (!connection.transport.isInProcess) connection.onSessionEnded(failure);
+  }
+
+  /** Stops listening, and moves visitors and subscribers to other nodes. Each is served until it has a new connection. */
+  async handOver(reason: string, reconnectAfterMs: number): Promise<void> {
+    const { ports, operations } = this.#context;
+    if (operations.routing.view.nodes.length < 2) return;
+    this.#isAccepting = false;
+    this.server.stopListening();
+    const staying = [...this.#connections].filter(({ movesEarly }) => movesEarly);
+    const count = staying.length;
+    const spreadMs = Math.min(count * handover.msPerClient, handover.spreadMsMax);
+    const startedMs = ports.clock.monotonicMs();
+    let moving: Connection[] = [];
+    for (;;) {
+      const elapsedMs = ports.clock.monotonicMs() - startedMs;
+      const stayingMax = count * Math.max(0, 1 - elapsedMs / spreadMs);
+      moving = moving.filter((connection) => this.#connections.has(connection));
+      while (staying.length > 0 && (moving.length < handover.movingMax || staying.length > stayingMax)) {
+        const connection = staying.pop() as Connection;
+        connection.sendGoodbye(reason, reconnectAfterMs);
+        moving.push(connection);
+      }
+      if (moving.length === 0 || elapsedMs > 1.25 * spreadMs + handover.lastMs) return;
+      await sleep(ports.clock, handover.pollMs);
+    }
   }
 
   drain(reason: string, reconnectAfterMs: number): void {

@@ -28,7 +28,7 @@ import { registryReadRoutes } from './registry/read-routes.js';
 import { failureAt, isRegistryPath, registryError } from './registry/responses.js';
 import { registrySettingRoutes } from './registry/setting-routes.js';
 import { registrySubjectRoutes } from './registry/subject-routes.js';
-import { securityHeaders, text } from './responses.js';
+import { securityHeaders, text, upgradeRequired } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
 import { serveInTurn } from './scheduling.js';
 import { staticFile } from './static.js';
@@ -159,6 +159,7 @@ export class HttpHandler {
       allowed.push(route.method);
     }
     if (allowed.length > 0) return notAllowed(allowed, isRegistry);
+    if (request.path === '/v1') return upgradeRequired;
     if (isRegistry) return registryError({ code: 404, message: 'HTTP 404 Not Found' });
     const file = staticFile(this.#files, request, () =>
       consolesFor(this.#ports.operations.routing.view.nodes, request.transport, request.header('host')).slice(1),

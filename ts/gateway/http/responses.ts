@@ -33,6 +33,8 @@ export function forbidden({ by, reason }: { readonly by: 'host' | 'origin'; read
   return { ...response, headers: { ...securityHeaders, ...response.headers, ...readable, [rejectedHeader]: by } };
 }
 
+export const upgradeRequired = text(426, '/v1 serves only WebSockets; a proxy must pass on the Upgrade and Connection headers\n');
+
 const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
   'authentication-failed': 401,
   'session-ended': 401,

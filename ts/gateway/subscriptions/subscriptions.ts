@@ -243,6 +243,10 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     this.#subscriber = subscriber;
   }
 
+  get isEmpty(): boolean {
+    return this.#subscriptions.length === 0;
+  }
+
   get outlet(): Outlet {
     this.#outlet ??= new Outlet(this.#all.cursors, this.flow, this.flow.socket.nativeNumber);
     return this.#outlet;

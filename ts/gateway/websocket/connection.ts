@@ -477,9 +477,18 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#applyVerdict(this.#session.onTime(nowMs, () => this.#socket.lastReceivedMs?.() ?? 0));
   }
 
+  /**
+   * Whether a stopping node hands this client over before it ends any other work. Members of groups and queues stay, as do waiting
+   * requests, which only the drain completes.
+   */
+  get movesEarly(): boolean {
+    if (this.transport.isInProcess || this.#members !== undefined || this.#queues !== undefined) return false;
+    return this.principal.visitor !== undefined || (!this.subscriptions.isEmpty && !this.hasRequests);
+  }
+
   /** Announces shutdown to the client. In-flight requests still get responses. */
   sendGoodbye(reason: string, reconnectAfterMs: number): void {
-    if (this.#session.isClosing) return;
+    if (this.#session.isClosing || this.#session.isDraining) return;
     for (const { requestId } of this.#throttle?.takeHeld() ?? []) this.fail(requestId, { error: 'shutting-down' });
     this.#send({ goodbye: { reason, reconnectAfterMs } });
     this.#session.onGoodbye();

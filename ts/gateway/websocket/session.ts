@@ -95,6 +95,10 @@ export class Session {
     return this.#phase === 'closing';
   }
 
+  get isDraining(): boolean {
+    return this.#isDraining;
+  }
+
   get isOpen(): boolean {
     return this.#phase === 'open';
   }

@@ -7,7 +7,7 @@ import { browserRuntime } from './runtime.js';
 export * from '../core/index.js';
 
 /**
- * Connects to a gateway, by default the one that served this page. With several addresses, the client uses the first that
+ * Connects to a gateway, by default the one that served this page. With several addresses, the client uses a random one that
  * responds and moves to another when its node fails.
  */
 export function connect(addresses: GatewayAddresses = defaultGateway(), options: ConnectOptions = {}): Promise<Client> {

@@ -11,6 +11,7 @@ import { dial } from './websocket.js';
 
 export const browserRuntime: Runtime = {
   name: `millrace-js/${version} browser`,
+  isBrowser: true,
   dial,
   clock: systemClock,
   random: Math.random,

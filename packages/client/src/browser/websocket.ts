@@ -1,15 +1,17 @@
 import { rejectedHeader } from '@millrace/protocol/errors';
 import { protocolsWith } from '@millrace/protocol/websocket';
-import type { Dial } from '../core/connection/transport.js';
+import { type CloseInfo, type Dial, refusal } from '../core/connection/transport.js';
 import { type BrowserSocket, page } from './page.js';
+
+/** The URLs at which a WebSocket has opened. A failure there is an outage, to which a crowd of pages must not add requests. */
+const working = new Set<string>();
 
 export const dial: Dial = (url, events, hello) => {
   const socket: BrowserSocket = new page.WebSocket(url, protocolsWith(hello));
   const closing = new AbortController();
-  let hasOpened = false;
   socket.binaryType = 'arraybuffer';
   socket.onopen = () => {
-    hasOpened = true;
+    working.add(url);
     events.onOpen();
   };
   socket.onmessage = ({ data }) => {
@@ -17,9 +19,9 @@ export const dial: Dial = (url, events, hello) => {
   };
   // There is no `onerror` handler: browsers do not expose the cause of an error, and a close event always follows.
   socket.onclose = async ({ code, reason }) => {
-    const rejection = hasOpened || !isCrossOrigin(url) ? undefined : await fetchRejection(url, closing.signal);
+    const explained = working.has(url) ? undefined : await explain(url, closing.signal);
     if (closing.signal.aborted) return;
-    events.onClose(rejection === undefined ? { code, reason } : { code, reason: rejection, isRejected: true });
+    events.onClose(explained ?? { code, reason });
   };
   return {
     hasSentHello: hello !== undefined,
@@ -34,20 +36,24 @@ export const dial: Dial = (url, events, hello) => {
   };
 };
 
-function isCrossOrigin(url: string): boolean {
-  const { location } = page;
-  return location !== undefined && !url.replace(/^ws/, 'http').startsWith(`${location.protocol}//${location.host}/`);
-}
-
 /**
- * Returns the node's explanation if it rejects this page. A browser reports a rejected handshake exactly like an unreachable
- * server, so this repeats the request over plain HTTP, where the node lets the page read the rejection.
+ * Finds out why a WebSocket did not open. A browser reports a refused handshake exactly like an unreachable server, so this repeats
+ * the request over plain HTTP. Unlike a GET, a POST always has the Origin header that the handshake had.
  */
-async function fetchRejection(url: string, signal: AbortSignal): Promise<string | undefined> {
+async function explain(url: string, signal: AbortSignal): Promise<CloseInfo | undefined> {
+  const post = (mode: 'cors' | 'no-cors') => fetch(url.replace(/^ws/, 'http'), { method: 'POST', mode, signal });
   try {
-    const response = await fetch(new URL('healthz', url.replace(/^ws/, 'http')), { signal });
-    return response.headers.has(rejectedHeader) ? (await response.text()).trim() : undefined;
+    const response = await post('cors');
+    const text = response.headers.get('content-type')?.startsWith('text/plain') ? await response.text() : '';
+    if (response.status !== 426) return refusal(url, response.status, text, response.headers.has(rejectedHeader));
+    const causes = 'a proxy does not pass on the Upgrade and Connection headers, or the node has too many connections';
+    return { code: 1006, reason: `${url} leads to a gateway, but its WebSocket did not open: either ${causes}` };
   } catch {
-    return undefined;
+    // A node lets every page read its response, so one that this page may not read comes from another server.
+    const reason = `${url} responds, but not as a gateway; check the path, and that the proxy can reach a node`;
+    return post('no-cors').then(
+      () => ({ code: 1006, reason }),
+      () => undefined,
+    );
   }
 }

@@ -22,7 +22,7 @@ import { invokeCallback, warn } from './callbacks.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { Connection } from './connection/connection.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
-import { gatewayUrls } from './connection/gateway-url.js';
+import { gatewayUrls, shuffled } from './connection/gateway-url.js';
 import { anSslOption, type SslOptions } from './connection/ssl.js';
 import type { Dial, MessageCodec } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
@@ -80,6 +80,11 @@ export interface ConnectOptions {
   /** Backoff after every address has been tried. It starts at `initialMs` and doubles up to `maxMs`. Default: 100 ms to 5 s. */
   readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number };
   /**
+   * Whether to try the addresses in a random order, which spreads clients over the nodes. Otherwise they are tried as listed.
+   * Default: true in browsers and with a token.
+   */
+  readonly shuffleAddresses?: boolean;
+  /**
    * Whether producers and consumers connect to partition leaders, at their advertised addresses. A leader that cannot be reached
    * is used through the client's own node. Default: true. Browsers ignore this and keep one connection.
    */
@@ -108,6 +113,7 @@ const connectShape: Shape<ConnectOptions> = {
   closeTimeoutMs: aNumber,
   maxDecompressedBytes: aNumber,
   reconnect: anObject,
+  shuffleAddresses: aBoolean,
   directConnections: aBoolean,
   ssl: anSslOption,
   auth: anAuthOption,
@@ -125,6 +131,9 @@ export interface Runtime {
   readonly codecs: CodecLoaders;
   readonly messages: MessageCodec;
   readonly observe: Observer;
+  /** Set if `dial` always reaches the node that this code runs in. */
+  readonly isInProcess?: boolean;
+  readonly isBrowser?: true;
   /** The kind of connection that also connects to partition leaders, if the platform has one. */
   readonly directConnection?: typeof Connection;
   /**
@@ -162,8 +171,12 @@ export class Client {
     const closeTimeoutMs = checkRange('closeTimeoutMs', options.closeTimeoutMs ?? 5_000, 0, timerMsMax);
     const decompressedSizeMax = options.maxDecompressedBytes ?? defaultDecompressedSizeMax;
     const codecs = new Codecs(runtime.codecs, checkRange('maxDecompressedBytes', decompressedSizeMax, 1, 2 ** 31 - 1));
+    const urls = gatewayUrls(addresses, Boolean(options.ssl));
     const settings = {
-      urls: gatewayUrls(addresses, Boolean(options.ssl)),
+      urls:
+        (options.shuffleAddresses ?? runtime.isBrowser ?? 'token' in Object(options.auth))
+          ? shuffled(urls, runtime.random)
+          : urls,
       client: options.clientId ?? runtime.name,
       requestTimeoutMs,
       credentials:

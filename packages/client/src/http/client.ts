@@ -4,7 +4,7 @@ import { systemClock } from '@millrace/common/clock';
 import { tryParseJson } from '@millrace/common/json';
 import { aNumber, checkRange, requestTimeoutMsMax } from '../core/arguments.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from '../core/connection/credentials.js';
-import { gatewayUrls } from '../core/connection/gateway-url.js';
+import { parseAddresses } from '../core/connection/gateway-url.js';
 import { anSslOption, type SslOptions } from '../core/connection/ssl.js';
 import { withRetries } from '../core/context.js';
 import { ConnectionError, type MillraceError, ProtocolError, reasonOf } from '../core/errors.js';
@@ -64,8 +64,8 @@ export class HttpClient {
 
   constructor(addresses: string | readonly string[], options: HttpOptions, send: Send, api: HttpApi) {
     if (options.auth !== undefined) checkAuthOptions(options.auth);
-    this.#urls = gatewayUrls(addresses, Boolean(options.ssl)).map((url) =>
-      url.replace(/^ws/, 'http').replace(/\/v1$/, api.basePath).replace(/\/$/, ''),
+    this.#urls = parseAddresses(addresses, Boolean(options.ssl)).map(
+      ({ origin, pathname }) => origin.replace(/^ws/, 'http') + pathname.replace(/^\/$|\/v1$/, api.basePath).replace(/\/$/, ''),
     );
     this.#api = api;
     this.#send = send;

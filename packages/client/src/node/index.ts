@@ -1,7 +1,7 @@
 // Node entry point of the SDK.
 
 import { type Client, type ConnectOptions, connectWith, type GatewayAddresses } from '../core/client.js';
-import { gatewayUrls } from '../core/connection/gateway-url.js';
+import { parseAddresses } from '../core/connection/gateway-url.js';
 import { ConnectionError } from '../core/errors.js';
 import { apacheKafkaHint, speaksKafka } from './kafka-port.js';
 import { nodeRuntime } from './runtime.js';
@@ -10,7 +10,7 @@ export * from '../core/index.js';
 
 /**
  * Connects to the gateway of any node in the cluster, given as `host:port`, `ws://host:port` or `wss://host:port`. With several
- * addresses, the client uses the first that responds and moves to another when its node fails.
+ * addresses, the client uses one that responds and moves to another when its node fails.
  */
 export async function connect(addresses: GatewayAddresses = '127.0.0.1:9080', options: ConnectOptions = {}): Promise<Client> {
   try {
@@ -25,7 +25,7 @@ export async function connect(addresses: GatewayAddresses = '127.0.0.1:9080', op
 const probeTimeoutMs = 1_000;
 
 async function findKafkaPort(addresses: GatewayAddresses): Promise<string | undefined> {
-  const urls = gatewayUrls(addresses, false).map((url) => new URL(url));
+  const urls = parseAddresses(addresses, false);
   const probes = urls.map(({ hostname, port }) =>
     speaksKafka({ host: hostname.replace(/^\[|]$/g, ''), port: Number(port) }, AbortSignal.timeout(probeTimeoutMs)),
   );

@@ -1,8 +1,9 @@
 import type { Socket } from 'node:net';
+import { rejectedHeader } from '@millrace/protocol/errors';
 import { protocolsWith } from '@millrace/protocol/websocket';
 import { WebSocket } from 'ws';
 import { checkSslOptions, type SslOptions } from '../core/connection/ssl.js';
-import type { Dial } from '../core/connection/transport.js';
+import { type CloseInfo, type Dial, refusal } from '../core/connection/transport.js';
 import { largeMessageSizeMin, maskedFrameOf } from './masked-frame.js';
 import { adviceFor, tlsOptionsOf } from './tls.js';
 
@@ -34,13 +35,25 @@ function open(url: string, events: Parameters<Dial>[1], hello: Uint8Array | unde
   socket.on('upgrade', (response) => {
     stream = response.socket;
   });
+  let refused: CloseInfo | undefined;
+  socket.on('unexpected-response', (_, response) => {
+    const { statusCode = 0, headers } = response;
+    const end = (text: string) => {
+      refused ??= refusal(url, statusCode, text, rejectedHeader in headers);
+      socket.terminate();
+    };
+    if (!headers['content-type']?.startsWith('text/plain')) return end('');
+    // A node's explanation is one line, which arrives in one piece.
+    response.setEncoding('utf8').once('data', end);
+    response.on('error', () => end('')).on('end', () => end(''));
+  });
   socket.on('open', () => events.onOpen());
   // Pass a plain Uint8Array. Views over a Buffer cost more, and values should have the same type in every runtime.
   socket.on('message', (bytes: Buffer) => events.onMessage(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)));
   socket.on('error', (error: NodeJS.ErrnoException) => {
     failure = (error.message || (error.code ?? error.name)) + adviceFor(error.code ?? '');
   });
-  socket.on('close', (code, reason) => events.onClose({ code, reason: reason.toString() || failure }));
+  socket.on('close', (code, reason) => events.onClose(refused ?? { code, reason: reason.toString() || failure }));
   return {
     hasSentHello: hello !== undefined,
     send: (bytes) => {

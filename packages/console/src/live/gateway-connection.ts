@@ -55,6 +55,7 @@ export class GatewayConnection {
       try {
         const client = await connect(origins, {
           clientId: 'console',
+          shuffleAddresses: false,
           auth: token === undefined ? undefined : { token },
           // Decompression blocks the page, so a larger batch is shown as a notice instead.
           maxDecompressedBytes: 16 << 20,

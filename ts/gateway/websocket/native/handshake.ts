@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { rejectedHeader } from '@millrace/protocol/errors';
 import { helloIn, subprotocol } from '@millrace/protocol/websocket';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { RequestHead } from '../../../native/generated/addon.js';
@@ -67,7 +68,8 @@ export function evaluateHandshake(
 }
 
 export function rejectUpgrade({ status, reason, by }: UpgradeRejection, client: ClientTransport): HandshakeRejection {
-  return { ...reject(status, reason, '', by), address: client.isForwarded && client.host };
+  const headers = by === 'host' || by === 'origin' ? `${rejectedHeader}: ${by}\r\n` : '';
+  return { ...reject(status, reason, headers, by), address: client.isForwarded && client.host };
 }
 
 /** The rejection for data that is not an HTTP request head, or for a head that is too large. */

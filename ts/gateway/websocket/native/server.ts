@@ -435,6 +435,10 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     return this.#http.hasRequests || this.#options.fastPath.native.messagesCount > 0;
   }
 
+  stopListening(): void {
+    this.#sender.stopListening();
+  }
+
   drain(reconnectAfterMs: number): void {
     this.#sender.stopListening();
     this.#http.drain(reconnectAfterMs);

@@ -1,8 +1,5 @@
-import type { Clock, Random } from '@millrace/common/clock';
 import type {
   ClientMessage,
-  Credentials,
-  Hello,
   Limits,
   Pong,
   Push,
@@ -11,66 +8,18 @@ import type {
   Welcome,
 } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { upgradeHelloSizeMax } from '@millrace/protocol/websocket';
-import {
-  ClusterChangedError,
-  ConnectionError,
-  closedError,
-  connectionLost,
-  fromWireError,
-  LimitExceededError,
-  ProtocolError,
-  timedOut,
-} from '../errors.js';
-import type { Observer } from '../observer.js';
-import { Addresses } from './addresses.js';
-import type { CredentialSource } from './credentials.js';
-import {
-  type Decision,
-  decide,
-  initialDecision,
-  type LifecycleAction,
-  type LifecycleEvent,
-  type LifecycleSettings,
-  type Phase,
-  tickAt,
-} from './lifecycle.js';
-import { NodeCheck } from './node-check.js';
+import { closedError, connectionLost, fromWireError, LimitExceededError, timedOut } from '../errors.js';
+import { type ConnectionRuntime, Dialer, type DialerSettings, type Link } from './dialer.js';
 import { NodeClock } from './node-clock.js';
+import { NodeWatch } from './node-watch.js';
 import { extractResponse, PendingRequests } from './pending.js';
-import { StallWatch } from './stall-watch.js';
 import { TokenRefresh } from './token-refresh.js';
-import {
-  type CloseInfo,
-  closeCodeBase,
-  closedNormally,
-  type Dial,
-  type MessageCodec,
-  type Transport,
-  type TransportEvents,
-} from './transport.js';
+import { type CloseInfo, closedNormally } from './transport.js';
 
-export interface ConnectionSettings extends LifecycleSettings {
-  /** Client name and version, shown in the server's log. */
-  readonly client: string;
+export interface ConnectionSettings extends DialerSettings {
   readonly requestTimeoutMs: number;
-  readonly credentials?: CredentialSource | undefined;
-}
-
-export interface ConnectionRuntime {
-  readonly dial: Dial;
-  readonly messages: MessageCodec;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly observe: Observer;
-}
-
-/** What a connection knows about its cluster. */
-export interface KnownCluster {
-  /** The id of the first cluster that the client connected to. The client's state is invalid in any other cluster. */
-  id: string | undefined;
-  /** The address to try first. */
-  readonly url?: string;
+  /** The server is considered dead if it sends nothing for this long after a ping. */
+  readonly pingTimeoutMs: number;
 }
 
 /** Receives connection state changes and server-initiated messages. */
@@ -89,7 +38,7 @@ export interface Listener {
   onEvent?(event: SubscriptionEvent): void;
   /** Receives the other messages that respond to no request, such as a group's assignments. */
   onNotification?(message: ServerMessage): void;
-  /** The node is shutting down. The connection is kept for a few seconds, or until the returned promise resolves. */
+  /** The node is shutting down. The client stays for a few seconds, or until the returned promise resolves. */
   onGoodbye?(): Promise<unknown>;
   /** The subscription should be replaced, because some of its partitions are now read through another node. */
   onReroute?(subscriptionId: number): void;
@@ -105,75 +54,78 @@ export type Reply<Name extends Body> =
       : never
     : never;
 
-const protocolVersion = 1;
 const waitersMax = 10_000;
+/** After a goodbye, requests in flight delay the search for another node by at most `searchMs`. The rest may take `closeMs`. */
+const goodbyeTimes = { searchMs: 3_000, closeMs: 10_000 };
+/** How long a silent node has to answer a check, and for how long a connection counts as new. See node-watch.ts. */
+const silence = { graceMs: 1_000, newConnectionMs: 30_000 };
+/** A client inside a node has no other node to move to, and pings only to stay connected. */
+const inProcessPaceMs = 10_000;
+const troubleReasons = { silent: 'the node stopped responding', 'cut-off': 'the node is cut off from the rest of the cluster' };
 
-/** Error codes that reconnecting cannot fix. */
-const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'unexpected-message', 'malformed']);
-/** Error codes that another token may fix. */
-const tokenCodes: ReadonlySet<string> = new Set(['authentication-failed', 'session-ended', 'limit-exceeded']);
+/** The time between a node's goodbye and the end of its connection. Pushes and responses still arrive, and new requests wait. */
+interface Goodbye {
+  readonly reason: string;
+  /** Set until the listeners have finished their work. */
+  isAwaitingListeners: boolean;
+  /** Attempts that have failed to find another node. */
+  failuresCount: number;
+  readonly cancelTimers: readonly (() => void)[];
+}
 
 /**
- * A connection to one node at a time. It reconnects automatically, to the next address if there are several. Each request ends
- * with a response, a typed error or `connection-lost`. This class never resends a request, because only the caller knows whether
- * a retry is safe.
+ * A connection to one node at a time. It reconnects automatically, and leaves a node that stops, freezes or is cut off. Each
+ * request ends with a response, a typed error or `connection-lost`. This class never resends a request, because only the caller
+ * knows whether a retry is safe.
  */
 export class Connection {
-  /** Set while the token provider fails or its tokens are rejected. */
-  tokenError: Error | undefined;
-  #settings: ConnectionSettings;
+  readonly #settings: ConnectionSettings;
   readonly #runtime: ConnectionRuntime;
   readonly #pending = new PendingRequests();
   readonly #listeners = new Set<Listener>();
   readonly #waiters = new Set<(error?: Error) => void>();
-  #phase: Phase;
-  #transport: Transport | undefined;
-  #welcome: Welcome | undefined;
+  readonly #dialer: Dialer;
+  #link: Link | undefined;
+  /** Set while the connection is open, which ends with a goodbye. */
+  #watch: NodeWatch | undefined;
+  #goodbye: Goodbye | undefined;
   #limits: Limits | undefined;
-  readonly #cluster: KnownCluster;
   #session = 0;
+  #openedMs = 0;
+  #lastMessageMs = 0;
   #nodeClock = new NodeClock();
-  /** The reason that the node gave for closing the current transport. */
-  #goodbye: string | undefined;
-  /** Set while listeners finish their work after a goodbye. */
-  #farewell: Promise<unknown> | undefined;
   #closeError: Error | undefined;
-  readonly #addresses: Addresses;
-  /** Set while the connection is open, if there are other addresses. */
-  #nodeCheck: NodeCheck | undefined;
-  /** See `NodeCheckPorts.silentCountMax`. */
-  #silentCountMax = 1;
-  readonly #stalls: StallWatch;
-  /** The credentials in the latest Hello. */
-  #login: Draft<Credentials> | undefined;
-  /** The token that is being fetched for the current attempt. */
-  #nextLogin: Promise<Draft<Credentials>> | undefined;
-  /** Set from an upgrade request with Hello until the next message. A proxy may reject the header, so it is not repeated. */
-  #isUpgradeHelloUnanswered = false;
-  /** Set while the connection is open, if its token can be replaced. */
+  #graceMs = silence.graceMs;
+  /** Set while there is a link, if its token can be replaced. */
   #tokenRefresh: TokenRefresh | undefined;
-  #cancelTick: () => void = () => undefined;
 
-  constructor(settings: ConnectionSettings, runtime: ConnectionRuntime, cluster: KnownCluster = { id: undefined }) {
+  /** With a `clusterId`, the connection refuses the nodes of other clusters from the start. */
+  constructor(settings: ConnectionSettings, runtime: ConnectionRuntime, clusterId?: string) {
     this.#settings = settings;
     this.#runtime = runtime;
-    this.#stalls = new StallWatch({
-      clock: runtime.clock,
-      ping: () => this.#sendPing(),
-      onStall: (sinceMs) => {
-        for (const listener of [...this.#listeners]) listener.onStall?.(sinceMs);
+    this.#dialer = new Dialer(
+      settings,
+      runtime,
+      {
+        isOpen: () => this.#watch !== undefined,
+        isBetter: (welcome) => this.#watch?.isBetter(welcome) === true,
+        onConnected: (link) => this.#switchTo(link),
+        onFailed: (url, closed) => this.#handleFailedAttempt(url, closed),
+        onFatal: (error) => this.close(error),
       },
-    });
-    this.#cluster = cluster;
-    this.#addresses = new Addresses(settings.urls, cluster.url ?? settings.urls[0] ?? '');
-    const first = initialDecision(this.#now(), settings);
-    this.#phase = first.phase;
-    this.#apply(first);
+      clusterId,
+    );
+    this.#dialer.start(0);
   }
 
   /** The server's handshake response. Undefined unless the connection is open. */
   get welcome(): Welcome | undefined {
-    return this.#phase.name === 'open' ? this.#welcome : undefined;
+    return this.#watch && this.#link?.welcome;
+  }
+
+  /** Set while the token provider fails or its tokens are rejected. */
+  get tokenError(): Error | undefined {
+    return this.#dialer.tokenError;
   }
 
   /** The limits announced in the most recent handshake. */
@@ -183,17 +135,12 @@ export class Connection {
 
   /** Whether the node has been cut off from its cluster for a while, so that it may not know of the latest writes. */
   get isNodeIsolated(): boolean {
-    return this.#stalls.isIsolated;
-  }
-
-  /** Makes the connection ping early if nothing more arrives, so that `onStall` reports a dead link within seconds. */
-  expectPushes(): void {
-    if (this.welcome !== undefined) this.#stalls.expectPushes(this.#settings.paceMs);
+    return this.#watch?.isIsolated === true;
   }
 
   /** Reports that an expected message is late. The connection pings at once, and checks the node if that gets no response. */
   suspect(): void {
-    this.#handleEvent({ type: 'suspect' });
+    this.#watch?.suspect();
   }
 
   /** Converts the node's time in a message that has just arrived to the local monotonic clock. 0, for no time, becomes now. */
@@ -222,7 +169,7 @@ export class Connection {
 
   /** Human-readable reason for the most recent failure of each address. */
   get lastFailure(): string {
-    return this.#addresses.failures;
+    return this.#dialer.failures;
   }
 
   /**
@@ -289,7 +236,7 @@ export class Connection {
 
   /** Like `request`, but also works while the connection is kept for `Listener.onGoodbye`. */
   requestUntilLost<Name extends Body>(body: Draft<ClientMessage>, responseType: Name): Promise<Reply<Name>> {
-    if (this.#phase.name !== 'draining') return this.request(body, responseType);
+    if (this.#goodbye === undefined) return this.request(body, responseType);
     return this.#sendRequest(body, responseType, this.#settings.requestTimeoutMs) as Promise<Reply<Name>>;
   }
 
@@ -312,25 +259,23 @@ export class Connection {
 
   /** Signals that the network may be available again. */
   wake(): void {
-    this.#handleEvent({ type: 'wake' });
+    // After a suspend the socket may be dead without having been closed, so this ping gets the shorter timeout.
+    if (this.#watch !== undefined) this.#watch.ping(this.#settings.connectTimeoutMs);
+    else this.#dialer.hurry();
   }
 
   /** Drops the connection and reconnects. Used when the session state can no longer be trusted. */
   reset(cause: string): void {
-    const transport = this.#transport;
-    if (transport === undefined) return;
+    if (this.#link === undefined) return;
     for (const listener of [...this.#listeners]) listener.onReset?.();
-    // A WebSocket close reason may have at most 123 bytes.
-    this.#drop('reset by the client');
-    this.#handleTransportClosed({ code: closedNormally, reason: cause });
+    this.#reconnect({ code: closedNormally, reason: cause });
   }
 
   close(error: Error = closedError('the client')): void {
     if (this.#closeError !== undefined) return;
     this.#closeError = error;
-    this.#handleEvent({ type: 'close' });
-    this.#cancelTick();
-    this.#pending.failAll(error);
+    this.#dialer.stop();
+    this.#drop({ code: closedNormally, reason: 'closed by the client' });
     for (const settle of [...this.#waiters]) settle(error);
     for (const listener of [...this.#listeners]) listener.onEnd?.(error);
   }
@@ -378,264 +323,117 @@ export class Connection {
         end(timedOut(name, timeoutMs));
       });
       // A property after a spread would give each message its own hidden class in V8, which makes encoding several times slower.
-      if (responseType !== 'welcome' || !this.#transport?.hasSentHello) this.#send({ requestId: id, ...body });
+      this.#send({ requestId: id, ...body });
     });
   }
 
   #send(message: Draft<ClientMessage>): void {
-    this.#transport?.send(this.#runtime.messages.encode(message));
+    this.#link?.transport.send(this.#runtime.messages.encode(message));
   }
 
   #now(): number {
     return this.#runtime.clock.monotonicMs();
   }
 
-  #handleEvent(event: LifecycleEvent): void {
-    this.#apply(this.#decide(event));
+  /** When the last message arrived, on the monotonic clock. */
+  get lastMessageMs(): number {
+    return this.#lastMessageMs;
   }
 
-  #decide(event: LifecycleEvent): Decision {
-    return decide(this.#phase, event, this.#now(), this.#settings, this.#runtime.random);
-  }
-
-  #apply({ phase, action }: Decision): void {
-    this.#phase = phase;
-    if (action !== undefined) this.#runAction(action);
-    this.#cancelTick();
-    const due = tickAt(this.#phase);
-    if (due === undefined) return;
-    this.#cancelTick = this.#runtime.clock.after(Math.max(0, due - this.#now()), () => this.#handleEvent({ type: 'tick' }));
-  }
-
-  #runAction(action: LifecycleAction): void {
-    switch (action) {
-      case 'dial':
-        this.#startAttempt();
-        return;
-      case 'handshake':
-        this.#logIn();
-        return;
-      case 'ping':
-        this.#sendPing();
-        return;
-      case 'suspect':
-        this.#nodeCheck?.onSilence();
-        return;
-      case 'drop':
-        if (this.#transport === undefined) return;
-        this.#drop('closed by the client');
-        this.#notifyLost({ code: closedNormally, reason: this.#goodbye ?? 'timed out, or closed by the client' });
-        return;
-    }
-  }
-
-  /** A token is fetched while the client dials. If its function returns at once, it is still in time for the upgrade request. */
-  #startAttempt(): void {
-    const source = this.#settings.credentials;
-    const nextLogin = source === undefined || source.current !== undefined ? undefined : source.get();
-    this.#nextLogin = nextLogin;
-    nextLogin?.catch(() => undefined);
-    if (nextLogin === undefined) this.#dial();
-    else queueMicrotask(() => this.#phase.name === 'dialing' && this.#nextLogin === nextLogin && this.#dial());
-  }
-
-  /** Returns the Hello for the upgrade request, if it may go there. A password never does, because proxies may log headers. */
-  #upgradeHello(): Uint8Array | undefined {
-    const source = this.#settings.credentials;
-    this.#login = source?.current;
-    if (this.#isUpgradeHelloUnanswered || (source !== undefined && !('token' in (this.#login ?? {})))) return undefined;
-    const hello = this.#runtime.messages.encode({ requestId: 1, hello: this.#hello });
-    this.#isUpgradeHelloUnanswered = hello.length <= upgradeHelloSizeMax;
-    return this.#isUpgradeHelloUnanswered ? hello : undefined;
-  }
-
-  #dial(): void {
-    const url = this.#addresses.advance();
-    this.#goodbye = undefined;
-    this.#runtime.observe('connection.connecting', { url });
-    // Ignore events from transports that have been replaced.
-    const isCurrent = () => this.#transport === transport;
-    const events: TransportEvents = {
-      onOpen: () => isCurrent() && this.#handleEvent({ type: 'opened' }),
-      onMessage: (bytes) => isCurrent() && this.#handleMessage(bytes),
-      onClose: (closed) => {
-        if (!isCurrent()) return;
-        this.#transport = undefined;
-        this.#handleTransportClosed(closed);
-      },
-    };
-    const transport = this.#runtime.dial(url, events, this.#upgradeHello());
-    this.#transport = transport;
-  }
-
-  #sendPing(): void {
-    const requestedMs = this.#now();
-    this.#stalls.onPing();
-    const onPong = (pong: unknown) => {
-      this.#nodeClock.noteResponse((pong as Pong).nowMs, requestedMs, this.#now());
-      this.#stalls.onPong((pong as Pong).isIsolated);
-      this.#settings = { ...this.#settings, paceMs: (pong as Pong).paceMs };
-      this.#nodeCheck?.onStatus(pong as Pong);
-    };
-    this.#sendRequest({ ping: {} }, 'pong', this.#settings.pingTimeoutMs, onPong).catch(() => undefined);
-  }
-
-  get #hello(): Draft<Hello> {
-    const { client, credentials } = this.#settings;
-    return { version: protocolVersion, client, credentials: credentials?.current };
-  }
-
-  #logIn(): void {
-    const source = this.#settings.credentials;
-    const transport = this.#transport;
-    if (source === undefined || source.current !== undefined || transport?.hasSentHello) {
-      this.#sendHello(transport?.hasSentHello ? this.#login : source?.current);
+  /** Replaces the present link, if there is one. */
+  #switchTo(link: Link): void {
+    const trouble = this.#watch?.trouble;
+    const isHandover = this.#goodbye !== undefined && this.#pending.count === 0;
+    const isAbrupt = this.#link !== undefined && !isHandover;
+    if (trouble === 'silent')
+      this.#graceMs = this.#now() - this.#openedMs < silence.newConnectionMs ? 2 * this.#graceMs : silence.graceMs;
+    if (trouble !== undefined) for (const listener of [...this.#listeners]) listener.onReset?.();
+    this.#drop({ code: closedNormally, reason: this.#goodbye?.reason ?? troubleReasons[trouble ?? 'silent'] }, isHandover);
+    if (this.isClosed) {
+      link.transport.close(closedNormally, 'closed by the client');
       return;
     }
-    (this.#nextLogin ?? source.get()).then(
-      (credentials) => this.#transport === transport && this.#sendHello(credentials),
-      (error: Error) => {
-        this.tokenError = error;
-        if (this.#transport === transport) this.reset(error.message);
-      },
-    );
+    this.#link = link;
+    link.listen({
+      onMessage: (bytes) => this.#link === link && this.#handleMessage(link, bytes),
+      onClose: (closed) => this.#link === link && this.#reconnect(closed),
+    });
+    // The callers of failed requests must learn of the loss before the next session starts.
+    if (isAbrupt) this.#runtime.clock.after(0, () => this.#link === link && this.#goodbye === undefined && this.#open(link));
+    else this.#open(link);
   }
 
-  /**
-   * A token provider may have a better token next time. Fixed credentials fail once every address has rejected them, because one
-   * node may not know a new user yet.
-   */
-  #onLoginRejected(error: Error): void {
-    if (this.#settings.credentials?.isRenewable) this.tokenError = Object.assign(error, { retriable: true });
-    else if (this.#addresses.refuse()) this.close(error);
-  }
-
-  #startTokenRefresh({ identity }: Welcome): void {
-    const { credentials: source } = this.#settings;
-    if (source?.isRenewable !== true) return;
-    const { clock, observe } = this.#runtime;
-    const send = async (token: string) => (await this.requestUntilLost({ refreshLogin: { token } }, 'refreshLogin')).identity;
-    const onFailed = ({ message }: Error) => observe('token.refresh-failed', { url: this.#addresses.current, reason: message });
-    this.#tokenRefresh = new TokenRefresh({ clock, source, send, onFailed }, this.#login, identity);
-  }
-
-  #sendHello(credentials: Draft<Credentials> | undefined): void {
-    this.#login = credentials;
-    const timeoutMs = Math.max(this.#settings.connectTimeoutMs, this.#settings.paceMs ?? 0);
-    this.#sendRequest({ hello: { ...this.#hello, credentials } }, 'welcome', timeoutMs).then(
-      (welcome) => this.#open(welcome as Welcome),
-      (error: Error & { readonly code?: string }) => {
-        // The reason for a lost connection has been recorded already.
-        if (error.code !== 'connection-lost') this.#addresses.recordFailure(error.message);
-        if (fatalCodes.has(error.code ?? '')) this.close(error);
-      },
-    );
-  }
-
-  #open(welcome: Welcome): void {
-    if (this.#phase.name !== 'handshaking') return;
-    if (welcome.version !== protocolVersion) {
-      this.close(new ProtocolError('unsupported-version', `the server uses an unsupported protocol version: ${welcome.server}`));
-      return;
-    }
-    const { id } = this.#cluster;
-    if (id !== undefined && id !== welcome.clusterId) {
-      this.#refuseOtherCluster(id, welcome.clusterId);
-      return;
-    }
-    const { all, current: url } = this.#addresses;
-    // A new client tries every address once before it settles for an isolated node. A client that is failing over does not: all
-    // nodes are isolated for a moment when the controller dies.
-    if (welcome.isIsolated && id === undefined && all.length > 1 && this.#phase.attempt < all.length) {
-      this.reset('the node knows no controller');
-      return;
-    }
-    this.#cluster.id = welcome.clusterId;
-    this.#addresses.recordSuccess();
-    this.tokenError = undefined;
-    this.#welcome = welcome;
+  #open(link: Link): void {
+    const { url, welcome } = link;
+    const { clock, random, observe, isInProcess } = this.#runtime;
     this.#limits = welcome.limits ?? undefined;
     this.#session++;
+    this.#openedMs = this.#now();
+    this.#lastMessageMs = this.#openedMs;
     this.#nodeClock = new NodeClock();
     this.localTimeOf(welcome.nowMs);
-    this.#settings = { ...this.#settings, paceMs: welcome.limits?.paceMs };
-    this.#handleEvent({ type: 'handshake-complete', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
-    if (all.length > 1) this.#startNodeCheck(welcome);
-    this.#startTokenRefresh(welcome);
-    this.#runtime.observe('connection.open', { url, nodeId: welcome.nodeId, clusterId: welcome.clusterId });
+    this.#dialer.paceMs = welcome.limits?.paceMs ?? 0;
+    this.#watch = new NodeWatch(
+      {
+        clock,
+        random,
+        pingTimeoutMs: this.#settings.pingTimeoutMs,
+        paceMs: () => (isInProcess ? inProcessPaceMs : this.#dialer.paceMs),
+        ping: () => this.#sendPing(),
+        onChange: () => isInProcess || this.#updateSearch(),
+        onStall: (sinceMs) => {
+          for (const listener of [...this.#listeners]) listener.onStall?.(sinceMs);
+        },
+        onDead: () => this.#reconnect({ code: closedNormally, reason: 'a ping timed out' }),
+      },
+      welcome,
+    );
+    this.#watch.onStatus(welcome);
+    this.#startTokenRefresh(link);
+    observe('connection.open', { url, nodeId: welcome.nodeId, clusterId: welcome.clusterId });
     for (const settle of [...this.#waiters]) settle();
     for (const listener of [...this.#listeners]) listener.onOpen?.(welcome);
   }
 
-  /** Moves on to the next address. If all of them lead to another cluster, closes the connection permanently. */
-  #refuseOtherCluster(expectedId: string, foundId: string): void {
-    const message = `the cluster at this address changed from ${expectedId} to ${foundId}`;
-    if (this.#addresses.refuse())
-      this.close(new ClusterChangedError('cluster-changed', message, false, 'create a new client and discard saved positions'));
-    else this.reset(`the node belongs to cluster ${foundId}, not to ${expectedId}`);
+  /** Looks for another node for as long as this one is in trouble. */
+  #updateSearch(): void {
+    const [dialer, trouble] = [this.#dialer, this.#watch?.trouble];
+    if (trouble === undefined) dialer.stop();
+    else if (trouble === 'silent') dialer.check(Math.max(this.#graceMs, dialer.paceMs / 5));
+    else dialer.start(dialer.spreadMs);
   }
 
-  #startNodeCheck(welcome: Welcome): void {
-    const { all: urls, current: currentUrl } = this.#addresses;
-    const leave = (toUrl: string, reason: string, nextSilentCountMax: number) => {
-      this.#silentCountMax = nextSilentCountMax;
-      this.#addresses.prefer(toUrl);
-      this.reset(reason);
+  #sendPing(): void {
+    const requestedMs = this.#now();
+    const onPong = (pong: unknown) => {
+      this.#nodeClock.noteResponse((pong as Pong).nowMs, requestedMs, this.#now());
+      this.#dialer.paceMs = (pong as Pong).paceMs;
+      this.#watch?.onStatus(pong as Pong);
     };
-    const silentCountMax = this.#silentCountMax;
-    this.#nodeCheck = new NodeCheck({
-      ...this.#runtime,
-      hello: () => this.#hello,
-      urls,
-      currentUrl,
-      clusterId: welcome.clusterId,
-      silentCountMax,
-      leave,
-    });
-    this.#nodeCheck.onStatus({ ...welcome.limits, ...welcome });
+    this.#sendRequest({ ping: {} }, 'pong', this.#settings.pingTimeoutMs, onPong).catch(() => undefined);
   }
 
-  /** When the last message arrived, on the monotonic clock. */
-  get lastMessageMs(): number {
-    return this.#stalls.lastMessageMs;
+  #startTokenRefresh({ url, login, welcome }: Link): void {
+    const { credentials: source } = this.#settings;
+    if (source?.isRenewable !== true) return;
+    const { clock, observe } = this.#runtime;
+    const send = async (token: string) => (await this.requestUntilLost({ refreshLogin: { token } }, 'refreshLogin')).identity;
+    const onFailed = ({ message }: Error) => observe('token.refresh-failed', { url, reason: message });
+    this.#tokenRefresh = new TokenRefresh({ clock, source, send, onFailed }, login, welcome.identity);
   }
 
-  #handleMessage(bytes: Uint8Array): void {
-    // Update the state without rescheduling the timer for every message. The next tick re-evaluates the deadline.
-    this.#phase = this.#decide({ type: 'received' }).phase;
-    this.#nodeCheck?.onMessage();
-    this.#isUpgradeHelloUnanswered = false;
+  #handleMessage(link: Link, bytes: Uint8Array): void {
+    this.#lastMessageMs = this.#now();
+    this.#watch?.onMessage(this.#lastMessageMs);
     const decoded = this.#runtime.messages.decode(bytes);
-    this.#stalls.onMessage();
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
-    else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);
-    else this.#handleResponse(decoded.value);
+    else if (decoded.value.requestId === 0) this.#handleNotification(link, decoded.value);
+    else if (!this.#pending.complete(decoded.value))
+      this.reset(`received a response to unknown request ${decoded.value.requestId}`);
+    else this.#continueGoodbye();
   }
 
-  #handleResponse(message: ServerMessage): void {
-    if (!this.#pending.complete(message)) this.reset(`received a response to unknown request ${message.requestId}`);
-    if (this.#pending.count === 0) this.#finishDraining();
-  }
-
-  // Deferred to a microtask so that the caller receives the last response before the drop reports a lost connection.
-  #finishDraining(): void {
-    if (this.#phase.name !== 'draining') return;
-    queueMicrotask(() => {
-      if (this.#pending.count === 0 && this.#farewell === undefined) this.#handleEvent({ type: 'drained' });
-    });
-  }
-
-  #awaitListeners(): void {
-    const waits = [...this.#listeners].flatMap((listener) => listener.onGoodbye?.() ?? []);
-    if (waits.length === 0) return;
-    const farewell = Promise.all(waits).then(() => {
-      if (this.#farewell === farewell) this.#farewell = undefined;
-      this.#finishDraining();
-    });
-    this.#farewell = farewell;
-  }
-
-  #handleNotification(message: ServerMessage): void {
+  #handleNotification(link: Link, message: ServerMessage): void {
     switch (message.body) {
       case 'push':
         this.handlePush(message.push);
@@ -644,21 +442,14 @@ export class Connection {
         this.handleSubscriptionEvent(message.event);
         return;
       case 'goodbye':
-        this.#goodbye = message.goodbye.reason;
-        this.#addresses.recordFailure(this.#goodbye);
-        this.#handleEvent({ type: 'goodbye', reconnectAfterMs: message.goodbye.reconnectAfterMs });
-        this.#awaitListeners();
-        if (this.#pending.count === 0) this.#finishDraining();
+        this.#dialer.recordFailure(link.url, message.goodbye.reason);
+        if (this.#goodbye === undefined) this.#handleGoodbye(message.goodbye.reason);
         return;
-      case 'error': {
-        const error = fromWireError(message.error);
-        this.#addresses.recordFailure(`${error.code}: ${error.message}`);
-        // The server closes the connection next. The client reconnects after a backoff unless the error is fatal.
-        if (fatalCodes.has(error.code)) this.close(error);
-        else if (error.code === 'authentication-failed') this.#onLoginRejected(error);
-        if (tokenCodes.has(error.code)) this.#settings.credentials?.discard(this.#login);
+      case 'error':
+        // The server closes the connection next, which ends any search for a better node.
+        if (this.#watch !== undefined) this.#dialer.stop();
+        this.#dialer.recordError(link, fromWireError(message.error));
         return;
-      }
       default:
         // This includes message types from a newer server, which version 1 clients may ignore.
         for (const listener of [...this.#listeners]) listener.onNotification?.(message);
@@ -666,32 +457,71 @@ export class Connection {
     }
   }
 
-  #drop(reason: string): void {
-    const transport = this.#transport;
-    this.#transport = undefined;
-    transport?.close(closedNormally, reason);
+  #handleGoodbye(reason: string): void {
+    const { clock } = this.#runtime;
+    this.#stopWatch();
+    this.#dialer.stop();
+    const cancelTimers = [
+      clock.after(goodbyeTimes.searchMs, () => this.#dialer.start(0)),
+      clock.after(goodbyeTimes.closeMs, () => this.#reconnect({ code: closedNormally, reason })),
+    ];
+    const goodbye = { reason, isAwaitingListeners: true, failuresCount: 0, cancelTimers };
+    this.#goodbye = goodbye;
+    void Promise.all([...this.#listeners].map((listener) => listener.onGoodbye?.())).then(() => {
+      goodbye.isAwaitingListeners = false;
+      this.#continueGoodbye();
+    });
   }
 
-  #handleTransportClosed(closed: CloseInfo): void {
-    if (this.#phase.name === 'dialing') this.tokenError = undefined;
-    this.#handleEvent({ type: 'lost' });
-    this.#notifyLost(closed);
-    // A client that has been connected keeps trying: the node may be restarted once more, with its earlier settings.
-    if (closed.isRejected && this.#cluster.id === undefined && this.#addresses.refuse())
-      this.close(new ConnectionError('connection-rejected', closed.reason));
+  /**
+   * Once nothing is in flight, looks for another node without a delay, because the node spreads its goodbyes. If none takes the
+   * client, drops the link, so that the node need not wait for it.
+   */
+  #continueGoodbye(): void {
+    const goodbye = this.#goodbye;
+    if (goodbye === undefined) return;
+    // The caller of the last request must get its response first.
+    queueMicrotask(() => {
+      if (this.#goodbye !== goodbye || goodbye.isAwaitingListeners || this.#pending.count > 0) return;
+      if (goodbye.failuresCount <= this.#settings.urls.length) this.#dialer.start(0);
+      else this.#reconnect({ code: closedNormally, reason: goodbye.reason });
+    });
   }
 
-  #notifyLost({ code, reason }: CloseInfo): void {
-    const cause = reason || (code === 1006 ? `cannot reach ${this.#addresses.current}` : `closed with code ${code}`);
-    // The node's own close codes follow an error message, which says more.
-    if (code < closeCodeBase && (reason !== '' || code !== closedNormally)) this.#addresses.recordFailure(cause);
-    this.#welcome = undefined;
-    this.#nodeCheck?.close();
-    this.#nodeCheck = undefined;
-    this.#stalls.stop();
+  #handleFailedAttempt(url: string, closed: CloseInfo): void {
+    if (this.#link === undefined) this.#notifyLost(url, closed, false);
+    if (this.#goodbye !== undefined) this.#goodbye.failuresCount++;
+    this.#continueGoodbye();
+  }
+
+  #reconnect(closed: CloseInfo): void {
+    // A search for a better node has long pauses, so it starts over.
+    if (this.#watch !== undefined) this.#dialer.stop();
+    this.#stopWatch();
+    this.#dialer.start(this.#dialer.spreadMs);
+    this.#drop(closed);
+  }
+
+  #stopWatch(): void {
+    this.#watch?.stop();
+    this.#watch = undefined;
+  }
+
+  #drop(closed: CloseInfo, isHandover = false): void {
+    const link = this.#link;
+    if (link === undefined) return;
+    for (const cancel of this.#goodbye?.cancelTimers ?? []) cancel();
+    this.#link = undefined;
+    this.#goodbye = undefined;
+    this.#stopWatch();
     this.#tokenRefresh?.close();
-    this.#runtime.observe('connection.lost', { url: this.#addresses.current, code, reason: cause });
-    this.#pending.failAll(this.#closeError ?? connectionLost(cause));
-    for (const listener of [...this.#listeners]) listener.onLost?.(false);
+    link.transport.close(closedNormally, 'closed by the client');
+    this.#notifyLost(link.url, { code: closed.code, reason: this.#dialer.recordClose(link.url, closed) }, isHandover);
+  }
+
+  #notifyLost(url: string, { code, reason }: CloseInfo, isHandover: boolean): void {
+    this.#runtime.observe('connection.lost', { url, code, reason });
+    this.#pending.failAll(this.#closeError ?? connectionLost(reason));
+    for (const listener of [...this.#listeners]) listener.onLost?.(isHandover);
   }
 }

@@ -1,7 +1,8 @@
+import type { Random } from '@millrace/common/clock';
 import { invalidArgument } from '../errors.js';
 
-/** Converts a gateway address (`host:port`, `http(s)://…` or `ws(s)://…`) to its WebSocket URL. */
-export function gatewayUrl(address: string, requiresTls = false): string {
+/** Parses a gateway address (`host:port`, `http(s)://…` or `ws(s)://…`). The result has a WebSocket scheme. */
+function parseAddress(address: string, requiresTls: boolean): URL {
   const text = /^[a-z]+:\/\//i.test(address) ? address : `${requiresTls ? 'wss' : 'ws'}://${address}`;
   let url: URL;
   try {
@@ -12,12 +13,23 @@ export function gatewayUrl(address: string, requiresTls = false): string {
   if (url.protocol !== 'ws:' && url.protocol !== 'wss:')
     throw invalidArgument(`invalid gateway address '${address}': the scheme must be ws, wss, http or https`);
   if (requiresTls && url.protocol !== 'wss:') throw invalidArgument(`ssl is set, but '${address}' does not use TLS`);
-  if (url.pathname === '/') url.pathname = '/v1';
-  return url.href;
+  return url;
 }
 
-export function gatewayUrls(addresses: string | readonly string[], requiresTls: boolean): readonly string[] {
+export function parseAddresses(addresses: string | readonly string[], requiresTls: boolean): readonly URL[] {
   const list = typeof addresses === 'string' ? addresses.split(',') : addresses;
   if (list.length === 0) throw invalidArgument('connect: the list of addresses is empty');
-  return [...new Set(list.map((address) => gatewayUrl(address.trim(), requiresTls)))];
+  return list.map((address) => parseAddress(address.trim(), requiresTls));
+}
+
+/** The WebSocket URLs of gateways. An address may have a path, under which a proxy serves the gateway. */
+export function gatewayUrls(addresses: string | readonly string[], requiresTls: boolean): readonly string[] {
+  const urls = parseAddresses(addresses, requiresTls);
+  for (const url of urls) url.pathname = url.pathname.replace(/(\/v1)?\/?$/, '/v1');
+  return [...new Set(urls.map(({ href }) => href))];
+}
+
+export function shuffled(urls: readonly string[], random: Random): readonly string[] {
+  const left = [...urls];
+  return urls.flatMap(() => left.splice(Math.floor(random() * left.length), 1));
 }

@@ -39,11 +39,9 @@ export class PendingRequests {
     return true;
   }
 
-  /** Ids start at 1 again, so that is the id of every Hello. */
   failAll(error: Error): void {
     const all = [...this.#pending.values()];
     this.#pending.clear();
-    this.#lastId = 0;
     for (const pending of all) pending?.(error);
   }
 }

@@ -23,6 +23,7 @@ export interface Transport {
   readonly hasSentHello?: boolean;
   /** The caller must not modify the bytes afterwards. */
   send(bytes: Uint8Array): void;
+  /** May also be called after `onClose`. */
   close(code: number, reason: string): void;
 }
 
@@ -31,6 +32,20 @@ export type Dial = (url: string, events: TransportEvents, hello?: Uint8Array) =>
 /** A connection-level error closes the WebSocket with this base plus its ErrorCode. */
 export const closeCodeBase = 4000;
 export const closedNormally = 1000;
+
+/**
+ * Explains an HTTP response that came in place of a WebSocket. `text` is its body, if that is plain text. `isRejected` is set if
+ * it has the header with which a node rejects a Host or an Origin.
+ */
+export function refusal(url: string, status: number, text: string, isRejected: boolean): CloseInfo {
+  const own = text.trim().slice(0, 1_000);
+  if (isRejected) return { code: 1006, reason: own, isRejected };
+  const isWrongPath = status < 400 || status === 404 || status === 405;
+  const advice = isWrongPath
+    ? 'no gateway is at this path; check the address, and that a proxy removes its prefix before it passes on the request'
+    : own || (status > 501 ? 'the proxy cannot reach a node' : 'a proxy has refused the request');
+  return { code: 1006, reason: `${url} responded with HTTP ${status}: ${advice}` };
+}
 
 /** Node uses the generated protobuf code, which is faster. Browsers interpret a table, which is smaller. */
 export interface MessageCodec {

@@ -1,6 +1,7 @@
 import type { ClientMessage, Push, SubscribeResponse, SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { type Body, Connection, type ConnectionRuntime, type ConnectionSettings, type Reply } from '../connection/connection.js';
+import { type Body, Connection, type ConnectionSettings, type Reply } from '../connection/connection.js';
+import type { ConnectionRuntime } from '../connection/dialer.js';
 import { LeaderConnections } from './leader-connections.js';
 import { Leaders } from './leaders.js';
 import type { Channel } from './split-subscription.js';

@@ -1,5 +1,6 @@
 import { backoffMs } from '@millrace/common/async';
-import { Connection, type ConnectionRuntime, type ConnectionSettings } from '../connection/connection.js';
+import { Connection, type ConnectionSettings } from '../connection/connection.js';
+import type { ConnectionRuntime } from '../connection/dialer.js';
 import { connectionLost } from '../errors.js';
 import type { Observer } from '../observer.js';
 
@@ -64,9 +65,9 @@ export class LeaderConnections {
       return;
     }
     // With the client's own addresses as alternatives, the connection notices within seconds that its node is frozen or cut off
-    // (see node-check.ts). It never moves to one of them, because it is closed at its first loss.
+    // (see node-watch.ts). It never moves to one of them, because it is closed at its first loss.
     const urls = [...new Set([url, ...this.#settings.urls])];
-    const connection = new Connection({ ...this.#settings, urls }, this.#runtime, { id: clusterId, url });
+    const connection = new Connection({ ...this.#settings, urls }, this.#runtime, clusterId);
     node.connection = connection;
     const onLost = () => {
       if (node.connection !== connection) return;

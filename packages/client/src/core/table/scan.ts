@@ -116,7 +116,6 @@ export class TopicScan {
       {
         table: {
           onPushStart: ({ partition, lagMs }, delayMs) => {
-            ports.context.connection.expectPushes();
             this.#updateLag(() => this.lag.handlePushStart(partition, delayMs + lagMs));
           },
           onPushEnd: (push) => this.#handlePushEnd(push),
