@@ -91,6 +91,11 @@ export class FastPath {
     this.#native.setAcceptsWrites(acceptsWrites);
   }
 
+  /** Sets the fields of the pongs that the fast path sends. Only visitors get `paceMs`. */
+  setNodeStatus(isIsolated: boolean, hasUnreachableLeader: boolean, paceMs: number): void {
+    this.#native.setNodeStatus(isIsolated, hasUnreachableLeader, paceMs);
+  }
+
   /** Keeps this listener's connections off the fast path until they are admitted. Call before the listener's first tick. */
   requireAuthentication(listener: number): void {
     this.#native.requireAuthentication(listener);

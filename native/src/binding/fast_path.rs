@@ -25,6 +25,7 @@ use crate::fast_path::{
 use crate::io::Timer;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::NetEvent;
+use crate::protocol::websocket::NodeStatus;
 use crate::ring::{LeaseHolder, RingWriter};
 use crate::storage::types::TopicId;
 use crate::storage::Store;
@@ -387,6 +388,13 @@ impl BindingFastPath {
     #[napi]
     pub fn set_accepts_writes(&mut self, accepts_writes: bool) {
         guarded(|| self.driver.fast_path.borrow_mut().env.routing.accepts_writes = accepts_writes);
+    }
+
+    /// Sets the fields of the pongs that the fast path sends. Only visitors get `pace_ms`.
+    #[napi]
+    pub fn set_node_status(&mut self, is_isolated: bool, has_unreachable_leader: bool, pace_ms: u32) {
+        let status = NodeStatus { is_isolated, has_unreachable_leader, pace_ms };
+        guarded(|| self.driver.fast_path.borrow_mut().messages.pings.status = status);
     }
 
     /// Keeps this listener's connections off the fast path until they are admitted. Call before the listener's first tick.

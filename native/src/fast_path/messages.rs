@@ -1,4 +1,4 @@
-//! Fast path for the produce and credit messages of WebSocket clients, from frame to response (decision 0024).
+//! Fast path for the produce, credit and ping messages of WebSocket clients, from frame to response (decision 0024).
 //!
 //! ```text
 //!   frame ─► dispatch ─┬─ eligible, and JavaScript is idle on this connection ─► rings or forwarder.rs ─► response
@@ -16,6 +16,7 @@ use super::feeds::Feeds;
 use super::grants::Access;
 use super::mailbox::AppendResult;
 use super::pending_ops::{PendingOp, PendingOps, Source};
+use super::pings::Pings;
 use super::produce::{are_distinct, entry_of, Destination, Entry};
 use super::rejection::Outcome;
 use super::websocket_output::Outgoing;
@@ -95,6 +96,7 @@ pub struct InFlightUsage {
 
 pub struct Messages {
     pub limits: MessageLimits,
+    pub pings: Pings,
     pending_ops: PendingOps,
     /// Set once TypeScript has opened the thread's cursors.
     pub feeds: Option<Feeds>,
@@ -122,6 +124,7 @@ impl Messages {
     pub fn new(shard: u32) -> Self {
         Self {
             limits: MessageLimits::default(),
+            pings: Pings::default(),
             pending_ops: PendingOps::new(shard, Source::WebSocket),
             feeds: None,
             permissions: Permissions::default(),
@@ -237,6 +240,7 @@ impl Messages {
         self.permissions.grants.observe(&event);
         match event {
             NetEvent::Frame { .. } if self.add_credit(net, &event).is_some() => finish_frame(env, net, &event),
+            NetEvent::Frame { .. } if self.answer_ping(env, net, &event).is_some() => finish_frame(env, net, &event),
             NetEvent::Drained { connection, unsent: 0 } => {
                 self.feeds.iter_mut().for_each(|feeds| feeds.cursors.on_writable(connection));
                 self.forward_to_js(event);
@@ -264,6 +268,12 @@ impl Messages {
         let (number, size) = read_credit(Masked::new(net.frame(position, size).bytes(), mask))?;
         let cursors = &mut self.feeds.as_mut().filter(|_| !net.has_unprocessed_frames(connection))?.cursors;
         cursors.find_subscription(connection, number).map(|subscription| cursors.add_credit(subscription, size.into()))
+    }
+
+    fn answer_ping<S: Sockets>(&mut self, env: &Environment, net: &Net<S>, event: &NetEvent) -> Option<()> {
+        self.pings.answer(net, event, env.now, &mut self.out, |connection, request_id| {
+            self.senders.get(&connection).is_none_or(|sender| sender.in_flight.iter().all(|(_, id)| *id != request_id))
+        })
     }
 
     fn dispatch_message_frame<S: Sockets>(
@@ -350,6 +360,7 @@ impl Messages {
             return false;
         }
         finish_frame(env, net, event);
+        env.counters.messages += 1;
         true
     }
 
@@ -491,7 +502,6 @@ fn finish_frame<S: Sockets>(env: &mut Environment, net: &mut Net<S>, event: &Net
     let NetEvent::Frame { connection, buffer_id, size, .. } = *event else { return };
     net.release(buffer_id);
     net.complete_frame(connection);
-    env.counters.messages += 1;
     env.counters.messages_size += size as u64;
 }
 

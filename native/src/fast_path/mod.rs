@@ -40,6 +40,7 @@ mod lookups;
 mod mailbox;
 mod messages;
 mod pending_ops;
+mod pings;
 mod produce;
 mod read_memory;
 mod record_checks;

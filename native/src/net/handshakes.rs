@@ -3,6 +3,9 @@
 //!
 //! Anyone who can reach the port can start a handshake, so everything about them is bounded: their number (`login.rs`), their
 //! duration, their size (`HANDSHAKE_SIZE_MAX`) and their share of a busy thread. Addresses take turns.
+//!
+//! A handshake has two steps: the client's hello, and its last flight. One turn pays for both, so the second step goes ahead of
+//! all hellos. Otherwise it would queue behind a whole crowd's hellos, and every client of the crowd would finish last.
 
 use super::connection_limiter::ConnectionLimiter;
 use super::connections::Connections;
@@ -28,6 +31,8 @@ pub struct TlsListener {
 struct Pending {
     since_ms: u64,
     is_readable: bool,
+    /// Its last step had a turn, so its next one needs none.
+    has_had_turn: bool,
 }
 
 #[derive(Default)]
@@ -35,7 +40,8 @@ pub(super) struct Handshakes {
     /// The connections that have not been reported as accepted.
     pending: HashMap<ConnectionNumber, Pending>,
     by_age: BTreeSet<(u64, ConnectionNumber)>,
-    /// Those that have new input are in one of these two lists, which may also name closed connections.
+    /// Those that have new input are in one of these three lists, which may also name closed connections.
+    second_steps: VecDeque<ConnectionNumber>,
     this_round: VecDeque<ConnectionNumber>,
     later: Vec<ConnectionNumber>,
     /// The time of the previous tick, if it left steps undone.
@@ -44,13 +50,17 @@ pub(super) struct Handshakes {
 
 impl Handshakes {
     pub fn on_readable(&mut self, number: ConnectionNumber) {
-        if self.pending.get_mut(&number).is_some_and(|pending| !std::mem::replace(&mut pending.is_readable, true)) {
+        let Some(pending) = self.pending.get_mut(&number).filter(|pending| !pending.is_readable) else { return };
+        pending.is_readable = true;
+        if pending.has_had_turn {
+            self.second_steps.push_back(number);
+        } else {
             self.later.push(number);
         }
     }
 
     pub fn has_readable(&self) -> bool {
-        !self.this_round.is_empty() || !self.later.is_empty()
+        !self.second_steps.is_empty() || !self.this_round.is_empty() || !self.later.is_empty()
     }
 
     pub fn pop_readable(&mut self, connections: &Connections, limiter: &ConnectionLimiter) -> Option<ConnectionNumber> {
@@ -61,9 +71,10 @@ impl Handshakes {
                 self.later = order.split_off(length.max(order.len() / 32));
                 self.this_round = order.into();
             }
-            let number = self.this_round.pop_front()?;
+            let number = self.second_steps.pop_front().or_else(|| self.this_round.pop_front())?;
             if let Some(pending) = self.pending.get_mut(&number) {
                 pending.is_readable = false;
+                pending.has_had_turn = !pending.has_had_turn;
                 return Some(number);
             }
         }
@@ -79,7 +90,7 @@ impl Handshakes {
     }
 
     pub fn add(&mut self, number: ConnectionNumber, since_ms: u64) {
-        self.pending.insert(number, Pending { since_ms, is_readable: false });
+        self.pending.insert(number, Pending { since_ms, is_readable: false, has_had_turn: false });
         self.by_age.insert((since_ms, number));
     }
 

@@ -399,6 +399,11 @@ impl<S: Sockets> Net<S> {
         }
     }
 
+    #[must_use]
+    pub fn is_visitor(&self, number: ConnectionNumber) -> bool {
+        self.connections.get(number).is_some_and(|connection| connection.frames.visitor_frame_size_max.is_some())
+    }
+
     pub fn set_slow_path_state(&mut self, number: ConnectionNumber, state: SlowPathState) {
         if let Some(connection) = self.connections.get_mut(number) {
             connection.frames.slow_path.set_state(state);

@@ -3,6 +3,7 @@ import { encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { metricIn } from '../../../bench/harness/node.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { metricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
 import { socketFrom } from '../../support/security/from-address.js';
 import { startSecuredNode } from '../../support/security/secured-node.js';
@@ -12,6 +13,7 @@ let node: RunningNode;
 let backend: Client;
 const patience = { timeout: 30_000 };
 const times = <T>(length: number, make: (index: number) => T) => Promise.all(Array.from({ length }, (_, index) => make(index)));
+const metrics = () => metricsOf(node.url, authorization(userAuth('admin')));
 const metric = async (name: string) => metricIn((await rest(node.url, userAuth('admin'), 'GET /metrics')).body as string, name);
 
 removeDirectoriesAfterwards();
@@ -70,8 +72,22 @@ test('64 MiB hold 600 visitors with two tables of 24 partitions, which are then 
   const visitors = await times(600, (index) => visit({ subject: `visitor${index}` }));
   const responses = await Promise.all(visitors.map((client) => times(2, (index) => client.request(table(index)))));
   expect(errorNamesIn(responses)).toEqual([]);
-  const response = await visitors[0]?.request({ ping: {} });
-  expect(response?.body === 'pong' && response.pong.paceMs).toBeGreaterThanOrEqual(6000);
+  // The fast path learns the pace once a second.
+  const paceOf = async (client = visitors[0]) => {
+    const response = await client?.request({ ping: {} });
+    return response?.body === 'pong' && response.pong.paceMs;
+  };
+  await expect.poll(paceOf, { ...patience, interval: 600 }).toBeGreaterThanOrEqual(6000);
+  expect(await paceOf(await logIn(node.gateway, userAuth('admin')))).toBe(0);
+});
+
+test('a ping runs no JavaScript, and its pong has the time', async () => {
+  const started = async () => totalOf('millrace_gateway_websocket_requests_total', await metrics(), 'ping');
+  const visitors = await times(50, (index) => visit({ subject: `pinging${index}` }));
+  const [before, sinceMs] = [await started(), Date.now()];
+  for (const response of await Promise.all(visitors.map((client) => client.request({ ping: {} }))))
+    expect(response.body === 'pong' && response.pong.nowMs).toBeGreaterThan(sinceMs - 1000);
+  expect(await started()).toBe(before);
 });
 
 test('a visitor has small limits, which its token can change', async () => {

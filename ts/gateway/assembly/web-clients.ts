@@ -12,7 +12,7 @@ import { Members } from '../members/members.js';
 import { receivedSizeMax } from '../settings.js';
 import { ClientAddresses, tooManyFromAddress } from '../sockets/client-addresses.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
-import { Connection, type ConnectionPorts, type Socket } from '../websocket/connection.js';
+import { Connection, type ConnectionPorts, type Socket, visitorPaceMs } from '../websocket/connection.js';
 import { acceptInProcess } from '../websocket/in-process.js';
 import type { UpgradeRejection, WebSocketListenerPorts } from '../websocket/listener.js';
 import { NativeWebSocketServer } from '../websocket/native/server.js';
@@ -72,6 +72,8 @@ export class WebClients {
       clock,
       log,
     });
+    this.#reportStatus();
+    ports.cluster.onChange(() => this.#reportStatus());
     operations.quotaEnforcer.onChange(() => {
       for (const connection of [...this.#connections]) connection.onQuotasChanged();
     });
@@ -105,6 +107,14 @@ export class WebClients {
   onTime(nowMs: number): void {
     for (const connection of [...this.#connections]) connection.onTime(nowMs);
     this.server.onTime(nowMs);
+    this.#reportStatus();
+  }
+
+  /** Tells the fast path what its pongs say. */
+  #reportStatus(): void {
+    const { operations, ports } = this.#context;
+    const { isIsolated, hasUnreachableLeader } = operations.leaders.reachability;
+    ports.webSockets.fastPath.native.setNodeStatus(isIsolated, hasUnreachableLeader, visitorPaceMs(this.#connectionPorts));
   }
 
   /** Closes all WebSocket connections except those of the node's own services. */

@@ -81,7 +81,7 @@ export const gatewayMetricDefinitions = {
   requests: counter(
     'gateway_websocket_requests',
     'none',
-    'WebSocket requests started, by type.',
+    'WebSocket requests started, by type. Pings and credit that the native fast path handles are left out.',
     valuesOf('request', requestNames),
   ),
   requestsFailed: counter(

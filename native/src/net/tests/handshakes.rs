@@ -139,6 +139,23 @@ fn the_handshakes_of_one_address_do_not_delay_that_of_another() {
 }
 
 #[test]
+fn a_handshake_that_has_begun_finishes_before_the_rest_of_a_crowd_begins() {
+    let mut fixture = Fixture::kafka();
+    let first = fixture.connect();
+    let mut client = fixture.greet(&first);
+    let crowd: Vec<_> = (1..=200).map(|host| fixture.sim.connect(fixture.address, Ipv4Addr::new(10, 0, 0, host))).collect();
+    fixture.settle();
+    let hello = TlsClient::new().records();
+    crowd.iter().for_each(|peer| peer.write(&hello));
+    (0..4).for_each(|_| fixture.tick());
+    first.write(&client.records());
+    while fixture.events.is_empty() {
+        fixture.tick();
+    }
+    assert!(crowd.iter().filter(|peer| !peer.read(usize::MAX).is_empty()).count() < 100);
+}
+
+#[test]
 fn one_tick_signs_only_a_few_handshakes() {
     let mut fixture = Fixture::kafka();
     let mut peers: Vec<_> = (0..10 * STEPS_PER_TICK).map(|_| fixture.connect()).collect();

@@ -9,8 +9,10 @@
 //! there, and the encoded output is byte-identical. A malformed or unusual message is declined and goes to the TypeScript codec.
 
 mod fields;
+mod ping;
 mod produce_message;
 mod replies;
 
+pub use ping::{read_ping, write_pong, NodeStatus};
 pub use produce_message::{read_credit, write_client_message, ProduceEntry, ProduceMessage};
 pub use replies::{write_produce_reply, write_push_head, write_unacknowledged_reply, Freshness, Push, StoredBatch};

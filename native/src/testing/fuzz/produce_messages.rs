@@ -1,9 +1,9 @@
-//! Fuzzes the WebSocket produce and credit decoders. Decoded ranges must lie within the message, and re-encoding must give an
-//! equivalent message.
+//! Fuzzes the WebSocket produce, credit and ping decoders. Decoded ranges must lie within the message, and re-encoding must give
+//! an equivalent message.
 
 use super::{seed, Seed};
 use crate::protocol::records::masked::{Mask, Masked};
-use crate::protocol::websocket::{read_credit, write_client_message, ProduceMessage};
+use crate::protocol::websocket::{read_credit, read_ping, write_client_message, ProduceMessage};
 
 pub fn run(bytes: &[u8]) {
     let mut message = ProduceMessage::default();
@@ -11,10 +11,13 @@ pub fn run(bytes: &[u8]) {
     mask.toggle(&mut masked);
     let credit = read_credit(Masked::unmasked(bytes));
     assert_eq!(read_credit(Masked::new(&masked, mask)), credit);
+    let ping = read_ping(Masked::unmasked(bytes));
+    assert_eq!(read_ping(Masked::new(&masked, mask)), ping);
+    assert!(ping != Some(0) && ping.and(credit).is_none());
     if !message.read(Masked::unmasked(bytes)) {
         return;
     }
-    assert_eq!(credit, None);
+    assert_eq!((credit, ping), (None, None));
     for entry in &message.entries {
         assert!(entry.topic.end <= bytes.len() && entry.batch.end <= bytes.len());
     }

@@ -4,6 +4,7 @@
 //! Sessions are never resumed, so every connection proves its certificate against the current authorities and the current
 //! time.
 
+use super::key_exchange::{NotingResolver, GROUPS};
 use super::session::TlsSession;
 use rustls::client::Resumption;
 use rustls::crypto::{ring, CryptoProvider};
@@ -129,7 +130,7 @@ impl Configs {
             let builder =
                 ServerConfig::builder_with_details(Arc::clone(&provider), clock.clone()).with_protocol_versions(versions);
             let builder = builder.expect("ring supports both versions").with_client_cert_verifier(verifier);
-            let mut config = builder.with_cert_resolver(identity.clone());
+            let mut config = builder.with_cert_resolver(Arc::new(NotingResolver(identity.clone())));
             config.ignore_client_order = true;
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
@@ -154,7 +155,7 @@ impl Configs {
 }
 
 /// Every suite is an AEAD with forward secrecy. AES-128 comes first because it costs the least CPU.
-#[expect(deprecated, reason = "ring has no post-quantum key exchange; decision 0080 explains why it is used")]
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, so key_exchange.rs adds one")]
 pub(super) fn provider() -> Arc<CryptoProvider> {
     use ring::cipher_suite as suite;
     let cipher_suites = vec![
@@ -168,7 +169,7 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
         suite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
         suite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
     ];
-    Arc::new(CryptoProvider { cipher_suites, ..ring::default_provider() })
+    Arc::new(CryptoProvider { cipher_suites, kx_groups: GROUPS.to_vec(), ..ring::default_provider() })
 }
 
 fn certified_key(files: PemFiles<'_>, provider: &CryptoProvider) -> Result<CertifiedKey, String> {

@@ -3,6 +3,7 @@
 //! holds for the plaintext. Plain sockets are passed through in batches, and keep sendfile.
 
 mod credentials;
+mod key_exchange;
 mod memory_session;
 mod session;
 #[cfg(any(test, feature = "testing"))]
