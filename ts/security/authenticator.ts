@@ -171,11 +171,13 @@ export class NodeAuthenticator implements Authenticator {
         invalid('the credentials belong to another user than the earlier login or the authorization ID'),
       );
     if (isPerRequest !== true) this.#ports.count.login(mechanism, 'succeeded');
+    // A crowd's logins would push all others out of the audit log, so visitors are only counted.
+    if (principal.visitor !== undefined) return attempt;
     // The key includes the user's ID, which changes with the password, and the expiry time, which distinguishes tokens and
     // certificates.
-    else if (!this.#auditedLogins.isNew([host, relay?.origin, mechanism, user?.id, expiresAtMs, name, subject].join(), ''))
+    if (isPerRequest && !this.#auditedLogins.isNew([host, relay?.origin, mechanism, user?.id, expiresAtMs, name].join(), ''))
       return attempt;
-    this.#ports.audit.record({ type: 'login', protocol, mechanism, host, principal: name, subject, via: relay?.via });
+    this.#ports.audit.record({ type: 'login', protocol, mechanism, host, principal: name, via: relay?.via });
     return attempt;
   }
 

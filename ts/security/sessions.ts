@@ -5,7 +5,7 @@ import type { Login } from '../model/security/login.js';
 import { findRevocation, latestRevocationMs, type RevocationPath, revocationKey } from '../model/security/revocations.js';
 import type { SecurityChange, SecurityView } from '../model/security/tables.js';
 import { findUser, secretNames } from '../model/security/users.js';
-import { tokenKeyIdOf } from './tokens.js';
+import { tokenKeyOf } from './tokens.js';
 
 export const sessionEndReasons = ['expired', 'user-deleted', 'password-changed', 'token-revoked', 'token-too-old'] as const;
 export type SessionEndReason = (typeof sessionEndReasons)[number];
@@ -66,8 +66,8 @@ export class Sessions {
       if (userFirstId === undefined && stored.id !== user.id) return 'password-changed';
     }
     // Revoking all tokens replaces the cluster's signing key, so a token that names another key is revoked.
-    if (tokenKeyId !== undefined && tokenKeyId !== tokenKeyIdOf(tables)) return 'token-revoked';
-    if (issuedAfterMs === undefined) return undefined;
+    if (tokenKeyId !== undefined && tokenKeyId !== tokenKeyOf(tables)?.id) return 'token-revoked';
+    if (issuedAfterMs === undefined || tables.revocations.size === 0) return undefined;
     const { name, subject } = principal;
     const time = tokenKeyId === undefined ? 'wallMs' : 'atMs';
     const precedes = (...path: RevocationPath) => issuedAfterMs < findRevocation(tables, revocationKey(...path))[time];

@@ -13,7 +13,7 @@
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
 
-import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
+import { createHmac, hash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { isObject, tryParseJson } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { siteOf } from '@millrace/protocol/security/host';
@@ -53,9 +53,16 @@ const issuedAhead = invalid("the token was issued in the future; check the nodes
 
 const livesTooLong = invalid('a token with a subject needs an iat claim, and a lifetime of at most token.max.lifetime.ms');
 
-export function tokenKeyIdOf({ secrets }: SecurityTables): string | undefined {
-  const key = secrets.get(secretNames.tokenKey);
-  return key && createHash('sha256').update(key).digest('base64').slice(0, 12);
+/** The key that was used last, with what every login derives from it. */
+let lastKey: { readonly text: string; readonly bytes: Uint8Array; readonly id: string } | undefined;
+
+/** Returns `undefined` if the cluster has no token key yet. */
+export function tokenKeyOf({ secrets }: SecurityTables): typeof lastKey {
+  const text = secrets.get(secretNames.tokenKey);
+  if (text === undefined) return undefined;
+  if (text !== lastKey?.text)
+    lastKey = { text, bytes: Buffer.from(text, 'base64'), id: hash('sha256', text, 'base64').slice(0, 12) };
+  return lastKey;
 }
 
 export function hasSubjectOrKeys({ subject, scope }: TokenLimits): boolean {
@@ -71,10 +78,8 @@ function visitorOf(token: TokenLimits, allowKafka: boolean): TokenLimits['limits
 function withTokenId(login: Login, token: string): Login {
   const { principal } = login;
   if (principal.visitor === undefined || principal.subject !== undefined) return login;
-  const tokenId = createHash('sha256')
-    .update(token.slice(0, token.lastIndexOf('.')))
-    .digest('base64');
-  return { ...login, principal: { ...principal, tokenId } };
+  const tokenId = hash('sha256', token.slice(0, token.lastIndexOf('.')), 'base64');
+  return { ...login, principal: { tokenId, ...principal } };
 }
 
 export interface TokensPorts {
@@ -96,7 +101,7 @@ export class Tokens {
   async verify(host: string, token: string): Promise<Attempt<Login>> {
     const header = headerOf(token);
     if (header === undefined) return malformed;
-    const login = await (header.typ === own.typ ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header));
+    const login = header.typ === own.typ ? this.#verifyOwn(host, token, header) : await this.#verifyProvided(host, token, header);
     return login.ok ? ok(withTokenId(login.value, token)) : login;
   }
 
@@ -106,9 +111,9 @@ export class Tokens {
     expiresAtSeconds: number,
     { subject, scope, limits, allowKafka }: Omit<TokenRequest, 'lifetimeMs'>,
   ): Promise<string | undefined> {
-    const key = this.#key();
-    if (key === undefined) return undefined;
     const { view } = this.#ports.cluster;
+    const key = tokenKeyOf(view.security.tables);
+    if (key === undefined) return undefined;
     const rev = latestRevocationMs(view.security.tables, [revocationKey(), revocationKey(principal.name, subject ?? '')]);
     const stored = user && findUser(view.security.tables, user.name);
     const isVisitor = visitorOf({ subject, scope, limits }, allowKafka === true) !== undefined;
@@ -131,14 +136,14 @@ export class Tokens {
       kafka: allowKafka || undefined,
     })
       .setProtectedHeader(own)
-      .sign(key);
+      .sign(key.bytes);
   }
 
-  #verifyOwn(host: string, token: string): Attempt<Login> {
-    const key = this.#key();
-    const tokenKeyId = tokenKeyIdOf(this.#ports.cluster.view.security.tables);
+  #verifyOwn(host: string, token: string, { alg }: JWSHeaderParameters): Attempt<Login> {
+    const key = tokenKeyOf(this.#ports.cluster.view.security.tables);
     if (key === undefined) return invalid(signatureIsWrong);
-    const claims = this.#ownClaimsOf(token, key);
+    if (alg !== own.alg) return invalid(algorithmIsWrong);
+    const claims = this.#ownClaimsOf(token, key.bytes);
     if (!claims.ok) return claims;
     const { sub: name, uid, fid, limits, holder, visitor, rev, kafka, iat = 0, expiresAtMs } = claims.value;
     if (iat * 1000 > this.#ports.clock.rawWallMs() + issuedAheadMsMax) return issuedAhead;
@@ -158,7 +163,7 @@ export class Tokens {
       mechanism: 'token',
       user,
       userFirstId: typeof fid === 'string' ? fid : undefined,
-      tokenKeyId,
+      tokenKeyId: key.id,
       issuedAfterMs: typeof rev === 'number' ? rev : 0,
       isGatewayOnly,
     });
@@ -209,8 +214,6 @@ export class Tokens {
   /** An HMAC takes microseconds, so the cluster's own tokens never wait in a queue that wrong ones could fill. */
   #ownClaimsOf(token: string, key: Uint8Array): Attempt<JWTPayload & { expiresAtMs: number }> {
     const [header = '', payload = '', signature = ''] = token.split('.');
-    const { alg } = objectIn(header) ?? {};
-    if (alg !== own.alg) return invalid(algorithmIsWrong);
     const expected = Buffer.from(createHmac('sha256', key).update(`${header}.${payload}`).digest('base64url'));
     const given = Buffer.from(signature);
     if (given.length !== expected.length || !timingSafeEqual(given, expected)) return invalid(signatureIsWrong);
@@ -218,7 +221,7 @@ export class Tokens {
     if (claims.iss !== this.#issuer()) return wrongClaim('iss');
     if (typeof claims.exp !== 'number') return wrongClaim('exp');
     const expiresAtMs = Math.min(Math.floor(claims.exp * 1000), timeMsMax);
-    return expiresAtMs > this.#ports.clock.rawWallMs() ? ok({ ...claims, expiresAtMs }) : expired;
+    return expiresAtMs > this.#ports.clock.rawWallMs() ? ok(Object.assign(claims, { expiresAtMs })) : expired;
   }
 
   async #claimsOf(
@@ -239,11 +242,6 @@ export class Tokens {
       return expiresAtMs > clock.rawWallMs() ? ok({ ...payload, expiresAtMs }) : expired;
     };
     return (await this.#queue.run(siteOf(host), () => verify().catch(rejectionOf))) ?? queueIsFull;
-  }
-
-  #key(): Uint8Array | undefined {
-    const key = this.#ports.cluster.view.security.tables.secrets.get(secretNames.tokenKey);
-    return key === undefined ? undefined : Buffer.from(key, 'base64');
   }
 
   #issuer(): string {

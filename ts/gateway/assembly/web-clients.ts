@@ -32,7 +32,8 @@ export class WebClients {
   readonly #http: HttpHandler;
   readonly #addresses: ClientAddresses;
   readonly #connectionPorts: ConnectionPorts;
-  readonly #connections = new Set<Connection>();
+  /** The value is when the connection's timeouts are next checked, so that a sweep does not touch every connection. */
+  readonly #connections = new Map<Connection, number>();
   #isAccepting = true;
 
   constructor(context: ServerContext, subscriptions: Subscriptions, fastPath: KafkaFastPath, beforeMetrics: () => void) {
@@ -75,7 +76,7 @@ export class WebClients {
     this.#reportStatus();
     ports.cluster.onChange(() => this.#reportStatus());
     operations.quotaEnforcer.onChange(() => {
-      for (const connection of [...this.#connections]) connection.onQuotasChanged();
+      for (const connection of [...this.#connections.keys()]) connection.onQuotasChanged();
     });
   }
 
@@ -88,7 +89,7 @@ export class WebClients {
   }
 
   get hasRequests(): boolean {
-    for (const connection of this.#connections) if (connection.hasRequests) return true;
+    for (const connection of this.#connections.keys()) if (connection.hasRequests) return true;
     return this.server.hasRequests;
   }
 
@@ -105,7 +106,11 @@ export class WebClients {
 
   /** Enforces the timeouts. */
   onTime(nowMs: number): void {
-    for (const connection of [...this.#connections]) connection.onTime(nowMs);
+    this.#connections.forEach((dueMs, connection, connections) => {
+      if (dueMs > nowMs) return;
+      const nextMs = Math.floor(connection.onTime(nowMs));
+      if (connections.has(connection)) connections.set(connection, nextMs);
+    });
     this.server.onTime(nowMs);
     this.#reportStatus();
   }
@@ -119,7 +124,8 @@ export class WebClients {
 
   /** Closes all WebSocket connections except those of the node's own services. */
   endSessions(failure: Failure): void {
-    for (const connection of [...this.#connections]) if (!connection.transport.isInProcess) connection.onSessionEnded(failure);
+    for (const connection of [...this.#connections.keys()])
+      if (!connection.transport.isInProcess) connection.onSessionEnded(failure);
   }
 
   /** Stops listening, and moves visitors and subscribers to other nodes. Each is served until it has a new connection. */
@@ -150,14 +156,14 @@ export class WebClients {
   drain(reason: string, reconnectAfterMs: number): void {
     this.#isAccepting = false;
     this.server.drain(reconnectAfterMs);
-    for (const connection of [...this.#connections]) connection.sendGoodbye(reason, reconnectAfterMs);
+    for (const connection of [...this.#connections.keys()]) connection.sendGoodbye(reason, reconnectAfterMs);
   }
 
   close(): void {
     this.#isAccepting = false;
-    for (const connection of [...this.#connections]) connection.closeForRestart();
+    for (const connection of [...this.#connections.keys()]) connection.closeForRestart();
     this.server.close();
-    for (const connection of [...this.#connections]) connection.onClosed();
+    for (const connection of [...this.#connections.keys()]) connection.onClosed();
   }
 
   #listenerPorts(admission: Admission): WebSocketListenerPorts {
@@ -207,7 +213,7 @@ export class WebClients {
 
   #addConnection(socket: Socket): Connection {
     const connection = new Connection(socket, this.#connectionPorts);
-    this.#connections.add(connection);
+    this.#connections.set(connection, 0);
     this.#context.metrics.opened.add();
     return connection;
   }

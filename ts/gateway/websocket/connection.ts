@@ -420,10 +420,19 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     const { operations, server, log } = this.#ports;
     log.debug({ client: this.client }, 'WebSocket client sent hello');
     const { view } = operations.routing;
-    const limits = { ...this.#session.limits, paceMs: this.paceMs };
-    const node = { clusterId: view.clusterId, nodeId: view.nodeId, ...operations.leaders.reachability };
-    const welcome = { version: protocolVersion, server, ...node, features, limits, identity: this.identity.description };
-    this.#send({ requestId, welcome: { ...welcome, nowMs: operations.clock.wallMs() } });
+    // Spreads come last. A property after one would give each message its own hidden class in V8, which slows down encoding.
+    const welcome = {
+      version: protocolVersion,
+      server,
+      clusterId: view.clusterId,
+      nodeId: view.nodeId,
+      features,
+      limits: { paceMs: this.paceMs, ...this.#session.limits },
+      identity: this.identity.description,
+      nowMs: operations.clock.wallMs(),
+      ...operations.leaders.reachability,
+    };
+    this.#send({ requestId, welcome });
   }
 
   onDrain(): void {
@@ -473,8 +482,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#ports.onClosed(this);
   }
 
-  onTime(nowMs: number): void {
+  /** Enforces the timeouts, and returns the earliest time at which one can next expire. */
+  onTime(nowMs: number): number {
     this.#applyVerdict(this.#session.onTime(nowMs, () => this.#socket.lastReceivedMs?.() ?? 0));
+    return this.#session.isOpen ? this.#session.idleAtMs : nowMs;
   }
 
   /**

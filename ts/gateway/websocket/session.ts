@@ -107,6 +107,11 @@ export class Session {
     return this.#phase === 'login';
   }
 
+  /** When the idle timeout expires, unless there is further activity. */
+  get idleAtMs(): number {
+    return this.#lastActivityMs + this.#limits.idleMsMax;
+  }
+
   get messageSizeMax(): number {
     const { messageSizeMax, helloSizeMax = messageSizeMax } = this.#limits;
     return this.isOpen ? messageSizeMax : Math.min(helloSizeMax, messageSizeMax);

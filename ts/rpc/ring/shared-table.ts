@@ -7,7 +7,7 @@
 // A key that is not in the table has the value 0. If its set is full, it replaces the key with the smallest value, so the table
 // suits values that matter less the smaller they are.
 
-import { createHash, randomFillSync } from 'node:crypto';
+import { hash, randomFillSync } from 'node:crypto';
 
 const seedSize = 16;
 const slotsPerSet = 8;
@@ -31,20 +31,21 @@ export interface TableKey {
 }
 
 export class SharedTable {
-  readonly #seed: Uint8Array;
+  readonly #seed: string;
   readonly #locks: Int32Array;
   readonly #words: Float64Array;
 
   constructor(memory: SharedTableMemory) {
     const setsCount = (memory.byteLength - seedSize) / setSize;
-    this.#seed = new Uint8Array(memory, 0, seedSize);
+    this.#seed = Buffer.from(memory, 0, seedSize).toString('hex');
     this.#locks = new Int32Array(memory, seedSize, setsCount);
     this.#words = new Float64Array(memory, seedSize + setsCount * lockSize);
   }
 
   keyOf(text: string): TableKey {
-    const hash = createHash('sha256').update(this.#seed).update(text).digest();
-    return { set: hash.readUInt32LE() % this.#locks.length, fingerprint: 1 + hash.readUIntLE(4, 6) };
+    const hex = hash('sha256', this.#seed + text);
+    const set = Number.parseInt(hex.slice(0, 7), 16) % this.#locks.length;
+    return { set, fingerprint: 1 + Number.parseInt(hex.slice(7, 19), 16) };
   }
 
   /** Replaces the key's value atomically, and returns the previous one. `change` runs under a lock and must not throw. */

@@ -100,6 +100,7 @@ export type AppliedQuotas = Partial<Record<QuotaName, AppliedQuota>>;
  * default user, then no user, and within each of these the client id, then the default client id, then none.
  */
 export function quotasOfClient(table: ReadonlyMap<string, string>, user: string, clientId: string): AppliedQuotas {
+  if (table.size === 0) return {};
   const entities = [user, null, undefined].flatMap((each) =>
     [clientId, null, undefined].map((id) => ({ user: each, clientId: id })),
   );
@@ -107,7 +108,7 @@ export function quotasOfClient(table: ReadonlyMap<string, string>, user: string,
 }
 
 export function quotasOfAddress(table: ReadonlyMap<string, string>, ip: string): AppliedQuotas {
-  return firstOfEach(table, [{ ip }, { ip: null }], { ip });
+  return table.size === 0 ? {} : firstOfEach(table, [{ ip }, { ip: null }], { ip });
 }
 
 function firstOfEach(table: ReadonlyMap<string, string>, entities: readonly QuotaEntity[], client: QuotaEntity): AppliedQuotas {

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { rejectedHeader } from '@millrace/protocol/errors';
 import { helloIn, subprotocol } from '@millrace/protocol/websocket';
 import type { ClientTransport } from '../../../model/config/listeners.js';
@@ -90,7 +90,7 @@ function headerOf({ headers }: RequestHead, name: string): string {
 }
 
 function upgradeResponse(key: string): string {
-  const accept = createHash('sha1').update(`${key}${acceptGuid}`).digest('base64');
+  const accept = hash('sha1', `${key}${acceptGuid}`, 'base64');
   const lines = [
     'HTTP/1.1 101 Switching Protocols',
     'upgrade: websocket',
