@@ -114,6 +114,11 @@ impl<S: Sockets> Net<S> {
         for _ in (0..).take_while(|step| *step < STEPS_PER_TICK || started.is_some_and(|started| started.elapsed() < budget)) {
             let Some(number) = self.handshakes.pop_readable(&self.connections, self.listeners.limiter()) else { break };
             let connection = self.connections.get_mut(number).expect("closing a connection forgets its handshake");
+            // Signing for clients that have given up would make the next ones give up too.
+            if connection.input.has_ended && self.handshakes.starts_late(number) {
+                self.finish(number, CloseReason::PeerClosed);
+                continue;
+            }
             match self.sockets.tls().expect("a TLS listener has a TLS layer").handshake(connection.socket) {
                 Handshake::Pending => {}
                 Handshake::Complete => {

@@ -31,8 +31,8 @@ pub struct TlsListener {
 struct Pending {
     since_ms: u64,
     is_readable: bool,
-    /// Its last step had a turn, so its next one needs none.
-    has_had_turn: bool,
+    /// Every second step needs no turn.
+    steps_count: usize,
 }
 
 #[derive(Default)]
@@ -52,7 +52,7 @@ impl Handshakes {
     pub fn on_readable(&mut self, number: ConnectionNumber) {
         let Some(pending) = self.pending.get_mut(&number).filter(|pending| !pending.is_readable) else { return };
         pending.is_readable = true;
-        if pending.has_had_turn {
+        if pending.steps_count % 2 == 1 {
             self.second_steps.push_back(number);
         } else {
             self.later.push(number);
@@ -74,10 +74,15 @@ impl Handshakes {
             let number = self.second_steps.pop_front().or_else(|| self.this_round.pop_front())?;
             if let Some(pending) = self.pending.get_mut(&number) {
                 pending.is_readable = false;
-                pending.has_had_turn = !pending.has_had_turn;
+                pending.steps_count += 1;
                 return Some(number);
             }
         }
+    }
+
+    /// Whether this is the connection's first step, and it has waited behind others.
+    pub fn starts_late(&self, number: ConnectionNumber) -> bool {
+        self.behind_at_ms.is_some() && self.pending.get(&number).is_some_and(|pending| pending.steps_count == 1)
     }
 
     /// A third of the time since the previous tick. With only `STEPS_PER_TICK`, a thread with long ticks would admit few clients.
@@ -90,7 +95,7 @@ impl Handshakes {
     }
 
     pub fn add(&mut self, number: ConnectionNumber, since_ms: u64) {
-        self.pending.insert(number, Pending { since_ms, is_readable: false, has_had_turn: false });
+        self.pending.insert(number, Pending { since_ms, is_readable: false, steps_count: 0 });
         self.by_age.insert((since_ms, number));
     }
 

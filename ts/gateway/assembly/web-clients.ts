@@ -134,7 +134,7 @@ export class WebClients {
     if (operations.routing.view.nodes.length < 2) return;
     this.#isAccepting = false;
     this.server.stopListening();
-    const staying = [...this.#connections].filter(({ movesEarly }) => movesEarly);
+    const staying = [...this.#connections.keys()].filter(({ movesEarly }) => movesEarly);
     const count = staying.length;
     const spreadMs = Math.min(count * handover.msPerClient, handover.spreadMsMax);
     const startedMs = ports.clock.monotonicMs();

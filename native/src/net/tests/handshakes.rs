@@ -156,6 +156,21 @@ fn a_handshake_that_has_begun_finishes_before_the_rest_of_a_crowd_begins() {
 }
 
 #[test]
+fn clients_that_gave_up_while_they_waited_cost_no_signature() {
+    let mut fixture = Fixture::kafka();
+    let crowd: Vec<_> = (0..200).map(|_| fixture.connect()).collect();
+    fixture.settle();
+    let hello = TlsClient::new().records();
+    for peer in &crowd {
+        peer.write(&hello);
+        peer.shutdown_write();
+    }
+    (0..4).for_each(|_| drop(fixture.settle()));
+    assert_eq!(fixture.net.connections_count(), 0);
+    assert!(crowd.iter().filter(|peer| !peer.read(usize::MAX).is_empty()).count() < 100);
+}
+
+#[test]
 fn one_tick_signs_only_a_few_handshakes() {
     let mut fixture = Fixture::kafka();
     let mut peers: Vec<_> = (0..10 * STEPS_PER_TICK).map(|_| fixture.connect()).collect();
