@@ -27,6 +27,7 @@ import { QueueEvents } from './share/queue-events.js';
 import type { SharePartitions } from './share/share-partitions.js';
 import { TrafficSampler } from './sockets/traffic.js';
 import type { Subscriptions } from './subscriptions/subscriptions.js';
+import { Tables } from './tables/tables.js';
 
 /**
  * The time between sweeps. The slack lets a sweep share a wake-up with a request, such as a queue worker's keep-alive every 850
@@ -49,6 +50,7 @@ export class Gateway {
   readonly #context: ServerContext;
   readonly #proxyServer: ProxyServer;
   readonly #subscriptions: Subscriptions;
+  readonly #tables: Tables;
   readonly #traffic: TrafficSampler;
   readonly #metricsSampler: MetricsSampler;
   readonly #auditWriter: AuditWriter | undefined;
@@ -72,9 +74,10 @@ export class Gateway {
     this.queueEvents = new QueueEvents({ clock, log, countWriteFailure: () => metrics.deadLetterFailures.add() });
     this.sharePartitions = createSharePartitions(context, this.queueEvents);
     this.#subscriptions = createSubscriptions(context);
-    this.#proxyServer = createProxyServer(context);
+    this.#tables = new Tables(this.#subscriptions, log);
+    this.#proxyServer = createProxyServer(context, this.#tables.reads.ends);
     this.kafkaServer = createKafkaServer(context, this.#proxyServer);
-    this.web = new WebClients(context, this.#subscriptions, this.kafkaServer.fastPath, () => this.#metricsSampler.sample());
+    this.web = new WebClients(context, this.#tables, this.kafkaServer.fastPath, () => this.#metricsSampler.sample());
     this.#traffic = new TrafficSampler(clock, () => [this.kafkaServer, this.web.server]);
     this.#metricsSampler = new MetricsSampler({
       metrics,
@@ -84,6 +87,7 @@ export class Gateway {
       webSocketServer: this.web.server,
       sendBudget: this.#subscriptions.sendBudget,
       subscriptions: this.#subscriptions,
+      tables: this.#tables,
       fetch: operations.fetch,
       sharePartitions: this.sharePartitions,
       connectionsCount: () => this.web.connectionsCount,
@@ -96,6 +100,7 @@ export class Gateway {
     if (this.#isClosed) return;
     this.#context.partitions.endStale(changed);
     this.#subscriptions.onTopicsChanged(changed.map(({ name }) => name));
+    this.#tables.onTopicsChanged(changed.map(({ name }) => name));
     this.operations.leaders.wake();
     this.#proxyServer.onViewChanged();
   }
@@ -154,6 +159,7 @@ export class Gateway {
     this.#auditWriter?.close();
     this.sharePartitions.close();
     this.web.close();
+    this.#tables.close();
     this.kafkaServer.close();
     this.operations.leaders.drain();
     this.#proxyServer.close();

@@ -122,7 +122,7 @@ export interface GatewaySettings {
   readonly hasFollowerReads: boolean;
   /** Maximum number of in-flight catch-up reads for subscribers. */
   readonly readsMax: number;
-  /** Memory budget for the changed values that wait for the intervals of tables. */
+  /** Memory budget for the views of topics, which all threads share. */
   readonly latestValuesSizeMax: number;
   /** Memory budget for the share partitions of this thread's shard. */
   readonly sharePartitionsSizeMax: number;

@@ -43,7 +43,13 @@ const largeFilter = {
 /** Each has the number of connections that its token opens. */
 const attacks: readonly (readonly [number, (victim: Victim) => unknown])[] = [
   [2, ({ send }) => send(4, (id) => subscribe(id, 'prices', { filter: largeFilter }))],
-  [1, ({ send }) => send(130, (id) => subscribe(id, 'prices', { latestValues: { intervalMs: 60_000 - (id % 1000) } }))],
+  [
+    1,
+    ({ send }) =>
+      send(130, (id) => ({
+        openTable: { subscriptionId: id, topic: 'prices', intervalMs: 60_000 - (id % 1000), credit: 1 << 20 },
+      })),
+  ],
   [1, ({ send }) => send(100, () => ({ getRecord: { topic: 'prices', key: Buffer.from(randomUUID()) } }))],
   [1, ({ send }) => send(300, () => ({ fetch: { topic: 'prices', minBytes: 1 << 20, maxWaitMs: 30_000 } }))],
   [1, ({ send }) => send(100, (timestampMs) => ({ listOffsets: { topic: 'archive', at: { timestampMs } } }))],

@@ -9,14 +9,14 @@ use crate::fast_path::feeds::Feeds;
 use crate::fast_path::{Environment, FastPath, PartitionKey};
 use crate::protocol::records::key_set::KeySet;
 use crate::push::filter::Filter;
-use crate::push::walk::{self, Input};
+use crate::push::walk::Input;
 use crate::push::{
     CaughtUp, Chunk, CursorId, Cursors, Ends, Event, FeedId, FeedSpec, MatcherSpec, OutletId, Payload, Position, Quota, Sampling,
-    Scan, ScanStep, SelectionSpec, Settings, SubscriptionId, SubscriptionSpec,
+    Scan, ScanStep, SelectionSpec, Settings, Sink, SubscriptionId, SubscriptionSpec, ViewId,
 };
 use crate::replication::frame::Fetch;
 use crate::storage::types::{Offset, PartitionId, TopicId};
-use napi::bindgen_prelude::Uint8Array;
+use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
@@ -88,7 +88,14 @@ pub struct BindingSelectionSpec {
     pub keys: Option<Vec<String>>,
     pub prefixes: Option<Vec<String>>,
     pub headers: Vec<String>,
-    pub interval_ms: Option<u32>,
+    pub interval_ms: u32,
+}
+
+impl From<BindingSelectionSpec> for SelectionSpec {
+    fn from(BindingSelectionSpec { name, keys, prefixes, headers, interval_ms }: BindingSelectionSpec) -> Self {
+        let keys = keys.zip(prefixes).map(|(keys, prefixes)| KeySet::new(latin1(&keys), latin1(&prefixes)));
+        Self { name, filter: Filter { keys, headers: latin1(&headers) }, interval_ms: interval_ms.into() }
+    }
 }
 
 #[napi(object, js_name = "SubscriptionSpec")]
@@ -127,27 +134,32 @@ pub struct BindingPush {
     pub range: BindingBatchRange,
     pub bytes: Uint8Array,
     pub high_watermark: i64,
-    pub is_behind: bool,
-    pub lag_ms: i64,
-    pub is_compacted: bool,
 }
 
 #[napi(object, js_name = "CursorEvent")]
 pub struct BindingCursorEvent {
-    #[napi(ts_type = "'cursor-read' | 'feed-read' | 'feed-broken' | 'feed-unwatched' | 'allowance' | 'matching-cost' | 'push'")]
+    #[napi(ts_type = "'cursor-read' | 'feed-read' | 'feed-broken' | 'feed-unwatched' | 'allowance' | 'matching-cost' | 'push' \
+        | 'message' | 'table-read' | 'barrier-wanted' | 'view-closed'")]
     pub kind: String,
-    /// The id of the cursor, the feed or the outlet.
+    /// The id of the cursor, feed, outlet, table or view.
     pub id: i64,
     /// The event's size, offset or cost.
     pub value: f64,
     pub position: Option<BindingPosition>,
     pub push: Option<BindingPush>,
+    pub message: Option<Uint8Array>,
 }
 
 impl From<Event> for BindingCursorEvent {
     fn from(event: Event) -> Self {
-        let plain =
-            |kind: &str, id: u64, value: f64| Self { kind: kind.to_owned(), id: id as i64, value, position: None, push: None };
+        let plain = |kind: &str, id: u64, value: f64| Self {
+            kind: kind.to_owned(),
+            id: id as i64,
+            value,
+            position: None,
+            push: None,
+            message: None,
+        };
         match event {
             Event::CursorRead { cursor, position, size_max } => {
                 Self { position: Some(position.into()), ..plain("cursor-read", cursor.0, size_max as f64) }
@@ -157,14 +169,15 @@ impl From<Event> for BindingCursorEvent {
             Event::FeedUnwatched(feed) => plain("feed-unwatched", feed.0, 0.0),
             Event::Allowance { outlet, size } => plain("allowance", outlet.0, size as f64),
             Event::MatchingCost { outlet, cost } => plain("matching-cost", outlet.0, cost),
+            Event::Message { table, bytes } => Self { message: Some(bytes.into()), ..plain("message", table.0, 0.0) },
+            Event::TableRead(table) => plain("table-read", table.0, 0.0),
+            Event::BarrierWanted(view) => plain("barrier-wanted", view.0, 0.0),
+            Event::ViewClosed(view) => plain("view-closed", view.0, 0.0),
             Event::Push { cursor, head, batches } => {
                 let push = BindingPush {
                     range: BindingBatchRange { base: head.base as i64, next: head.next as i64, leader_epoch: head.leader_epoch },
                     bytes: batches.into(),
                     high_watermark: head.high_watermark as i64,
-                    is_behind: head.freshness.is_behind,
-                    lag_ms: head.freshness.lag_ms as i64,
-                    is_compacted: head.freshness.is_compacted,
                 };
                 Self { push: Some(push), ..plain("push", cursor.0, 0.0) }
             }
@@ -172,7 +185,7 @@ impl From<Event> for BindingCursorEvent {
     }
 }
 
-/// The counts since the last call, and the current size of the latest values that wait.
+/// The counts since the last call.
 #[napi(object, js_name = "CursorCounters")]
 pub struct BindingCursorCounters {
     pub publishes: i64,
@@ -181,10 +194,9 @@ pub struct BindingCursorCounters {
     pub caught_up_size: i64,
     pub scanned_size: i64,
     pub evicted_size: i64,
-    pub latest_values_size: i64,
 }
 
-fn at(offset: i64) -> Offset {
+pub(super) fn at(offset: i64) -> Offset {
     Offset(offset as u64)
 }
 
@@ -207,12 +219,15 @@ impl BindingFastPath {
 }
 
 impl BindingCursors {
-    fn with<T>(&mut self, act: impl FnOnce(&mut Cursors) -> T) -> T {
+    pub(super) fn with<T>(&mut self, act: impl FnOnce(&mut Cursors) -> T) -> T {
         guarded(|| act(&mut self.driver.fast_path.borrow_mut().messages.feeds.as_mut().expect("open cursors").cursors))
     }
 
     /// Returns `None` if the fast path has stopped.
-    fn with_feeds<T>(&self, act: impl FnOnce(&FastPathDriver, &mut Feeds, &mut Environment) -> Option<T>) -> Option<T> {
+    pub(super) fn with_feeds<T>(
+        &self,
+        act: impl FnOnce(&FastPathDriver, &mut Feeds, &mut Environment) -> Option<T>,
+    ) -> Option<T> {
         guarded(|| {
             let FastPath { env, messages, .. } = &mut *self.driver.fast_path.borrow_mut();
             act(&self.driver, messages.feeds.as_mut().filter(|_| env.has_links())?, env)
@@ -250,10 +265,7 @@ impl BindingCursors {
 
     #[napi]
     pub fn open_subscription(&mut self, id: i64, spec: BindingSubscriptionSpec, selection: Option<BindingSelectionSpec>) {
-        let selection = selection.map(|BindingSelectionSpec { name, keys, prefixes, headers, interval_ms }| {
-            let keys = keys.zip(prefixes).map(|(keys, prefixes)| KeySet::new(latin1(&keys), latin1(&prefixes)));
-            SelectionSpec { name, filter: Filter { keys, headers: latin1(&headers) }, interval_ms: interval_ms.map(u64::from) }
-        });
+        let selection = selection.map(Into::into);
         let (BindingSubscriptionSpec { number, is_tagged, credit, credit_max, .. }, mut hasher) = (&spec, DefaultHasher::new());
         spec.client.hash(&mut hasher);
         let (outlet, client) = (OutletId(spec.outlet as u64), hasher.finish());
@@ -279,17 +291,25 @@ impl BindingCursors {
         self.with(|cursors| cursors.add_credit(SubscriptionId(subscription as u64), size));
     }
 
+    /// `sink` is the id of a view, or a matcher.
     #[napi]
-    pub fn open_feed(&mut self, id: i64, of: BindingFeedPartition, ends: BindingEnds, matcher: Option<BindingMatcherSpec>) {
-        let matcher =
-            matcher.map(|BindingMatcherSpec { name, topic_name, has_partition }| MatcherSpec { name, topic_name, has_partition });
+    pub fn open_feed(
+        &mut self,
+        id: i64,
+        of: BindingFeedPartition,
+        ends: BindingEnds,
+        sink: Option<Either<i64, BindingMatcherSpec>>,
+    ) {
+        let sink = match sink {
+            None => Sink::Cursors,
+            Some(Either::A(view)) => Sink::View(ViewId(view as u64)),
+            Some(Either::B(BindingMatcherSpec { name, topic_name, has_partition })) => {
+                Sink::Matcher(MatcherSpec { name, topic_name, has_partition })
+            }
+        };
         let BindingFeedPartition { leader_epoch, is_committed, .. } = of;
-        self.with(|cursors| {
-            cursors.open_feed(
-                FeedId(id as u64),
-                FeedSpec { partition: of.id(), leader_epoch, is_committed, ends: ends.into(), matcher },
-            );
-        });
+        let spec = FeedSpec { partition: of.id(), leader_epoch, is_committed, ends: ends.into(), sink };
+        self.with(|cursors| cursors.open_feed(FeedId(id as u64), spec));
     }
 
     /// Lets the fast path follow a replica of this node. Returns false if JavaScript must go on supplying its tails.
@@ -340,16 +360,6 @@ impl BindingCursors {
     pub fn add_batches(&mut self, feed: i64, from: i64, range: BindingBatchRange, bytes: &[u8]) {
         let payload = Payload::owned(at(range.base), at(range.next), range.leader_epoch, bytes.to_vec());
         self.with(|cursors| cursors.on_tail(FeedId(feed as u64), Ends::default(), Some((at(from), payload))));
-    }
-
-    #[napi]
-    pub fn keep_recent(&mut self, feed: i64, is_kept: bool) {
-        self.with(|cursors| cursors.keep_recent(FeedId(feed as u64), is_kept));
-    }
-
-    #[napi]
-    pub fn add_earlier(&mut self, feed: i64, from: i64, next: i64, bytes: &[u8], has_gaps: bool) -> bool {
-        self.with(|cursors| cursors.add_earlier(FeedId(feed as u64), at(from)..at(next), bytes, has_gaps))
     }
 
     #[napi]
@@ -409,7 +419,7 @@ impl BindingCursors {
 
     #[napi]
     pub fn take_counters(&mut self) -> BindingCursorCounters {
-        let (counters, latest_values_size) = self.with(Cursors::take_counters);
+        let counters = self.with(Cursors::take_counters);
         BindingCursorCounters {
             publishes: counters.publishes as i64,
             published_size: counters.published_size as i64,
@@ -417,7 +427,6 @@ impl BindingCursors {
             caught_up_size: counters.caught_up_size as i64,
             scanned_size: counters.scanned_size as i64,
             evicted_size: counters.evicted_size as i64,
-            latest_values_size: latest_values_size as i64,
         }
     }
 }
@@ -443,12 +452,12 @@ pub struct BindingCaughtUp {
 
 #[napi]
 pub struct BindingScan {
-    scan: Option<Scan>,
+    pub(super) scan: Option<Scan>,
 }
 
 #[napi]
 impl BindingScan {
-    fn with<T>(&mut self, act: impl FnOnce(&mut Scan) -> T) -> T {
+    pub(super) fn with<T>(&mut self, act: impl FnOnce(&mut Scan) -> T) -> T {
         guarded(|| act(self.scan.as_mut().expect("the scan is open")))
     }
 
@@ -471,15 +480,15 @@ impl BindingScan {
     }
 
     #[napi]
-    pub fn on_read(&mut self, range: BindingBatchRange, has_gaps: bool) {
-        self.with(|scan| scan.on_read(Chunk { next: at(range.next), leader_epoch: range.leader_epoch, has_gaps }));
+    pub fn on_read(&mut self, from: i64, range: BindingBatchRange, purged_below: i64) {
+        let chunk = Chunk { next: at(range.next), leader_epoch: range.leader_epoch, purged_below: at(purged_below) };
+        self.with(|scan| scan.on_read(at(from), chunk));
     }
 
-    /// `pushed_next` is where the cursor's last push ended.
     #[napi]
-    pub fn finish(&mut self, pushed_next: i64, now_ms: f64, empty_until: Option<i64>) -> BindingCaughtUp {
-        let CaughtUp { payloads, progress, scanned_size, too_large } =
-            guarded(|| self.scan.take().expect("the scan is open").finish(empty_until.map(at)));
+    pub fn finish(&mut self) -> BindingCaughtUp {
+        let CaughtUp { payloads, high_watermark, scanned_size, too_large } =
+            guarded(|| self.scan.take().expect("the scan is open").finish());
         let pushes = payloads.iter().map(|payload| BindingPush {
             range: BindingBatchRange {
                 base: payload.base.signed(),
@@ -487,10 +496,7 @@ impl BindingScan {
                 leader_epoch: payload.leader_epoch,
             },
             bytes: payload.to_vec().into(),
-            high_watermark: progress.ends.high_watermark.signed(),
-            is_behind: payload.next < progress.next,
-            lag_ms: progress.lag_ms(now_ms as u64) as i64,
-            is_compacted: at(pushed_next) < progress.compacted_below,
+            high_watermark: high_watermark.signed(),
         });
         BindingCaughtUp { pushes: pushes.collect(), too_large: too_large.map(Offset::signed), scanned_size: scanned_size as i64 }
     }
@@ -500,10 +506,4 @@ impl BindingScan {
     pub fn close(&mut self) {
         guarded(|| self.scan = None);
     }
-}
-
-/// Whether compaction has removed records between `from` and the end of the batches.
-#[napi]
-pub fn has_gaps(batches: &[u8], from: i64) -> bool {
-    guarded(|| walk::has_gaps(batches, at(from)))
 }

@@ -15,6 +15,7 @@ use crate::push::{Broken, Cursors, Ends, FeedId, Host, Payload, Settings, Socket
 use crate::replication::frame::{Fetch, Fetched, Frame};
 use crate::replication::LinkId;
 use crate::storage::types::Offset;
+use crate::storage::ServedOffsets;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ enum Source {
 pub struct Feeds {
     pub cursors: Cursors,
     sources: FxHashMap<FeedId, Source>,
-    /// A partition has a feed for each isolation level, with and without filters.
+    /// A partition has a feed for each isolation level, with and without filters, and one for its view.
     by_partition: FxHashMap<PartitionKey, Vec<FeedId>>,
     /// The most bytes that the thread's sockets may leave unsent.
     unsent_size_max: usize,
@@ -115,6 +116,12 @@ impl Feeds {
         }
         self.pushes.drain(..).for_each(|push| out.push(&push));
     }
+}
+
+/// The offsets of a partition that this node leads, which include every write that it has acknowledged.
+#[must_use]
+pub fn leader_offsets(env: &Environment, key: PartitionKey) -> Option<ServedOffsets> {
+    env.links.tail(key)?.lock().offsets.clone().ok().filter(|offsets| offsets.is_leader && offsets.is_high_watermark_known)
 }
 
 /// A follower keeps new batches in memory, and asks for prompt high watermarks, only while it has consumers.

@@ -3,9 +3,10 @@
 
 use crate::io::socket::Sockets;
 use crate::io::{AlignedBuffer, SharedSlice};
+use crate::net::frame::websocket::write_header;
 use crate::net::{ConnectionNumber, Net, NetEvent, SendChunk, Unfinished};
 use crate::protocol::websocket::write_push_head;
-use crate::push::{Bytes, Payload, SocketPush};
+use crate::push::{Bytes, Head, Payload, SocketPush};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
@@ -35,7 +36,15 @@ impl Outgoing {
     }
 
     pub fn push(&mut self, SocketPush { socket, head, payload }: &SocketPush) {
-        self.send(*socket, |frame| write_push_head(head, payload.size, frame));
+        let size = payload.as_ref().map_or(0, |payload| payload.size);
+        self.send(*socket, |frame| match head {
+            Head::Push(push) => write_push_head(push, size, frame),
+            Head::Encoded(bytes) => {
+                write_header(bytes.len() + size, frame);
+                frame.extend_from_slice(bytes);
+            }
+        });
+        let Some(payload) = payload else { return };
         match &payload.bytes {
             Bytes::Ring(slices) => self.queued.extend(slices.iter().map(|slice| (*socket, Source::Memory(slice.clone())))),
             Bytes::Owned(bytes) => {

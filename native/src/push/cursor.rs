@@ -6,23 +6,21 @@ use super::hub::{lock, Hub};
 use super::matcher::{Progress, Recent};
 use super::payload::{Payload, SelectedRecords};
 use super::scan::CatchUp;
-use super::{Counters, CursorId, Event, FeedId, Host, OutletId, Position, Settings, SocketPush, SubscriptionId};
+use super::{Counters, CursorId, Event, FeedId, Head, Host, OutletId, Position, Settings, SocketPush, SubscriptionId};
 use crate::protocol::records::batch::HEADER_SIZE;
-use crate::protocol::websocket::{Freshness, Push};
+use crate::protocol::websocket::Push;
 use crate::storage::types::Offset;
 use crate::storage::Now;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 /// The most bytes that a frame adds to its batches.
-const FRAME_OVERHEAD: usize = 112;
+pub const FRAME_OVERHEAD: usize = 112;
 /// The cost of one push, without its system call.
-const PUSH_COST: usize = 8;
+pub const PUSH_COST: usize = 8;
 /// The most selections that wait for one outlet's allowance or turn.
 const QUEUED_MAX: usize = 16;
-/// Beyond this many records, the key index is faster than a scan of memory. filtered-feed.ts has the same limit.
-const NEAR_RECORDS_MAX: u64 = 2048;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
@@ -47,12 +45,12 @@ enum Pace {
 #[derive(Clone)]
 pub struct Encoded {
     payloads: Rc<[Rc<Payload>]>,
-    progress: Progress,
+    next: Offset,
 }
 
 impl Encoded {
     pub fn of(records: &SelectedRecords, from: Offset, progress: Progress) -> Self {
-        Self { payloads: records.encode(from, progress.next, progress.leader_epoch), progress }
+        Self { payloads: records.encode(from, progress.next, progress.leader_epoch), next: progress.next }
     }
 
     pub fn size(&self) -> usize {
@@ -106,8 +104,6 @@ pub struct Environment {
     pub settings: Settings,
     pub hub: Arc<Hub>,
     pub window: RecentPayloads,
-    /// The delayed pushes of audiences: the time, the feed and the selection.
-    pub timers: BTreeSet<(u64, FeedId, u64)>,
     pub events: Vec<Event>,
     pub counters: Counters,
 }
@@ -153,10 +149,97 @@ pub enum Next {
     Later,
 }
 
-enum Refusal {
+pub enum Refusal {
     Wait(Next),
     /// TypeScript's read waits for send memory, and closes stalled connections if it has to.
     NeedsRead,
+}
+
+/// Applies flow control to a cursor or a table.
+pub struct Sender<'all> {
+    pub id: CursorId,
+    pub subscription: &'all mut Subscription,
+    pub outlet: &'all mut Outlet,
+    pub env: &'all mut Environment,
+}
+
+impl Sender<'_> {
+    pub fn charge_matching(&mut self, cost: f64) {
+        if let Some(cost) = self.outlet.add_matching_cost(cost) {
+            self.env.events.push(Event::MatchingCost { outlet: self.subscription.outlet, cost });
+        }
+    }
+
+    /// Whether the outlet takes no push until it has an allowance, or until the next pass.
+    fn is_outlet_busy(&self, pass: &Pass<impl Host>) -> bool {
+        self.outlet.awaits_allowance || self.outlet.size_in_run(pass.number) >= self.env.settings.round_size
+    }
+
+    /// After a step, returns the outlet if another cursor waits for it and may go on.
+    pub fn outlet_to_wake(&self, pass: &Pass<impl Host>) -> Option<OutletId> {
+        let may_go_on =
+            !self.outlet.waiting.cursors.is_empty() && !self.is_outlet_busy(pass) && self.outlet.is_writable(pass.host);
+        may_go_on.then_some(self.subscription.outlet)
+    }
+
+    fn wait_for_outlet_if(&mut self, must_wait: bool) -> Result<(), Refusal> {
+        if !must_wait {
+            return Ok(());
+        }
+        self.outlet.waiting.cursors.push_back(self.id);
+        Err(Refusal::Wait(Next::Later))
+    }
+
+    fn wait_for_credit(&mut self, host: &impl Host, turn: Turn) -> Result<(), Refusal> {
+        self.wait_for_outlet_if(!self.outlet.is_writable(host))?;
+        if self.subscription.credit.left() > 0 {
+            return Ok(());
+        }
+        self.subscription.credit.wait(turn);
+        Err(Refusal::Wait(Next::Later))
+    }
+
+    fn wait_if_busy(&mut self, pass: &Pass<impl Host>) -> Result<(), Refusal> {
+        self.wait_for_outlet_if(self.is_outlet_busy(pass))
+    }
+
+    /// Succeeds if a table may send a message. One without rows needs neither credit nor an allowance.
+    pub fn wait_for_turn(&mut self, pass: &Pass<impl Host>, has_rows: bool) -> Result<(), Refusal> {
+        if !has_rows {
+            return self.wait_for_outlet_if(!self.outlet.has_space(pass.host));
+        }
+        self.wait_for_credit(pass.host, Turn { served_at: 0, cursor: self.id })?;
+        self.wait_if_busy(pass)
+    }
+
+    /// Takes a push's bytes from the send memory, the allowance and the credit. Returns `Turn::served_at`.
+    pub fn reserve(
+        &mut self,
+        pass: &mut Pass<impl Host>,
+        size: usize,
+        framed_size: usize,
+        is_live: bool,
+    ) -> Result<u64, Refusal> {
+        if framed_size > pass.first_room {
+            return Err(Refusal::NeedsRead);
+        }
+        if framed_size > pass.room {
+            pass.budget = 0;
+            return Err(Refusal::Wait(Next::AfterSend));
+        }
+        let shortfall = self.outlet.shortfall(size);
+        if shortfall > 0 {
+            self.outlet.awaits_allowance = true;
+            self.env.events.push(Event::Allowance { outlet: self.subscription.outlet, size: shortfall });
+            self.outlet.waiting.cursors.push_front(self.id);
+            return Err(Refusal::Wait(Next::Later));
+        }
+        pass.room -= framed_size;
+        self.outlet.on_pushed(pass.number, size, is_live);
+        self.subscription.credit.spend(size);
+        pass.filled.extend(self.is_outlet_busy(pass).then_some(self.subscription.outlet));
+        Ok(self.subscription.credit.count_turn())
+    }
 }
 
 /// A cursor, borrowed together with its subscription, outlet and feed.
@@ -170,17 +253,15 @@ pub struct Attached<'all> {
 }
 
 impl Attached<'_> {
+    pub fn sender(&mut self) -> Sender<'_> {
+        Sender { id: self.id, subscription: self.subscription, outlet: self.outlet, env: self.env }
+    }
+
     pub fn step(&mut self, pass: &mut Pass<impl Host>) -> Next {
-        let recent = self.cursor.recent.take();
-        let is_writable = self.outlet.is_writable(pass.host);
-        if !is_writable || self.subscription.credit.left() == 0 {
+        let (recent, turn) = (self.cursor.recent.take(), self.cursor.turn(self.id));
+        if self.sender().wait_for_credit(pass.host, turn).is_err() {
             self.fall_behind();
             self.cursor.window_from = Offset::MAX;
-            if is_writable {
-                self.subscription.credit.wait(self.cursor.turn(self.id));
-            } else {
-                self.outlet.waiting.cursors.push_back(self.id);
-            }
             return Next::Later;
         }
         self.cursor.window_from = self.cursor.window_from.min(self.feed.end());
@@ -206,10 +287,8 @@ impl Attached<'_> {
 
     fn request_read(&mut self, host: &mut impl Host) -> Next {
         self.fall_behind();
-        let (push_size_max, is_latest) = (self.env.settings.push_size_max, self.subscription.is_latest());
-        let credit = self.subscription.credit.left();
+        let (push_size_max, credit) = (self.env.settings.push_size_max, self.subscription.credit.left());
         let size_max = match self.subscription.selection {
-            Some(_) if is_latest => push_size_max,
             // A filtered read leaves credit for the live cursors of other partitions, which would otherwise have to leave their
             // audiences.
             Some(_) => push_size_max.min(credit.div_ceil(2)),
@@ -219,7 +298,7 @@ impl Attached<'_> {
             self.outlet.traffic = Traffic::Mixed;
             host.keep_queue_short(socket);
         }
-        if self.subscription.credit.start_read(self.cursor.turn(self.id), if is_latest { 0 } else { size_max }) {
+        if self.subscription.credit.start_read(self.cursor.turn(self.id), size_max) {
             (self.cursor.state, self.cursor.served_at) = (State::Stopped, self.subscription.credit.count_turn());
             self.env.events.push(Event::CursorRead { cursor: self.id, position: self.cursor.position, size_max });
         }
@@ -234,20 +313,11 @@ impl Attached<'_> {
     pub fn fall_behind(&mut self) {
         let was_live = std::mem::replace(&mut self.cursor.pace, Pace::Behind) != Pace::Behind;
         let Some(selection) = self.subscription.selection.as_ref().filter(|_| was_live) else { return };
-        let (position, cost, emptied) = self.feed.membership().leave(self.id, selection.id);
-        if let Some(due_ms) = emptied.and_then(|audience| audience.due_ms) {
-            self.env.timers.remove(&(due_ms, self.cursor.feed, selection.id));
-        }
-        self.charge_matching(cost as f64);
+        let (position, cost) = self.feed.membership().leave(self.id, selection.id);
+        self.sender().charge_matching(cost as f64);
         self.skip_to(position.next);
         self.cursor.position.leader_epoch = position.leader_epoch;
         self.cursor.queued = VecDeque::new();
-    }
-
-    pub fn charge_matching(&mut self, cost: f64) {
-        if let Some(cost) = self.outlet.add_matching_cost(cost) {
-            self.env.events.push(Event::MatchingCost { outlet: self.subscription.outlet, cost });
-        }
     }
 
     // Stored batches.
@@ -257,7 +327,7 @@ impl Attached<'_> {
         if from >= self.feed.end() {
             return Ok(self.wait_for_feed(Pace::Live));
         }
-        self.wait_if_busy(pass)?;
+        self.sender().wait_if_busy(pass)?;
         let (credit, push_size_max) = (&self.subscription.credit, self.env.settings.push_size_max);
         let in_ring = pass.read(feed, from, credit.left().min(push_size_max).min(self.outlet.read_size_max()));
         let may_use_window = pace != Pace::Behind || from >= self.cursor.window_from;
@@ -267,7 +337,7 @@ impl Attached<'_> {
             (None, None) if pace != Pace::Behind => return self.wait_for_feed_read(),
             _ => return Err(Refusal::NeedsRead),
         };
-        self.send(pass, std::slice::from_ref(&payload), None)?;
+        self.send(pass, std::slice::from_ref(&payload))?;
         self.count_stored(&payload);
         if payload.next >= self.feed.end() {
             return Ok(self.wait_for_feed(Pace::Live));
@@ -312,24 +382,20 @@ impl Attached<'_> {
             let progress = matcher.progress();
             // A follower may not have reached the end that the leader reported.
             if from >= progress.next && from < self.cursor.start_end {
-                matcher.await_progress(self.feed.membership().member);
+                matcher.members().get(self.feed.membership().member).awaits_progress = true;
                 return Err(Refusal::Wait(self.wait_for_feed(Pace::Behind)));
             }
             if from < progress.next {
-                // Later, on a slow link, partitions that are in memory would take the credit from those that wait for a read.
-                let is_starting = (self.feed.ends.log_start..=self.cursor.start_end).contains(&from);
-                let is_near = selection.is_latest && is_starting && progress.next - from <= NEAR_RECORDS_MAX;
-                let recent = recent.or_else(|| self.feed.membership().recent.clone().filter(|_| is_near));
                 let recent = recent.filter(|_| progress.next >= self.cursor.start_end).ok_or(Refusal::NeedsRead)?;
                 let (catch_up, mut budget) =
                     (CatchUp::new(Arc::clone(&selection), from..progress.next, push_size_max, None), 4 * step_cost);
                 let records = catch_up.close_gap(&lock(&recent), &mut budget, &self.env.hub);
                 pass.spend(4 * step_cost - budget);
-                self.charge_matching((4 * step_cost - budget) as f64);
+                self.sender().charge_matching((4 * step_cost - budget) as f64);
                 self.cursor.queued.push_back(Encoded::of(&records.ok_or(Refusal::NeedsRead)?, from, progress));
             }
-            pass.spend(selection.filter.keys.as_ref().map_or(0, |keys| keys.keys().len() + keys.prefixes().len()));
-            self.feed.membership().join(matcher, self.id, &selection, self.subscription.client, pass.now.monotonic_ms);
+            pass.spend(selection.filter.terms_count());
+            self.feed.membership().join(matcher, self.id, &selection, self.subscription.client);
             self.cursor.pace = Pace::Live;
             self.queue_progress(pass.host, progress.at(from));
             Ok(())
@@ -338,11 +404,11 @@ impl Attached<'_> {
 
     fn send_selected(&mut self, pass: &mut Pass<impl Host>) -> Result<Next, Refusal> {
         while let Some(encoded) = self.cursor.queued.front().cloned() {
-            if !self.subscription.has_credit_for(encoded.size()) {
+            if self.subscription.credit.left() < encoded.size() {
                 return Err(Refusal::NeedsRead);
             }
-            self.wait_if_busy(pass)?;
-            self.send(pass, &encoded.payloads, Some(encoded.progress))?;
+            self.sender().wait_if_busy(pass)?;
+            self.send(pass, &encoded.payloads)?;
             self.cursor.queued.pop_front();
         }
         // Most cursors are idle, and should hold no memory.
@@ -357,7 +423,7 @@ impl Attached<'_> {
             position.next = position.next.max(offset);
             return position.next;
         };
-        last.progress.next.max(offset)
+        last.next.max(offset)
     }
 
     /// Encoding delays all subscribers of the partition, so it is not done for a cursor that cannot accept the result.
@@ -365,7 +431,7 @@ impl Attached<'_> {
         let queued_size: usize = self.cursor.queued.iter().map(Encoded::size).sum();
         let has_space = self.cursor.queued.len() + self.outlet.waiting.cursors.len() < QUEUED_MAX
             && queued_size <= self.env.settings.push_size_max;
-        has_space && self.subscription.has_credit_for(queued_size + size) && self.outlet.is_writable(host)
+        has_space && self.subscription.credit.left() >= queued_size + size && self.outlet.is_writable(host)
     }
 
     pub fn queue(&mut self, encoded: Encoded) {
@@ -393,33 +459,18 @@ impl Attached<'_> {
 
     // Sending.
 
-    /// Whether the outlet takes no push until it has an allowance, or until the next pass.
-    pub fn is_outlet_busy(&self, pass: &Pass<impl Host>) -> bool {
-        self.outlet.awaits_allowance || self.outlet.size_in_run(pass.number) >= self.env.settings.round_size
-    }
-
-    fn wait_if_busy(&mut self, pass: &Pass<impl Host>) -> Result<(), Refusal> {
-        if !self.is_outlet_busy(pass) {
-            return Ok(());
+    fn send(&mut self, pass: &mut Pass<impl Host>, payloads: &[Rc<Payload>]) -> Result<(), Refusal> {
+        let (size, is_live) = (size_of_all(payloads), self.cursor.pace != Pace::Behind);
+        if size > self.env.settings.push_size_max + self.env.settings.round_size {
+            return Err(Refusal::NeedsRead);
         }
-        self.outlet.waiting.cursors.push_back(self.id);
-        Err(Refusal::Wait(Next::Later))
-    }
-
-    fn send(&mut self, pass: &mut Pass<impl Host>, payloads: &[Rc<Payload>], progress: Option<Progress>) -> Result<(), Refusal> {
-        let size = size_of_all(payloads);
-        self.reserve(pass, size, size + payloads.len() * FRAME_OVERHEAD)?;
-        let is_compacted = progress.is_some_and(|progress| self.cursor.position.pushed_next < progress.compacted_below);
+        self.cursor.served_at = self.sender().reserve(pass, size, size + payloads.len() * FRAME_OVERHEAD, is_live)?;
         for payload in payloads {
-            let freshness = progress.filter(|_| self.subscription.is_latest()).map(|progress| Freshness {
-                sent_at_ms: pass.now.wall_ms.max(0) as u64,
-                is_behind: payload.next < progress.next,
-                lag_ms: progress.lag_ms(pass.now.monotonic_ms),
-                is_compacted,
-            });
-            let head = self.head_of(payload, freshness.unwrap_or_default());
+            let head = self.head_of(payload);
             match self.outlet.socket {
-                Some(socket) => pass.pushes.push(SocketPush { socket, head, payload: Rc::clone(payload) }),
+                Some(socket) => {
+                    pass.pushes.push(SocketPush { socket, head: Head::Push(head), payload: Some(Rc::clone(payload)) })
+                }
                 None => self.env.events.push(Event::Push { cursor: self.id, head, batches: payload.to_vec() }),
             }
             pass.spend(PUSH_COST + payload.size / 4096 + payload.parts_count());
@@ -428,32 +479,7 @@ impl Attached<'_> {
         Ok(())
     }
 
-    /// Takes the push's bytes from the send memory, the allowance and the credit.
-    fn reserve(&mut self, pass: &mut Pass<impl Host>, size: usize, framed_size: usize) -> Result<(), Refusal> {
-        let Settings { push_size_max, round_size, .. } = self.env.settings;
-        if framed_size > pass.first_room || size > push_size_max + round_size {
-            return Err(Refusal::NeedsRead);
-        }
-        if framed_size > pass.room {
-            pass.budget = 0;
-            return Err(Refusal::Wait(Next::AfterSend));
-        }
-        let shortfall = self.outlet.shortfall(size);
-        if shortfall > 0 {
-            self.outlet.awaits_allowance = true;
-            self.env.events.push(Event::Allowance { outlet: self.subscription.outlet, size: shortfall });
-            self.outlet.waiting.cursors.push_front(self.id);
-            return Err(Refusal::Wait(Next::Later));
-        }
-        pass.room -= framed_size;
-        self.outlet.on_pushed(pass.number, size, self.cursor.pace != Pace::Behind);
-        self.subscription.credit.spend(size);
-        self.cursor.served_at = self.subscription.credit.count_turn();
-        pass.filled.extend(self.is_outlet_busy(pass).then_some(self.subscription.outlet));
-        Ok(())
-    }
-
-    fn head_of(&self, payload: &Payload, freshness: Freshness) -> Push {
+    fn head_of(&self, payload: &Payload) -> Push {
         Push {
             topic: self.feed.partition.topic.0,
             partition: self.feed.partition.index,
@@ -463,7 +489,6 @@ impl Attached<'_> {
             // The batches can be newer than the offsets that the feed last saw.
             high_watermark: self.feed.ends.high_watermark.max(payload.next).0,
             subscription: if self.subscription.is_tagged { self.subscription.number } else { 0 },
-            freshness,
         }
     }
 }

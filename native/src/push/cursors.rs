@@ -1,24 +1,25 @@
 //! Owns one thread's cursors, feeds, subscriptions and outlets, and schedules the cursors round-robin.
 
-use super::cursor::{Attached, Cursor, Encoded, Environment, Next, Pass, State};
+use super::cursor::{Attached, Cursor, Encoded, Environment, Next, Pass, Sender, State};
 use super::feed::{Driving, Feed, RecentPayloads};
 use super::filter::Selection;
-use super::flow::{Credit, Outlet, Subscription};
-use super::hub::{Hub, Inbox, Selections};
+use super::flow::{Credit, Outlet, Subscription, Turn};
+use super::hub::{Hub, Inbox, Selections, Source};
 use super::matcher::{Matcher, Matches};
 use super::payload::Payload;
-use super::scan::{CatchUp, Purpose, Sampling, Scan};
+use super::scan::{CatchUp, Latest, Purpose, Sampling, Scan};
+use super::table::{PartitionEnds, Tables, ViewStatus, Work};
 use super::walk::BYTES_PER_COST;
 use super::{
-    Broken, Counters, CursorId, Ends, Event, FeedId, FeedSpec, Host, OutletId, Position, Quota, SelectionSpec, Settings,
-    SocketPush, SubscriptionId, SubscriptionSpec,
+    Broken, Counters, CursorId, Ends, Event, FeedId, FeedSpec, Host, OutletId, Position, Quota, SelectionSpec, Settings, Sink,
+    SocketPush, SubscriptionId, SubscriptionSpec, ViewId,
 };
 use crate::io::Doorbell;
 use crate::net::ConnectionNumber;
-use crate::storage::types::Offset;
+use crate::storage::types::{Offset, TopicId};
 use crate::storage::Now;
 use rustc_hash::FxHashMap;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
@@ -40,8 +41,8 @@ enum Task {
     Advance(FeedId),
     /// The matches of an audience, named by its selection, are due.
     Distribute(FeedId, u64),
-    /// Send an idle cursor's offset to its client. With `true`, also send the matches that wait for their interval.
-    Report(CursorId, bool),
+    /// Send an idle cursor's offset to its client.
+    Report(CursorId),
 }
 
 pub struct Cursors {
@@ -55,6 +56,7 @@ pub struct Cursors {
     /// Clients choose the numbers, so this map has the standard hasher.
     by_number: HashMap<(OutletId, u32), SubscriptionId>,
     selections: Selections,
+    tables: Tables,
     tasks: VecDeque<Task>,
     progress_due_ms: Option<u64>,
     /// The remaining progress reports of this period, each with its time.
@@ -66,12 +68,9 @@ impl Cursors {
     /// Other threads ring `doorbell` when this one must run.
     #[must_use]
     pub fn new(settings: Settings, hub: Arc<Hub>, doorbell: Option<Arc<Doorbell>>) -> Self {
-        let (window, timers, counters) = (RecentPayloads::default(), BTreeSet::new(), Counters::default());
-        let (outlets, subscriptions, feeds, cursors, by_socket, by_number, selections, tasks) = Default::default();
-        let (env, inbox) = (
-            Environment { settings, hub, window, timers, events: Vec::new(), counters },
-            Arc::new(Inbox::new(doorbell, settings.latest_values_size_max)),
-        );
+        let (window, counters) = (RecentPayloads::default(), Counters::default());
+        let (outlets, subscriptions, feeds, cursors, by_socket, by_number, selections, tables, tasks) = Default::default();
+        let (env, inbox) = (Environment { settings, hub, window, events: Vec::new(), counters }, Arc::new(Inbox::new(doorbell)));
         Self {
             env,
             inbox,
@@ -82,6 +81,7 @@ impl Cursors {
             by_socket,
             by_number,
             selections,
+            tables,
             tasks,
             progress_due_ms: None,
             reports: VecDeque::new(),
@@ -97,6 +97,7 @@ impl Cursors {
     }
 
     pub fn close_outlet(&mut self, id: OutletId) {
+        self.tables.close_outlet(id);
         if let Some(socket) = self.outlets.remove(&id).and_then(|outlet| outlet.socket) {
             self.by_socket.remove(&socket);
         }
@@ -105,7 +106,8 @@ impl Cursors {
     /// Schedules the first cursor that waits for the outlet. Each cursor wakes the next one while the outlet accepts pushes.
     fn wake_outlet(&mut self, id: OutletId) -> &mut Outlet {
         let outlet = self.outlets.get_mut(&id).expect("the outlet is open");
-        self.tasks.extend(outlet.waiting.pop(|cursor| self.cursors.contains_key(cursor)).map(Task::Step));
+        let exists = |id: &CursorId| self.cursors.contains_key(id) || self.tables.subscription_of(*id).is_some();
+        self.tasks.extend(outlet.waiting.pop(exists).map(Task::Step));
         outlet
     }
 
@@ -132,13 +134,14 @@ impl Cursors {
 
     pub fn open_subscription(&mut self, id: SubscriptionId, spec: SubscriptionSpec) {
         let SubscriptionSpec { outlet, number, is_tagged, client, .. } = spec;
-        let selection = spec.selection.map(|SelectionSpec { name, filter, interval_ms }| {
-            let (id, is_latest, interval_ms) = (self.env.hub.new_id(), interval_ms.is_some(), interval_ms.unwrap_or(0));
-            self.selections.get_or_create(&name, || Selection { id, filter, is_latest, interval_ms })
-        });
+        let selection = spec.selection.map(|spec| self.selection(spec));
         let credit = Credit::new(spec.credit, spec.credit_max);
         self.subscriptions.insert(id, Subscription { outlet, number, is_tagged, client, selection, credit });
         self.by_number.insert((outlet, number), id);
+    }
+
+    fn selection(&mut self, SelectionSpec { name, filter, interval_ms }: SelectionSpec) -> Arc<Selection> {
+        self.selections.get_or_create(&name.clone(), || Selection { id: self.env.hub.new_id(), filter, name, interval_ms })
     }
 
     pub fn close_subscription(&mut self, id: SubscriptionId) {
@@ -170,7 +173,9 @@ impl Cursors {
     // Feeds. Each outlives its cursors.
 
     pub fn open_feed(&mut self, id: FeedId, spec: FeedSpec) {
-        self.feeds.insert(id, Feed::new(id, spec, &self.env.hub, &self.inbox));
+        let view = if let Sink::View(view) = spec.sink { Some(view) } else { None };
+        let follower = view.map(|view| self.tables.follower(view, spec.partition.index, &self.env));
+        self.feeds.insert(id, Feed::new(id, spec, &self.env.hub, &self.inbox, follower));
         self.wake_feed(id);
     }
 
@@ -258,24 +263,28 @@ impl Cursors {
         credit.take_next().into_iter().flatten().rev().for_each(|turn| self.tasks.push_front(Task::Step(turn.cursor)));
     }
 
-    /// Sends a live cursor's pending matches and offset without waiting for their timers.
+    /// Sends a live cursor's offset without waiting for its timer.
     pub fn flush_cursor(&mut self, id: CursorId) {
-        self.tasks.push_back(Task::Report(id, true));
+        self.tasks.push_back(Task::Report(id));
     }
 
     pub fn close_cursor(&mut self, id: CursorId) -> Position {
         self.attach(id).expect("the cursor is open").fall_behind();
         let cursor = self.cursors.remove(&id).expect("the cursor is open");
-        let exists = |id: &CursorId| self.cursors.contains_key(id);
-        let subscription = self.subscriptions.get_mut(&cursor.subscription).expect("the subscription is open");
-        subscription.credit.on_removed(cursor.turn(id));
-        self.outlets.get_mut(&subscription.outlet).expect("the outlet is open").waiting.on_removed(exists);
-        self.feeds.get_mut(&cursor.feed).expect("the feed is open").waiting.on_removed(exists);
-        // The closed cursor may have been next to send, so wake the next waiting one.
-        let outlet = subscription.outlet;
-        self.wake_outlet(outlet);
-        self.pass_turn(cursor.subscription);
+        self.feeds.get_mut(&cursor.feed).expect("the feed is open").waiting.on_removed(|id| self.cursors.contains_key(id));
+        self.on_removed(cursor.subscription, cursor.turn(id));
         cursor.position
+    }
+
+    fn on_removed(&mut self, id: SubscriptionId, turn: Turn) {
+        let exists = |id: &CursorId| self.cursors.contains_key(id) || self.tables.subscription_of(*id).is_some();
+        let Subscription { outlet, credit, .. } = self.subscriptions.get_mut(&id).expect("the subscription is open");
+        credit.on_removed(turn);
+        self.outlets.get_mut(outlet).expect("the outlet is open").waiting.on_removed(exists);
+        // The closed cursor may have been next to send, so wake the next waiting one.
+        let outlet = *outlet;
+        self.wake_outlet(outlet);
+        self.pass_turn(id);
     }
 
     fn attach(&mut self, id: CursorId) -> Option<Attached<'_>> {
@@ -286,36 +295,71 @@ impl Cursors {
         Some(Attached { id, cursor, subscription, outlet, feed, env: &mut self.env })
     }
 
-    // Scans of the log, for filtered feeds.
+    // Views and tables. `Tables` has the calls that concern nothing else.
 
-    fn scan(&mut self, feed: FeedId, purpose: impl FnOnce(&mut Matcher) -> Purpose) -> Scan {
-        let matcher = Arc::clone(&self.feed(feed).membership().matcher);
-        Scan::new(&self.env.hub, &matcher, matcher.with(purpose), self.env.settings.step_cost)
+    pub fn tables(&mut self) -> &mut Tables {
+        &mut self.tables
     }
 
-    /// Starts or stops keeping the end of the feed's log in memory for its tables.
-    pub fn keep_recent(&mut self, feed: FeedId, is_kept: bool) {
-        let membership = self.feed(feed).membership();
-        membership.recent = is_kept.then(|| membership.matcher.with(Matcher::keep_recent));
+    /// Returns true if this thread is the view's host.
+    pub fn open_view(&mut self, id: ViewId, topic: TopicId) -> bool {
+        self.tables.open_view(id, topic, &self.env, &self.inbox)
     }
 
-    /// See `Matcher::add_earlier`.
-    pub fn add_earlier(&mut self, feed: FeedId, range: Range<Offset>, batches: &[u8], has_gaps: bool) -> bool {
-        self.feed(feed).membership().matcher.with(|matcher| matcher.add_earlier(range, batches, has_gaps))
+    #[must_use]
+    pub fn view_status(&self, id: ViewId) -> ViewStatus {
+        self.tables.status(id, &self.env)
     }
 
-    /// Answers `Event::FeedRead`.
-    pub fn scan_for_feed(&mut self, feed: FeedId) -> Scan {
-        self.scan(feed, |_| Purpose::Follow { has_read: false })
+    /// Takes the ends of each partition that is available. `logs` identifies their logs, for checkpoints.
+    pub fn end_barrier(&mut self, id: ViewId, logs: u64, ends: &[Option<PartitionEnds>]) {
+        if self.tables.end_barrier(id, logs, ends) {
+            let followers: Vec<FeedId> =
+                self.feeds.iter().filter(|(_, feed)| feed.follower.is_some()).map(|(id, _)| *id).collect();
+            followers.into_iter().for_each(|feed| self.wake_feed(feed));
+        }
+    }
+
+    /// The subscription must have a selection, and no cursor.
+    pub fn open_table(&mut self, id: CursorId, subscription: SubscriptionId, view: ViewId, checkpoint: &[u8]) {
+        self.tables.open(id, view, (subscription, &self.subscriptions[&subscription]), checkpoint);
+    }
+
+    pub fn close_table(&mut self, id: CursorId) {
+        let subscription = self.tables.close(id);
+        self.on_removed(subscription, Turn { served_at: 0, cursor: id });
+    }
+
+    // Scans of the log.
+
+    fn scan(&self, purpose: Purpose) -> Scan {
+        Scan::new(&self.env.hub, purpose, self.env.settings.step_cost)
+    }
+
+    /// Answers `Event::FeedRead` for a feed that has a matcher or a view.
+    pub fn scan_for_feed(&mut self, id: FeedId) -> Scan {
+        let feed = self.feed(id);
+        let purpose = match &feed.follower {
+            Some((follower, _)) => Purpose::Follow { follower: follower.clone(), until: feed.end() },
+            None => Purpose::Match { matcher: Arc::clone(&feed.membership().matcher), has_read: false },
+        };
+        self.scan(purpose)
     }
 
     /// Answers `Event::CursorRead`.
     pub fn scan_for_cursor(&mut self, id: CursorId, size_max: usize, sampling: Option<Sampling>) -> Scan {
         let Attached { cursor, subscription, feed, .. } = self.attach(id).expect("the cursor is open");
-        cursor.recent = Some(feed.membership().matcher.with(Matcher::keep_recent));
+        let matcher = Arc::clone(&feed.membership().matcher);
+        cursor.recent = Some(matcher.with(Matcher::keep_recent));
         let selection = subscription.selection.clone().expect("the subscription has a selection");
-        let (feed, from) = (cursor.feed, cursor.position.next);
-        self.scan(feed, |matcher| Purpose::CatchUp(CatchUp::new(selection, from..matcher.progress().next, size_max, sampling)))
+        let range = cursor.position.next..matcher.with(|matcher| matcher.progress().next);
+        self.scan(Purpose::CatchUp(matcher, CatchUp::new(selection, range, size_max, sampling)))
+    }
+
+    /// For a lookup, or for one range of `Event::TableRead`.
+    pub fn scan_for_latest(&mut self, selection: SelectionSpec, range: Range<Offset>, size_max: usize) -> Scan {
+        let latest = Latest::new(self.selection(selection), range, size_max);
+        self.scan(Purpose::Latest(latest))
     }
 
     // Running.
@@ -343,48 +387,72 @@ impl Cursors {
                 let Some(task) = self.tasks.pop_front() else { break };
                 pass.spend(1);
                 match task {
+                    Task::Step(table) if self.tables.subscription_of(table).is_some() => self.tables.resume(table),
                     Task::Step(cursor) => postponed.extend((self.step(&mut pass, cursor) == Next::AfterSend).then_some(task)),
                     Task::Advance(feed) => self.advance(&mut pass, feed),
                     Task::Distribute(feed, selection) => self.distribute(&mut pass, feed, selection),
-                    Task::Report(cursor, is_flush) => self.report(&pass, cursor, is_flush),
+                    Task::Report(cursor) => self.report(&pass, cursor),
                 }
             }
         }
+        // Each has a budget of its own, so that neither a busy feed nor a large audience starves what comes after it.
+        self.run_tables(&mut pass, budget, Tables::next_work);
+        self.run_tables(&mut pass, budget / 2, Tables::next_load);
+        self.take_news();
         for outlet in pass.filled {
             self.wake_outlet(outlet);
         }
         postponed.into_iter().rev().for_each(|task| self.tasks.push_front(task));
-        !self.tasks.is_empty()
+        !self.tasks.is_empty() || self.tables.has_work()
     }
 
-    /// Queues the feeds that a matcher has notified. Returns false if there is no task, and other threads will then wake this
-    /// one.
+    fn run_tables(&mut self, pass: &mut Pass<impl Host>, budget: usize, next: fn(&mut Tables) -> Option<Work>) {
+        pass.budget = budget;
+        while let Some(work) = (pass.budget > 0).then(|| next(&mut self.tables)).flatten() {
+            pass.spend(1);
+            let Work::Step(id) = work else {
+                self.tables.run(work, pass, &mut self.env, &self.outlets);
+                continue;
+            };
+            let Some(subscription_id) = self.tables.subscription_of(id) else { continue };
+            let subscription = self.subscriptions.get_mut(&subscription_id).expect("the subscription is open");
+            let outlet = self.outlets.get_mut(&subscription.outlet).expect("the outlet is open");
+            let mut sender = Sender { id, subscription, outlet, env: &mut self.env };
+            self.tables.step(&mut sender, pass);
+            if let Some(outlet) = sender.outlet_to_wake(pass) {
+                self.wake_outlet(outlet);
+            }
+        }
+    }
+
+    /// Queues the feeds and views that have news. Returns false if there is no task. Other threads wake this one if it has no work.
     fn take_news(&mut self) -> bool {
         loop {
-            let feeds = self.inbox.take(!self.tasks.is_empty());
-            if feeds.is_empty() {
+            let sources = self.inbox.take(!self.tasks.is_empty() || self.tables.has_work());
+            if sources.is_empty() {
                 return !self.tasks.is_empty();
             }
-            feeds.into_iter().for_each(|feed| self.wake_feed(feed));
+            for source in sources {
+                match source {
+                    Source::Feed(feed) => self.wake_feed(feed),
+                    Source::View(view) => self.tables.wake_view(view),
+                }
+            }
         }
     }
 
     fn fire_timers(&mut self, now_ms: u64) {
-        while let Some(&(_, feed, selection)) = self.env.timers.first().filter(|(due_ms, ..)| *due_ms <= now_ms) {
-            self.env.timers.pop_first();
-            self.feed(feed).membership().audiences.get_mut(&selection).expect("a timer ends with its audience").due_ms = None;
-            self.tasks.push_back(Task::Distribute(feed, selection));
-        }
+        self.tables.fire_timers(now_ms);
         if self.reports.is_empty() && self.progress_due_ms.take_if(|due_ms| *due_ms <= now_ms).is_some() {
             self.plan_reports(now_ms);
         }
         let due_count = self.reports.partition_point(|(due_ms, _)| *due_ms <= now_ms);
-        self.tasks.extend(self.reports.drain(..due_count).map(|(_, cursor)| Task::Report(cursor, false)));
+        self.tasks.extend(self.reports.drain(..due_count).map(|(_, cursor)| Task::Report(cursor)));
     }
 
     fn plan_reports(&mut self, now_ms: u64) {
         let memberships = || self.feeds.values().filter_map(|feed| feed.membership.as_ref());
-        let live = memberships().flat_map(|membership| membership.audiences.values()).flat_map(|audience| &audience.cursors);
+        let live = memberships().flat_map(|membership| membership.audiences.values()).flatten();
         let count = live.clone().count() as u64;
         let span_ms = (count * PROGRESS_MS_PER_CURSOR).min(PROGRESS_PERIOD_MS.1);
         let times = (0..count).map(|index| now_ms + index * span_ms / count / PROGRESS_SLICE_MS * PROGRESS_SLICE_MS);
@@ -398,8 +466,7 @@ impl Cursors {
     fn step(&mut self, pass: &mut Pass<impl Host>, id: CursorId) -> Next {
         let Some(mut attached) = self.attach(id) else { return Next::Later };
         let (next, subscription) = (attached.step(pass), attached.cursor.subscription);
-        let (outlet, has_waiting) = (attached.subscription.outlet, !attached.outlet.waiting.cursors.is_empty());
-        if has_waiting && !attached.is_outlet_busy(pass) && attached.outlet.is_writable(pass.host) {
+        if let Some(outlet) = attached.sender().outlet_to_wake(pass) {
             self.wake_outlet(outlet);
         }
         self.pass_turn(subscription);
@@ -413,7 +480,7 @@ impl Cursors {
         let matcher = feed.membership.as_ref().map(|membership| Arc::clone(&membership.matcher));
         let driving = match &matcher {
             Some(matcher) => matcher.with(|matcher| self.advance_matcher(pass, id, matcher)),
-            None => watch(pass, id, feed).map(|()| Driving::Wait),
+            None => watch(pass, id, feed).map(|()| follow(pass, id, feed, &self.env)),
         };
         let feed = self.feeds.get_mut(&id).expect("the feed is open");
         match driving {
@@ -437,7 +504,7 @@ impl Cursors {
             return Err(Broken);
         }
         feed.ends = feed.ends.max(matcher.progress().ends);
-        if matcher.is_driver(member) {
+        if matcher.members().is_first(member) {
             watch(pass, id, feed)?;
             let (end, mut budget) = (feed.end(), self.env.settings.step_cost);
             if feed.read_from.is_none() {
@@ -445,16 +512,10 @@ impl Cursors {
                 driving = feed.membership().drive(matcher, end, &mut budget, read);
                 pass.spend(self.env.settings.step_cost - budget);
             }
-            matcher.set_ends(feed.ends, end, now_ms);
+            matcher.set_ends(feed.ends);
         }
         self.progress_due_ms.get_or_insert(now_ms + PROGRESS_PERIOD_MS.0);
-        for selection in matcher.take_news(member) {
-            match feed.membership().audiences.get_mut(&selection).map(|audience| audience.schedule(now_ms)) {
-                Some(Some(due_ms)) => drop(self.env.timers.insert((due_ms, id, selection))),
-                Some(None) => self.tasks.push_back(Task::Distribute(id, selection)),
-                None => {}
-            }
-        }
+        self.tasks.extend(matcher.members().take_news(member).into_iter().map(|selection| Task::Distribute(id, selection)));
         Ok(driving)
     }
 
@@ -466,13 +527,13 @@ impl Cursors {
         let (matches, progress) =
             membership.matcher.with(|matcher| (matcher.take_matches(selection, size_max), matcher.progress()));
         let Some(Matches { from, records, matching_cost, cost }) = matches else { return };
-        let cursors: Vec<CursorId> = membership.audiences[&selection].cursors.iter().copied().collect();
+        let cursors: Vec<CursorId> = membership.audiences[&selection].iter().copied().collect();
         // A cursor that joined after the first match has some of the records already, and needs another encoding.
         let mut by_start = FxHashMap::<Offset, Encoded>::default();
         pass.spend(cost);
         for id in &cursors {
             let mut attached = self.attach(*id).expect("a closed cursor has left its audience");
-            attached.charge_matching(matching_cost as f64 / cursors.len() as f64);
+            attached.sender().charge_matching(matching_cost as f64 / cursors.len() as f64);
             let start = attached.skip_to(from);
             let is_affordable = start == from || pass.budget > 0 || by_start.contains_key(&start);
             match &records {
@@ -493,17 +554,14 @@ impl Cursors {
         self.env.counters.published_size += by_start.values().map(|encoded| encoded.size() as u64).sum::<u64>();
     }
 
-    fn report(&mut self, pass: &Pass<impl Host>, id: CursorId, is_flush: bool) {
+    fn report(&mut self, pass: &Pass<impl Host>, id: CursorId) {
         let Some(mut attached) = self.attach(id).filter(|attached| attached.is_in_audience()) else { return };
         let selection = attached.subscription.selection.as_ref().expect("the subscription has a selection").id;
         let (next, progress) =
             attached.feed.membership().matcher.with(|matcher| (matcher.position_of(selection), matcher.progress()));
-        if is_flush && attached.skip_to(next) < progress.next {
-            attached.fall_behind();
-        } else if !attached.queue_progress(pass.host, progress.at(next)) {
-            return;
+        if attached.queue_progress(pass.host, progress.at(next)) {
+            self.wake_idle(id);
         }
-        self.wake_idle(id);
     }
 
     /// Schedules an idle cursor ahead of all other tasks, so that its pushes are sent before more are encoded.
@@ -517,13 +575,8 @@ impl Cursors {
     /// The time at which `run` must be called even if nothing happens.
     #[must_use]
     pub fn deadline_ms(&self) -> Option<u64> {
-        self.env
-            .timers
-            .first()
-            .map(|(due_ms, ..)| *due_ms)
-            .into_iter()
-            .chain(self.reports.front().map(|(due_ms, _)| *due_ms).or(self.progress_due_ms))
-            .min()
+        let report_ms = self.reports.front().map(|(due_ms, _)| *due_ms).or(self.progress_due_ms);
+        report_ms.into_iter().chain(self.tables.deadline_ms()).min()
     }
 
     #[must_use]
@@ -535,16 +588,26 @@ impl Cursors {
         std::mem::take(&mut self.env.events)
     }
 
-    /// The counts since the last call, and the bytes of the latest values that wait.
-    pub fn take_counters(&mut self) -> (Counters, usize) {
+    /// The counts since the last call.
+    pub fn take_counters(&mut self) -> Counters {
         let Environment { hub, counters, .. } = &mut self.env;
         counters.scanned_size = hub.scanned_size.swap(0, Relaxed) as u64;
-        counters.evicted_size = self.inbox.evicted_size.swap(0, Relaxed) as u64;
-        (std::mem::take(counters), self.inbox.latest_size.load(Relaxed))
+        counters.evicted_size = hub.evicted_size.swap(0, Relaxed) as u64;
+        std::mem::take(counters)
     }
 }
 
 fn watch(pass: &mut Pass<impl Host>, id: FeedId, feed: &mut Feed) -> Result<(), Broken> {
     feed.ends = feed.ends.max(pass.host.watch(id, feed.end())?.unwrap_or_default());
     Ok(())
+}
+
+/// Takes one step for the feed's view, if it has one.
+fn follow(pass: &mut Pass<impl Host>, id: FeedId, feed: &mut Feed, env: &Environment) -> Driving {
+    let (end, mut budget) = (feed.end(), env.settings.step_cost);
+    let Some((follower, begun)) = feed.follower.as_mut().filter(|_| feed.read_from.is_none()) else { return Driving::Wait };
+    let read = |from| pass.read(id, from, MATCHED_SIZE_MAX).or_else(|| env.window.get(id, from));
+    let driving = follower.drive(begun, end, &mut budget, read);
+    pass.spend(env.settings.step_cost - budget);
+    driving
 }

@@ -2,21 +2,21 @@
 
 use super::filter::Selection;
 use super::flow::WaitList;
-use super::hub::{lock, Hub, Inbox};
-use super::matcher::{Matcher, Progress, Recent, SharedMatcher};
+use super::hub::{lock, Hub, Inbox, Source};
+use super::matcher::{Matcher, Progress, SharedMatcher};
 use super::payload::Payload;
-use super::walk::{has_gaps, Input, Step, Walk};
-use super::{CursorId, Ends, FeedId, FeedSpec};
+use super::table::Follower;
+use super::walk::{Input, Step, Walk};
+use super::{CursorId, Ends, FeedId, FeedSpec, Sink};
 use crate::storage::types::{Offset, PartitionId};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 const WINDOW_SIZE_MAX: usize = 4 << 20;
 const WINDOW_ENTRY_OVERHEAD: usize = 256;
-/// Delayed pushes are due at multiples of this, so that those of many partitions share a wake-up and a packet.
-const TICK_MS: u64 = 10;
 
 pub struct Feed {
     pub partition: PartitionId,
@@ -30,21 +30,35 @@ pub struct Feed {
     /// The end of the newest batch that was pushed.
     pub published_end: Offset,
     pub membership: Option<Membership>,
+    /// Set if the feed has no cursors, and keeps a view current instead.
+    pub follower: Option<(Follower, Option<Begun>)>,
 }
 
 impl Feed {
-    pub fn new(id: FeedId, spec: FeedSpec, hub: &Arc<Hub>, inbox: &Arc<Inbox>) -> Self {
-        let FeedSpec { partition, leader_epoch, is_committed, ends, matcher } = spec;
+    pub fn new(id: FeedId, spec: FeedSpec, hub: &Arc<Hub>, inbox: &Arc<Inbox>, follower: Option<Follower>) -> Self {
+        let FeedSpec { partition, leader_epoch, is_committed, ends, sink } = spec;
         let end = ends.visible(is_committed);
+        let matcher = if let Sink::Matcher(spec) = sink { Some(spec) } else { None };
         let membership = matcher.map(|spec| {
             let create = || SharedMatcher::new(hub, &spec.topic_name, ends, end, leader_epoch);
             let matcher = lock(&hub.matchers).get_or_create(&spec.name, create);
             matcher.with(|matcher| matcher.raise_epoch(leader_epoch));
-            let member = matcher.with(|matcher| matcher.add_member(Arc::clone(inbox), id, spec.has_partition));
-            Membership { matcher, member, name: spec.name, audiences: FxHashMap::default(), walk: None, recent: None }
+            let member = hub.new_id();
+            matcher.with(|matcher| matcher.members().add(member, Arc::clone(inbox), Source::Feed(id), spec.has_partition));
+            Membership { matcher, member, name: spec.name, audiences: FxHashMap::default(), walk: None }
         });
-        let waiting = WaitList::default();
-        Self { partition, is_committed, ends, waiting, read_from: None, is_queued: false, published_end: end, membership }
+        let (waiting, follower) = (WaitList::default(), follower.map(|follower| (follower, None)));
+        Self {
+            partition,
+            is_committed,
+            ends,
+            waiting,
+            read_from: None,
+            is_queued: false,
+            published_end: end,
+            membership,
+            follower,
+        }
     }
 
     /// The offset up to which its cursors may read.
@@ -57,29 +71,10 @@ impl Feed {
     }
 }
 
-/// This thread's side of an audience.
-pub struct Audience {
-    pub cursors: FxHashSet<CursorId>,
-    interval_ms: u64,
-    /// The earliest time for the next push.
-    earliest_ms: u64,
-    /// When the pending push is due, if it has to wait.
-    pub due_ms: Option<u64>,
-}
+/// The batches that a driver has begun to walk. They are a copy, because no ring memory stays leased between runs.
+pub type Begun = (Walk, Arc<Vec<u8>>);
 
-impl Audience {
-    /// Returns the time for the push of new matches, or `None` if they need not wait.
-    pub fn schedule(&mut self, now_ms: u64) -> Option<u64> {
-        if self.due_ms.is_none() {
-            let due_ms = self.earliest_ms.max(now_ms);
-            self.earliest_ms = due_ms + self.interval_ms;
-            self.due_ms = (due_ms > now_ms).then(|| due_ms.next_multiple_of(TICK_MS));
-        }
-        self.due_ms
-    }
-}
-
-/// What the driver of a matcher must do next.
+/// What the driver of a matcher or a view must do next.
 #[derive(PartialEq, Eq)]
 pub enum Driving {
     Wait,
@@ -87,44 +82,51 @@ pub enum Driving {
     Read,
 }
 
+impl Driving {
+    /// `range` had the offsets to follow before this step of the walk. If that has only paused, it is kept in `begun`.
+    pub fn after(step: Step, walked: Begun, range: Range<Offset>, begun: &mut Option<Begun>) -> Self {
+        match step {
+            Step::Paused => *begun = Some(walked),
+            Step::Done if walked.0.next() >= range.end => return Self::Wait,
+            Step::Done if walked.0.next() > range.start => {}
+            Step::Done | Step::Decompress(_) | Step::Damaged(_) => return Self::Read,
+        }
+        Self::Continue
+    }
+}
+
 /// A filtered feed's part in the matcher that all threads share.
 pub struct Membership {
     pub matcher: Arc<SharedMatcher>,
     pub member: u64,
     name: String,
-    /// By selection.
-    pub audiences: FxHashMap<u64, Audience>,
-    /// The batches that this thread has begun to match. They are a copy, because no ring memory stays leased between runs.
-    walk: Option<(Walk, Arc<Vec<u8>>)>,
-    /// Set while many tables start on this feed. Those that are not far behind then need no read of their own.
-    pub recent: Option<Arc<Mutex<Recent>>>,
+    /// This thread's live cursors, by selection.
+    pub audiences: FxHashMap<u64, FxHashSet<CursorId>>,
+    walk: Option<Begun>,
 }
 
 impl Membership {
     /// The caller holds the lock, and has checked that the cursor has everything below the matcher's offset.
-    pub fn join(&mut self, matcher: &mut Matcher, cursor: CursorId, selection: &Arc<Selection>, client: u64, now_ms: u64) {
+    pub fn join(&mut self, matcher: &mut Matcher, cursor: CursorId, selection: &Arc<Selection>, client: u64) {
         let audience = self.audiences.entry(selection.id).or_insert_with(|| {
             matcher.add_audience(self.member, selection, client);
-            // The first cursor has just received its catch-up, which counts as a push.
-            let interval_ms = selection.interval_ms;
-            Audience { cursors: FxHashSet::default(), interval_ms, earliest_ms: now_ms + interval_ms, due_ms: None }
+            FxHashSet::default()
         });
-        audience.cursors.insert(cursor);
+        audience.insert(cursor);
     }
 
-    /// Returns the audience's position, the cursor's share of its unpaid cost, and the audience itself if this was its last
-    /// cursor.
-    pub fn leave(&mut self, cursor: CursorId, selection: u64) -> (Progress, usize, Option<Audience>) {
-        let cursors = &mut self.audiences.get_mut(&selection).expect("the cursor has joined").cursors;
+    /// Returns the audience's position, and the cursor's share of its unpaid cost.
+    pub fn leave(&mut self, cursor: CursorId, selection: u64) -> (Progress, usize) {
+        let cursors = self.audiences.get_mut(&selection).expect("the cursor has joined");
         let count = cursors.len();
         cursors.remove(&cursor);
         self.matcher.with(|matcher| {
             let (position, cost) = (matcher.progress().at(matcher.position_of(selection)), matcher.take_cost(selection, count));
-            if count > 1 {
-                return (position, cost, None);
+            if count == 1 {
+                matcher.remove_audience(selection);
+                self.audiences.remove(&selection);
             }
-            matcher.remove_audience(selection);
-            (position, cost, self.audiences.remove(&selection))
+            (position, cost)
         })
     }
 
@@ -147,16 +149,11 @@ impl Membership {
                 let Some(payload) = read(next) else { return Driving::Read };
                 let batches = Arc::new(payload.to_vec());
                 matcher.add_recent(&batches);
-                (matcher.start_walk(payload.next, payload.leader_epoch, has_gaps(&batches, next)), batches)
+                (matcher.start_walk(payload.next, payload.leader_epoch), batches)
             }
         };
-        match matcher.follow(&mut walk, Input { batches: &batches, decompressed: None }, budget) {
-            Step::Paused => self.walk = Some((walk, batches)),
-            Step::Done if walk.next() >= end => return Driving::Wait,
-            Step::Done if walk.next() > next => {}
-            Step::Done | Step::Decompress(_) | Step::Damaged(_) => return Driving::Read,
-        }
-        Driving::Continue
+        let step = matcher.follow(&mut walk, Input { batches: &batches, decompressed: None }, budget);
+        Driving::after(step, (walk, batches), next..end, &mut self.walk)
     }
 
     /// Ends the matcher for all threads. The next feed of the partition gets a new one.
@@ -171,7 +168,7 @@ impl Drop for Membership {
     fn drop(&mut self) {
         self.matcher.with(|matcher| {
             self.audiences.keys().for_each(|selection| matcher.remove_audience(*selection));
-            matcher.remove_member(self.member);
+            matcher.members().remove(self.member);
         });
     }
 }

@@ -27,6 +27,12 @@ impl Filter {
         self.keys.as_ref().is_none_or(|keys| key.is_some_and(|key| keys.contains(key)))
     }
 
+    /// The number of keys and prefixes.
+    #[must_use]
+    pub fn terms_count(&self) -> usize {
+        self.keys.as_ref().map_or(0, |keys| keys.keys().len() + keys.prefixes().len())
+    }
+
     #[must_use]
     pub fn matches(&self, candidate: &Candidate) -> bool {
         self.matches_key(candidate.record.key) && self.headers.iter().all(|term| candidate.terms().binary_search(term).is_ok())
@@ -38,8 +44,9 @@ pub struct Selection {
     /// Unique within the node.
     pub id: u64,
     pub filter: Filter,
-    /// Whether a record is sent only while it is the latest of its key.
-    pub is_latest: bool,
+    /// The same on every node.
+    pub name: String,
+    /// Only a table has an interval.
     pub interval_ms: u64,
 }
 

@@ -42,18 +42,6 @@ pub struct Subscription {
     pub credit: Credit,
 }
 
-impl Subscription {
-    pub fn is_latest(&self) -> bool {
-        self.selection.as_ref().is_some_and(|selection| selection.is_latest)
-    }
-
-    /// Latest values may exceed the credit. A frequently updated key is always near the end of the partition, so pushes that
-    /// stopped at the credit would never reach it.
-    pub fn has_credit_for(&self, size: usize) -> bool {
-        self.credit.left() >= if self.is_latest() { 1 } else { size }
-    }
-}
-
 /// A cursor's place in the queue for its subscription's credit. The cursor that was served longest ago comes first, so one that
 /// wakes up and has to wait again keeps its place.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -184,6 +172,11 @@ impl Outlet {
 
     pub fn is_writable(&self, host: &impl Host) -> bool {
         !self.is_paused && self.socket.is_none_or(|socket| host.is_writable(socket))
+    }
+
+    /// Whether a small message can be sent, even if a quota has paused the pushes. Without a socket, a pause may mean either.
+    pub fn has_space(&self, host: &impl Host) -> bool {
+        self.socket.map_or(!self.is_paused, |socket| host.is_writable(socket))
     }
 
     /// Returns the unused allowance.

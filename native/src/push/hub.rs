@@ -1,11 +1,12 @@
-//! What the data threads of one node share for filtered subscriptions.
+//! What the data threads of one node share for filtered subscriptions and tables.
 //!
-//! Locks are taken in this order: a matcher, then its topic's filter index or an inbox. No thread holds two matchers, and none
-//! holds a lock for longer than one step of bounded cost.
+//! Locks are taken in this order: a matcher, then its topic's filter index; and the list of views, then a view. No thread holds
+//! two matchers or two views, and none holds a lock for longer than one step of bounded cost.
 
 use super::filter::{FilterIndex, Selection};
 use super::matcher::SharedMatcher;
-use super::FeedId;
+use super::table::Views;
+use super::{FeedId, ViewId};
 use crate::io::Doorbell;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -56,6 +57,9 @@ pub struct Hub {
     pub(super) indexes: Mutex<Registry<RwLock<FilterIndex>>>,
     /// Bytes of records decoded that no thread has reported yet.
     pub(super) scanned_size: AtomicUsize,
+    pub(super) views: Views,
+    /// Bytes of rows that views have evicted, and that no thread has reported yet.
+    pub(super) evicted_size: AtomicUsize,
     last_id: AtomicU64,
 }
 
@@ -65,28 +69,31 @@ impl Hub {
     }
 }
 
-/// Tells one thread which of its feeds a matcher has news for. Each feed is listed at most once.
+/// A matcher or a view, as one thread knows it.
+#[derive(Clone, Copy)]
+pub(super) enum Source {
+    Feed(FeedId),
+    View(ViewId),
+}
+
+/// Tells one thread which of its matchers and views have news. Each is listed at most once.
 #[derive(Default)]
 pub(super) struct Inbox {
-    /// The feeds, and whether the thread will look at them without being woken.
-    state: Mutex<(Vec<FeedId>, bool)>,
+    /// The sources, and whether the thread will look at them without being woken.
+    state: Mutex<(Vec<Source>, bool)>,
     doorbell: Option<Arc<Doorbell>>,
     /// Bytes of matched records that wait for this thread.
     pub pending_size: AtomicUsize,
-    /// The same for latest values, their limit, and the bytes that were dropped for it since the last report.
-    pub latest_size: AtomicUsize,
-    pub latest_size_max: usize,
-    pub evicted_size: AtomicUsize,
 }
 
 impl Inbox {
-    pub fn new(doorbell: Option<Arc<Doorbell>>, latest_size_max: usize) -> Self {
-        Self { doorbell, latest_size_max, ..Self::default() }
+    pub fn new(doorbell: Option<Arc<Doorbell>>) -> Self {
+        Self { doorbell, ..Self::default() }
     }
 
-    pub fn put(&self, feed: FeedId) {
+    fn put(&self, source: Source) {
         let mut state = lock(&self.state);
-        state.0.push(feed);
+        state.0.push(source);
         let was_awake = std::mem::replace(&mut state.1, true);
         drop(state);
         if let Some(doorbell) = self.doorbell.as_ref().filter(|_| !was_awake) {
@@ -94,10 +101,104 @@ impl Inbox {
         }
     }
 
-    /// The caller must call again if it `is_busy` or gets any feed.
-    pub fn take(&self, is_busy: bool) -> Vec<FeedId> {
+    /// The caller must call again if it `is_busy` or gets any source.
+    pub fn take(&self, is_busy: bool) -> Vec<Source> {
         let mut state = lock(&self.state);
         state.1 = is_busy || !state.0.is_empty();
         std::mem::take(&mut state.0)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum News {
+    None,
+    Unsent,
+    Sent,
+}
+
+/// A thread that uses a matcher or a view.
+pub(super) struct Member {
+    id: u64,
+    pub inbox: Arc<Inbox>,
+    source: Source,
+    news: News,
+    /// Its selections that have got a first pending record.
+    due: Vec<u64>,
+    pub awaits_progress: bool,
+}
+
+impl Member {
+    pub fn notify(&mut self) {
+        self.news = self.news.max(News::Unsent);
+    }
+
+    pub fn add_due(&mut self, selection: u64) {
+        self.due.push(selection);
+        self.notify();
+    }
+}
+
+/// The first member follows the log for all of them.
+#[derive(Default)]
+pub(super) struct Members(Vec<Member>);
+
+/// The members to wake once the lock is free, so that they do not wake up to wait for it.
+pub(super) struct Wakeups(Vec<(Arc<Inbox>, Source)>);
+
+impl Wakeups {
+    pub fn send(self) {
+        self.0.into_iter().for_each(|(inbox, source)| inbox.put(source));
+    }
+}
+
+impl Members {
+    pub fn add(&mut self, id: u64, inbox: Arc<Inbox>, source: Source, goes_first: bool) {
+        let member = Member { id, inbox, source, news: News::None, due: Vec::new(), awaits_progress: false };
+        self.0.insert(if goes_first { 0 } else { self.0.len() }, member);
+    }
+
+    pub fn remove(&mut self, id: u64) {
+        self.0.retain(|member| member.id != id);
+        self.notify_first();
+    }
+
+    pub fn get(&mut self, id: u64) -> &mut Member {
+        self.0.iter_mut().find(|member| member.id == id).expect("the member was added")
+    }
+
+    pub fn is_first(&self, id: u64) -> bool {
+        self.0[0].id == id
+    }
+
+    pub fn notify_first(&mut self) {
+        self.0.first_mut().into_iter().for_each(Member::notify);
+    }
+
+    pub fn notify_all(&mut self) {
+        self.0.iter_mut().for_each(Member::notify);
+    }
+
+    pub fn notify_of_progress(&mut self) {
+        for member in &mut self.0 {
+            if std::mem::take(&mut member.awaits_progress) {
+                member.notify();
+            }
+        }
+    }
+
+    /// Returns the member's selections that have become due.
+    pub fn take_news(&mut self, id: u64) -> Vec<u64> {
+        let member = self.get(id);
+        member.news = News::None;
+        std::mem::take(&mut member.due)
+    }
+
+    pub fn take_wakeups(&mut self) -> Wakeups {
+        let unsent = self.0.iter_mut().filter(|member| member.news == News::Unsent);
+        let wakeups = unsent.map(|member| {
+            member.news = News::Sent;
+            (Arc::clone(&member.inbox), member.source)
+        });
+        Wakeups(wakeups.collect())
     }
 }

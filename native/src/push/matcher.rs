@@ -11,15 +11,13 @@
 //! 3. An audience that cannot keep a match keeps `from`. Its cursors then read the log from there, so no limit loses a record.
 
 use super::filter::{FilterIndex, Selection};
-use super::hub::{lock, Hub, Inbox};
+use super::hub::{lock, Hub, Inbox, Members};
 use super::payload::{Selected, SelectedRecords};
-use super::walk::{Input, KeyHash, Record, Step, Walk, BYTES_PER_COST};
-use super::{Ends, FeedId};
+use super::walk::{Input, Record, Step, Walk, BYTES_PER_COST};
+use super::Ends;
 use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;
-use std::cell::LazyCell;
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard, Weak};
 
@@ -29,8 +27,6 @@ const OVERLAPS_MAX: usize = 32;
 const OVERLAP_CHECK_EVERY: u64 = 16;
 /// The most bytes of matched records that wait for one thread.
 const PENDING_SIZE_MAX: usize = 16 << 20;
-/// The last quarter of the memory for latest values is kept for audiences that hold at most this much.
-const SMALL_PENDING_SIZE: usize = 16 << 10;
 const RECENT_SIZE_MAX: usize = 256 << 10;
 
 pub struct SharedMatcher(Mutex<Matcher>);
@@ -40,7 +36,7 @@ impl SharedMatcher {
         let index = lock(&hub.indexes).get_or_create(topic, RwLock::default);
         Self(Mutex::new(Matcher {
             hub: Arc::clone(hub),
-            progress: Progress { next, ends, leader_epoch, compacted_below: Offset(0), lag: None, is_broken: false },
+            progress: Progress { next, ends, leader_epoch, is_broken: false },
             feed_epoch: leader_epoch,
             batch_epoch: -1,
             index,
@@ -49,52 +45,14 @@ impl SharedMatcher {
         }))
     }
 
-    /// Wakes the members that have news only after the lock is free, so that they do not wake up to wait for it.
     pub fn with<T>(&self, act: impl FnOnce(&mut Matcher) -> T) -> T {
         let mut matcher = lock(&self.0);
         let result = act(&mut matcher);
-        let unsent = matcher.audiences.members.iter_mut().filter(|member| member.news == News::Unsent);
-        let to_wake: Vec<_> = unsent.map(Member::send_news).collect();
+        let wakeups = matcher.audiences.members.take_wakeups();
         drop(matcher);
-        to_wake.into_iter().for_each(|(inbox, feed)| inbox.put(feed));
+        wakeups.send();
         result
     }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum News {
-    None,
-    Unsent,
-    Sent,
-}
-
-struct Member {
-    id: u64,
-    inbox: Arc<Inbox>,
-    feed: FeedId,
-    news: News,
-    /// The selections of its audiences that have got a first pending record.
-    due: Vec<u64>,
-    awaits_progress: bool,
-}
-
-impl Member {
-    fn notify(&mut self) {
-        self.news = self.news.max(News::Unsent);
-    }
-
-    fn send_news(&mut self) -> (Arc<Inbox>, FeedId) {
-        self.news = News::Sent;
-        (Arc::clone(&self.inbox), self.feed)
-    }
-}
-
-/// Every record that was readable at `current_at_ms` has been matched. That will hold for `goal_at_ms` once `goal` is reached.
-#[derive(Clone, Copy)]
-struct Lag {
-    current_at_ms: u64,
-    goal: Offset,
-    goal_at_ms: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -105,9 +63,6 @@ pub struct Progress {
     /// The epoch of the last batch read, or the current epoch if the batches before `next` were skipped. A crash can erase
     /// an epoch that has no batches, and a client that had received records with that epoch would then be told of a truncation.
     pub leader_epoch: i32,
-    /// Below this offset, latest values may come from a log that was already compacted when it was read.
-    pub compacted_below: Offset,
-    lag: Option<Lag>,
     /// The log was truncated.
     pub is_broken: bool,
 }
@@ -118,22 +73,15 @@ impl Progress {
     pub fn at(self, next: Offset) -> Self {
         Self { next, ..self }
     }
-
-    /// How long the matcher has been behind the end of the partition. The estimate can be up to twice the real value.
-    pub fn lag_ms(&self, now_ms: u64) -> u64 {
-        self.lag.map_or(0, |lag| now_ms.saturating_sub(lag.current_at_ms))
-    }
 }
 
 #[derive(Default)]
 struct Pending {
     /// The offset of the first match.
     from: Option<Offset>,
-    /// A filter's matches are in `records`, and those of latest values in `latest`.
     records: Vec<Selected>,
-    latest: FxHashMap<KeyHash, (Selected, usize)>,
     cost: usize,
-    /// The bytes that these matches count in the inbox. Each entry of `latest` has its part of them.
+    /// The bytes that these matches count in the inbox.
     size: usize,
 }
 
@@ -150,49 +98,32 @@ struct Audience {
 
 impl Audience {
     fn take_pending(&mut self) -> Pending {
-        let total = if self.selection.is_latest { &self.inbox.latest_size } else { &self.inbox.pending_size };
-        total.fetch_sub(self.pending.size, Relaxed);
+        self.inbox.pending_size.fetch_sub(self.pending.size, Relaxed);
         std::mem::take(&mut self.pending)
     }
 
-    fn set_due(&mut self, from: Offset, members: &mut [Member]) {
+    fn set_due(&mut self, from: Offset, members: &mut Members) {
         if self.pending.from.is_none() {
             self.pending.from = Some(from);
-            let member = members.iter_mut().find(|member| member.id == self.member).expect("a member outlives its audiences");
-            member.due.push(self.selection.id);
-            member.notify();
+            members.get(self.member).add_due(self.selection.id);
         }
     }
 
     /// Returns false if the record cannot be kept. `shares_count` audiences hold its bytes together.
-    fn add(&mut self, record: &Selected, key: &LazyCell<KeyHash, impl FnOnce() -> KeyHash>, shares_count: usize) -> bool {
+    fn add(&mut self, record: &Selected, shares_count: usize) -> bool {
         let Self { pending, inbox, .. } = self;
         pending.cost += 2 + record.size() / BYTES_PER_COST;
         // Other threads may free their shares long before this one does.
-        let size = size_of::<(KeyHash, Selected, usize)>() + record.size() / shares_count.min(8);
+        let size = size_of::<Selected>() + record.size() / shares_count.min(8);
         pending.size += size;
-        if !self.selection.is_latest {
-            pending.records.push(record.clone());
-            return inbox.pending_size.fetch_add(size, Relaxed) < PENDING_SIZE_MAX;
-        }
-        let replaced_size = pending.latest.insert(**key, (record.clone(), size)).map_or(0, |(_, size)| size);
-        pending.size -= replaced_size;
-        let growth = size.wrapping_sub(replaced_size);
-        let size_max = inbox.latest_size_max - if pending.size > SMALL_PENDING_SIZE { inbox.latest_size_max / 4 } else { 0 };
-        if growth == 0 || inbox.latest_size.fetch_add(growth, Relaxed).wrapping_add(growth) <= size_max {
-            return true;
-        }
-        // The interval may have a minute to go, so the memory is freed now.
-        let Pending { from, cost, size, .. } = self.take_pending();
-        (self.pending.from, self.pending.cost) = (from, cost);
-        self.inbox.evicted_size.fetch_add(size, Relaxed);
-        false
+        pending.records.push(record.clone());
+        inbox.pending_size.fetch_add(size, Relaxed) < PENDING_SIZE_MAX
     }
 }
 
 #[derive(Default)]
 struct Audiences {
-    members: Vec<Member>,
+    members: Members,
     by_selection: FxHashMap<u64, Audience>,
     /// The selections that have stopped collecting, and are still in the filter index.
     stopped: Vec<Arc<Selection>>,
@@ -202,7 +133,7 @@ struct Audiences {
 
 impl Audiences {
     fn offer(&mut self, record: &Record, selections: &[u64]) {
-        let (selected, key) = (Selected::of(record), LazyCell::new(|| record.key_hash()));
+        let selected = Selected::of(record);
         let is_wide = selections.len() > OVERLAPS_MAX;
         let mut overlaps = (is_wide && self.wide_matches_count.is_multiple_of(OVERLAP_CHECK_EVERY)).then(FxHashMap::default);
         self.wide_matches_count += u64::from(is_wide);
@@ -211,7 +142,7 @@ impl Audiences {
             audience.set_due(record.offset, &mut self.members);
             let count =
                 overlaps.as_mut().map(|counts| *counts.entry(audience.client).and_modify(|count| *count += 1).or_insert(1));
-            audience.is_collecting = audience.add(&selected, &key, selections.len()) && count <= Some(OVERLAPS_MAX);
+            audience.is_collecting = audience.add(&selected, selections.len()) && count <= Some(OVERLAPS_MAX);
             if !audience.is_collecting {
                 self.stopped.push(Arc::clone(&audience.selection));
             }
@@ -254,43 +185,13 @@ impl Matcher {
         self.progress
     }
 
-    // Members.
-
-    pub fn add_member(&mut self, inbox: Arc<Inbox>, feed: FeedId, has_partition: bool) -> u64 {
-        let (id, members) = (self.hub.new_id(), &mut self.audiences.members);
-        let member = Member { id, inbox, feed, news: News::None, due: Vec::new(), awaits_progress: false };
-        members.insert(if has_partition { 0 } else { members.len() }, member);
-        id
-    }
-
-    pub fn remove_member(&mut self, id: u64) {
-        self.audiences.members.retain(|member| member.id != id);
-        self.audiences.members.first_mut().into_iter().for_each(Member::notify);
-    }
-
-    fn member(&mut self, id: u64) -> &mut Member {
-        self.audiences.members.iter_mut().find(|member| member.id == id).expect("the member was added")
-    }
-
-    pub fn is_driver(&self, member: u64) -> bool {
-        self.audiences.members[0].id == member
-    }
-
-    /// Returns the selections of the member's audiences that have become due.
-    pub fn take_news(&mut self, member: u64) -> Vec<u64> {
-        let member = self.member(member);
-        member.news = News::None;
-        std::mem::take(&mut member.due)
-    }
-
-    /// Notifies the member once, when `next` advances.
-    pub fn await_progress(&mut self, member: u64) {
-        self.member(member).awaits_progress = true;
+    pub(super) fn members(&mut self) -> &mut Members {
+        &mut self.audiences.members
     }
 
     /// Returns false if it was broken already.
     pub fn set_broken(&mut self) -> bool {
-        self.audiences.members.iter_mut().for_each(Member::notify);
+        self.audiences.members.notify_all();
         !std::mem::replace(&mut self.progress.is_broken, true)
     }
 
@@ -302,7 +203,7 @@ impl Matcher {
 
     pub fn add_audience(&mut self, member: u64, selection: &Arc<Selection>, client: u64) {
         self.index().add(selection);
-        let (inbox, pending) = (Arc::clone(&self.member(member).inbox), Pending::default());
+        let (inbox, pending) = (Arc::clone(&self.members().get(member).inbox), Pending::default());
         let audience = Audience { selection: Arc::clone(selection), member, inbox, client, pending, is_collecting: true };
         self.audiences.by_selection.insert(selection.id, audience);
     }
@@ -332,9 +233,8 @@ impl Matcher {
         let audience = self.audiences.by_selection.get_mut(&selection)?;
         let (pending, mut records) = (audience.take_pending(), SelectedRecords::new(size_max));
         let from = pending.from?;
-        let cost = pending.records.len() + pending.latest.len();
-        let matched = pending.records.into_iter().chain(pending.latest.into_values().map(|(record, _)| record));
-        let is_complete = audience.is_collecting && records.add_all(matched).is_none();
+        let cost = pending.records.len();
+        let is_complete = audience.is_collecting && pending.records.iter().all(|record| records.add(record));
         // The audience keeps its position until its cursors have left.
         audience.pending.from = (!is_complete).then_some(from);
         Some(Matches { from, records: is_complete.then_some(records), matching_cost: pending.cost, cost })
@@ -346,34 +246,20 @@ impl Matcher {
         !self.audiences.by_selection.is_empty() || self.recent.strong_count() > 0
     }
 
-    /// `end` is the offset up to which the cursors may read.
-    pub fn set_ends(&mut self, ends: Ends, end: Offset, now_ms: u64) {
-        let progress = &mut self.progress;
-        progress.ends = progress.ends.max(ends);
-        progress.lag = match progress.lag {
-            _ if progress.next >= end => None,
-            Some(lag) if progress.next < lag.goal => Some(lag),
-            lag => Some(Lag { current_at_ms: lag.map_or(now_ms, |lag| lag.goal_at_ms), goal: end, goal_at_ms: now_ms }),
-        };
+    pub fn set_ends(&mut self, ends: Ends) {
+        self.progress.ends = self.progress.ends.max(ends);
     }
 
     pub fn raise_epoch(&mut self, leader_epoch: i32) {
         self.feed_epoch = self.feed_epoch.max(leader_epoch);
     }
 
-    pub fn note_compacted(&mut self, until: Offset) {
-        self.progress.compacted_below = self.progress.compacted_below.max(until);
-    }
-
     /// Starts a walk of batches that were read at or below `next`, and end at `until`.
-    pub fn start_walk(&mut self, until: Offset, leader_epoch: i32, has_gaps: bool) -> Walk {
+    pub fn start_walk(&mut self, until: Offset, leader_epoch: i32) -> Walk {
         let next = self.progress.next;
         if until > next {
             self.batch_epoch = self.batch_epoch.max(leader_epoch);
             self.progress.leader_epoch = self.batch_epoch;
-        }
-        if has_gaps {
-            self.note_compacted(until);
         }
         Walk::new(next..until)
     }
@@ -418,11 +304,7 @@ impl Matcher {
     fn advance_to(&mut self, next: Offset) {
         self.progress.next = self.progress.next.max(next);
         std::mem::take(&mut self.audiences.stopped).iter().for_each(|selection| self.index().remove(selection));
-        for member in &mut self.audiences.members {
-            if std::mem::take(&mut member.awaits_progress) {
-                member.notify();
-            }
-        }
+        self.audiences.members.notify_of_progress();
     }
 
     /// The matcher keeps its recent batches until the returned value is dropped.
@@ -430,29 +312,6 @@ impl Matcher {
         let recent = self.recent.upgrade().unwrap_or_default();
         self.recent = Arc::downgrade(&recent);
         recent
-    }
-
-    /// Extends the recent batches backwards, with a read of the log. Returns false if it does not reach them, or does not fit.
-    pub fn add_earlier(&mut self, range: Range<Offset>, batches: &[u8], has_gaps: bool) -> bool {
-        let Some(recent) = self.recent.upgrade() else { return false };
-        let mut recent = lock(&recent);
-        let first = recent.batches.front().map_or(self.progress.next, |(from, _)| *from);
-        if range.start >= first || range.end < first {
-            return range.start >= first;
-        }
-        // The read usually covers what is there already.
-        let covered_count = if range.end >= self.progress.next { recent.batches.len().saturating_sub(1) } else { 0 };
-        let size = batches.len() + recent.batches.range(covered_count..).map(|(_, kept)| kept.len()).sum::<usize>();
-        if size > RECENT_SIZE_MAX {
-            return false;
-        }
-        recent.batches.drain(..covered_count);
-        recent.batches.push_front((range.start, Arc::new(batches.to_vec())));
-        recent.size = size;
-        if has_gaps {
-            self.note_compacted(range.end);
-        }
-        true
     }
 
     /// The batches were read at `next`, and are about to be walked.

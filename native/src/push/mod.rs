@@ -7,6 +7,8 @@
 //! A cursor is one subscription's position in one partition. It follows a feed, which is that partition at one isolation level on
 //! this thread. An outlet is a connection. TypeScript authorizes a subscription, finds its start, and chooses its replica.
 //!
+//! A table is one cursor for a whole topic. It follows a view instead of a feed (`table/`).
+//!
 //! A cursor takes batches from memory, whether it is at the end or a little behind. If its next batch is not there, it stops and
 //! asks TypeScript for a read, because old batches may be on another node or in tiered storage. The same happens whenever a limit
 //! is reached. Nothing is therefore queued for a slow subscriber, and it costs only its offset.
@@ -14,7 +16,7 @@
 //! Invariants:
 //!
 //! 1. A cursor's offset moves only together with a push, or over records that it has not selected.
-//! 2. A push starts only while the subscription has credit. Only a single batch, or latest values, may overdraw it.
+//! 2. A push starts only while the subscription has credit. Only a single batch, or a page of rows, may overdraw it.
 //! 3. A subscription has at most one read, and its cursors take turns.
 //!
 //! This module performs no I/O and reads no clock. The `Host` supplies the log's memory, and the caller sends the pushes.
@@ -28,15 +30,15 @@ mod hub;
 mod matcher;
 pub mod payload;
 mod scan;
+pub mod table;
 #[cfg(test)]
 mod tests;
 pub mod walk;
 
 pub use cursors::Cursors;
 pub use hub::Hub;
-pub use matcher::Progress;
 pub use payload::{Bytes, Payload};
-pub use scan::{CaughtUp, Chunk, Sampling, Scan, ScanStep};
+pub use scan::{CaughtUp, Chunk, Latest, Sampling, Scan, ScanStep};
 
 use crate::net::ConnectionNumber;
 use crate::protocol::websocket::Push;
@@ -51,8 +53,10 @@ pub struct FeedId(pub u64);
 pub struct CursorId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SubscriptionId(pub u64);
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OutletId(pub u64);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ViewId(pub u64);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
@@ -60,7 +64,7 @@ pub struct Settings {
     pub push_size_max: usize,
     /// An outlet gets no further push in a run once it has this many bytes, because its socket may be full by then.
     pub round_size: usize,
-    /// The most bytes of latest values that wait for their intervals on this thread.
+    /// The most bytes in all views of the node together.
     pub latest_values_size_max: usize,
     /// The cost (see `walk.rs`) of one step of filtering.
     pub step_cost: usize,
@@ -101,8 +105,15 @@ pub struct FeedSpec {
     pub leader_epoch: i32,
     pub is_committed: bool,
     pub ends: Ends,
-    /// Set if the feed serves cursors that have a selection.
-    pub matcher: Option<MatcherSpec>,
+    pub sink: Sink,
+}
+
+/// What takes a feed's batches.
+pub enum Sink {
+    Cursors,
+    /// For cursors that have a selection.
+    Matcher(MatcherSpec),
+    View(ViewId),
 }
 
 pub struct MatcherSpec {
@@ -129,8 +140,7 @@ pub struct SelectionSpec {
     /// Equal selections have the same name.
     pub name: String,
     pub filter: filter::Filter,
-    /// Set for latest values.
-    pub interval_ms: Option<u64>,
+    pub interval_ms: u64,
 }
 
 /// The limits that a client's quotas put on an outlet.
@@ -168,12 +178,26 @@ pub enum Event {
     MatchingCost { outlet: OutletId, cost: f64 },
     /// Send this push, whose outlet has no native socket.
     Push { cursor: CursorId, head: Push, batches: Vec<u8> },
+    /// Send this ServerMessage of a table, whose outlet has no native socket.
+    Message { table: CursorId, bytes: Vec<u8> },
+    /// Wait for send memory, read the table's ranges if it has any, and then call `Tables::end_read`.
+    TableRead(CursorId),
+    /// Start a barrier, now or after the one that is running.
+    BarrierWanted(ViewId),
+    /// The view's host has closed it. End its tables.
+    ViewClosed(ViewId),
+}
+
+/// The part of a message that precedes its payload.
+pub enum Head {
+    Push(Push),
+    Encoded(Vec<u8>),
 }
 
 pub struct SocketPush {
     pub socket: ConnectionNumber,
-    pub head: Push,
-    pub payload: Rc<Payload>,
+    pub head: Head,
+    pub payload: Option<Rc<Payload>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

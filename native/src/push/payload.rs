@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// Selected records are sent uncompressed, and 2 KB of compressed data can hold a record of 64 MiB.
 pub const RECORD_SIZE_MAX: usize = 8 << 20;
 /// A timestamp this far from the epoch is sent as none. A JavaScript client could otherwise not decode the records beside it.
-const TIMESTAMP_LIMIT: u64 = 1 << 52;
+pub const TIMESTAMP_LIMIT: u64 = 1 << 52;
 /// The most that a record's length, attributes, timestamp delta and offset delta add to its body.
 pub const RECORD_OVERHEAD_MAX: usize = 20;
 /// Filtered records are split into batches of about this size, so that a client on a slow link receives data steadily.
@@ -86,6 +86,16 @@ impl Selected {
     pub fn size(&self) -> usize {
         self.body.len()
     }
+
+    /// A record that is too large has only its offset and timestamp.
+    pub fn record(&self) -> Record<'_> {
+        let Self { offset, timestamp, ref body } = *self;
+        Record::of_body(offset, timestamp, body).unwrap_or_else(|| {
+            let mut record = Record::of_key(&[]);
+            (record.offset, record.timestamp) = (offset, timestamp);
+            record
+        })
+    }
 }
 
 /// Collects selected records in offset order, and encodes them. As after compaction, the records keep their offsets.
@@ -122,13 +132,6 @@ impl SelectedRecords {
         self.records.push(record.clone());
         self.size = size;
         true
-    }
-
-    /// Adds the records in offset order. Returns the offset of the first that has to wait.
-    pub fn add_all(&mut self, records: impl Iterator<Item = Selected>) -> Option<Offset> {
-        let mut records: Vec<Selected> = records.collect();
-        records.sort_unstable_by_key(|record| record.offset);
-        records.iter().find(|record| !self.add(record)).map(|record| record.offset)
     }
 
     /// Encodes the records from `from` on. The last batch ends at `next`, and is empty if it has to be.

@@ -4,11 +4,13 @@
 
 use super::filter::{Candidate, Selection};
 use super::hub::Hub;
-use super::matcher::{Matcher, Progress, Recent, SharedMatcher};
+use super::matcher::{Recent, SharedMatcher};
 use super::payload::{Payload, Selected, SelectedRecords, RECORD_OVERHEAD_MAX};
+use super::table::{row_of, Follower};
 use super::walk::{Input, KeyHash, Record, Step, Walk, BYTES_PER_COST};
 use crate::storage::types::Offset;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
+use std::collections::HashMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,8 +19,7 @@ use std::sync::Arc;
 /// One catch-up scans about this many bytes and makes at most this many reads, and then lets other subscribers read.
 const CATCH_UP_SIZE_MAX: usize = 4 << 20;
 const CATCH_UP_READS_MAX: usize = 16;
-/// A catch-up of latest values may go this many times as far once it has replaced a record, because each one sends the keys
-/// again.
+/// A scan for latest records may go this many times as far once it has replaced one, because each scan sends its keys again.
 const REPLACING_FACTOR: usize = 16;
 
 /// Describes the batches that a read has returned. Those of aborted transactions are empty.
@@ -26,7 +27,8 @@ const REPLACING_FACTOR: usize = 16;
 pub struct Chunk {
     pub next: Offset,
     pub leader_epoch: i32,
-    pub has_gaps: bool,
+    /// Compaction has removed tombstones below this offset.
+    pub purged_below: Offset,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -49,152 +51,64 @@ pub struct Sampling {
     pub until: Offset,
 }
 
-/// The records that one catch-up sends.
-enum Kept {
-    All(SelectedRecords),
-    /// The set has the keys and intervals of the records. It ends with the catch-up, so the client has to drop a few more.
-    Sampled(SelectedRecords, Sampling, FxHashSet<(KeyHash, i64)>),
-    Latest(Latest),
-}
-
-impl Kept {
-    /// Returns false if the record has to wait for the next catch-up.
-    fn add(&mut self, record: &Record) -> bool {
-        match self {
-            Self::All(records) => records.add(&Selected::of(record)),
-            Self::Sampled(records, Sampling { interval_ms, until }, seen) => {
-                let interval = record.timestamp.div_euclid((*interval_ms).into());
-                (record.offset < *until && !seen.insert((record.key_hash(), interval))) || records.add(&Selected::of(record))
-            }
-            Self::Latest(latest) => latest.add(record),
-        }
-    }
-
-    /// Also returns the offset at which the records end, if they do not go as far as the catch-up has read.
-    fn finish(self) -> (SelectedRecords, Option<Offset>) {
-        match self {
-            Self::All(records) | Self::Sampled(records, ..) => (records, None),
-            Self::Latest(Latest { by_key, size_max, full_at, .. }) => {
-                let mut records = SelectedRecords::new(size_max);
-                let end = records.add_all(by_key.into_values()).or(full_at);
-                (records, end)
-            }
-        }
-    }
-}
-
-#[derive(Default)]
-struct Latest {
-    by_key: FxHashMap<KeyHash, Selected>,
-    size: usize,
-    size_max: usize,
-    has_replaced: bool,
-    /// The keys whose values can never be sent. The catch-up reads on while there are any, because a later record may replace
-    /// them.
-    too_large: FxHashSet<KeyHash>,
-    /// The first record that did not fit.
-    full_at: Option<Offset>,
-}
-
-impl Latest {
-    fn add(&mut self, record: &Record) -> bool {
-        let (key, selected) = (record.key_hash(), Selected::of(record));
-        let others_size = self.size - self.by_key.get(&key).map_or(0, |replaced| RECORD_OVERHEAD_MAX + replaced.size());
-        let size = others_size + RECORD_OVERHEAD_MAX + selected.size();
-        let replaces_too_large = self.too_large.remove(&key);
-        if replaces_too_large {
-            self.by_key.remove(&key);
-        }
-        if self.full_at.is_some() || (others_size > 0 && size > self.size_max) {
-            self.full_at.get_or_insert(record.offset);
-            return replaces_too_large || !self.too_large.is_empty();
-        }
-        self.too_large.extend(selected.is_too_large().then_some(key));
-        self.has_replaced |= self.by_key.insert(key, selected).is_some();
-        self.size = size;
-        true
-    }
-}
-
 pub struct CaughtUp {
     pub payloads: Rc<[Rc<Payload>]>,
-    /// The matcher's state. Its `next` is the offset at which latest values are complete.
-    pub progress: Progress,
+    pub high_watermark: Offset,
     pub scanned_size: usize,
     /// The offset of the next record, if that can never be sent.
     pub too_large: Option<Offset>,
 }
 
-/// Selects the records for a cursor that is behind its matcher.
-pub(super) struct CatchUp {
-    selection: Arc<Selection>,
-    start: Offset,
-    next: Offset,
-    /// The matcher's offset when the catch-up began. The index leaves out a record only for a later one below this offset.
-    goal: Offset,
-    kept: Kept,
+/// How far a scan for one client has come.
+struct Reach {
+    /// The offsets that are still to be read.
+    range: Range<Offset>,
     /// The epoch of the last batch read.
     leader_epoch: i32,
     reads_count: usize,
     scanned_size: usize,
+    /// Multiplies the limits on reads and bytes.
+    factor: usize,
     is_full: bool,
 }
 
-impl CatchUp {
-    pub fn new(selection: Arc<Selection>, range: Range<Offset>, size_max: usize, sampling: Option<Sampling>) -> Self {
-        let kept = match sampling {
-            _ if selection.is_latest => Kept::Latest(Latest { size_max, ..Latest::default() }),
-            Some(sampling) => Kept::Sampled(SelectedRecords::new(size_max), sampling, FxHashSet::default()),
-            None => Kept::All(SelectedRecords::new(size_max)),
-        };
-        let Range { start, end: goal } = range;
-        Self { selection, start, next: start, goal, kept, leader_epoch: -1, reads_count: 0, scanned_size: 0, is_full: false }
-    }
-
-    fn limit(&self, limit: usize) -> usize {
-        match &self.kept {
-            Kept::Latest(latest) if !latest.too_large.is_empty() => usize::MAX,
-            Kept::Latest(latest) if latest.has_replaced => limit * REPLACING_FACTOR,
-            _ => limit,
-        }
+impl Reach {
+    fn new(range: Range<Offset>) -> Self {
+        Self { range, leader_epoch: -1, reads_count: 0, scanned_size: 0, factor: 1, is_full: false }
     }
 
     fn plan(&mut self) -> ScanStep {
-        if self.is_full || self.next >= self.goal || self.reads_count >= self.limit(CATCH_UP_READS_MAX) {
+        if self.is_full || self.range.is_empty() || self.reads_count >= self.factor * CATCH_UP_READS_MAX {
             return ScanStep::Done;
         }
         self.reads_count += 1;
-        ScanStep::Read(self.next..self.goal)
+        ScanStep::Read(self.range.clone())
     }
 
-    fn start_walk(&mut self, matcher: &mut Matcher, chunk: Chunk) -> Walk {
-        if self.selection.is_latest && chunk.has_gaps {
-            matcher.note_compacted(chunk.next);
-        }
-        self.leader_epoch = chunk.leader_epoch;
-        Walk::new(self.next..chunk.next)
-    }
-
-    fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, hub: &Hub) -> Step {
+    /// `visit` returns its cost, or `None` if the record has to wait for the next scan.
+    fn step(
+        &mut self,
+        walk: &mut Walk,
+        input: Input,
+        budget: &mut usize,
+        hub: &Hub,
+        mut visit: impl FnMut(&Record) -> Option<usize>,
+    ) -> Step {
         let step = walk.step(input, budget, |record| {
-            let candidate = Candidate::new(record);
-            if !self.selection.filter.matches(&candidate) {
-                return Some(candidate.cost());
-            }
-            if !self.kept.add(record) {
-                self.is_full = true;
-                return None;
-            }
-            Some(1 + candidate.cost() + record.body.len() / BYTES_PER_COST)
+            let cost = visit(record);
+            self.is_full |= cost.is_none();
+            cost
         });
-        let (size, was_over) = (walk.take_decoded_size(), self.scanned_size >= self.limit(CATCH_UP_SIZE_MAX));
+        let size_max = self.factor * CATCH_UP_SIZE_MAX;
+        let (size, was_over) = (walk.take_decoded_size(), self.scanned_size >= size_max);
         hub.scanned_size.fetch_add(size, Relaxed);
-        (self.next, self.scanned_size) = (walk.next(), self.scanned_size + size);
-        if self.scanned_size < self.limit(CATCH_UP_SIZE_MAX) {
+        self.range.start = walk.next();
+        self.scanned_size += size;
+        if self.scanned_size < size_max {
             return step;
         }
         self.is_full = true;
-        // The batch that exceeds the limit is finished, because the next catch-up would have to decompress it again.
+        // The batch that exceeds the limit is finished, because the next scan would have to decompress it again.
         let has_left_batch = walk.is_between_batches() || (was_over && size > 0);
         match step {
             Step::Paused if has_left_batch => Step::Done,
@@ -202,60 +116,181 @@ impl CatchUp {
             step => step,
         }
     }
+}
+
+/// Finds the latest record of each selected key in a range, for a lookup or for a table whose view lacks them.
+pub struct Latest {
+    selection: Arc<Selection>,
+    reach: Reach,
+    by_key: HashMap<Box<[u8]>, Selected>,
+    size: usize,
+    size_max: usize,
+}
+
+impl Latest {
+    pub(super) fn new(selection: Arc<Selection>, range: Range<Offset>, size_max: usize) -> Self {
+        Self { selection, reach: Reach::new(range), by_key: HashMap::new(), size: 0, size_max }
+    }
+
+    fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, hub: &Hub) -> Step {
+        let (Self { selection, reach, by_key, size, size_max }, mut has_replaced) = (self, false);
+        let step = reach.step(walk, input, budget, hub, |record| {
+            let Some(key) = record.row_key().filter(|key| selection.filter.matches_key(Some(key))) else { return Some(0) };
+            let size_of = |record: &Selected| RECORD_OVERHEAD_MAX + record.size().max(key.len());
+            let (selected, replaced) = (Selected::of(record), by_key.get(key).map(size_of));
+            let others_size = *size - replaced.unwrap_or(0);
+            if others_size > 0 && others_size + size_of(&selected) > *size_max {
+                return None;
+            }
+            *size = others_size + size_of(&selected);
+            has_replaced |= by_key.insert(key.into(), selected).is_some();
+            Some(3 + record.body.len() / BYTES_PER_COST)
+        });
+        reach.factor = if has_replaced { REPLACING_FACTOR } else { reach.factor };
+        step
+    }
+
+    /// The scan has read everything below this offset.
+    #[must_use]
+    pub fn next(&self) -> Offset {
+        self.reach.range.start
+    }
+
+    #[must_use]
+    pub fn scanned_size(&self) -> usize {
+        self.reach.scanned_size
+    }
+
+    /// The records as the rows of a table, in offset order.
+    #[must_use]
+    pub fn rows(&self, partition: u32) -> Vec<u8> {
+        let mut records: Vec<_> = self.by_key.iter().collect();
+        records.sort_unstable_by_key(|(_, record)| record.offset);
+        records.into_iter().map(|(key, record)| row_of(partition, key, &record.record())).collect::<Vec<_>>().concat()
+    }
+
+    /// The record of a lookup, and a batch that has only that. The batch is missing if the record is too large to send.
+    #[must_use]
+    pub fn found(&self) -> Option<(Record<'_>, Option<Vec<u8>>)> {
+        let (selected, mut records) = (self.by_key.values().next()?, SelectedRecords::new(0));
+        let encode = |records: &SelectedRecords| records.encode(selected.offset, selected.offset + 1, self.reach.leader_epoch);
+        Some((selected.record(), records.add(selected).then(|| encode(&records)[0].to_vec())))
+    }
+}
+
+/// Selects the records for a cursor that is behind its matcher.
+pub(super) struct CatchUp {
+    selection: Arc<Selection>,
+    start: Offset,
+    /// It ends at the matcher's offset when the catch-up began.
+    reach: Reach,
+    records: SelectedRecords,
+    /// The set has the keys and intervals of the records. It ends with the catch-up, so the client has to drop a few more.
+    sampling: Option<(Sampling, FxHashSet<(KeyHash, i64)>)>,
+}
+
+impl CatchUp {
+    pub fn new(selection: Arc<Selection>, range: Range<Offset>, size_max: usize, sampling: Option<Sampling>) -> Self {
+        let (records, sampling) = (SelectedRecords::new(size_max), sampling.map(|sampling| (sampling, FxHashSet::default())));
+        Self { selection, start: range.start, reach: Reach::new(range), records, sampling }
+    }
+
+    fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, hub: &Hub) -> Step {
+        self.reach.step(walk, input, budget, hub, |record| {
+            let candidate = Candidate::new(record);
+            if !self.selection.filter.matches(&candidate) {
+                return Some(candidate.cost());
+            }
+            let is_skipped = self.sampling.as_mut().is_some_and(|(Sampling { interval_ms, until }, seen)| {
+                record.offset < *until && !seen.insert((record.key_hash(), record.timestamp.div_euclid((*interval_ms).into())))
+            });
+            let cost = 1 + candidate.cost() + record.body.len() / BYTES_PER_COST;
+            (is_skipped || self.records.add(&Selected::of(record))).then_some(cost)
+        })
+    }
 
     /// Selects everything up to the goal from memory, or returns `None`.
     pub fn close_gap(mut self, recent: &Recent, budget: &mut usize, hub: &Hub) -> Option<SelectedRecords> {
-        let first = recent.batches.partition_point(|(from, _)| *from <= self.next).checked_sub(1)?;
+        let first = recent.batches.partition_point(|(from, _)| *from <= self.start).checked_sub(1)?;
         for (from, batches) in recent.batches.range(first..) {
-            let (mut walk, input) = (Walk::new(self.next..self.goal), Input { batches, decompressed: None });
-            if *from > self.next || self.is_full || self.step(&mut walk, input, budget, hub) != Step::Done {
+            let (mut walk, input) = (Walk::new(self.reach.range.clone()), Input { batches, decompressed: None });
+            if *from > walk.next() || self.reach.is_full || self.step(&mut walk, input, budget, hub) != Step::Done {
                 return None;
             }
         }
-        let (records, end) = self.kept.finish();
-        (end.unwrap_or(self.next) == self.goal).then_some(records)
+        self.reach.range.is_empty().then_some(self.records)
     }
 }
 
 pub(super) enum Purpose {
     /// Makes one read for the matcher, which has found no batches in memory.
-    Follow {
+    Match {
+        matcher: Arc<SharedMatcher>,
         has_read: bool,
     },
-    CatchUp(CatchUp),
+    CatchUp(Arc<SharedMatcher>, CatchUp),
+    Latest(Latest),
+    /// Brings a partition of a view up to an offset.
+    Follow {
+        follower: Follower,
+        until: Offset,
+    },
 }
 
 pub struct Scan {
     hub: Arc<Hub>,
-    matcher: Arc<SharedMatcher>,
     purpose: Purpose,
     walk: Option<Walk>,
     step_cost: usize,
 }
 
 impl Scan {
-    pub(super) fn new(hub: &Arc<Hub>, matcher: &Arc<SharedMatcher>, purpose: Purpose, step_cost: usize) -> Self {
-        Self { hub: Arc::clone(hub), matcher: Arc::clone(matcher), purpose, walk: None, step_cost }
+    pub(super) fn new(hub: &Arc<Hub>, purpose: Purpose, step_cost: usize) -> Self {
+        Self { hub: Arc::clone(hub), purpose, walk: None, step_cost }
     }
 
-    pub fn on_read(&mut self, chunk: Chunk) {
-        self.walk = self.matcher.with(|matcher| match &mut self.purpose {
-            Purpose::Follow { has_read } => {
+    /// `from` is where the read began.
+    pub fn on_read(&mut self, from: Offset, chunk: Chunk) {
+        self.walk = Some(match &mut self.purpose {
+            Purpose::Match { matcher, has_read } => {
                 *has_read = true;
-                Some(matcher.start_walk(chunk.next, chunk.leader_epoch, chunk.has_gaps))
+                matcher.with(|matcher| matcher.start_walk(chunk.next, chunk.leader_epoch))
             }
-            Purpose::CatchUp(catch_up) => Some(catch_up.start_walk(matcher, chunk)),
+            Purpose::CatchUp(_, CatchUp { reach, .. }) => {
+                reach.leader_epoch = chunk.leader_epoch;
+                Walk::new(from..chunk.next)
+            }
+            Purpose::Latest(Latest { reach, .. }) => {
+                reach.leader_epoch = chunk.leader_epoch;
+                Walk::new(from..chunk.next.min(reach.range.end))
+            }
+            Purpose::Follow { follower, until } => {
+                follower.on_scanned(*until, chunk.purged_below);
+                Walk::new(from..chunk.next)
+            }
         });
     }
 
+    /// Gives up the batches of the last read, so that another replica can continue. If that is the leader, it may have found
+    /// that its log starts at `log_start`, and has no batches below `next`.
+    pub fn skip_to(&mut self, log_start: Offset, next: Offset) {
+        self.walk = None;
+        match &mut self.purpose {
+            Purpose::Latest(Latest { reach: Reach { range, .. }, .. }) => range.start = next.clamp(range.start, range.end),
+            Purpose::Follow { follower, .. } => follower.skip_to(log_start, next),
+            Purpose::Match { .. } | Purpose::CatchUp(..) => panic!("only a scan for latest records may skip"),
+        }
+    }
+
     pub fn step(&mut self, input: Input) -> ScanStep {
-        let Self { hub, matcher, purpose, walk: Some(walk), step_cost, .. } = self else { return self.plan() };
+        let Self { hub, purpose, walk: Some(walk), step_cost } = self else { return self.plan() };
         let budget = &mut { *step_cost };
         let step = match purpose {
-            Purpose::Follow { .. } => matcher.with(|matcher| matcher.follow(walk, input, budget)),
-            Purpose::CatchUp(catch_up) => catch_up.step(walk, input, budget, hub),
+            Purpose::Match { matcher, .. } => matcher.with(|matcher| matcher.follow(walk, input, budget)),
+            Purpose::CatchUp(_, catch_up) => catch_up.step(walk, input, budget, hub),
+            Purpose::Latest(latest) => latest.step(walk, input, budget, hub),
+            Purpose::Follow { follower, .. } => follower.apply(walk, input, budget),
         };
-        hub.scanned_size.fetch_add(walk.take_decoded_size(), Relaxed);
         match step {
             Step::Paused => ScanStep::Paused,
             Step::Decompress(position) => ScanStep::Decompress(position),
@@ -267,29 +302,32 @@ impl Scan {
     fn plan(&mut self) -> ScanStep {
         self.walk = None;
         match &mut self.purpose {
-            Purpose::Follow { has_read: true } => ScanStep::Done,
-            Purpose::Follow { .. } => {
-                ScanStep::Read(self.matcher.with(|matcher| matcher.progress().next..matcher.progress().ends.high_watermark))
+            Purpose::Match { has_read: true, .. } => ScanStep::Done,
+            Purpose::Match { matcher, .. } => {
+                ScanStep::Read(matcher.with(|matcher| matcher.progress().next..matcher.progress().ends.high_watermark))
             }
-            Purpose::CatchUp(catch_up) => catch_up.plan(),
+            Purpose::CatchUp(_, CatchUp { reach, .. }) | Purpose::Latest(Latest { reach, .. }) => reach.plan(),
+            Purpose::Follow { follower, until } => {
+                follower.next().filter(|next| next < until).map_or(ScanStep::Done, |next| ScanStep::Read(next..*until))
+            }
         }
     }
 
-    /// Ends a catch-up, and encodes what it has selected. `empty_until` is set if the log has no further batches below that
-    /// offset.
+    /// Ends a catch-up, and encodes what it has selected.
     #[must_use]
-    pub fn finish(self, empty_until: Option<Offset>) -> CaughtUp {
-        let Purpose::CatchUp(CatchUp { selection, start, next, goal, kept, leader_epoch, scanned_size, .. }) = self.purpose
-        else {
+    pub fn finish(self) -> CaughtUp {
+        let Purpose::CatchUp(matcher, CatchUp { start, reach, records, .. }) = self.purpose else {
             panic!("the scan is not a catch-up")
         };
-        let progress = self.matcher.with(|matcher| {
-            empty_until.into_iter().filter(|_| selection.is_latest).for_each(|end| matcher.note_compacted(end));
-            matcher.progress().at(goal.max(next))
-        });
-        let (records, end) = kept.finish();
-        let end = end.unwrap_or(next);
-        let payloads = if end > start { records.encode(start, end, leader_epoch) } else { Rc::default() };
-        CaughtUp { payloads, progress, scanned_size, too_large: records.too_large() }
+        let Reach { range: Range { start: next, .. }, leader_epoch, scanned_size, .. } = reach;
+        let payloads = if next > start { records.encode(start, next, leader_epoch) } else { Rc::default() };
+        let high_watermark = matcher.with(|matcher| matcher.progress().ends.high_watermark);
+        CaughtUp { payloads, high_watermark, scanned_size, too_large: records.too_large() }
+    }
+
+    #[must_use]
+    pub fn latest(&self) -> &Latest {
+        let Purpose::Latest(latest) = &self.purpose else { panic!("the scan is not for latest records") };
+        latest
     }
 }

@@ -11,7 +11,7 @@ use crate::protocol::records::key_set::KeySet;
 use crate::storage::types::TopicId;
 use crate::storage::Now;
 use proptest::prelude::*;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 const RECORDS_PER_BATCH: u64 = 3;
@@ -56,24 +56,18 @@ impl Host for Log {
 
 struct Subscriber {
     key: Option<u8>,
-    is_latest: bool,
     next: Offset,
     received: Vec<usize>,
 }
 
 impl Subscriber {
-    fn receive(&mut self, log: &Log, batch: &[u8], next: Offset, is_behind: bool) {
+    fn receive(&mut self, log: &Log, batch: &[u8], next: Offset) {
         assert!(next > self.next);
         self.next = next;
         self.received.extend(Records::open(batch, 0).unwrap().iter().map(|record| record.unwrap().offset as usize));
         assert!(self.received.is_sorted_by(|earlier, later| earlier < later));
         let due: Vec<usize> = (0..next.0 as usize).filter(|offset| self.key.is_none_or(|key| key == log.0[*offset])).collect();
-        let state_of = |offsets: &[usize]| offsets.iter().map(|offset| (log.0[*offset], *offset)).collect::<BTreeMap<_, _>>();
-        if !self.is_latest {
-            assert_eq!(self.received, due);
-        } else if !is_behind {
-            assert_eq!(state_of(&self.received), state_of(&due));
-        }
+        assert_eq!(self.received, due);
     }
 }
 
@@ -93,17 +87,17 @@ struct Thread {
 impl Thread {
     fn new(hub: &Arc<Hub>, log: &Log, settings: Settings, has_partition: bool) -> Self {
         let (mut cursors, feed) = (Cursors::new(settings, Arc::clone(hub), None), FeedId(0));
-        let matcher = Some(MatcherSpec { name: String::new(), topic_name: String::new(), has_partition });
+        let sink = Sink::Matcher(MatcherSpec { name: String::new(), topic_name: String::new(), has_partition });
         let partition = PartitionId { topic: TopicId([1; 16]), index: 0 };
-        cursors.open_feed(feed, FeedSpec { partition, leader_epoch: 1, is_committed: true, ends: log.ends(), matcher });
+        cursors.open_feed(feed, FeedSpec { partition, leader_epoch: 1, is_committed: true, ends: log.ends(), sink });
         cursors.open_outlet(OutletId(0), None);
         Self { cursors, feed, subscribers: Vec::new(), scans: VecDeque::new() }
     }
 
-    fn subscribe(&mut self, log: &Log, key: Option<u8>, interval_ms: Option<u64>, credit: i64) {
+    fn subscribe(&mut self, log: &Log, key: Option<u8>, credit: i64) {
         let id = self.subscribers.len() as u64;
         let filter = Filter { keys: key.map(|key| KeySet::new(vec![[key].into()], Vec::new())), headers: Vec::new() };
-        let selection = Some(SelectionSpec { name: format!("{key:?} {interval_ms:?}"), filter, interval_ms });
+        let selection = Some(SelectionSpec { name: format!("{key:?}"), filter, interval_ms: 0 });
         let spec = SubscriptionSpec {
             outlet: OutletId(0),
             number: id as u32,
@@ -116,7 +110,7 @@ impl Thread {
         self.cursors.open_subscription(SubscriptionId(id), spec);
         self.cursors.open_cursor(CursorId(id), SubscriptionId(id), self.feed, log.ends().last_stable);
         self.cursors.start_cursor(CursorId(id), Position::default());
-        self.subscribers.push(Subscriber { key, is_latest: interval_ms.is_some(), next: Offset(0), received: Vec::new() });
+        self.subscribers.push(Subscriber { key, next: Offset(0), received: Vec::new() });
     }
 
     fn add_credit(&mut self, size: i64) {
@@ -130,7 +124,7 @@ impl Thread {
             match event {
                 Event::Push { cursor, head, batches } => {
                     assert_eq!(head.leader_epoch, 1, "every batch of the log has epoch 1");
-                    self.subscribers[cursor.0 as usize].receive(log, &batches, Offset(head.next), head.freshness.is_behind);
+                    self.subscribers[cursor.0 as usize].receive(log, &batches, Offset(head.next));
                 }
                 Event::FeedRead { .. } => self.scans.push_back((Reader::Feed, self.cursors.scan_for_feed(self.feed), Vec::new())),
                 Event::CursorRead { cursor, position, size_max } => {
@@ -154,7 +148,7 @@ impl Thread {
             ScanStep::Read(std::ops::Range { start: from, .. }) if from < log.ends().last_stable => {
                 let read = log.batch_at(from);
                 batches = read.to_vec();
-                scan.on_read(Chunk { next: read.next, leader_epoch: 1, has_gaps: false });
+                scan.on_read(from, Chunk { next: read.next, leader_epoch: 1, purged_below: Offset(0) });
             }
             end => {
                 self.finish(log, reader, scan, end != ScanStep::Done);
@@ -169,14 +163,9 @@ impl Thread {
         match reader {
             Reader::Feed => self.cursors.end_feed_read(self.feed, has_failed),
             Reader::Cursor(cursor, mut position) => {
-                let CaughtUp { payloads, progress, .. } = scan.finish(None);
+                let CaughtUp { payloads, .. } = scan.finish();
                 for payload in payloads.iter() {
-                    self.subscribers[cursor.0 as usize].receive(
-                        log,
-                        &payload.to_vec(),
-                        payload.next,
-                        payload.next < progress.next,
-                    );
+                    self.subscribers[cursor.0 as usize].receive(log, &payload.to_vec(), payload.next);
                     (position.next, position.pushed_next) = (payload.next, payload.next);
                 }
                 self.cursors.end_read(cursor, payloads.iter().map(|payload| payload.size).sum());
@@ -234,64 +223,47 @@ proptest! {
     fn in_any_order_of_threads_each_cursor_gets_what_it_has_selected(
         steps in prop::collection::vec((0..32u8, 0..3usize, prop::array::uniform3(0..4u8)), 0..300),
         step_cost in prop::sample::select(vec![2, 1024]),
-        latest_values_size_max in prop::sample::select(vec![0, 150, 1 << 20]),
     ) {
-        let settings = Settings { step_cost, latest_values_size_max, ..SETTINGS };
+        let settings = Settings { step_cost, ..SETTINGS };
         let mut node = Node::new(3, settings);
         for (kind, index, [a, b, c]) in steps {
             let thread = &mut node.threads[index];
             match kind {
                 0..5 => node.write([a, b, c]),
-                5..7 => thread.subscribe(&node.log, (a > 0).then_some(a), (b < 2).then_some(100 * u64::from(b)), 10i64.pow(2 * u32::from(c))),
+                5..7 => thread.subscribe(&node.log, (a > 0).then_some(a), 10i64.pow(2 * u32::from(c))),
                 7 => thread.add_credit(200),
                 8 => node.now_ms += 60 << (2 * a),
-                9 if a == 0 => *thread = Thread::new(&node.hub, &node.log, Settings { latest_values_size_max: 0, ..settings }, index == 0),
+                9 if a == 0 => *thread = Thread::new(&node.hub, &node.log, settings, index == 0),
                 9 => node.settle(0),
                 10..20 => drop(thread.run(&mut node.log, node.now_ms)),
                 _ => drop(thread.scan(&node.log)),
             }
         }
         node.assert_complete();
-        assert_eq!(node.threads.iter_mut().map(|thread| thread.cursors.take_counters().1).sum::<usize>(), 0);
     }
 }
 
 #[test]
 fn a_cursor_becomes_live_although_the_matcher_advances_after_each_of_its_reads() {
-    for interval_ms in [None, Some(0)] {
-        let mut node = Node::new(2, SETTINGS);
-        node.write([1; 3]);
-        node.settle(0);
-        node.threads[1].subscribe(&node.log, Some(1), interval_ms, 1 << 20);
-        node.threads[1].run(&mut node.log, 0);
-        while node.threads[1].scan(&node.log) {}
-        node.write([1; 3]);
-        node.threads.iter_mut().for_each(|thread| assert!(!thread.run(&mut node.log, 0)));
-        assert_eq!((node.threads[1].scans.len(), node.threads[1].subscribers[0].next), (0, Offset(6)));
-    }
+    let mut node = Node::new(2, SETTINGS);
+    node.write([1; 3]);
+    node.settle(0);
+    node.threads[1].subscribe(&node.log, Some(1), 1 << 20);
+    node.threads[1].run(&mut node.log, 0);
+    while node.threads[1].scan(&node.log) {}
+    node.write([1; 3]);
+    node.threads.iter_mut().for_each(|thread| assert!(!thread.run(&mut node.log, 0)));
+    assert_eq!((node.threads[1].scans.len(), node.threads[1].subscribers[0].next), (0, Offset(6)));
 }
 
 #[test]
 fn a_record_that_a_later_leader_commits_is_pushed_with_the_epoch_of_its_batch() {
     let mut node = Node::new(1, SETTINGS);
-    node.threads[0].subscribe(&node.log, Some(1), None, 1 << 20);
+    node.threads[0].subscribe(&node.log, Some(1), 1 << 20);
     node.settle(0);
     node.threads[0].cursors.raise_epoch(FeedId(0), 2);
     node.write([1; 3]);
     node.assert_complete();
-}
-
-#[test]
-fn a_table_with_many_matches_in_one_interval_needs_no_read() {
-    let mut node = Node::new(1, SETTINGS);
-    node.threads[0].subscribe(&node.log, None, Some(100), 1 << 20);
-    for key in 0..=u8::MAX {
-        node.settle(0);
-        node.write([key, 0, 1]);
-    }
-    node.settle(0);
-    node.threads[0].run(&mut node.log, 100);
-    assert_eq!((node.threads[0].scans.len(), node.threads[0].subscribers[0].received.len()), (0, 256));
 }
 
 #[test]
@@ -300,11 +272,11 @@ fn cursors_that_share_little_credit_read_in_turn_and_all_become_live() {
     node.write([0; 3]);
     node.settle(0);
     let thread = &mut node.threads[0];
-    thread.subscribe(&node.log, Some(1), None, 4000);
+    thread.subscribe(&node.log, Some(1), 4000);
     for id in (1..8).map(CursorId) {
         thread.cursors.open_cursor(id, SubscriptionId(0), thread.feed, Offset(3));
         thread.cursors.start_cursor(id, Position::default());
-        thread.subscribers.push(Subscriber { key: Some(1), is_latest: false, next: Offset(0), received: Vec::new() });
+        thread.subscribers.push(Subscriber { key: Some(1), next: Offset(0), received: Vec::new() });
     }
     let mut readers = Vec::new();
     for _ in 0..20 {
@@ -322,7 +294,7 @@ fn cursors_that_share_little_credit_read_in_turn_and_all_become_live() {
 fn a_resumed_outlet_wakes_all_its_cursors_even_if_the_first_ones_have_nothing_to_send() {
     let mut node = Node::new(1, SETTINGS);
     node.threads[0].cursors.set_paused(OutletId(0), true);
-    (0..50).for_each(|key| node.threads[0].subscribe(&node.log, Some(key), None, 1 << 20));
+    (0..50).for_each(|key| node.threads[0].subscribe(&node.log, Some(key), 1 << 20));
     node.settle(0);
     node.threads[0].cursors.set_paused(OutletId(0), false);
     node.settle(0);
@@ -334,7 +306,7 @@ fn a_resumed_outlet_wakes_all_its_cursors_even_if_the_first_ones_have_nothing_to
 #[test]
 fn the_progress_reports_of_many_cursors_are_spread_over_time() {
     let mut node = Node::new(1, SETTINGS);
-    (0..500).for_each(|_| node.threads[0].subscribe(&node.log, Some(1), None, 1 << 20));
+    (0..500).for_each(|_| node.threads[0].subscribe(&node.log, Some(1), 1 << 20));
     node.settle(0);
     node.write([0; 3]);
     for (passed_ms, reported_count) in [(0, 0), (1000, 25), (50, 50), (900, 500)] {

@@ -3,10 +3,12 @@
 //! Produce validation has checked the records, so only the fields that a filter needs are parsed. The CRC is checked, because
 //! selected records are sent with a new one.
 
+use super::payload::RECORD_SIZE_MAX;
 use crate::protocol::records::batch::{BatchHeader, ATTRIBUTES_AT, HEADER_SIZE};
 use crate::protocol::records::compression::{decompress, Compression, CompressionError};
 use crate::protocol::records::crc32c::crc32c;
 use crate::protocol::records::decode::split_payload;
+use crate::protocol::records::key_set::KEY_SIZE_MAX;
 use crate::protocol::records::varint::{take_varint, take_varlong};
 use crate::storage::types::Offset;
 use siphasher::sip128::SipHasher13;
@@ -26,6 +28,7 @@ pub struct Record<'bytes> {
     pub offset: Offset,
     pub timestamp: i64,
     pub key: Option<&'bytes [u8]>,
+    pub value: Option<&'bytes [u8]>,
     /// The encoded key, value and headers.
     pub body: &'bytes [u8],
     headers: &'bytes [u8],
@@ -35,16 +38,33 @@ impl<'bytes> Record<'bytes> {
     fn take(header: &BatchHeader, records: &mut &'bytes [u8]) -> Option<Self> {
         let mut body = take_field(records).ok()??.get(1..)?;
         let (timestamp_delta, delta) = (take_varlong(&mut body).ok()?, take_varint(&mut body).ok()?);
-        let mut headers = body;
-        let (key, _value) = (take_field(&mut headers).ok()?, take_field(&mut headers).ok()?);
-        take_varint(&mut headers).ok()?;
         let timestamp = if header.attributes.is_log_append_time() {
             header.max_timestamp
         } else {
             header.first_timestamp.checked_add(timestamp_delta)?
         };
         let offset = (0..=header.last_offset_delta).contains(&delta).then(|| header.base_offset + i64::from(delta))?;
-        Some(Self { offset: Offset(offset as u64), timestamp, key, body, headers })
+        Self::of_body(Offset(offset as u64), timestamp, body)
+    }
+
+    #[must_use]
+    pub fn of_body(offset: Offset, timestamp: i64, body: &'bytes [u8]) -> Option<Self> {
+        let mut headers = body;
+        let (key, value) = (take_field(&mut headers).ok()?, take_field(&mut headers).ok()?);
+        take_varint(&mut headers).ok()?;
+        Some(Self { offset, timestamp, key, value, body, headers })
+    }
+
+    /// A record that has nothing but this key.
+    #[must_use]
+    pub fn of_key(key: &'bytes [u8]) -> Self {
+        Self { offset: Offset(0), timestamp: 0, key: Some(key), value: None, body: &[], headers: &[] }
+    }
+
+    /// The key as a table has it. One that is too large to send is cut off, but still matches the same filters.
+    #[must_use]
+    pub fn row_key(&self) -> Option<&'bytes [u8]> {
+        self.key.map(|key| if key.len() > RECORD_SIZE_MAX { &key[..=KEY_SIZE_MAX] } else { key })
     }
 
     #[must_use]
@@ -223,18 +243,4 @@ pub fn walk_batch(batch: &[u8], range: Range<Offset>, size_max: usize, mut visit
     let (mut walk, input) =
         (Walk { inline_size_max: size_max, ..Walk::new(range) }, Input { batches: batch, decompressed: None });
     (walk.step(input, &mut { usize::MAX }, |record| visit(record).then_some(0)) == Step::Done).then_some(walk)
-}
-
-/// Whether compaction has removed records between `from` and the end of the batches.
-#[must_use]
-pub fn has_gaps(mut batches: &[u8], from: Offset) -> bool {
-    let mut next = from.signed();
-    // The walk reports a damaged batch.
-    while let Ok(header) = BatchHeader::parse(batches) {
-        if header.base_offset > next || header.records_count <= header.last_offset_delta {
-            return true;
-        }
-        (next, batches) = (header.next_offset(), batches.get(header.size as usize..).unwrap_or_default());
-    }
-    false
 }

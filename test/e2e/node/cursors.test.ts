@@ -53,7 +53,6 @@ async function subscribe(client: Client, fields: Draft<SubscribeRequest>): Promi
 }
 
 const byKey = (key: string) => ({ filter: { keys: { keys: [Buffer.from(key)] } } });
-const latest = { latestValues: { intervalMs: 0 } };
 
 // The file was recorded from the TypeScript implementation, before pushes moved to Rust.
 test('live and catching-up pushes have the recorded bytes', async () => {
@@ -64,7 +63,6 @@ test('live and catching-up pushes have the recorded bytes', async () => {
     key: byKey('a'),
     prefix: { filter: { keys: { prefixes: [Buffer.from('a')] } } },
     header: { filter: { headers: [{ name: Buffer.from('to'), value: Buffer.from('b'), isFirstSegment: true }] } },
-    latest,
   };
   const lines: string[] = [];
   await writer.produce('t', batchOf(['a', 'b', 'ab', 'a', 'c']));
@@ -73,8 +71,8 @@ test('live and catching-up pushes have the recorded bytes', async () => {
     client.socket.on('message', (bytes: Buffer) => {
       const decoded = decodeServerMessage(bytes);
       if (!decoded.ok || decoded.value.body !== 'push') return;
-      const { topicId, sentAtMs, batches, ...push } = decoded.value.push;
-      const fixed = { ...push, idSize: topicId.length, hasTime: sentAtMs > 0 };
+      const { topicId, batches, ...push } = decoded.value.push;
+      const fixed = { ...push, idSize: topicId.length };
       lines.push(`${name} ${JSON.stringify(fixed)}\n${Buffer.from(batches).toString('hex')}\n`);
     });
     await subscribe(client, fields);
@@ -87,28 +85,23 @@ test('live and catching-up pushes have the recorded bytes', async () => {
   await expect(lines.join('')).toMatchFileSnapshot('../../fixtures/pushes.txt');
 });
 
-test.each([1, 2, 4, 8])(
-  'with %i threads, a record is decoded once for all filters and tables of the node',
-  async (shardsCount) => {
-    const { node, writer, connect } = await start(shardsCount);
-    const keys = Array.from({ length: 48 }, (_, index) => `key ${index}`);
-    const clients = await Promise.all(keys.map(connect));
-    await Promise.all(
-      clients.map((client, index) => subscribe(client, { ...byKey(`key ${index}`), ...(index % 2 === 0 && latest) })),
-    );
-    const write = async (count: number) => {
-      await writer.produce('t', batchOf(keys));
-      await Promise.all(clients.map((client) => client.until(() => client.records.length === count)));
-    };
-    const scannedSize = async () => totalOf('millrace_gateway_filter_scanned_bytes_total', await currentMetricsOf(node.url));
-    // A subscriber may still be catching up when this batch arrives.
-    await write(1);
-    const before = await scannedSize();
-    for (let count = 2; count <= 21; count++) await write(count);
-    expect((await scannedSize()) - before).toBe(20 * (batchOf(keys).length - layout.headerSize));
-    expect(clients.map(({ values }) => [...new Set(values)])).toEqual(keys.map((key) => [key]));
-  },
-);
+test.each([1, 2, 4, 8])('with %i threads, a record is decoded once for all filters of the node', async (shardsCount) => {
+  const { node, writer, connect } = await start(shardsCount);
+  const keys = Array.from({ length: 48 }, (_, index) => `key ${index}`);
+  const clients = await Promise.all(keys.map(connect));
+  await Promise.all(clients.map((client, index) => subscribe(client, byKey(`key ${index}`))));
+  const write = async (count: number) => {
+    await writer.produce('t', batchOf(keys));
+    await Promise.all(clients.map((client) => client.until(() => client.records.length === count)));
+  };
+  const scannedSize = async () => totalOf('millrace_gateway_filter_scanned_bytes_total', await currentMetricsOf(node.url));
+  // A subscriber may still be catching up when this batch arrives.
+  await write(1);
+  const before = await scannedSize();
+  for (let count = 2; count <= 21; count++) await write(count);
+  expect((await scannedSize()) - before).toBe(20 * (batchOf(keys).length - layout.headerSize));
+  expect(clients.map(({ values }) => [...new Set(values)])).toEqual(keys.map((key) => [key]));
+});
 
 test('a rejected produce request does not free the request id of a waiting fetch', async () => {
   const { writer } = await start(1);

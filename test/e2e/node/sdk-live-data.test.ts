@@ -128,7 +128,7 @@ test('five tables and five consumers of one topic share one connection, also aft
   expect(link.connectionsCount).toBe(2);
 });
 
-test('a table downloads the state and not the history, as does a consumer of latest values', async () => {
+test('a table downloads the state and not the history', async () => {
   const write = await create('history');
   await write(Array.from({ length: 5_000 }, (_, index) => `k${index % 3}=${'x'.repeat(100)}${index}`).join(' '));
   await write('k0=last k1 k2=last');
@@ -136,7 +136,6 @@ test('a table downloads the state and not the history, as does a consumer of lat
   const table = reader.table('history', asText);
   await table.ready();
   expect(Object.fromEntries(table)).toEqual({ k0: 'last', k2: 'last' });
-  expect(await take(consume('history', { latestValues: true }), 3)).toBe('k0=last k1=null k2=last');
   expect(link.deliveredSize - before).toBeLessThan(20_000);
 });
 

@@ -106,15 +106,15 @@ test.each([
   await expect.poll(() => table.lagMs, patience).toBe(0);
 });
 
-test('tables that fall behind together share the lookups by which they become live again', async () => {
+test('tables that fall behind together become live again without a request', async () => {
   const { link, reader, write } = await setUp('together', 1);
   const tables = Array.from({ length: keysCount }, (_, index) =>
     reader.table('together', { valueDeserializer, filter: { keys: [`${index}`] } }),
   );
   await Promise.all(tables.map((table) => table.ready()));
   const statuses = tables.map(statusesOf);
-  let lookupsCount = 0;
-  const count = (request: unknown) => void ((request as { body: string }).body === 'listOffsets' && lookupsCount++);
+  let requestsCount = 0;
+  const count = (request: unknown) => void ((request as { body: string }).body !== 'pong' && requestsCount++);
   subscribe('millrace:request.end', count);
   onTestFinished(() => void unsubscribe('millrace:request.end', count));
   link.bytesPerSecond = 0;
@@ -122,7 +122,7 @@ test('tables that fall behind together share the lookups by which they become li
   await sleep(3_000);
   link.bytesPerSecond = 50_000;
   await expect.poll(() => statuses.every((each) => each.join() === 'stale,live'), patience).toBe(true);
-  expect(lookupsCount).toBeLessThan(keysCount / 4);
+  expect(requestsCount).toBe(0);
 });
 
 test('2,000 tables on one connection load, and are all live again after it was lost', async () => {

@@ -47,7 +47,7 @@ async function expectHonestVisitorServed(options: TokenOptions = { subject: 'hon
   expect(await client.get('prices', 'a')).toBeDefined();
 }
 
-const table = (index: number) => ({ subscribe: { subscriptionId: 1 + index, topic: 'prices', latestValues: {} } });
+const table = (index: number) => ({ openTable: { subscriptionId: 1 + index, topic: 'prices' } });
 
 test.for(['with', 'without'])(
   'visitors %s a subject that fill the memory for subscriptions pay for it themselves',

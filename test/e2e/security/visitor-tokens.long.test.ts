@@ -184,7 +184,7 @@ test('reads that name no keys get only those of the token, stored and live, on e
   const [ann, none] = [await readerOf(['ann/']), await readerOf([])];
   const sockets = [];
   for (const nodeId of [1, 2]) {
-    for (const options of [{}, { tagPushes: true }, { latestValues: {} }]) {
+    for (const options of [{}, { tagPushes: true }]) {
       const socket = await logIn(gatewayOf(nodeId), ann);
       const subscribe = { subscriptionId: 1, topic: 'reads', start: { beginning: {} }, credit: 1 << 20, ...options };
       expect(errorNamesIn(await socket.request({ subscribe }))).toEqual([]);

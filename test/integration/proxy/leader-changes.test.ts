@@ -416,18 +416,6 @@ test('a stopping leader responds to the writes that it has started, and rejects 
   expect([await first, await drained]).toEqual([0, 0]);
 });
 
-test('a subscriber to latest values is told when a partition stays without a leader', async () => {
-  const client = await start([2]);
-  await client.request({
-    subscribe: { subscriptionId: 1, topic: 't', start: { beginning: {} }, credit: 1000, latestValues: {} },
-  });
-  nodes.elect(0, noNode);
-  await roundTrip(client);
-  expect(client.events()).toEqual([]);
-  advance(leaderWaitMs + 100);
-  await poll(() => client.events()).toEqual(['failed']);
-});
-
 test('a resumed subscription starts without a partition that stays offline, and reads it later', async () => {
   const client = await start([2, 3, 3]);
   for (const partition of [0, 1, 2]) await write(client, `in ${partition}`, partition);

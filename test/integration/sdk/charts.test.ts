@@ -102,10 +102,10 @@ test('setFilter continues the history, and a seek or a recreated topic starts a 
   expect(await take(consumer, 2)).toBe('a@12 a@13');
 });
 
-test('sampleMs must be a positive 32-bit integer, without latestValues or a group', async () => {
+test('sampleMs must be a positive 32-bit integer, without a group', async () => {
   const { consume } = await setUp();
   for (const sampleMs of [0, -1, 1.5, 2 ** 32, Number.NaN]) expect(() => consume({ sampleMs })).toThrow('sampleMs must be');
-  for (const other of [{ latestValues: true }, { group: 'g' }])
+  for (const other of [{ group: 'g', filter: undefined }])
     expect(() => consume(other)).toThrow(`sampleMs cannot be combined with ${Object.keys(other)}`);
 });
 

@@ -186,21 +186,6 @@ describe('leaving a node whose connection stays open', () => {
     expect(isDelivered).toBe(true);
   });
 
-  test('with one address, a table is stale for as long as its node is isolated', async () => {
-    const model = new ModelNodes();
-    model.server.create('t', 1);
-    const table = (await model.connect({}, 'node:1')).table('t');
-    const statuses: string[] = [];
-    table.on('status', (status) => statuses.push(status));
-    await model.run(100);
-    model.nodes[0].isIsolated = true;
-    await model.run(25_000);
-    expect(statuses).toEqual(['live', 'stale']);
-    model.nodes[0].isIsolated = false;
-    await model.run(11_000);
-    expect(statuses).toEqual(['live', 'stale', 'live']);
-  });
-
   test('stays when its own event loop is blocked again and again', async () => {
     const { model, client } = await connected();
     for (let turn = 0; turn < 100; turn++) {

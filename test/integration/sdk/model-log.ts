@@ -30,10 +30,6 @@ export class ModelPartition {
   leaderEpoch = 1;
   /** Nothing is pushed. */
   isUnreadable = false;
-  /** Pushes of latest values claim to stop short of the end. */
-  isBehind = false;
-  lagMs = 0;
-  isCompacted = false;
   readonly #producers = new Map<string, ProducerBatch[]>();
 
   get end(): number {

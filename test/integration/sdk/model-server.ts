@@ -222,14 +222,7 @@ export class ModelServer {
           partition,
           offset: at?.where === 'beginning' ? logStart : end,
         }));
-        const retention = this.topic(name).configs.find((config) => config.name === 'delete.retention.ms');
-        return {
-          listOffsets: {
-            topicId: this.topic(name).topicIdBytes,
-            offsets,
-            deleteRetentionMs: Number(retention?.value ?? Number.MAX_SAFE_INTEGER),
-          },
-        };
+        return { listOffsets: { topicId: this.topic(name).topicIdBytes, offsets } };
       }
       default:
         return { error: wireError('invalid-request') };

@@ -137,12 +137,6 @@ export class ModelSession {
         leaderEpoch: last.leaderEpoch,
         highWatermark: partition.end,
         subscriptionId: subscription.request.tagPushes ? subscription.id : 0,
-        ...(subscription.request.latestValues && {
-          sentAtMs: this.#server.nowMs(),
-          isBehind: partition.isBehind,
-          lagMs: partition.lagMs,
-          isCompacted: partition.isCompacted,
-        }),
       };
       this.#send(Uint8Array.from([...pushFrame(push, size), ...selected.flatMap(({ bytes }) => [...bytes])]));
       one.offset = last.next;

@@ -1,327 +1,194 @@
 import { setImmediate } from 'node:timers/promises';
-import { json, type Skip, type TableChange, type TableStatus, text } from '@millrace/client/internal/core/index';
-import { systemClock } from '@millrace/common/clock';
-import { errors } from '@millrace/protocol/errors';
-import { attributeBits } from '@millrace/protocol/records/header';
+import { type TableChange, type TableOptions, type TableStatus, text } from '@millrace/client/internal/core/index';
+import type { ClientMessage, OpenTableRequest, Rows } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { expect, test } from 'vitest';
-import { type KeptRecord, storeBatch, storeMarker } from './compacted-batches.js';
-import { connectToModel, until } from './model-client.js';
-import type { ModelPartition } from './model-log.js';
+import { ManualClock } from '../../support/gateway/memory-cluster.js';
+import { connectToModel } from './model-client.js';
 import { ModelServer } from './model-server.js';
 import { wireError } from './model-session.js';
 
+// The SDK's tables against a node whose messages the test writes. test/e2e/node/table.test.ts has a real node.
+
 const hourMs = 3_600_000;
-const asText = { keyDeserializer: text.deserialize, valueDeserializer: text.deserialize };
+const synced = { isSynced: true, isLive: true };
 
-/** A topic `t` that keeps tombstones for an hour, and a client whose wall clock and long timers the test controls. */
-async function setUp(partitions = 1) {
-  const server = new ModelServer();
-  server.create('t', partitions).configs.push({ name: 'delete.retention.ms', value: String(hourMs) });
-  let skippedMs = 0;
-  const time = { monotonicMs: 0 };
-  const periodic = new Set<() => void>();
-  const after = (delayMs: number, callback: () => void) => {
-    if (delayMs < 300_000) return systemClock.after(delayMs, callback);
-    periodic.add(callback);
-    return () => void periodic.delete(callback);
+/** "key=value", or a key alone for a tombstone. */
+function row(pair: string, offset = 0, partition = 0, timestampMs = 1) {
+  const [key = '', value] = pair.split('=');
+  return { key: Buffer.from(key), value: value === undefined ? undefined : Buffer.from(value), offset, partition, timestampMs };
+}
+
+async function setUp(options: TableOptions<string, string | null> = {}) {
+  const [server, clock] = [new ModelServer(), new ManualClock()];
+  const node = { skewMs: hourMs, opens: [] as OpenTableRequest[], syncsCount: 0 };
+  server.nowMs = () => clock.nowMs + node.skewMs;
+  server.intercept = (message: ClientMessage) => {
+    if (message.body === 'openTable') return node.opens.push(message.openTable) ? { openTable: {} } : undefined;
+    node.syncsCount += 1;
+    return { syncTable: {} };
   };
-  const clock = { after, wallMs: () => Date.now() + skippedMs, monotonicMs: () => performance.now() + time.monotonicMs };
   const { client } = await connectToModel(server, {}, clock);
-  const partition = (index = 0) => server.topic('t').partitions[index] as ModelPartition;
-  const append = (key: string | null, value: string | null, more: Partial<KeptRecord> = {}, to = partition()) => {
-    storeBatch(to, [to.end, to.end + 1], [{ offset: to.end, key, value, ...more }]);
-    server.pushSoon();
+  const pass = async (ms: number) => {
+    for (let leftMs = ms; leftMs >= 0; leftMs -= 100) {
+      for (let turn = 0; turn < 8; turn++) await setImmediate();
+      if (leftMs > 0) clock.advance(Math.min(100, leftMs));
+    }
   };
-  const open = () => {
-    const table = client.table<string, string | null>('t', { valueDeserializer: text.deserialize });
-    const changes: TableChange<string, string | null>[] = [];
-    const statuses: TableStatus[] = [];
-    table.on('change', (change) => changes.push(change));
-    table.on('status', (status) => statuses.push(status));
-    return { table, changes, statuses };
+  const beat = (delayMs = 0) => server.notify({ heartbeat: { nowMs: server.nowMs() - delayMs, intervalMs: 1000 } });
+  const send = (rows: Draft<Rows>) => {
+    server.notify({ rows: { subscriptionId: node.opens.at(-1)?.subscriptionId, sentAtMs: server.nowMs(), ...rows } });
+    return pass(0);
   };
-  const skip = (ms: number) => {
-    skippedMs += ms;
+  const load = (rows: Draft<Rows>) => {
+    beat();
+    return send({ isReset: true, ...synced, ...rows });
   };
-  const runPeriodicCheck = () => {
-    for (const callback of [...periodic]) callback();
+  const table = client.table<string, string | null>('t', { valueDeserializer: text.deserialize, ...options });
+  const changes: TableChange<string, string | null>[] = [];
+  const statuses: TableStatus[] = [];
+  table.on('change', (change) => changes.push(change));
+  table.on('status', (status) => statuses.push(status));
+  await pass(0);
+  const reconnect = () => {
+    server.dropAllConnections();
+    return pass(1000);
   };
-  return { server, client, partition, append, open, skip, time, runPeriodicCheck };
+  return { server, node, table, changes, statuses, pass, beat, send, load, reconnect };
 }
 
-/** Missing records, a gap, a batch with a delete horizon, a marker, and last an empty batch that still names a codec. */
-function storeCompactedLog(partition: ModelPartition): void {
-  storeBatch(partition, [3, 10], [{ offset: 5, key: 'a', value: '1' }]);
-  const withHorizon = { attributes: attributeBits.deleteHorizon, firstTimestamp: 1_800_000_000_000 };
-  const records = [
-    { offset: 21, key: 'b', value: '2', timestamp: 7 },
-    { offset: 23, key: 'c', value: null, timestamp: 8 },
-  ];
-  storeBatch(partition, [20, 25], records, withHorizon);
-  storeMarker(partition, 25);
-  storeBatch(partition, [30, 40], [], { attributes: 1, firstTimestamp: -1 });
-}
-
-test('consumers and reads return exactly the surviving records of a compacted log, and reach its end', async () => {
-  const { client, partition } = await setUp();
-  storeCompactedLog(partition());
-  const expected = [
-    { offset: 5, key: 'a', value: '1', timestamp: 1000 },
-    { offset: 21, key: 'b', value: '2', timestamp: 7 },
-    { offset: 23, key: 'c', value: null, timestamp: 8 },
-  ];
-  const skips: Skip[] = [];
-  const onSkip = (skip: Skip) => skips.push(skip) === 2 && void consumer.close();
-  const consumer = client.consumer({ topics: ['t'], from: 'beginning', ...asText, onSkip });
-  const [consumed, read]: [unknown[], unknown[]] = [[], []];
-  for await (const record of consumer) consumed.push(record);
-  for await (const record of client.read({ topic: 't', partition: 0, maxBytes: 1, ...asText })) read.push(record);
-  expect(consumed).toMatchObject(expected);
-  expect(read).toMatchObject(expected);
-  expect(skips.map(({ nextOffset }) => nextOffset)).toEqual([26, 40]);
-  expect((await client.fetch({ topic: 't', partition: 0, offset: 24 })).next.offset).toBe(40);
-});
-
-test('a table catches up on partitions that are empty, trimmed to nothing, or end with a marker or an empty batch', async () => {
-  const { partition, append, open } = await setUp(4);
-  storeCompactedLog(partition(0));
-  partition(1).trim(17);
-  append('d', '4', {}, partition(2));
-  storeMarker(partition(2), 1);
-  const { table, changes, statuses } = open();
-  await table.ready();
-  expect(Object.fromEntries(table)).toEqual({ a: '1', b: '2', d: '4' });
-  expect(changes).toHaveLength(3);
-  expect(statuses).toEqual(['live']);
-});
-
-test('a table shows no history while it loads, and then reports each change', async () => {
-  const { append, open } = await setUp();
-  for (let index = 0; index < 500; index++) append('a', String(index));
-  const { table, changes } = open();
-  await table.ready();
-  append('a', 'new');
-  append(null, 'no key');
-  append('never set', null);
-  append('a', null);
-  await table.ready();
+test('a table shows nothing of a partial load, and then reports each change', async () => {
+  const { table, changes, statuses, send, load } = await setUp();
+  await send({ isReset: true, isPartial: true, rows: [row('a=old'), row('gone=1', 1)] });
+  expect([table.status, table.size]).toEqual(['loading', 0]);
+  await load({ isReset: false, rows: [row('a=1', 2), row('gone', 3)] });
+  await send({ isLive: true, rows: [row('a=2', 4), row('never set', 5)] });
+  await send({ isLive: true, rows: [row('a', 6)] });
   expect(changes).toEqual([
-    { key: 'a', value: '499', previous: undefined },
-    { key: 'a', value: 'new', previous: '499' },
-    { key: 'a', value: undefined, previous: 'new' },
+    { key: 'a', value: '1', previous: undefined },
+    { key: 'a', value: '2', previous: '1' },
+    { key: 'a', value: undefined, previous: '2' },
   ]);
-  expect([table.size, table.has('a')]).toEqual([0, false]);
+  expect([statuses, table.size]).toEqual([['live'], 0]);
 });
 
-test('each of many overlapping ready calls resolves with the write before it', async () => {
-  const { append, open } = await setUp();
-  const { table } = open();
-  const results: boolean[] = [];
-  for (let index = 0; results.length < 30; index++) {
-    append(`k${index}`, 'v');
-    table.ready().then(
-      () => results.push(table.has(`k${index}`)),
-      () => undefined,
-    );
-    await setImmediate();
-  }
-  expect(results).not.toContain(false);
+test('a call of ready waits for a sync that was asked for after it, and shares that with other calls', async () => {
+  const { node, table, send, load } = await setUp();
+  const resolved: string[] = [];
+  const ready = (name: string) => void table.ready().then(() => resolved.push(name));
+  ready('during the open');
+  await load({});
+  ready('second');
+  ready('third');
+  expect([resolved, node.syncsCount]).toEqual([[], 1]);
+  await send(synced);
+  expect([resolved, node.syncsCount]).toEqual([['during the open'], 2]);
+  await send(synced);
+  expect([resolved.length, node.syncsCount]).toEqual([3, 2]);
 });
 
-test('pushes that stay behind do not resolve ready, and make the table stale until one reaches the end', async () => {
-  const { client, partition, append, open, time } = await setUp();
-  const { table, statuses } = open();
-  await table.ready();
-  partition().isBehind = true;
-  append('a', '1');
-  let isReady = false;
-  const ready = table.ready().then(() => {
-    isReady = true;
+test('a quiet table is stale two seconds after the last heartbeat, and while heartbeats are late', async () => {
+  const { table, pass, beat, load } = await setUp();
+  await load({});
+  await pass(2000);
+  expect([table.status, table.lagMs]).toEqual(['live', 0]);
+  await pass(100);
+  expect([table.status, table.lagMs]).toEqual(['stale', 2100]);
+  beat(1500);
+  await pass(0);
+  expect([table.status, table.lagMs]).toEqual(['stale', 1500]);
+  beat();
+  await pass(0);
+  expect([table.status, table.lagMs]).toEqual(['live', 0]);
+});
+
+test('heartbeats do not revive a table that its node has called stale', async () => {
+  const { table, pass, beat, send, load } = await setUp();
+  await load({});
+  await send({ lagMs: 2000 });
+  await pass(1000);
+  beat();
+  await pass(0);
+  expect([table.status, table.lagMs]).toEqual(['stale', 3000]);
+  await send({ isLive: true });
+  expect(table.status).toBe('live');
+});
+
+test('a table is stale while it cannot read its messages, although heartbeats arrive', async () => {
+  let prepared = Promise.resolve();
+  const valueDeserializer = Object.assign((bytes: Uint8Array | null) => text.deserialize(bytes, 't'), {
+    prepare: () => prepared,
   });
-  await until(() => table.has('a'));
-  for (let count = 0; count < 5; count++) await client.admin.ping();
-  time.monotonicMs += 3_000;
-  append('b', '2');
-  await until(() => table.has('b'));
-  expect([isReady, table.status, table.lagMs >= 3_000]).toEqual([false, 'stale', true]);
-  partition().isBehind = false;
-  append('c', '3');
-  await ready;
-  await until(() => table.status === 'live');
+  const { table, pass, beat, send, load } = await setUp({ valueDeserializer });
+  await load({});
+  prepared = new Promise(() => undefined);
+  await send({ isLive: true, rows: [row('a=1')] });
+  for (let count = 0; count < 3; count++) await pass(1000).then(() => beat());
+  await pass(0);
+  expect([table.status, table.lagMs]).toEqual(['stale', 3000]);
+});
+
+test('after a reconnect to a node with another clock, a table reports only the differences', async () => {
+  const { node, changes, statuses, load, reconnect } = await setUp();
+  await load({ rows: [row('gone=1'), row('kept=2', 1)] });
+  node.skewMs = 1;
+  await reconnect();
+  await load({ rows: [row('kept=2', 1), row('new=3', 5)] });
+  expect(changes.slice(2).map(({ key }) => key)).toEqual(['gone', 'new']);
   expect(statuses).toEqual(['live', 'stale', 'live']);
 });
 
-test('a table is stale while its node reports that it is behind the partition', async () => {
-  const { partition, append, open } = await setUp();
-  const { table, statuses } = open();
-  await table.ready();
-  // A check follows at once and may find that the table has caught up, so the lag is read when the change is reported.
-  const seen = new Promise((resolve) => table.on('change', () => resolve([table.status, table.lagMs >= 3_000])));
-  partition().lagMs = 3_000;
-  append('a', '1');
-  expect(await seen).toEqual(['stale', true]);
-  partition().lagMs = 0;
-  append('b', '2');
-  await until(() => table.status === 'live');
-  expect(statuses).toEqual(['live', 'stale', 'live']);
+test('a table resumes with the checkpoint of the rows that it shows, until a load replaces those', async () => {
+  const { node, table, send, load, reconnect } = await setUp();
+  const checkpoints = () => node.opens.map(({ checkpoint }) => Buffer.from(checkpoint).toString());
+  await load({ rows: [row('a=1')], checkpoint: Buffer.from('first') });
+  await send({ isReset: true, isPartial: true, rows: [row('b=2', 1)] });
+  await reconnect();
+  await load({ isReset: false, checkpoint: Buffer.from('second') });
+  expect([...table.keys()]).toEqual(['a']);
+  await reconnect();
+  await load({});
+  await reconnect();
+  expect(checkpoints()).toEqual(['', 'first', 'second', '']);
 });
 
-test('a table is stale from a temporary failure of a partition until it has read that partition to its end', async () => {
-  const { server, client, partition, append, open } = await setUp();
-  const { table, statuses } = open();
-  await table.ready();
-  partition().isUnreadable = true;
-  append('a', '1');
-  const error = { ...wireError('overloaded'), code: errors['storage-failed'].code };
-  server.notify({ event: { subscriptionId: 1, topicId: server.topic('t').topicIdBytes, partition: 0, failed: { error } } });
-  for (let count = 0; count < 10; count++) await client.admin.ping();
-  expect(statuses).toEqual(['live', 'stale']);
-  partition().isUnreadable = false;
-  server.pushSoon();
-  await until(() => table.status === 'live');
-  expect(table.get('a')).toBe('1');
+test('the latest timestamp decides between partitions, and a row shows again if the one that hid it is trimmed', async () => {
+  const { table, send, load } = await setUp();
+  await load({
+    rows: [row('moved=new', 5, 0, 2), row('moved=old', 0, 1, 1), row('deleted', 6, 0, 2), row('deleted=old', 1, 1, 1)],
+  });
+  expect(Object.fromEntries(table)).toEqual({ moved: 'new' });
+  await send({ isLive: true, logStarts: [{ partition: 0, offset: 6 }] });
+  expect(Object.fromEntries(table)).toEqual({ moved: 'old' });
 });
 
-test('with a retention of tombstones below the time between checks, a table rebuilds when its node reports compaction', async () => {
-  const { server, partition, append, open } = await setUp();
-  server.topic('t').configs.splice(0, 1, { name: 'delete.retention.ms', value: '0' });
-  append('gone', '1');
-  const { table } = open();
-  await table.ready();
-  append('kept', '2');
-  partition().batches.shift();
-  partition().isCompacted = true;
-  await until(() => table.has('kept') && !table.has('gone'));
-});
-
-test('a table becomes stale when a push is late, but not when its next node has another clock', async () => {
-  const { server, append, open } = await setUp();
-  const { table, statuses } = open();
-  const writeAt = (key: string, offsetMs: number) => {
-    server.nowMs = () => Date.now() + offsetMs;
-    append(key, 'v');
-    return new Promise((resolve) => table.on('change', () => resolve(table.status)));
-  };
-  await table.ready();
-  expect(await writeAt('first node', hourMs)).toBe('live');
-  server.nowMs = () => Date.now() - hourMs;
-  server.dropAllConnections();
-  await until(() => statuses.length === 3);
-  expect(await writeAt('second node', -hourMs)).toBe('live');
-  expect(await writeAt('late', -hourMs - 5_000)).toBe('stale');
-  await until(() => table.status === 'live');
-  expect(table.lagMs).toBe(0);
-});
-
-test('after partitions are added, the later record of a key wins in whichever order the partitions arrive', async () => {
-  const { server, partition, append, open } = await setUp(1);
-  const live = open();
-  await live.table.ready();
-  server.grow('t', 2);
-  append('moved', 'new', { timestamp: 2 }, partition(0));
-  append('deleted', null, { timestamp: 2 }, partition(0));
-  append('added', 'yes', {}, partition(1));
-  append('moved', 'old', { timestamp: 1 }, partition(1));
-  await live.table.ready();
-  expect(Object.fromEntries(live.table)).toEqual({ moved: 'new', added: 'yes' });
-  append('deleted', 'old', { timestamp: 1 }, partition(1));
-  const { table } = open();
-  await table.ready();
-  expect(Object.fromEntries(table)).toEqual({ moved: 'new', added: 'yes' });
-});
-
-/** Compaction has removed key `gone` and its tombstone, which the table never received. */
-function compactAwayTombstone(partition: ModelPartition): void {
-  partition.batches.shift();
-  storeBatch(partition, [3, 4], [{ offset: 3, key: 'new', value: '3' }]);
-}
-
-test.each([
-  ['less than delete.retention.ms continues from its position', hourMs / 2, ['gone', 'kept', 'new']],
-  ['longer than delete.retention.ms rebuilds, and reports only the differences', hourMs, ['kept', 'new']],
-])('a table that was disconnected for %s', async (_, awayMs, keys) => {
-  const { server, partition, append, open, skip } = await setUp();
-  append('gone', '1');
-  append('kept', '2');
-  const { table, changes, statuses } = open();
-  await table.ready();
-  server.isUp = false;
-  server.dropAllConnections();
-  await until(() => table.status === 'stale');
-  expect(table.get('gone')).toBe('1');
-  compactAwayTombstone(partition());
-  skip(awayMs);
-  server.isUp = true;
-  await until(() => table.status === 'live');
-  expect([...table.keys()]).toEqual(keys);
-  expect(changes.slice(2).map(({ key }) => key)).toEqual(keys.includes('gone') ? ['new'] : ['new', 'gone']);
-  expect(statuses).toEqual(['live', 'stale', 'live']);
-  expect(server.connectionsCount).toBe(1);
-});
-
-test('a table rebuilds after its process was suspended on an unbroken connection, but not while its checks are on time', async () => {
-  const { server, partition, append, open, skip, runPeriodicCheck } = await setUp();
-  append('gone', '1');
-  append('kept', '2');
-  const { table, statuses } = open();
-  for (let round = 0; round < 5; round++) {
-    await table.ready();
-    skip(hourMs / 3);
-  }
-  expect(statuses).toEqual(['live']);
-  compactAwayTombstone(partition());
-  skip(hourMs);
-  server.pushSoon();
-  runPeriodicCheck();
-  await until(() => statuses.length === 3);
-  expect([...table.keys()]).toEqual(['kept', 'new']);
-});
-
-test.each(['truncated', 'trimmed', 'recreated'] as const)('a table rebuilds when its topic was %s', async (what) => {
-  const { server, partition, append, open } = await setUp();
-  append('a', '1');
-  append('b', '2');
-  const { table } = open();
-  await table.ready();
-  server.dropAllConnections();
-  if (what === 'truncated') partition().truncate(0);
-  if (what === 'trimmed') partition().trim(5);
-  if (what === 'recreated') server.create('t', 1);
-  append('c', '3');
-  await until(() => table.has('c') && table.status === 'live');
-  expect([...table]).toEqual([['c', '3']]);
-});
-
-test('a value that cannot be deserialized is reported and removes its key, and the table continues', async () => {
-  const { client, append } = await setUp();
-  append('a', '1');
-  append('a', '{');
-  append('b', '2');
-  const table = client.table('t', { valueDeserializer: json.deserialize<number> });
+test('a value that cannot be deserialized or is too large is reported and removes its key, and the table continues', async () => {
+  const { table, send, load } = await setUp();
   const errors: unknown[] = [];
   table.on('error', (error) => errors.push(error));
-  await table.ready();
-  expect([...table]).toEqual([['b', 2]]);
-  expect(errors).toMatchObject([{ code: 'corrupt-data', topic: 't', partition: 0, offset: 1, value: { 0: '{'.charCodeAt(0) } }]);
+  await load({ rows: [row('a=1'), row('b=2', 1), row('c=3', 2)] });
+  await send({
+    isLive: true,
+    rows: [
+      { ...row('a=', 3), value: Uint8Array.of(0xff) },
+      { ...row('b', 4), isTooLarge: true },
+    ],
+  });
+  expect([[...table], table.status]).toEqual([[['c', '3']], 'live']);
+  expect(errors).toMatchObject([
+    { code: 'corrupt-data', topic: 't', partition: 0, offset: 3, value: { 0: 0xff } },
+    { code: 'limit-exceeded', offset: 4 },
+  ]);
 });
 
-test('ready rejects if the topic is missing, is deleted, or the table is closed', async () => {
-  const { server, client, open } = await setUp();
-  await expect(client.table('missing').ready()).rejects.toMatchObject({ code: 'unknown-topic' });
-  await expect(client.table('t', { signal: AbortSignal.abort() }).ready()).rejects.toMatchObject({ code: 'closed' });
-  const { table } = open();
-  await table.ready();
-  const failure = new Promise((resolve) => table.on('error', resolve));
-  server.replace('t');
-  expect(await failure).toMatchObject({ code: 'topic-deleted' });
-  expect(table.status).toBe('closed');
-  await expect(table.ready()).rejects.toMatchObject({ code: 'topic-deleted' });
-});
-
-test('a table fails if its topic has records but none with a key', async () => {
-  const { append, open } = await setUp();
-  append(null, 'a');
-  const { table } = open();
-  await expect(table.ready()).rejects.toMatchObject({ code: 'invalid-argument', message: expect.stringContaining('has a key') });
-  expect(table.status).toBe('closed');
+test('a table opens again after a temporary error, and closes after any other', async () => {
+  const { node, table, statuses, pass, send, load } = await setUp();
+  await load({});
+  await send({ error: wireError('overloaded') });
+  await pass(1000);
+  await load({});
+  const failure = table.ready().catch((error: unknown) => error);
+  await send({ error: wireError('topic-authorization-failed') });
+  expect(await failure).toMatchObject({ code: 'topic-authorization-failed' });
+  expect([node.opens.length, statuses]).toEqual([2, ['live', 'stale', 'live', 'closed']]);
 });

@@ -18,6 +18,7 @@ import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js
 import { ScannedRecord } from '../../../ts/gateway/subscriptions/scanner.js';
 import { selectionOf } from '../../../ts/gateway/subscriptions/selection.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
+import { Tables } from '../../../ts/gateway/tables/tables.js';
 import type { KeyQuery, KeyRead, ShardPort } from '../../../ts/model/ports.js';
 import { crc32c } from '../../../ts/native/codec.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
@@ -26,7 +27,7 @@ import { type ManualClock, MemoryCluster } from '../../support/gateway/memory-cl
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { recordsIn, storeMarker, storeValues } from '../../support/gateway/transactional-batches.js';
 
-// Filtered and latest-value subscriptions on one in-memory partition, checked against a list of everything that was written.
+// Filtered subscriptions and tables on one in-memory partition, checked against a list of everything that was written.
 
 export interface Written {
   readonly key: string | null;
@@ -38,8 +39,6 @@ export interface Written {
 export interface Wanted {
   readonly keys?: { readonly keys: readonly string[]; readonly prefixes: readonly string[] } | undefined;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Set for latest values. */
-  readonly intervalMs?: number | undefined;
   readonly isolation?: Isolation;
   readonly start?: Start;
   readonly credit?: number;
@@ -53,15 +52,18 @@ interface ModelRecord extends Written {
   isRemoved: boolean;
 }
 
-function unwrap<T>(result: Result<T, unknown>): T {
+export function unwrap<T>(result: Result<T, unknown>): T {
   if (!result.ok) throw new Error(JSON.stringify(result.error));
   return result.value;
 }
 
-const stateOf = (records: readonly ModelRecord[]) => {
+export const stateOf = (records: readonly ModelRecord[]) => {
   const latest = new Map(records.map((record) => [record.key, record]));
   return new Map([...latest].flatMap(([key, { offset, isTombstone }]) => (isTombstone ? [] : [[key, offset] as const])));
 };
+
+export const updates = (count: number, keysCount: number, size = 0): readonly Written[] =>
+  Array.from({ length: count }, (_, index) => ({ key: `k${index % keysCount}`, size }));
 
 const encode = ({ key, isTombstone, headers = {}, offset, size = 0 }: ModelRecord) => ({
   key: key === null ? null : Buffer.from(key),
@@ -74,26 +76,15 @@ export class Subscriber implements SocketWriter {
   readonly subscriptions: ConnectionSubscriptions;
   readonly received: ModelRecord[] = [];
   readonly events: SubscriberEvent['detail'][] = [];
-  readonly lagsMs: number[] = [];
   readonly #harness: FilterHarness;
   readonly #wanted: Wanted;
   #start = 0;
   position = 0;
   pushesCount = 0;
   credit: number;
-  /** Set if compaction removed a tombstone while this subscriber was running, which it need not get if it is told of that. */
-  mayMissDeletions = false;
-  #wasToldOfCompaction = false;
 
   constructor(harness: FilterHarness, wanted: Wanted) {
-    const {
-      keys,
-      headers = {},
-      intervalMs,
-      isolation = 'read_committed',
-      start = { at: 'beginning' },
-      credit = 1 << 30,
-    } = wanted;
+    const { keys, headers = {}, isolation = 'read_committed', start = { at: 'beginning' }, credit = 1 << 30 } = wanted;
     this.#harness = harness;
     this.#wanted = wanted;
     this.credit = credit;
@@ -104,7 +95,7 @@ export class Subscriber implements SocketWriter {
       onEvent: ({ detail }) => this.events.push(detail),
     });
     const filter = unwrap(parseFilter({ keys, headers: Object.entries(headers).map(([name, value]) => ({ name, value })) }));
-    const selection = unwrap(selectionOf(filter, intervalMs));
+    const selection = selectionOf(filter);
     const request = {
       id: 7,
       topic: 't',
@@ -122,10 +113,6 @@ export class Subscriber implements SocketWriter {
     });
   }
 
-  get state(): ReadonlyMap<string | null, number> {
-    return stateOf(this.received);
-  }
-
   addCredit(size: number): void {
     this.credit += size;
     this.subscriptions.addCredit(7, size);
@@ -134,13 +121,11 @@ export class Subscriber implements SocketWriter {
   send({ parts }: Frame): void {
     const message = unwrap(decodeServerMessage(concatBytes(parts)));
     if (message.body !== 'push') throw new Error('not a push');
-    const { subscriptionId, batches, nextOffset, isBehind, lagMs, isCompacted } = message.push;
-    this.#wasToldOfCompaction ||= isCompacted;
-    this.lagsMs.push(lagMs);
-    const isSelected = this.#wanted.keys !== undefined || this.#wanted.intervalMs !== undefined;
+    const { subscriptionId, batches, nextOffset } = message.push;
+    const isSelected = this.#wanted.keys !== undefined;
     expect(subscriptionId).toBe(7);
     expect(nextOffset).toBeGreaterThan(this.position);
-    if (this.#wanted.intervalMs === undefined) expect(this.credit).toBeGreaterThan(0);
+    expect(this.credit).toBeGreaterThan(0);
     for (const { offset, value } of recordsIn(batches)) {
       const record = this.#harness.records.get(offset) as ModelRecord;
       if (isSelected) expect(offset).toBeGreaterThanOrEqual(this.position);
@@ -149,7 +134,6 @@ export class Subscriber implements SocketWriter {
       if (offset >= this.position) this.received.push(record);
     }
     [this.position, this.pushesCount, this.credit] = [nextOffset, this.pushesCount + 1, this.credit - batches.length];
-    if (this.#wanted.intervalMs !== undefined && !isBehind && !this.#harness.isCompacted) this.#expectState();
   }
 
   #matches({ key, headers = {}, outcome }: ModelRecord): boolean {
@@ -165,18 +149,13 @@ export class Subscriber implements SocketWriter {
     return all.filter((record) => record.offset >= this.#start && record.offset < this.position && this.#matches(record));
   }
 
-  #expectState(): void {
-    if (!(this.mayMissDeletions && this.#wasToldOfCompaction)) expect(this.state).toEqual(stateOf(this.#due));
-  }
-
   /** Call when nothing is pending. */
   expectComplete(): void {
     const { end, lastStable } = this.#harness.partition;
     expect(this.events).toEqual([]);
     expect(this.position).toBe(this.#wanted.isolation === 'read_uncommitted' ? end : lastStable);
     const kept = (records: readonly ModelRecord[]) => records.filter(({ isRemoved }) => !isRemoved).map(({ offset }) => offset);
-    if (this.#wanted.intervalMs === undefined) expect(kept(this.received)).toEqual(kept(this.#due));
-    else this.#expectState();
+    expect(kept(this.received)).toEqual(kept(this.#due));
   }
 
   bufferedSize = () => 0;
@@ -191,6 +170,8 @@ export interface HarnessOptions {
   /** Whether work pauses wherever it may. It goes on with `takeTurn`. */
   readonly alwaysYields?: boolean;
 }
+
+const quietLog = { debug: () => undefined, info: () => undefined };
 
 /** The fast path may scan for several runs before it has an event. */
 const idleRunsCount = 50;
@@ -207,7 +188,8 @@ export class FilterHarness {
   readonly #paused: (() => void)[] = [];
   readonly #fastPath: ManualFastPath;
   readonly #handle: number;
-  isCompacted = false;
+  readonly tables: Tables;
+  #purgedBelow = 0;
   /** The end of the stand-in for the key index. */
   #indexEnd = 0;
   #scannedSize = 0;
@@ -226,8 +208,11 @@ export class FilterHarness {
     cluster.add('t', 1);
     this.#handle = cluster.topics.get('t')?.partitions[0]?.handle ?? -1;
     const read = shard.read.bind(shard);
-    shard.read = (...[handle, offset, sizeMax, ...rest]: Parameters<ShardPort['read']>) =>
-      read(handle, offset, Math.min(sizeMax, readSizeMax), ...rest);
+    shard.read = (...[handle, offset, sizeMax, done, ...rest]: Parameters<ShardPort['read']>) => {
+      const withPurge: typeof done = (result) =>
+        done(result.ok ? ok({ ...result.value, purgedBelow: this.#purgedBelow }) : result);
+      return read(handle, offset, Math.min(sizeMax, readSizeMax), withPurge, ...rest);
+    };
     shard.select = (handle, query, done) => shard.describe(handle, () => done(ok(this.#select(query))));
     const leaders = localLeaders(
       new Routing(cluster, [new ShardCalls(shard, { sizeMax: 1 << 20, countMax: 10_000 })]),
@@ -253,13 +238,19 @@ export class FilterHarness {
       turns,
       frame: (...push) => framer.push(...push),
     });
+    this.tables = new Tables(this.subscriptions, quietLog);
+    // A shard in memory publishes no offsets to native code.
+    this.subscriptions.cursors.native.leaderEnds = () => {
+      const { leaderEpoch, logStart, lastStable } = this.partition;
+      return [0, leaderEpoch, logStart, lastStable];
+    };
   }
 
   get #counts() {
-    const { scannedSize, publishes, latestValuesSize } = this.subscriptions.cursors.native.takeCounters();
+    const { scannedSize, publishes } = this.subscriptions.cursors.native.takeCounters();
     this.#scannedSize += scannedSize;
     this.#encodedCount += publishes;
-    return { scannedSize: this.#scannedSize, encodedCount: this.#encodedCount, latestValuesSize };
+    return { scannedSize: this.#scannedSize, encodedCount: this.#encodedCount };
   }
 
   get scannedSize(): number {
@@ -269,10 +260,6 @@ export class FilterHarness {
   /** Batches encoded for live readers. Those with the same selection share one. */
   get encodedCount(): number {
     return this.#counts.encodedCount;
-  }
-
-  get latestValuesSize(): number {
-    return this.#counts.latestValuesSize;
   }
 
   get partition() {
@@ -314,10 +301,8 @@ export class FilterHarness {
       const records = stable.filter(({ offset }) => offset >= base && offset < next);
       const isObsolete = (record: ModelRecord) => hasOther(record, 1) || (record.isTombstone === true && !hasOther(record, -1));
       if (transaction !== undefined || next >= partition.lastStable || !records.every(isObsolete)) return true;
-      const losesTombstone = records.some((record) => !hasOther(record, 1));
+      for (const { isTombstone, offset } of records) if (isTombstone) this.#purgedBelow = Math.max(this.#purgedBelow, offset + 1);
       for (const record of records) record.isRemoved = true;
-      for (const subscriber of this.subscribers) subscriber.mayMissDeletions ||= losesTombstone;
-      this.isCompacted = true;
       // A shard's tail has the batches as they were appended.
       partition.tailHasBatches &&= next <= partition.notifiedEnd;
       return false;
@@ -330,8 +315,7 @@ export class FilterHarness {
 
   /** Returns as little as the key index may. native/src/key_index/tests.rs checks the real one. */
   #select({ keys, isLatest, isolation, from, until, sizeMax }: KeyQuery): KeyRead {
-    const purgedBelow = this.isCompacted ? until : 0;
-    const read = { purgedBelow, isIsolated: false, indexStart: 0, indexEnd: this.#indexEnd, durationMs: 0 };
+    const read = { purgedBelow: this.#purgedBelow, isIsolated: false, indexStart: 0, indexEnd: this.#indexEnd, durationMs: 0 };
     const end = Math.min(until, this.#indexEnd);
     if (from >= end) return read;
     const stored = this.partition.batches.flatMap(({ bytes }) => {

@@ -22,6 +22,7 @@ import type { Frame } from '../../../ts/gateway/sockets/frame.js';
 import { SendBudget } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
 import { Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
+import { Tables } from '../../../ts/gateway/tables/tables.js';
 import { Connection, type Socket } from '../../../ts/gateway/websocket/connection.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
 import { noServices } from '../../../ts/model/services.js';
@@ -136,6 +137,7 @@ class Harness implements Socket {
       routePortsFor: () => ({ operations: this.connection.operations, sizeMax: 1 << 20 }) as never,
       // Only a connection with a native socket uses this.
       fastPath: undefined as never,
+      tables: new Tables(this.subscriptions, { debug: () => undefined, info: () => undefined }),
       heldMessages: new Semaphore(0),
       scheduler: quietScheduler({ cluster, clock }),
       operations: {

@@ -58,7 +58,6 @@ export class ManualFastPath {
     this.options = {
       shard: 0,
       keyReads,
-      wallMs: () => 1,
       countCaughtUp: () => undefined,
       countScanned: () => undefined,
       records: recordWork,

@@ -97,7 +97,7 @@ export function gatewaySettings(
     unsentSizeMax: Math.min(defaultSettings.unsentSizeMax, memory.sendSizeMax),
     waitingSizeMax: memory.receiveSizeMax,
     largeReadSizeMax: memory.readSizeMax,
-    latestValuesSizeMax: Math.floor((config['latest-values-memory'] ?? memory.latestValuesSize) / gatewaysCount),
+    latestValuesSizeMax: config['latest-values-memory'] ?? memory.latestValuesSize,
     sharePartitionsSizeMax: memory.sharePartitionsSizeMax,
     fetchMemoryMax: memory.fetchSizeMax,
   };

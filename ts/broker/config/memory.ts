@@ -62,7 +62,7 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
     fetchSessionsSize: Math.floor(memory / 64 / gatewaysCount),
     messagesPoolSize: Math.floor(memory / 32 / gatewaysCount / 65536) * 65536,
     replicationSizeMax: capacity(memory / 16 / shardsCount, replication),
-    latestValuesSize: Math.floor(memory / 16),
+    latestValuesSize: Math.floor(memory / 8),
     visitorsSizeMax: Math.floor(memory / 4 / gatewaysCount),
     sharePartitionsSizeMax: Math.floor(memory / 4 / shardsCount),
   };

@@ -1,6 +1,7 @@
 import { KafkaFastPath } from '../kafka/fast-path.js';
 import { KafkaServer } from '../kafka/server.js';
 import type { Operations } from '../operations/operations.js';
+import type { EndLookups } from '../partitions/ends.js';
 import { ProxyServer } from '../proxy/server.js';
 import { nodeQueue } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
@@ -67,7 +68,6 @@ export function createSubscriptions({ settings, ports, metrics, deadlines, parti
     },
     countCaughtUp: (size) => metrics.caughtUp.add(size),
     countScanned: (size) => metrics.filterScanned.add(size),
-    wallMs: () => ports.clock.wallMs(),
     frame: (routed, batches, ends, tag) => framer.push(routed, batches, ends, tag),
     records: ports.recordWork,
     turns: nodeQueue(scheduler),
@@ -76,7 +76,7 @@ export function createSubscriptions({ settings, ports, metrics, deadlines, parti
   });
 }
 
-export function createProxyServer(context: ServerContext): ProxyServer {
+export function createProxyServer(context: ServerContext, ends: EndLookups): ProxyServer {
   const { settings, operations, onException } = context;
   const { routing, tails } = context.partitions;
   return new ProxyServer(settings, {
@@ -88,6 +88,7 @@ export function createProxyServer(context: ServerContext): ProxyServer {
     groupRouting: operations.groupRouting,
     groupOffsets: operations.groupOffsets,
     shares: operations.localShares,
+    ends,
     tails,
   });
 }

@@ -11,7 +11,7 @@ import type { KafkaFastPath } from '../kafka/fast-path.js';
 import { Members } from '../members/members.js';
 import { receivedSizeMax } from '../settings.js';
 import { ClientAddresses, tooManyFromAddress } from '../sockets/client-addresses.js';
-import type { Subscriptions } from '../subscriptions/subscriptions.js';
+import type { Tables } from '../tables/tables.js';
 import { Connection, type ConnectionPorts, type Socket, visitorPaceMs } from '../websocket/connection.js';
 import { acceptInProcess } from '../websocket/in-process.js';
 import type { UpgradeRejection, WebSocketListenerPorts } from '../websocket/listener.js';
@@ -36,9 +36,10 @@ export class WebClients {
   readonly #connections = new Map<Connection, number>();
   #isAccepting = true;
 
-  constructor(context: ServerContext, subscriptions: Subscriptions, fastPath: KafkaFastPath, beforeMetrics: () => void) {
+  constructor(context: ServerContext, tables: Tables, fastPath: KafkaFastPath, beforeMetrics: () => void) {
     const { settings, ports, metrics, deadlines, operations, scheduler } = context;
     const { clock, log } = ports;
+    const { subscriptions } = tables;
     this.#context = context;
     this.#addresses = new ClientAddresses(ports.connectionLimiter);
     this.#connectionPorts = {
@@ -47,6 +48,7 @@ export class WebClients {
       fastPath,
       heldMessages: new Semaphore(settings.waitingSizeMax),
       subscriptions,
+      tables,
       members: new Members(
         { groupRouting: operations.groupRouting, deadlines, clock },
         { perConnectionMax: settings.limits.subscriptionsMax, totalMax: settings.membersMax },
@@ -63,7 +65,7 @@ export class WebClients {
       },
     };
     const admission = new Admission(settings, () => operations.routing.view.nodes);
-    this.#http = new HttpHandler({ operations, settings, ports, admission, subscriptions, scheduler, beforeMetrics });
+    this.#http = new HttpHandler({ operations, settings, ports, admission, tables, scheduler, beforeMetrics });
     this.server = new NativeWebSocketServer(this.#listenerPorts(admission), {
       ...ports.webSockets,
       library: ports.library,

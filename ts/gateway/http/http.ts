@@ -12,7 +12,7 @@ import type { Operations } from '../operations/operations.js';
 import type { RequestQueue } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import type { GatewaySettings } from '../settings.js';
-import type { Subscriptions } from '../subscriptions/subscriptions.js';
+import type { Tables } from '../tables/tables.js';
 import { adminRoutes } from './admin/routes.js';
 import { type Admission, consolesFor } from './admission.js';
 import { authenticate } from './authentication.js';
@@ -44,7 +44,7 @@ export interface HttpOptions {
     readonly node: NodeView;
   };
   readonly admission: Admission;
-  readonly subscriptions: Subscriptions;
+  readonly tables: Tables;
   readonly scheduler: RequestScheduler;
   /** Called before rendering /metrics, to update the gauges. */
   readonly beforeMetrics: () => void;
@@ -78,7 +78,7 @@ export class HttpHandler {
   readonly #ports: RoutePorts;
   #rotation = 0;
 
-  constructor({ operations, settings, ports, admission, subscriptions, scheduler, beforeMetrics }: HttpOptions) {
+  constructor({ operations, settings, ports, admission, tables, scheduler, beforeMetrics }: HttpOptions) {
     this.#admission = admission;
     this.#scheduler = scheduler;
     this.#files = ports.files;
@@ -89,7 +89,7 @@ export class HttpHandler {
       operations,
       producer: new RestProducer(operations),
       records: ports.records,
-      subscriptions,
+      tables,
       recordsMax: settings.restRecordsMax,
       sizeMax: settings.bodySizeMax,
       metrics: () => {

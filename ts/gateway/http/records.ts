@@ -14,7 +14,7 @@ import { fetchPartition } from '../operations/partition-fetch.js';
 import type { ProduceResult } from '../operations/produce.js';
 import { offsetsOf } from '../partitions/isolation.js';
 import type { Start } from '../partitions/start.js';
-import { type FoundRecord, lookUpKey, RequestFlow } from '../subscriptions/lookup.js';
+import { type FoundRecord, lookUpKey, RequestFlow } from '../tables/lookup.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { assignPartitions, type ParsedRecord, parseRecord } from './new-records.js';
@@ -388,14 +388,14 @@ export const getLatestRecord: Route = {
     },
     404: { description: 'The topic does not exist (unknown-topic), or the key has no record or was deleted (unknown-key)' },
   },
-  handle: async ({ subscriptions, access, records, sizeMax }, request, { topic = '' }) => {
+  handle: async ({ tables, access, records, sizeMax }, request, { topic = '' }) => {
     const [key, ...others] = request.query.getAll('key');
     if (key === undefined || others.length > 0) return badRequest('give exactly one key, as in ?key=my-key');
     const decoder = decoderOf(request);
     if (!decoder.ok) return failure(decoder.error);
     const flow = new RequestFlow();
     const found = await new Promise<Result<FoundRecord | undefined, Failure>>((resolve) =>
-      lookUpKey(subscriptions, { topic, key: decoder.value(key), access, flow, isAbandoned: request.isAbandoned }, resolve),
+      lookUpKey(tables.reads, { topic, key: decoder.value(key), access, flow, isAbandoned: request.isAbandoned }, resolve),
     );
     const { scannedSize } = flow;
     if (!found.ok || found.value === undefined)

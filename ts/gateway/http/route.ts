@@ -5,7 +5,7 @@ import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 import type { ByteQuota } from '../quotas/client-meter.js';
 import type { RequestQueue } from '../requests/queue.js';
-import type { Subscriptions } from '../subscriptions/subscriptions.js';
+import type { Tables } from '../tables/tables.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import type { RecordViews } from './ports.js';
 import type { RestProducer } from './producer.js';
@@ -23,7 +23,7 @@ export interface RoutePorts {
   readonly operations: Operations;
   readonly producer: RestProducer;
   readonly records: RecordViews;
-  readonly subscriptions: Subscriptions;
+  readonly tables: Tables;
   readonly recordsMax: number;
   /** Maximum bytes of a batch built from a request, and of the records in one response. */
   readonly sizeMax: number;

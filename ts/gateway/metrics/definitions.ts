@@ -165,11 +165,17 @@ export const gatewayMetricDefinitions = {
     'bytes',
     'Bytes of records decoded for filters, latest values, key lookups and searches.',
   ),
-  latestValues: gauge('gateway_latest_values', 'bytes', 'Memory of the changed values that wait for the intervals of tables.'),
+  latestValues: gauge('gateway_latest_values', 'bytes', 'Memory of the rows in the views from which tables are served.'),
+  completeViews: gauge('gateway_complete_views', 'none', 'Topics whose tables are served from memory.'),
+  incompleteViews: gauge(
+    'gateway_incomplete_views',
+    'none',
+    'Topics that do not fit in --latest-values-memory, so that each of their tables reads the key index.',
+  ),
   latestValuesEvicted: counter(
     'gateway_latest_values_evicted',
     'bytes',
-    'Latest values dropped for lack of memory. Their tables then read them from the log; raise --latest-values-memory if this keeps growing.',
+    'Rows that views have dropped to make room. Raise --latest-values-memory if this keeps growing.',
   ),
   subscriptions: gauge('gateway_subscriptions', 'none', 'Open subscriptions.'),
   unsent: gauge(

@@ -140,6 +140,8 @@ export class GatewayMetrics implements ConnectionCounts {
       | 'connections'
       | 'subscriptions'
       | 'latestValues'
+      | 'completeViews'
+      | 'incompleteViews'
       | 'followerFeeds'
       | 'unsent'
       | 'stalled'

@@ -5,6 +5,7 @@ import { isAtFollower } from '../partitions/follower-reads.js';
 import type { ShardCalls } from '../partitions/shard-calls.js';
 import type { SendBudget } from '../subscriptions/backpressure.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
+import type { Tables } from '../tables/tables.js';
 import type { NativeWebSocketServer } from '../websocket/native/server.js';
 import type { GatewayMetrics } from './metrics.js';
 
@@ -18,6 +19,7 @@ export interface MetricsSources {
   readonly webSocketServer: NativeWebSocketServer;
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
+  readonly tables: Tables;
   readonly fetch: Fetch;
   readonly sharePartitions: { readonly count: number };
   readonly connectionsCount: () => number;
@@ -65,7 +67,7 @@ export class MetricsSampler {
   }
 
   #sampleCursors(): void {
-    const { metrics, subscriptions } = this.#sources;
+    const { metrics, subscriptions, tables } = this.#sources;
     const counters = subscriptions.cursors.native.takeCounters();
     metrics.pushed.add(counters.publishedSize);
     metrics.publishes.add(counters.publishes);
@@ -73,7 +75,10 @@ export class MetricsSampler {
     metrics.caughtUp.add(counters.caughtUpSize);
     metrics.filterScanned.add(counters.scannedSize);
     metrics.latestValuesEvicted.add(counters.evictedSize);
-    metrics.set('latestValues', counters.latestValuesSize);
+    const { size, completeCount, incompleteCount } = tables.usage;
+    metrics.set('latestValues', size);
+    metrics.set('completeViews', completeCount);
+    metrics.set('incompleteViews', incompleteCount);
   }
 
   #sampleStalled(): void {
@@ -85,7 +90,7 @@ export class MetricsSampler {
   #sampleGauges(fastPath: FastPathCounters): void {
     const { metrics, kafkaServer, sendBudget, subscriptions, fetch, connectionsCount } = this.#sources;
     metrics.set('connections', connectionsCount());
-    metrics.set('subscriptions', subscriptions.count);
+    metrics.set('subscriptions', subscriptions.count + this.#sources.tables.count);
     metrics.set('followerFeeds', [...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
     metrics.set('unsent', sendBudget.used);
     metrics.set('stalled', sendBudget.stalledCount);

@@ -157,7 +157,7 @@ export class Leaders {
 
   /**
    * Starts a request that asks leaders for their offsets. While visitors send many, theirs start together in rounds, and then
-   * share their calls (`ShardCalls.share`). One by one, each table of 24 partitions would cost 32 calls to other nodes.
+   * share their metadata sync and their calls to other nodes.
    */
   inRound(start: () => void): void {
     if (runningQueue()?.principal.visitor === undefined) return void start();

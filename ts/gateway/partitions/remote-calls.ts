@@ -1,5 +1,6 @@
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import type { GroupCall } from '../../model/groups/group-calls.js';
 import type { ShareCall } from '../../model/groups/share-records.js';
@@ -14,6 +15,8 @@ export type ForwardedCall =
   | { readonly method: 'writeMarker'; readonly marker: TransactionMarker }
   /** For the coordinator of a partition of `__transaction_state`. */
   | { readonly method: 'coordinate'; readonly call: TransactionCall }
+  /** See `EndLookups.serve`. */
+  | { readonly method: 'ends'; readonly topicIds: readonly TopicId[] }
   /** Lists the open transactions of the whole node. */
   | { readonly method: 'openTransactions' };
 

@@ -170,6 +170,8 @@ const calls = {
   ...shardCalls,
   ...groupCalls,
   writeMarker: { request: object({ marker }), response: anything },
+  // Checking each number would cost a call for each partition. One that is not a number leaves its partition unavailable.
+  ends: { request: object({ topicIds: array(partitionName.topicId) }), response: array(refine(anything, Array.isArray)) },
   openTransactions: { request: noArguments, response: array(openTransaction) },
 } satisfies Record<Exclude<Method['method'], keyof typeof operationCalls>, CallSchemas<unknown, unknown>>;
 

@@ -1,4 +1,4 @@
-import { failed, type Result } from '@millrace/common/result';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { FetchedShare, ShareCall, ShareHost } from '../../model/groups/share-records.js';
 import type { KeyRead, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
@@ -7,6 +7,7 @@ import type { GroupOffsets } from '../operations/group-offsets.js';
 import type { GroupRouting } from '../operations/group-routing.js';
 import { listOpenHere, writeMarker } from '../operations/partition-transactions.js';
 import type { TransactionRouting } from '../operations/transaction-routing.js';
+import type { EndLookups } from '../partitions/ends.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import type { Tails } from '../partitions/tails.js';
 import { Channel, type ChannelPorts, idleMsMax } from './channel.js';
@@ -21,6 +22,7 @@ export interface ServedGatewayPorts extends ChannelPorts, LeaderPorts {
   readonly groupOffsets: GroupOffsets;
   readonly shares: { hostOf(routed: RoutedPartition): ShareHost };
   readonly tails: Tails;
+  readonly ends: Pick<EndLookups, 'serve'>;
   onException(fields: Readonly<Record<string, unknown>>, error: unknown): void;
   onStarted(connection: ServedGateway): void;
   onClosed(connection: ServedGateway): void;
@@ -103,6 +105,11 @@ export class ServedGateway {
     if (this.#callsCount >= this.#window.callsMax) return false;
     this.#callsCount += 1;
     this.#ports.count.request('served');
+    // This call concerns every partition that the node leads, so it must not wait for its target.
+    if (call.method === 'ends') {
+      this.#respond(call, ok(this.#ports.ends.serve(call.topicIds)));
+      return true;
+    }
     whenLeading(this.#ports, this.#name, call.target, noBatch, (found) => {
       if (this.#isClosed) return;
       this.#guard(call, () => {

@@ -87,7 +87,7 @@ const tooMuchElsewhere: Failure = {
 };
 /** A visitor that owes more time than this loses the work that it has queued. */
 const debtMsMax = 5000;
-/** A visitor's memory for each subscription that it may have. A table of 24 partitions fits. */
+/** A visitor's memory for each subscription that it may have. A filtered one of 24 partitions fits. */
 const sizePerSubscription = 10 << 10;
 /** A visitor pays this in advance for what a start costs on shards and other nodes. */
 const startMsPerPartition = 0.05;

@@ -1,6 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
 import { ok, type Result } from '@millrace/common/result';
-import type { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { Batches, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
@@ -23,11 +22,8 @@ export interface FeedMember {
   readonly flow: Flow;
   /** The id of its native cursor, or 0 before it has started. */
   readonly cursor: number;
-  /** Where its cursor has stopped, and where the last push ended. */
+  /** Where its cursor has stopped. */
   readonly next: Offset;
-  readonly pushedNext: Offset;
-  /** The end of the partition when the reader last started. */
-  readonly startEnd: Offset;
   readonly selection: Selection | undefined;
   /** The offsets from its first start to the partition's end at that time. */
   readonly history: { readonly from: Offset; readonly until: Offset };
@@ -38,22 +34,9 @@ export interface FeedMember {
   fail(failure: Failure): void;
 }
 
-/** Batches for one subscription. They are valid only during the call that passes them. */
-export interface PushContent {
-  readonly batches: Batches;
-  /**
-   * Whether the batches stop short of the end of the partition. This and the other fields are known only for selected records.
-   */
-  readonly isBehind?: boolean;
-  /** How long the matcher has been behind the end of the partition. */
-  readonly lagMs?: number;
-  /** Whether compaction may have removed records since the previous push's offset. */
-  readonly isCompacted?: boolean;
-}
-
 export interface CatchUpRead extends PartitionOffsets {
-  /** Empty if there is nothing between the reader's offset and the end. */
-  readonly pushes: readonly PushContent[];
+  /** Empty if there is nothing between the reader's offset and the end. The batches are valid only during the callback. */
+  readonly pushes: readonly Batches[];
   /** Bytes of records that were decoded to select the ones to send. */
   readonly scannedSize: number;
 }
@@ -64,8 +47,6 @@ export interface FeedPorts {
   readonly cursors: Cursors;
   readonly tails: Tails;
   readonly scanner: Scanner;
-  /** Limits the feeds that keep the end of their partition in memory. */
-  readonly keptFeeds: Semaphore;
   readonly keyReads: Pick<KeyReads, 'select'>;
   readonly turns: Turns;
   readonly clock: Clock;
@@ -79,11 +60,8 @@ export interface FeedPorts {
 const rewatchMs = 1000;
 const retryMs = { min: 100, max: 10_000 };
 
-/**
- * How long a feed waits for its replica to serve consumers again. A replica that has left the ISR is usually back after a second,
- * so a crowd of readers waits for that too: moving each to the leader and back could keep the node too busy to stay in sync.
- */
-const roleWait = { pollMs: 10, msMax: 1000, crowdCount: 256, crowdMsMax: 3000 };
+/** How long a feed waits for its replica to serve consumers again. */
+const roleWait = { pollMs: 10, msMax: 1000 };
 
 /** Whether the replica is this node's, and only an unclean election can change its committed records. */
 const outlastsEpoch = ({ route }: RoutedPartition) => route.shard !== remoteShard && route.replicas.length > 1;
@@ -119,8 +97,6 @@ export class Feed implements TailFollower, CursorEventTarget {
   #rewatchAtMs = Number.NEGATIVE_INFINITY;
   /** Why the feed failed to open, or ended. Kept for readers that attach after the others were notified. */
   failure: Failure | undefined;
-  /** Rises when earlier batches have been brought into memory. A reader that was queued before may no longer need its read. */
-  loadsCount = 0;
 
   constructor(name: string, routed: RoutedPartition, isolation: Isolation, ports: FeedPorts) {
     this.id = ports.cursors.newId(this);
@@ -197,11 +173,8 @@ export class Feed implements TailFollower, CursorEventTarget {
       this.routed = found.value;
       this.#tryFastPath();
     }
-    const isCrowded =
-      this.members.size >= roleWait.crowdCount && (!found.ok || isSameLog || found.value.route.shard === remoteShard);
-    const waitMs = isCrowded ? roleWait.crowdMsMax : isSameLog ? roleWait.msMax : 0;
     if (this.isNative) for (const reader of [...this.members]) reader.onOpened();
-    else if (clock.monotonicMs() >= sinceMs + waitMs) this.fail({ error: 'not-leader' });
+    else if (!isSameLog || clock.monotonicMs() >= sinceMs + roleWait.msMax) this.fail({ error: 'not-leader' });
     else this.#cancelRetry = clock.after(roleWait.pollMs, () => this.#awaitRole(sinceMs));
   }
 
@@ -301,7 +274,7 @@ export class Feed implements TailFollower, CursorEventTarget {
     this.#read(next, sizeMax, flow.socket.canSendFile, (read) => {
       if (!read.ok) return done(read);
       const { batches } = read.value;
-      done(ok({ ...offsetsOf(read.value), pushes: batches === undefined ? [] : [{ batches }], scannedSize: 0 }));
+      done(ok({ ...offsetsOf(read.value), pushes: batches === undefined ? [] : [batches], scannedSize: 0 }));
     });
   }
 
@@ -314,13 +287,7 @@ export class Feed implements TailFollower, CursorEventTarget {
   }
 }
 
-export function contentOf({ range, bytes, isBehind, lagMs, isCompacted }: CursorPush): PushContent {
-  const base = range.base as Offset;
-  const next = range.next as Offset;
-  return {
-    batches: { base, next, leaderEpoch: range.leaderEpoch, parts: [bytes], size: bytes.length },
-    isBehind,
-    lagMs,
-    isCompacted,
-  };
+export function batchesOf({ range, bytes }: CursorPush): Batches {
+  const { base, next, leaderEpoch } = range;
+  return { base: base as Offset, next: next as Offset, leaderEpoch, parts: [bytes], size: bytes.length };
 }

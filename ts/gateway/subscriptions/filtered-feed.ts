@@ -1,64 +1,16 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { Offset } from '@millrace/protocol/offset';
 import { filterLimits } from '@millrace/protocol/record-filter';
 import type { KeyRead, PartitionOffsets } from '../../model/ports.js';
 import type { NativeScan } from '../../native/cursors.js';
-import { visibleEndOf } from '../partitions/isolation.js';
-import { type CatchUpRead, contentOf, Feed, type FeedMember } from './feed.js';
+import { batchesOf, type CatchUpRead, Feed, type FeedMember } from './feed.js';
 import type { ScanEnd, ScanSource } from './scanner.js';
 import { runSteps, type Steps, waitFor } from './steps.js';
 
 const internal: Failure = { error: 'internal' };
 
-/**
- * When many tables start at once, as after a failover, the end of their partition is read once and stays in memory for a while.
- * An attempt follows `readsCount` reads of tables, and many more if the last one has failed.
- */
-const recent = { readsCount: 8, retryReadsCount: 256, recordsMax: 2048, sizeMax: 256 << 10, keptMs: 10_000 };
-
-/**
- * A feed for the readers that have a filter or want latest values. Its reads go through native scans (native/src/push/scan.rs).
- */
+/** A feed for the readers that have a filter. Its reads go through native scans (native/src/push/scan.rs). */
 export class FilteredFeed extends Feed {
-  #readsUntilAttempt = recent.readsCount;
-  /** Set while the end of the partition is kept. */
-  #dropRecent: (() => void) | undefined;
-
-  override close(): void {
-    this.#dropRecent?.();
-    super.close();
-  }
-
-  #keepRecent(): boolean {
-    const { cursors, clock, keptFeeds } = this.ports;
-    if (this.#dropRecent !== undefined) return true;
-    if (!keptFeeds.tryReserve(1)) return false;
-    cursors.native.keepRecent(this.id, true);
-    this.#dropRecent = () => {
-      this.#dropRecent = undefined;
-      cancel();
-      keptFeeds.release(1);
-      cursors.native.keepRecent(this.id, false);
-    };
-    const cancel = clock.after(recent.keptMs, this.#dropRecent);
-    return true;
-  }
-
-  *#loadRecent(from: Offset): Steps {
-    const isNear = (this.ends?.lastStable ?? Number.POSITIVE_INFINITY) - from <= recent.recordsMax;
-    this.#readsUntilAttempt = isNear ? recent.retryReadsCount : recent.readsCount;
-    if (!isNear || !this.#keepRecent()) return;
-    const read = yield* this.ports.scanner.read(this.routed, from, recent.sizeMax, this.isolation);
-    if (!read.ok || read.value.chunk === undefined) return;
-    const { next, bytes, hasGaps, release } = read.value.chunk;
-    release();
-    if (!this.isOpen || read.value.logStart > from) return;
-    if (!this.ports.cursors.native.addEarlier(this.id, from, next, bytes, hasGaps)) return;
-    this.#readsUntilAttempt = recent.readsCount;
-    this.loadsCount += 1;
-  }
-
   protected override openNative(ends: PartitionOffsets): void {
     const { cursors, shard } = this.ports;
     const { topic, route } = this.routed;
@@ -97,8 +49,6 @@ export class FilteredFeed extends Feed {
       first?.(result);
     };
     const { cursor, selection, history } = reader;
-    if (selection?.isLatest && reader.next <= reader.startEnd && --this.#readsUntilAttempt <= 0)
-      runSteps(this.ports.turns, this.#loadRecent(reader.next), () => this.fail(internal));
     const scan = this.ports.cursors.native.scanForCursor(cursor, sizeMax, selection?.sampleMs ?? 0, history.until);
     const steps = this.#scan(
       scan,
@@ -111,24 +61,23 @@ export class FilteredFeed extends Feed {
 
   /** The key index has no headers. With a filter on those, it therefore cannot choose the samples. */
   #selectFor({ selection, history }: FeedMember, sizeMax: number): ScanSource['select'] {
-    const { filter: { keys, headers } = { headers: [] }, isLatest, sampleMs = 0 } = selection ?? {};
+    const { filter: { keys, headers } = { headers: [] }, sampleMs = 0 } = selection ?? {};
     const { routed, isolation, ports } = this;
     return function* ({ from, until }) {
       const isSampled = sampleMs > 0 && headers.length === 0 && from < history.until;
-      if (keys === undefined && !isLatest && !isSampled) return ok(undefined);
+      if (keys === undefined && !isSampled) return ok(undefined);
       const sampling = isSampled ? { intervalMs: sampleMs, from: history.from } : undefined;
-      const query = { keys, isolation, isLatest, sampling, from, until: isSampled ? history.until : until, sizeMax };
+      const query = { keys, isolation, sampling, from, until: isSampled ? history.until : until, sizeMax };
       return yield* waitFor<Result<KeyRead | undefined, Failure>>((done) => ports.keyReads.select(routed, query, done));
     };
   }
 
   /** The records selected before a failure are sent first. The reader's next read gets the same failure. */
-  #resultOf({ next, pushedNext }: FeedMember, scan: NativeScan, end: ScanEnd): Result<CatchUpRead, Failure> {
+  #resultOf({ next }: FeedMember, scan: NativeScan, end: ScanEnd): Result<CatchUpRead, Failure> {
     const { ends } = this;
-    const emptyUntil = end.kind === 'no-batches' ? visibleEndOf(end.offsets, this.isolation) : undefined;
-    const { pushes, scannedSize, tooLarge } = scan.finish(pushedNext, this.ports.clock.monotonicMs(), emptyUntil);
+    const { pushes, scannedSize, tooLarge } = scan.finish();
     if (pushes.length > 0 && ends !== undefined)
-      return ok({ ...ends, logStart: next, pushes: pushes.map(contentOf), scannedSize });
+      return ok({ ...ends, logStart: next, pushes: pushes.map(batchesOf), scannedSize });
     if (tooLarge !== undefined) {
       const message = `the record at offset ${tooLarge} has more than ${filterLimits.recordSizeMax} bytes; skip it, or read it without a filter`;
       return failed({ error: 'limit-exceeded', message });

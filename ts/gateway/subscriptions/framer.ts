@@ -7,15 +7,6 @@ import type { Frame } from '../sockets/frame.js';
 /** Re-reads the same batches into a private buffer. Passes `undefined` if they no longer exist. */
 export type Reread = (routed: RoutedPartition, batches: Batches, done: (bytes: Uint8Array | undefined) => void) => void;
 
-/** The fields of a push that is for one subscription. */
-export interface PushTag {
-  readonly subscriptionId: number;
-  readonly sentAtMs?: number;
-  readonly isBehind?: boolean;
-  readonly lagMs?: number;
-  readonly isCompacted?: boolean;
-}
-
 /** Builds Push messages by prepending a header to stored batches, without copying the batches. */
 export class Framer {
   readonly #reread: Reread;
@@ -25,14 +16,17 @@ export class Framer {
     this.#reread = reread;
   }
 
-  /** Builds the Push message for these batches. */
-  push(routed: RoutedPartition, batches: Batches, ends: Pick<PartitionOffsets, 'highWatermark'>, tag?: PushTag): Frame {
+  /** Builds the Push message for these batches. It is tagged if it has a subscription id. */
+  push(routed: RoutedPartition, batches: Batches, ends: Pick<PartitionOffsets, 'highWatermark'>, subscriptionId = 0): Frame {
     const { base: baseOffset, next: nextOffset, leaderEpoch, size, file: chunk } = batches;
     const { topic, route } = routed;
     // A read can return batches beyond the high watermark that the shard reported last.
     const highWatermark = Math.max(ends.highWatermark, nextOffset);
     const fields = { topicId: this.#idOf(topic), partition: route.partition, baseOffset, nextOffset, leaderEpoch, highWatermark };
-    const frame = withBatches(pushFrame(tag === undefined ? fields : Object.assign(fields, tag), size), batches);
+    const frame = withBatches(
+      pushFrame(subscriptionId === 0 ? fields : Object.assign(fields, { subscriptionId }), size),
+      batches,
+    );
     if (chunk === undefined) return frame;
     return { ...frame, file: { chunk, reread: (done) => this.#reread(routed, batches, done) } };
   }

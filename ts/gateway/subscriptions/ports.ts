@@ -2,7 +2,7 @@ import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
-import type { PartitionOffsets } from '../../model/ports.js';
+import type { Batches, PartitionOffsets } from '../../model/ports.js';
 import type { FollowerReads } from '../partitions/follower-reads.js';
 import type { Leaders } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -10,8 +10,9 @@ import type { Divergence } from '../partitions/start.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import type { SendBudget } from './backpressure.js';
 import type { Cursors } from './cursors.js';
-import type { Feed, PushContent } from './feed.js';
+import type { Feed } from './feed.js';
 import type { ReadScheduler } from './read-scheduler.js';
+import type { Selection } from './selection.js';
 
 /** Dependencies shared by the readers of all subscriptions. */
 export interface SubscriptionsPorts {
@@ -30,9 +31,31 @@ export interface SubscriptionsPorts {
   countCaughtUp(size: number): void;
 }
 
-export interface Push extends PushContent {
+export interface Push {
+  /** They are valid only during the call that passes them. */
+  readonly batches: Batches;
   readonly routed: RoutedPartition;
   readonly ends: Pick<PartitionOffsets, 'highWatermark'>;
+}
+
+/** A subscription or a table, as its connection sees it. */
+export interface OpenSubscription {
+  /** The id that the client has chosen. */
+  readonly id: number;
+  /** The name of its topic. */
+  readonly name: string;
+  readonly selection: Selection | undefined;
+  readonly isTagged: boolean;
+  /** Its id in native code, which keeps its credit. */
+  readonly nativeId: number;
+  /** The partitions in which it has cursors. A table has none. */
+  readonly partitions: readonly { readonly partition: number }[];
+  /** Called when the connection is writable again. */
+  advance?(): void;
+  flush?(): void;
+  /** Ends it, and tells the client. */
+  fail(failure: Failure): void;
+  close(): void;
 }
 
 /** A change that a subscriber must be notified of, apart from new batches. */

@@ -1,4 +1,5 @@
 import type { CatchUpReader, Flow, SendBudget } from './backpressure.js';
+import { type Steps, waitFor } from './steps.js';
 
 /**
  * Schedules catch-up reads round-robin. Connections take turns, each with at most one read in flight, and a connection's
@@ -27,6 +28,23 @@ export class ReadScheduler {
     flow.waitingReaders ??= new Set();
     flow.waitingReaders.add(reader);
     this.resume(flow);
+  }
+
+  /**
+   * Runs `read` in the connection's turn, once its quotas allow that, with up to `sizeMax` bytes of send memory. If the connection
+   * closes first, or the read is no longer wanted, the steps never continue.
+   */
+  *inTurn<T>(flow: Flow, sizeMax: number, needsRead: () => boolean, read: (granted: number) => Steps<T>): Steps<T> {
+    const sizeWanted = () => (flow.quota?.mayPush(true) === false ? 0 : sizeMax);
+    const granted = yield* waitFor<number>((done) => this.request(flow, { needsRead, sizeWanted, sizeMin: 0, read: done }));
+    if (granted === 0) return yield* this.inTurn(flow, sizeMax, needsRead, read);
+    try {
+      return yield* read(granted);
+    } finally {
+      this.#sendBudget.endRead(flow);
+      this.#sendBudget.refresh(flow);
+      this.readEnded(flow);
+    }
   }
 
   /** Continues a connection's queued reads. Call it when its socket has drained or its throttling has ended. */

@@ -8,7 +8,7 @@ import type { CursorEvent, CursorPosition } from '../../native/cursors.js';
 import type { CancelHandle } from '../partitions/call-queue.js';
 import { isAtFollower } from '../partitions/follower-reads.js';
 import { hasAdvanced, visibleEndOf } from '../partitions/isolation.js';
-import { isLeaderFailure, leaderWaitMs } from '../partitions/leader-waits.js';
+import { isLeaderFailure } from '../partitions/leader-waits.js';
 import { mustWait, remoteShard, waitKeyOf } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import {
@@ -23,7 +23,7 @@ import {
 import type { Deadline } from '../requests/deadlines.js';
 import type { CatchUpReader, Flow } from './backpressure.js';
 import type { CursorEventTarget } from './cursors.js';
-import { type CatchUpRead, contentOf, type Feed, type FeedMember } from './feed.js';
+import { batchesOf, type CatchUpRead, type Feed, type FeedMember } from './feed.js';
 import type { Outlet } from './outlet.js';
 import type { Push, SubscriptionsPorts } from './ports.js';
 import type { Selection } from './selection.js';
@@ -112,13 +112,11 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   #startEnds: PartitionOffsets | undefined;
   /** While the cursor runs, these two are out of date. */
   #next = 0 as Offset;
-  pushedNext = 0 as Offset;
+  #pushedNext = 0 as Offset;
   cursor = 0;
   history = noHistory;
   /** The size that the cursor has asked to read. */
   #readSize = 0;
-  /** `Feed.loadsCount` at that time. It is -1 if the cursor has looked in memory again since its last read. */
-  #loadsCount = 0;
   sizeMin = 0;
   #readNumber = 0;
   #refreshes = 0;
@@ -154,7 +152,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     return this.subscription.turns;
   }
 
-  get startEnd(): Offset {
+  /** The end of the partition when the reader last started. */
+  get #startEnd(): Offset {
     return this.#startEnds === undefined ? this.#next : visibleEndOf(this.#startEnds, this.subscription.isolation);
   }
 
@@ -212,18 +211,13 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     // A copy of the high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
     const mayLag = isAtFollower(routed) || (routed.route.shard === remoteShard && this.#feed.isNative);
     const needsLeader = mayLag && !(this.subscription.isStarted && isStartWithin(start, ends));
-    // A table loads again if its start is out of range, so it needs the current log start offset.
-    const isTableAtLeader = this.selection?.isLatest === true && (needsLeader || !isAtFollower(routed));
     const done = (result: Result<ResolvedStart, Failure>, log?: PartitionDescription) => {
       if (number !== this.#readNumber) return;
       this.#isResolvingStart = false;
-      // Until a new leader knows its high watermark, the latest values below it may lack acknowledged writes. A follower never
-      // reports that it knows it.
-      if (isTableAtLeader && log?.isHighWatermarkKnown === false) this.fail({ error: 'offset-not-available' });
-      else if (result.ok) this.#onStart(start, result.value, log);
+      if (result.ok) this.#onStart(start, result.value, log);
       else this.fail(result.error);
     };
-    if (needsLeader || isTableAtLeader) findStartAtLeader(this.#ports.leaders, lookup, done);
+    if (needsLeader) findStartAtLeader(this.#ports.leaders, lookup, done);
     else findStart(lookup, ends, done);
   }
 
@@ -239,14 +233,13 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     const suspendedAt = this.#next;
     this.#start = undefined;
     this.#startEnds = ends;
-    this.#loadsCount = 0;
     this.#next = offset;
-    if (!this.subscription.isStarted && this.selection?.sampleMs) this.history = { from: offset, until: this.startEnd };
-    if (!this.subscription.isStarted || offset !== suspendedAt) this.pushedNext = offset;
+    if (!this.subscription.isStarted && this.selection?.sampleMs) this.history = { from: offset, until: this.#startEnd };
+    if (!this.subscription.isStarted || offset !== suspendedAt) this.#pushedNext = offset;
     this.#state = 'idle';
     const { cursors } = this.#ports;
     this.cursor = cursors.newId(this);
-    cursors.native.openCursor(this.cursor, this.subscription.nativeId, this.#feed.id, this.startEnd);
+    cursors.native.openCursor(this.cursor, this.subscription.nativeId, this.#feed.id, this.#startEnd);
     this.subscription.onStarted(this, divergence);
   }
 
@@ -255,7 +248,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     if (this.#state !== 'idle' || !this.subscription.isStarted || this.flow.isClosed || this.flow.isBlocked) return;
     if (!this.#mayPush()) return;
     this.#state = 'running';
-    this.#ports.cursors.change().startCursor(this.cursor, this.#next, this.pushedNext);
+    this.#ports.cursors.change().startCursor(this.cursor, this.#next, this.#pushedNext);
   }
 
   #mayPush(): boolean {
@@ -269,19 +262,18 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   onEvent({ position, value, push }: CursorEvent): void {
     const { routed } = this.#feed;
     if (push !== undefined)
-      this.subscription.push({ ...contentOf(push), routed, ends: { highWatermark: push.highWatermark as Offset } });
+      this.subscription.push({ batches: batchesOf(push), routed, ends: { highWatermark: push.highWatermark as Offset } });
     if (position === undefined) return;
     this.#onStopped(position);
     this.#state = 'queued';
     this.#readSize = value;
-    if (this.#loadsCount >= 0) this.#loadsCount = this.#feed.loadsCount;
     this.#ports.readScheduler.request(this.flow, this);
   }
 
   #onStopped({ next, pushedNext, leaderEpoch }: CursorPosition): void {
     if (next > this.#next) this.#raiseEpoch(leaderEpoch);
     this.#next = next as Offset;
-    this.pushedNext = pushedNext as Offset;
+    this.#pushedNext = pushedNext as Offset;
   }
 
   // Catch-up reads.
@@ -291,8 +283,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   }
 
   sizeWanted(): number {
-    const mayBeInMemory = this.#loadsCount >= 0 && this.#loadsCount < this.#feed.loadsCount;
-    return this.#mayPush() && !mayBeInMemory ? this.#sizeAllowed + frameOverhead : 0;
+    return this.#mayPush() ? this.#sizeAllowed + frameOverhead : 0;
   }
 
   get #sizeAllowed(): number {
@@ -300,7 +291,6 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   }
 
   read(granted: number): void {
-    this.#loadsCount = granted === 0 ? -1 : 0;
     if (granted === 0) {
       this.#endRead(0);
       this.advance();
@@ -322,7 +312,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   #onRead(number: number, result: Result<CatchUpRead, Failure>): void {
     const isWanted = () => number === this.#readNumber;
     const sentSize = result.ok && isWanted() ? this.#deliver(result.value) : 0;
-    if (result.ok && sentSize === 0) for (const { batches } of result.value.pushes) batches.file?.release();
+    if (result.ok && sentSize === 0) for (const batches of result.value.pushes) batches.file?.release();
     // Finish the scheduled read before handling a failure, so that it covers only the batches sent.
     this.#ports.sendBudget.endRead(this.flow);
     this.#ports.sendBudget.refresh(this.flow);
@@ -337,8 +327,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   #deliver(read: CatchUpRead): number {
     const { pushes, logStart, scannedSize } = read;
     const { routed } = this.#feed;
-    const last = pushes.at(-1)?.batches;
-    const size = pushes.reduce((sum, { batches }) => sum + batches.size, 0);
+    const last = pushes.at(-1);
+    const size = pushes.reduce((sum, batches) => sum + batches.size, 0);
     const framedSize = size + pushes.length * frameOverhead;
     this.#refreshes = 0;
     this.#raiseEpoch(last?.leaderEpoch);
@@ -351,10 +341,9 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
       this.#ports.countCaughtUp(size);
       this.#ports.sendBudget.endRead(this.flow);
       this.#next = last.next;
-      this.pushedNext = last.next;
+      this.#pushedNext = last.next;
       this.flow.quota?.chargeSent(size, scannedSize);
-      for (const push of pushes)
-        this.subscription.push({ ...push, routed, ends: read, isBehind: push.isBehind === true || last.next < this.startEnd });
+      for (const batches of pushes) this.subscription.push({ batches, routed, ends: read });
       return size;
     }
     return 0;
@@ -451,10 +440,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     if (this.#state === 'closed') return;
     if (isLeaderFailure(failure) || (failure.error === 'overloaded' && this.subscription.isStarted)) {
       this.#waitForLeader(failure);
-    } else this.#end(failure);
-  }
-
-  #end(failure: Failure): void {
+      return;
+    }
     this.close();
     this.subscription.onFailed(this, failure);
   }
@@ -469,11 +456,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
       this.open();
       return true;
     };
-    const key = waitKeyOf(name, this.partition);
-    // A table takes silence to mean that it is current, so it must be told when the wait outlasts a failover.
-    const isLimited = this.selection?.isLatest === true && this.subscription.isStarted;
-    const limit = { waitMs: leaderWaitMs, size: 0, onExpired: () => this.#end(failure) };
-    this.#leaderWait = leaders.reads.add(key, isLimited ? { resume, limit } : { resume }) ?? leaders.reads.add(key, { resume });
+    this.#leaderWait = leaders.reads.add(waitKeyOf(name, this.partition), { resume });
     this.subscription.onWaitingForLeader(failure);
   }
 

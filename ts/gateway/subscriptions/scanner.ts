@@ -6,7 +6,7 @@ import type { ByteString } from '@millrace/protocol/record-filter';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import type { Batches, Decompressed, KeyRead, PartitionOffsets, ReadResult, RecordProcessor } from '../../model/ports.js';
-import { hasGaps, type NativeScan } from '../../native/cursors.js';
+import type { NativeScan } from '../../native/cursors.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import { type Steps, waitFor, waitForRelease } from './steps.js';
@@ -14,8 +14,6 @@ import { type Steps, waitFor, waitForRelease } from './steps.js';
 /** A private copy of consecutive batches. The batches of aborted transactions are empty. */
 export interface Chunk extends Pick<Batches, 'base' | 'next' | 'leaderEpoch'> {
   readonly bytes: Buffer;
-  /** Whether compaction has removed records between the requested offset and `next`. */
-  readonly hasGaps: boolean;
   /** Gives the memory back. Call it exactly once. */
   release(): void;
 }
@@ -26,8 +24,10 @@ export interface ChunkRead extends Omit<ReadResult, 'batches' | 'aborted'> {
 
 /** Why a native scan has stopped. */
 export type ScanEnd =
-  | { readonly kind: 'done' | 'cancelled' }
-  | { readonly kind: 'no-batches'; readonly offsets: PartitionOffsets }
+  | { readonly kind: 'done' }
+  | { readonly kind: 'cancelled' }
+  | { readonly kind: 'rejected' }
+  | { readonly kind: 'no-batches'; readonly from: Offset; readonly offsets: PartitionOffsets }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
 type ReadStep = { readonly kind: 'read'; readonly from: Offset; readonly until: Offset };
@@ -37,6 +37,8 @@ export interface ScanSource {
   readonly isolation: Isolation;
   /** Absent if the key index cannot help. */
   readonly select?: ((range: Omit<ReadStep, 'kind'>) => Steps<Result<KeyRead | undefined, Failure>>) | undefined;
+  /** Sees each read before its records are used. If it returns false, the scan ends as `rejected`. */
+  readonly accepts?: (from: Offset, purgedBelow: number) => boolean;
 }
 
 export interface ScanOptions {
@@ -112,7 +114,7 @@ export class Scanner {
       const result = yield* waitFor<Result<ChunkRead, Failure> | undefined>((done) =>
         calls.call<ReadResult>(
           (port, callback) => port.read(route.handle, from, sizeMax, callback, false, isolation),
-          (read) => done(read.ok ? this.#tryCopy(read.value, from) : read),
+          (read) => done(read.ok ? this.#tryCopy(read.value) : read),
         ),
       );
       if (result !== undefined) return result;
@@ -121,7 +123,7 @@ export class Scanner {
   }
 
   /** Copies batches out of the shard's memory. Returns `undefined` if too many copies exist. */
-  #tryCopy(read: ReadResult, from: Offset): Result<ChunkRead, Failure> | undefined {
+  #tryCopy(read: ReadResult): Result<ChunkRead, Failure> | undefined {
     const { batches, logStart, highWatermark, lastStable, purgedBelow } = read;
     if (batches === undefined) return ok({ logStart, highWatermark, lastStable, purgedBelow, chunk: undefined });
     const stored = Buffer.concat(batches.parts);
@@ -134,7 +136,6 @@ export class Scanner {
       next: batches.next,
       leaderEpoch: batches.leaderEpoch,
       bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
-      hasGaps: hasGaps(stored, from),
       release: () => this.#chunks.release(batches.size),
     };
     return ok({ logStart, highWatermark, lastStable, purgedBelow, chunk });
@@ -159,7 +160,8 @@ export class Scanner {
     if (!selected.ok) return { kind: 'failed', failure: selected.error };
     const { batches, purgedBelow = 0, isIsolated, indexEnd = 0 } = selected.value ?? {};
     if (batches === undefined) return yield* this.#runOnLog(scan, step.from, isIsolated ? 1 : readSize, source, isWanted);
-    scan.onRead(batches, step.from < purgedBelow);
+    if (source.accepts?.(step.from, purgedBelow) === false) return { kind: 'rejected' };
+    scan.onRead(step.from, batches, purgedBelow);
     const next = yield* this.#runOn(scan, { base: batches.base, bytes: batches.parts[0] ?? noBytes }, isWanted);
     if (next.kind !== 'read') return next;
     if (next.from >= indexEnd) return yield* this.#runOnLog(scan, next.from, readSize, source, isWanted);
@@ -176,10 +178,11 @@ export class Scanner {
   ): Steps<ScanEnd | ReadStep> {
     const read = yield* this.read(source.routed, from, sizeMax, source.isolation);
     if (!read.ok) return { kind: 'failed', failure: read.error };
-    const { chunk, ...offsets } = read.value;
+    const { chunk, purgedBelow = 0, ...offsets } = read.value;
     try {
-      if (chunk === undefined || offsets.logStart > from) return { kind: 'no-batches', offsets };
-      scan.onRead(chunk, chunk.hasGaps);
+      if (offsets.logStart <= from && source.accepts?.(from, purgedBelow) === false) return { kind: 'rejected' };
+      if (chunk === undefined || offsets.logStart > from) return { kind: 'no-batches', from, offsets };
+      scan.onRead(from, chunk, purgedBelow);
       return yield* this.#runOn(scan, chunk, isWanted);
     } finally {
       chunk?.release();

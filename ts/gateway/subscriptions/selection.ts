@@ -1,13 +1,13 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { RecordFilter } from '@millrace/protocol/record-filter';
+import type { SelectionSpec } from '../../native/cursors.js';
 
 /** Which records a subscription wants, and how often. */
 export interface Selection {
   readonly filter: RecordFilter;
-  /** Whether a record is sent only while it is the latest of its key. */
-  readonly isLatest: boolean;
+  /** Only a table has an interval. */
   readonly intervalMs: number;
   /** The interval for sampling the history, or 0. */
   readonly sampleMs: number;
@@ -17,25 +17,24 @@ export interface Selection {
 
 const intervalMsMax = 60_000;
 
-const invalid = (message: string) => failed<Failure>({ error: 'invalid-request', message });
+function newSelection(filter: RecordFilter, intervalMs: number, sampleMs: number): Selection {
+  return { filter, intervalMs, sampleMs, id: hash('sha256', JSON.stringify([filter, intervalMs]), 'base64') };
+}
 
-/** Returns `undefined` for a subscription to all records. `intervalMs` is given only for latest values. */
-export function selectionOf(
-  filter: RecordFilter,
-  intervalMs: number | undefined,
-  sampleMs = 0,
-): Result<Selection | undefined, Failure> {
-  const isLatest = intervalMs !== undefined;
-  if (!isLatest && sampleMs === 0 && filter.keys === undefined && filter.headers.length === 0) return ok(undefined);
-  if (isLatest && intervalMs > intervalMsMax)
-    return invalid(`the interval is ${intervalMs} ms, but may be at most ${intervalMsMax}`);
-  if (isLatest && filter.headers.length > 0)
-    return invalid('latest values can be filtered only by key, because a row whose headers stop matching would never disappear');
-  if (isLatest && sampleMs > 0) return invalid('latest values have no history to sample');
-  const id = createHash('sha256')
-    .update(JSON.stringify([filter, intervalMs]))
-    .digest('base64');
-  return ok({ filter, isLatest, intervalMs: intervalMs ?? 0, sampleMs, id });
+/** Returns `undefined` for a subscription to all records. */
+export function selectionOf(filter: RecordFilter, sampleMs = 0): Selection | undefined {
+  return sampleMs === 0 && filter.keys === undefined && filter.headers.length === 0
+    ? undefined
+    : newSelection(filter, 0, sampleMs);
+}
+
+export function tableSelectionOf(filter: RecordFilter, intervalMs: number): Result<Selection, Failure> {
+  if (intervalMs <= intervalMsMax) return ok(newSelection(filter, intervalMs, 0));
+  return failed({ error: 'invalid-request', message: `the interval is ${intervalMs} ms, but may be at most ${intervalMsMax}` });
+}
+
+export function nativeSelection({ id, filter, intervalMs }: Selection): SelectionSpec {
+  return { name: id, headers: filter.headers, intervalMs, ...filter.keys };
 }
 
 /** An estimate of the memory that a filter takes, together with its entries in the index. */

@@ -1,6 +1,7 @@
 // Work that reads every record is written as a generator, so that it can give up the thread between steps and still continue
 // inside a shard's callback, which a promise cannot.
 
+import type { Clock } from '@millrace/common/clock';
 import type { Semaphore } from '@millrace/common/semaphore';
 import type { RequestQueue } from '../requests/queue.js';
 
@@ -22,6 +23,10 @@ export function* waitFor<T>(start: (done: (value: T) => void) => void): Steps<T>
       resume();
     });
   return result as T;
+}
+
+export function* waitMs(clock: Clock, delayMs: number): Steps {
+  yield (resume) => clock.after(delayMs, resume);
 }
 
 /** Waits until another `tryReserve` is worthwhile. */

@@ -10,10 +10,11 @@ import type { Deadline } from '../requests/deadlines.js';
 import { mapInSteps } from '../requests/map-bounded.js';
 import { onPartitions, runningQueue } from '../requests/queue.js';
 import type { Flow } from './backpressure.js';
+import type { CursorEventTarget } from './cursors.js';
 import type { Outlet } from './outlet.js';
-import type { Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
+import type { OpenSubscription, Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { Reader, type ReaderOwner } from './reader.js';
-import type { Selection } from './selection.js';
+import { nativeSelection, type Selection } from './selection.js';
 import type { Turns } from './steps.js';
 
 interface RequestedPartition {
@@ -51,7 +52,7 @@ export function coversAllPartitions({ partitions, includesNew }: SubscribeReques
   return partitions.length === 0 || includesNew;
 }
 
-export function isTagged({ isTagged = false, selection }: SubscribeRequest): boolean {
+export function isTagged({ isTagged = false, selection }: Pick<SubscribeRequest, 'isTagged' | 'selection'>): boolean {
   return isTagged || selection !== undefined;
 }
 
@@ -74,28 +75,27 @@ export interface SubscriptionOwner {
   push(subscription: Subscription, push: Push): void;
   emit(event: SubscriberEvent): void;
   /** Called when a subscription ends without an unsubscribe request. */
-  onSubscriptionClosed(subscription: Subscription): void;
+  onSubscriptionClosed(subscription: OpenSubscription): void;
 }
 
 const cancelled: Failure = { error: 'invalid-request', message: 'the subscription was cancelled before it started' };
 
-function openNative(request: SubscribeRequest, { ports: { cursors }, outlet, creditMax }: SubscriptionOwner): number {
-  const id = cursors.newId();
+/** Returns the id of the native subscription, whose events go to `target`. */
+export function openNative(
+  request: Pick<SubscribeRequest, 'id' | 'credit' | 'selection' | 'subject' | 'isTagged'>,
+  { ports: { cursors }, outlet, creditMax }: SubscriptionOwner,
+  target?: CursorEventTarget,
+): number {
+  const id = cursors.newId(target);
   const { credit, selection, subject } = request;
   const client = subject === undefined ? `connection ${outlet.id}` : `subject ${subject}`;
   const spec = { outlet: outlet.id, number: request.id, isTagged: isTagged(request), credit, creditMax, client };
-  const selected = selection && {
-    ...selection.filter.keys,
-    ...(selection.isLatest && { intervalMs: selection.intervalMs }),
-    name: selection.id,
-    headers: selection.filter.headers,
-  };
-  cursors.native.openSubscription(id, spec, selected);
+  cursors.native.openSubscription(id, spec, selection && nativeSelection(selection));
   return id;
 }
 
 /** One subscription on a connection. Holds one reader per partition. */
-export class Subscription implements ReaderOwner, Deadline {
+export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
   readonly id: number;
   readonly name: string;
   readonly isolation: Isolation;
@@ -207,10 +207,6 @@ export class Subscription implements ReaderOwner, Deadline {
           () => undefined,
         ),
       );
-  }
-
-  addCredit(size: number): void {
-    this.#owner.ports.cursors.change().addCredit(this.nativeId, size);
   }
 
   advance(): void {

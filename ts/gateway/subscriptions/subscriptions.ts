@@ -1,5 +1,4 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '@millrace/protocol/offset';
 import { matchAll, type RecordFilter } from '@millrace/protocol/record-filter';
@@ -10,14 +9,14 @@ import type { RoutedPartition, Routing } from '../partitions/routing.js';
 import type { Tails } from '../partitions/tails.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import { runningQueue } from '../requests/queue.js';
-import type { Frame } from '../sockets/frame.js';
+import { type Frame, frameOf } from '../sockets/frame.js';
 import type { Flow, SendBudget } from './backpressure.js';
 import type { Cursors } from './cursors.js';
 import { Feed, type FeedPorts, feedName } from './feed.js';
 import { FilteredFeed } from './filtered-feed.js';
 import type { Framer } from './framer.js';
 import { Outlet } from './outlet.js';
-import type { Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
+import type { OpenSubscription, Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { ReadScheduler } from './read-scheduler.js';
 import { Scanner } from './scanner.js';
 import { filterSize } from './selection.js';
@@ -56,8 +55,6 @@ export interface SubscriptionsOptions {
   readonly records: RecordProcessor;
   /** Builds a push message that TypeScript sends. The frame is valid only during the current call. */
   readonly frame: Framer['push'];
-  /** Milliseconds since the Unix epoch. */
-  readonly wallMs: () => number;
   readonly limits: SubscriptionLimits;
   readonly countCaughtUp: (size: number) => void;
   readonly countScanned: (size: number) => void;
@@ -65,8 +62,6 @@ export interface SubscriptionsOptions {
 
 /** The memory that a selection adds for each partition. */
 const audienceSize = 256;
-/** Each takes up to 256 KiB. */
-const keptFeedsMax = 64;
 
 const moved: Failure = { error: 'not-leader' };
 
@@ -79,7 +74,7 @@ export class Subscriptions implements SubscriptionsPorts {
   readonly deadlines: Deadlines;
   readonly limits: SubscriptionLimits;
   readonly cursors: Cursors;
-  readonly feedPorts: FeedPorts & Pick<SubscriptionsOptions, 'records'>;
+  readonly feedPorts: FeedPorts;
   readonly #options: SubscriptionsOptions;
   readonly #feeds = new Map<string, Feed>();
   readonly #byTopic = new Map<string, Set<Subscription>>();
@@ -100,7 +95,6 @@ export class Subscriptions implements SubscriptionsPorts {
       ...options,
       clock,
       scanner,
-      keptFeeds: new Semaphore(keptFeedsMax),
       findReplica: (topic, partition) => this.findReplica(topic, partition),
       release: (feed) => this.release(feed),
     };
@@ -114,13 +108,8 @@ export class Subscriptions implements SubscriptionsPorts {
     return this.#feeds.values();
   }
 
-  frame({ id: subscriptionId, isTagged, selection }: Subscription, push: Push): Frame {
-    const { routed, batches, ends, isBehind = false, lagMs = 0, isCompacted = false } = push;
-    const tag =
-      selection?.isLatest === true
-        ? { subscriptionId, isBehind, lagMs, isCompacted, sentAtMs: this.#options.wallMs() }
-        : { subscriptionId };
-    return this.#options.frame(routed, batches, ends, isTagged ? tag : undefined);
+  frame({ id, isTagged }: Subscription, { routed, batches, ends }: Push): Frame {
+    return this.#options.frame(routed, batches, ends, isTagged ? id : 0);
   }
 
   countCaughtUp(size: number): void {
@@ -144,9 +133,14 @@ export class Subscriptions implements SubscriptionsPorts {
     // A remote partition gets a new handle when its leader registers again.
     existing?.fail(moved);
     const feed = new (isFiltered ? FilteredFeed : Feed)(name, routed, isolation, this.feedPorts);
-    this.#feeds.set(name, feed);
-    this.#options.tails.follow(routed, feed);
+    this.follow(feed);
     return feed;
+  }
+
+  /** Opens a new feed, and keeps it at the nearest replica. */
+  follow(feed: Feed): void {
+    this.#feeds.set(feed.name, feed);
+    this.#options.tails.follow(feed.routed, feed);
   }
 
   release(feed: Feed): void {
@@ -226,7 +220,7 @@ export interface Subscriber {
   onEvent(event: SubscriberEvent): void;
 }
 
-const none: readonly Subscription[] = [];
+const none: readonly OpenSubscription[] = [];
 
 /** The subscriptions of one connection. */
 export class ConnectionSubscriptions implements SubscriptionOwner {
@@ -273,27 +267,35 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     this.#subscriber.onEvent(event);
   }
 
-  onSubscriptionClosed(subscription: Subscription): void {
+  onSubscriptionClosed(subscription: OpenSubscription): void {
     this.#forget(subscription);
   }
 
   subscribe(request: SubscribeRequest, done: (result: Result<Subscribed, Failure>) => void): void {
     const topic = this.routing.topic(request.topic);
-    const rejection = topic && this.#validate(request, partitionsToRead(request, topic).length);
-    const onCreated = (subscription: Subscription) => {
-      this.#subscriptions = [...this.#subscriptions, subscription];
-    };
-    if (rejection === undefined) this.#all.subscribe(request, this, onCreated, done);
+    const rejection = topic && (this.checkId(request.id) ?? this.#validate(request, partitionsToRead(request, topic).length));
+    if (rejection === undefined) this.#all.subscribe(request, this, (subscription) => this.add(subscription), done);
     else done(failed(rejection));
   }
 
+  /** Its id must have passed `checkId`. */
+  add(subscription: OpenSubscription): void {
+    this.#subscriptions = [...this.#subscriptions, subscription];
+  }
+
+  /** Sends an encoded ServerMessage. */
+  send(message: Uint8Array): void {
+    this.#all.sendBudget.send(this.flow, frameOf(message));
+    this.#outlet?.onSent();
+  }
+
   nameOf(id: number): string | undefined {
-    return this.#find(id)?.name;
+    return this.find(id)?.name;
   }
 
   /** Returns false if there is no subscription with this id. */
   unsubscribe(id: number): boolean {
-    const subscription = this.#find(id);
+    const subscription = this.find(id);
     if (subscription === undefined) return false;
     subscription.close();
     this.#forget(subscription);
@@ -313,17 +315,18 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
 
   /** Credit for a subscription that has already ended is ignored. */
   addCredit(id: number, size: number): void {
-    this.#find(id)?.addCredit(size);
+    const subscription = this.find(id);
+    if (subscription !== undefined) this.#all.cursors.change().addCredit(subscription.nativeId, size);
   }
 
   flush(id: number): void {
-    this.#find(id)?.flush();
+    this.find(id)?.flush?.();
   }
 
   /** Called when the socket becomes writable again. */
   onWritable(): void {
     this.#outlet?.resume();
-    for (const subscription of this.#subscriptions) subscription.advance();
+    for (const subscription of this.#subscriptions) subscription.advance?.();
     // This comes last, because a read can complete at once and block the connection again.
     this.#all.readScheduler.resume(this.flow);
   }
@@ -337,28 +340,31 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     this.#outlet = undefined;
   }
 
-  #find(id: number): Subscription | undefined {
+  find(id: number): OpenSubscription | undefined {
     return this.#subscriptions.find((each) => each.id === id);
   }
 
-  #forget(subscription: Subscription): void {
+  #forget(subscription: OpenSubscription): void {
     this.#subscriptions = this.#subscriptions.filter((each) => each !== subscription);
-    this.#all.remove(subscription);
+    if (subscription instanceof Subscription) this.#all.remove(subscription);
+  }
+
+  /** Returns why the connection cannot have another subscription or table with this id. */
+  checkId(id: number): Failure | undefined {
+    const subscriptionsMax = Math.min(this.#all.limits.subscriptionsMax, this.#subscriber.subscriptionsMax ?? Infinity);
+    if (id === 0) return { error: 'invalid-request', message: 'the subscription id must be greater than 0' };
+    if (this.find(id) !== undefined) return { error: 'invalid-request', message: `subscription ${id} already exists` };
+    if (this.#subscriptions.length < subscriptionsMax) return undefined;
+    return {
+      error: 'limit-exceeded',
+      message: `a connection may have at most ${subscriptionsMax} subscriptions; see subscriptions-max, or limits.maxSubscriptions of a visitor's token`,
+    };
   }
 
   #validate(request: SubscribeRequest, partitions: number): Failure | undefined {
     const subscriptions = this.#subscriptions;
     const { partitionsMax } = this.#all.limits;
-    const subscriptionsMax = Math.min(this.#all.limits.subscriptionsMax, this.#subscriber.subscriptionsMax ?? Infinity);
-    if (request.id === 0) return { error: 'invalid-request', message: 'the subscription id must be greater than 0' };
-    if (this.#find(request.id) !== undefined)
-      return { error: 'invalid-request', message: `subscription ${request.id} already exists` };
     const partitionCount = subscriptions.reduce((sum, each) => sum + each.partitions.length, 0);
-    if (subscriptions.length >= subscriptionsMax)
-      return {
-        error: 'limit-exceeded',
-        message: `a connection may have at most ${subscriptionsMax} subscriptions; see subscriptions-max, or limits.maxSubscriptions of a visitor's token`,
-      };
     if (partitionCount + partitions > partitionsMax || (request.excluded?.length ?? 0) > partitionsMax) {
       return { error: 'limit-exceeded', message: `a connection may subscribe to at most ${partitionsMax} partitions in total` };
     }

@@ -38,6 +38,7 @@ import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpr
 import { withBatches } from '../subscriptions/framer.js';
 import type { SubscriberEvent } from '../subscriptions/ports.js';
 import { ConnectionSubscriptions, type Subscriber, type Subscriptions } from '../subscriptions/subscriptions.js';
+import type { Tables } from '../tables/tables.js';
 import { closeCodes } from './frames.js';
 import { ConnectionIdentity, type IdentityEvents } from './identity.js';
 import { toJoinGroup, toJoinQueue } from './messages/access-rules.js';
@@ -110,6 +111,7 @@ export interface ConnectionPorts {
   readonly operations: Operations;
   readonly scheduler: RequestScheduler;
   readonly subscriptions: Subscriptions;
+  readonly tables: Tables;
   readonly members: Members;
   readonly responses: ResponseBatcher;
   /** Issues the grants and allowances of the connections that have a native socket. */
@@ -197,6 +199,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   get operations(): Operations {
     return this.#ports.operations;
+  }
+
+  get tables(): Tables {
+    return this.#ports.tables;
   }
 
   /** Created on first use, because most connections have no group members. */

@@ -1,8 +1,7 @@
-import { hash } from 'node:crypto';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Identity, Credentials as WireCredentials } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { anonymous, hasSameLimits, isKeyLimited } from '@millrace/protocol/security/principal';
+import { anonymous, hasSameLimits } from '@millrace/protocol/security/principal';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import {
   type Caller,
@@ -55,14 +54,11 @@ export class ConnectionIdentity {
   /** What the client is told about its login. `undefined` if security is off. */
   get description(): Draft<Identity> | undefined {
     if (!this.#ports.authorizer.isEnforced) return undefined;
-    const { name, expiresAtMs, scope, visitor } = this.caller.principal;
+    const { name, expiresAtMs, visitor } = this.caller.principal;
     const expiresInMs = expiresAtMs && Math.max(0, Math.floor(expiresAtMs - this.#ports.clock.wallMs()));
-    // Entries without keys are part of the hash, because one can lift the limit of another.
-    const keyLimitsId = scope?.some(isKeyLimited) ? hash('sha256', JSON.stringify(scope), 'base64') : '';
     return {
       principal: name,
       expiresInMs: expiresInMs && Math.min(expiresInMs, Number.MAX_SAFE_INTEGER),
-      keyLimitsId,
       isVisitor: visitor !== undefined,
     };
   }

@@ -152,7 +152,7 @@ export const brokerSettings = {
     kind: 'size',
     value: 'SIZE',
     min: 2 ** 10,
-    help: 'Memory for the changed values that wait for the intervals of tables. It comes on top of --memory, and is divided among the shards. Values that do not fit are read from the log again. Defaults to one sixteenth of --memory.',
+    help: 'Memory for the latest rows of the topics that have tables, about 200 bytes for each row plus its size. It comes on top of --memory. Tables of a topic that does not fit read the key index. Defaults to one eighth of --memory.',
   },
   journal: {
     kind: 'size',

@@ -69,8 +69,6 @@ export interface Addon {
   findRecordsWithSchemaIds(batch: Uint8Array, wanted: ReadonlyArray<SchemaUse>, countMax: number): ReadonlyArray<SchemaUse> | Failure
   /** Lists the distinct schema IDs in a batch. Stops once it has more than `count_max`. */
   findSchemaUses(batch: Uint8Array, ofKeys: boolean, ofValues: boolean, countMax: number): ReadonlyArray<SchemaUse> | Failure
-  /** Whether compaction has removed records between `from` and the end of the batches. */
-  hasGaps(batches: Uint8Array, from: number): boolean
   /** Creates an empty file that holds `size` bytes of disk space. Returns false if it cannot. */
   holdDiskSpace(path: string, size: number): boolean
   /**
@@ -167,6 +165,13 @@ export interface Appended {
   readonly isDuplicate: boolean
 }
 
+export interface BackfillRange {
+  readonly partition: number
+  readonly from: number
+  readonly until: number
+  readonly logStart: number
+}
+
 /** The offsets of consecutive batches, and the leader epoch of the last. */
 export interface BatchRange {
   readonly base: number
@@ -246,7 +251,8 @@ export interface BindingCursors {
   openSubscription(id: number, spec: SubscriptionSpec, selection?: SelectionSpec | undefined | null): void
   closeSubscription(id: number): void
   addCredit(subscription: number, size: number): void
-  openFeed(id: number, of: FeedPartition, ends: FeedEnds, matcher?: MatcherSpec | undefined | null): void
+  /** `sink` is the id of a view, or a matcher. */
+  openFeed(id: number, of: FeedPartition, ends: FeedEnds, sink?: number | MatcherSpec | undefined | null): void
   /** Lets the fast path follow a replica of this node. Returns false if JavaScript must go on supplying its tails. */
   watchLocal(feed: number, of: FeedPartition, shard: number, handle: number): boolean
   /** Like `watch_local`, for a leader on another node. It needs a replication link to that shard. */
@@ -256,8 +262,6 @@ export interface BindingCursors {
   setEnds(feed: number, ends: FeedEnds): void
   /** Supplies the batches that follow `from`. They are copied. */
   addBatches(feed: number, from: number, range: BatchRange, bytes: Uint8Array): void
-  keepRecent(feed: number, isKept: boolean): void
-  addEarlier(feed: number, from: number, next: number, bytes: Uint8Array, hasGaps: boolean): boolean
   endFeedRead(feed: number, hasFailed: boolean): void
   breakFeed(id: number): void
   openCursor(id: number, subscription: number, feed: number, startEnd: number): void
@@ -269,6 +273,28 @@ export interface BindingCursors {
   scanForCursor(cursor: number, sizeMax: number, sampleMs: number, sampledUntil: number): BindingScan
   takeEvents(): ReadonlyArray<CursorEvent>
   takeCounters(): CursorCounters
+  /**
+   * `replicas` has a partition's number, shard and handle, over and over. The result has the number, leader epoch, log start
+   * and last stable offset of each that this node leads, in the same way.
+   */
+  leaderEnds(replicas: Uint32Array): ReadonlyArray<number>
+  openView(id: number, topicId: string): boolean
+  closeView(id: number): void
+  viewStatus(id: number): ViewStatus
+  startBarrier(view: number, nowMs: number): void
+  /** `ends` has two numbers for each partition: its log start and last stable offset, or -1 if it is unavailable. */
+  endBarrier(view: number, logs: string, ends: Float64Array): void
+  reloadPartition(view: number, partition: number, givesUp: boolean): void
+  /** A table has the id of its subscription. */
+  openTable(id: number, view: number, checkpoint: Uint8Array): void
+  syncTable(id: number): void
+  closeTable(id: number): void
+  backfillRanges(table: number): ReadonlyArray<BackfillRange>
+  /** Returns the bytes of the rows. */
+  addRows(table: number, partition: number, scan: BindingScan, logStart?: number | undefined | null): number
+  restartRange(table: number): void
+  endTableRead(table: number): void
+  scanForLatest(selection: SelectionSpec, from: number, until: number, sizeMax: number): BindingScan
 }
 
 export interface BindingDataDirectory {
@@ -676,11 +702,13 @@ export interface BindingRoundTrip {
 export interface BindingScan {
   /** Returns `None` for a pause. `decompressed` matters only after the step that asked for it. */
   step(batches: Uint8Array, decompressed: Uint8Array): ScanStep | null
-  onRead(range: BatchRange, hasGaps: boolean): void
-  /** `pushed_next` is where the cursor's last push ended. */
-  finish(pushedNext: number, nowMs: number, emptyUntil?: number | undefined | null): CaughtUp
+  onRead(from: number, range: BatchRange, purgedBelow: number): void
+  finish(): CaughtUp
   /** Frees the scan's memory without waiting for the garbage collector. */
   close(): void
+  skipTo(logStart: number, next: number): void
+  progress(): LatestProgress
+  found(): LatestRecord | null
 }
 
 export interface BindingSlot {
@@ -1052,7 +1080,7 @@ export interface ConsensusState {
   readonly hasOutdatedSnapshot: boolean
 }
 
-/** The counts since the last call, and the current size of the latest values that wait. */
+/** The counts since the last call. */
 export interface CursorCounters {
   readonly publishes: number
   readonly publishedSize: number
@@ -1060,17 +1088,17 @@ export interface CursorCounters {
   readonly caughtUpSize: number
   readonly scannedSize: number
   readonly evictedSize: number
-  readonly latestValuesSize: number
 }
 
 export interface CursorEvent {
-  readonly kind: 'cursor-read' | 'feed-read' | 'feed-broken' | 'feed-unwatched' | 'allowance' | 'matching-cost' | 'push'
-  /** The id of the cursor, the feed or the outlet. */
+  readonly kind: 'cursor-read' | 'feed-read' | 'feed-broken' | 'feed-unwatched' | 'allowance' | 'matching-cost' | 'push' | 'message' | 'table-read' | 'barrier-wanted' | 'view-closed'
+  /** The id of the cursor, feed, outlet, table or view. */
   readonly id: number
   /** The event's size, offset or cost. */
   readonly value: number
   readonly position?: CursorPosition
   readonly push?: CursorPush
+  readonly message?: Uint8Array
 }
 
 export interface CursorPosition {
@@ -1083,9 +1111,6 @@ export interface CursorPush {
   readonly range: BatchRange
   readonly bytes: Uint8Array
   readonly highWatermark: number
-  readonly isBehind: boolean
-  readonly lagMs: number
-  readonly isCompacted: boolean
 }
 
 export interface CursorSettings {
@@ -1281,6 +1306,20 @@ export interface KeyRead {
   readonly indexStart: number
   readonly indexEnd: number
   readonly durationMs: number
+}
+
+/** How far a scan for latest records has come. */
+export interface LatestProgress {
+  readonly next: number
+  readonly scannedSize: number
+}
+
+export interface LatestRecord {
+  readonly offset: number
+  readonly timestamp: number
+  readonly isTombstone: boolean
+  /** Absent if the record is too large to send. */
+  readonly batch?: Uint8Array
 }
 
 /** See `LinkThrottle` in ts/model/replication.ts. */
@@ -1657,7 +1696,7 @@ export interface SelectionSpec {
   readonly keys?: ReadonlyArray<string>
   readonly prefixes?: ReadonlyArray<string>
   readonly headers: ReadonlyArray<string>
-  readonly intervalMs?: number
+  readonly intervalMs: number
 }
 
 /** A Fetch request that its session has accepted. */
@@ -1772,6 +1811,13 @@ export interface TopicUsage {
   readonly openTransactions: number
   /** The most offsets by which the last stable offset of a partition led here is behind its high watermark. */
   readonly lastStableLagMax: number
+}
+
+export interface ViewStatus {
+  readonly size: number
+  readonly hasTables: boolean
+  readonly isComplete: boolean
+  readonly mayFit: boolean
 }
 
 /** Why a visitor's batch is not stored. */

@@ -9,7 +9,7 @@ use crate::fast_path::feeds::Feeds;
 use crate::fast_path::{FastPath, PartitionKey};
 use crate::net::NetEvent;
 use crate::push::{
-    CursorId, Cursors, Ends, Event, FeedId, FeedSpec, OutletId, Position, Settings, SubscriptionId, SubscriptionSpec,
+    CursorId, Cursors, Ends, Event, FeedId, FeedSpec, OutletId, Position, Settings, Sink, SubscriptionId, SubscriptionSpec,
 };
 use crate::replication::frame::{Fetch, Frame};
 use crate::replication::{LinkEvent, LinkId};
@@ -47,7 +47,9 @@ impl Subscribed {
         let FastPath { env, messages, .. } = &mut server.fixture.fast_path;
         let feeds = messages.feeds.insert(Feeds::new(env, SETTINGS, 1 << 20));
         let Fetch { partition, leader_epoch, is_committed, .. } = fetch;
-        feeds.cursors.open_feed(FEED, FeedSpec { partition, leader_epoch, is_committed, ends: Ends::default(), matcher: None });
+        feeds
+            .cursors
+            .open_feed(FEED, FeedSpec { partition, leader_epoch, is_committed, ends: Ends::default(), sink: Sink::Cursors });
         match key {
             Some(key) => assert!(feeds.watch_local(env, FEED, key, fetch)),
             None => feeds.watch_remote(FEED, LINK, fetch),

@@ -82,8 +82,8 @@ pub(super) struct FieldWriter {
     size: usize,
 }
 
-/// Enough for the largest message, a push: six 64-bit fields, three 32-bit fields, two flags and a topic id.
-const SIZE_MAX: usize = 112;
+/// Enough for the largest message, a push: four 64-bit fields, three 32-bit fields and a topic id.
+const SIZE_MAX: usize = 80;
 
 impl FieldWriter {
     pub fn new() -> Self {

@@ -12,7 +12,9 @@ mod fields;
 mod ping;
 mod produce_message;
 mod replies;
+mod rows;
 
 pub use ping::{read_ping, write_pong, NodeStatus};
 pub use produce_message::{read_credit, write_client_message, ProduceEntry, ProduceMessage};
-pub use replies::{write_produce_reply, write_push_head, write_unacknowledged_reply, Freshness, Push, StoredBatch};
+pub use replies::{write_produce_reply, write_push_head, write_unacknowledged_reply, Push, StoredBatch};
+pub use rows::{compress_rows, encode_heartbeat, encode_row, encode_rows_head, write_log_start, RowFields, RowsHead};

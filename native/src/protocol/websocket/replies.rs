@@ -27,16 +27,6 @@ pub struct Push {
     pub high_watermark: u64,
     /// 0 unless the pushes are tagged.
     pub subscription: u32,
-    pub freshness: Freshness,
-}
-
-/// The fields that only a push of latest values has.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Freshness {
-    pub sent_at_ms: u64,
-    pub is_behind: bool,
-    pub lag_ms: u64,
-    pub is_compacted: bool,
 }
 
 impl StoredBatch {
@@ -92,10 +82,6 @@ pub fn write_push_head(push: &Push, batches_size: usize, frame: &mut Vec<u8>) {
         .number(5, u64::from(push.leader_epoch.cast_unsigned()))
         .number(6, push.high_watermark)
         .number(7, push.subscription.into())
-        .number(8, push.freshness.sent_at_ms)
-        .number(9, push.freshness.is_behind.into())
-        .number(10, push.freshness.lag_ms)
-        .number(11, push.freshness.is_compacted.into())
         .begin_bytes(15, batches_size);
     let size = fields.as_slice().len() + batches_size;
     let head = FieldWriter::new().begin_bytes(25, size);

@@ -15,6 +15,8 @@ pub struct ServedOffsets {
     /// No aborted transaction has a batch at or above this offset.
     pub aborted_end: Offset,
     pub is_leader: bool,
+    /// False on a new leader, until it has committed what its predecessor may have acknowledged.
+    pub is_high_watermark_known: bool,
     pub leader_epoch: i32,
     pub generation: Generation,
     pub truncation_count: u32,
@@ -33,6 +35,7 @@ impl ServedOffsets {
             last_stable: state.last_stable(),
             aborted_end: state.producers().transactions.aborted.end(),
             is_leader: state.replica().is_leader(),
+            is_high_watermark_known: state.replica().is_high_watermark_known(),
             leader_epoch: state.leader_epoch(),
             generation: state.generation(),
             truncation_count: state.recovery().truncation_count(),

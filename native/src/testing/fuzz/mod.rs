@@ -28,6 +28,7 @@ mod replication_frames;
 mod segment_recovery;
 mod slice;
 mod superblock;
+mod table_checkpoint;
 mod tls_handshake;
 
 pub use slice::{run_slice, write_corpus, Outcome, SliceOptions};
@@ -63,6 +64,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "replication_frames", run: replication_frames::run, seeds: replication_frames::seeds, is_canary: false },
     Target { name: "segment_recovery", run: segment_recovery::run, seeds: segment_recovery::seeds, is_canary: false },
     Target { name: "superblock", run: superblock::run, seeds: superblock::seeds, is_canary: false },
+    Target { name: "table_checkpoint", run: table_checkpoint::run, seeds: table_checkpoint::seeds, is_canary: false },
     Target { name: "tls_handshake", run: tls_handshake::run, seeds: tls_handshake::seeds, is_canary: false },
     Target { name: "websocket", run: framing::run_websocket, seeds: framing::seeds_websocket, is_canary: false },
 ];

@@ -8,7 +8,7 @@ use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::{decompress, Compression};
 use crate::protocol::records::decode::{Record, Records};
 use crate::protocol::records::scan::RecordScanner;
-use crate::push::walk::{has_gaps, Input, Step, Walk};
+use crate::push::walk::{Input, Step, Walk};
 use crate::storage::types::Offset;
 
 /// Small enough that a campaign does not waste its time on decompression bombs, but large enough to encounter them.
@@ -31,7 +31,6 @@ pub fn run(bytes: &[u8]) {
 fn walk(batches: &[u8]) -> (Step, Vec<String>) {
     let first = BatchHeader::parse(batches).ok().and_then(|header| batches.get(..header.size as usize)).unwrap_or(batches);
     let (mut walk, mut visited) = (Walk::new(Offset(0)..Offset::MAX), Vec::new());
-    std::hint::black_box(has_gaps(batches, Offset(0)));
     loop {
         let step = walk.step(Input { batches: first, decompressed: None }, &mut 3, |record| {
             visited.push(format!("{:?}", (record.offset.0, record.timestamp, record.key, record.headers().collect::<Vec<_>>())));

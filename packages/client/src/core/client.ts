@@ -31,6 +31,7 @@ import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch
 import { type GetOptions, getRecord } from './consumer/get.js';
 import type { ConsumerOptions } from './consumer/options.js';
 import { type RangeOptions, readPartition } from './consumer/range.js';
+import { type ScanListener, type ScanOptions, StreamScan } from './consumer/stream-scan.js';
 import { Subscriptions } from './consumer/subscriptions.js';
 import type { Context } from './context.js';
 import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
@@ -46,9 +47,8 @@ import { Caller, type RequestOptions, type RequestRecord } from './request/calle
 import type { RequestHandler, ServeOptions } from './request/serve-options.js';
 import { RequestServer } from './request/server.js';
 import type { Bytes } from './serde.js';
-import { EndLookups } from './table/ends.js';
+import { TableLink } from './table/link.js';
 import type { TableKey, TableOptions } from './table/options.js';
-import { type ScanListener, type ScanOptions, type ScanPorts, TopicScan } from './table/scan.js';
 import { Table } from './table/table.js';
 import type { Tracing } from './tracing.js';
 import type { TransactionalProducerOptions } from './transaction/options.js';
@@ -156,7 +156,7 @@ export class Client {
   /** Internal. Streams and Connect create their spans with this. Undefined without OpenTelemetry. */
   readonly tracing: Tracing | undefined;
   readonly #context: Context;
-  readonly #scanPorts: ScanPorts;
+  readonly #tableLink: TableLink;
   readonly #removeWakeListener: () => void;
   readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
   readonly #consumers = new Set<{ close(): Promise<void> }>();
@@ -209,7 +209,7 @@ export class Client {
     };
     this.tracing = tracing;
     this.admin = connectedAdmin(this.#context, options.requestTimeoutMs);
-    this.#scanPorts = { context: this.#context, endLookups: new EndLookups(this.#context) };
+    this.#tableLink = new TableLink(this.#context, runtime.messages);
     this.#removeWakeListener = runtime.onWake(() => connection.wake());
   }
 
@@ -349,15 +349,15 @@ export class Client {
     options: TableOptions<Key, Value> = {},
   ): Table<Key, Value> {
     this.#checkOpen();
-    const table: Table<Key, Value> = new Table(topic, options, this.#scanPorts, () => this.#consumers.delete(table));
+    const table: Table<Key, Value> = new Table(topic, options, this.#tableLink, () => this.#consumers.delete(table));
     this.#consumers.add(table);
     return table;
   }
 
   /** @internal Reads a topic for `useStream`. The scan fails when the client closes. */
-  scan(options: ScanOptions, listener: ScanListener): TopicScan {
+  scan(options: ScanOptions, listener: ScanListener): StreamScan {
     this.#checkOpen();
-    return new TopicScan(this.#scanPorts, options, listener);
+    return new StreamScan(this.#context, options, listener);
   }
 
   /** Resolves with the latest committed record of a key, or with undefined if there is none or it is a tombstone. */

@@ -2,10 +2,10 @@ import { checkRange } from '../core/arguments.js';
 import { encodeFilter } from '../core/consumer/filter.js';
 import { consumerSettings, type Selection, selectionsOf } from '../core/consumer/options.js';
 import { sampleId } from '../core/consumer/sampler.js';
+import type { StreamScan } from '../core/consumer/stream-scan.js';
 import { invalidArgument } from '../core/errors.js';
 import type { Client, ConsumerOptions, ConsumerRecord, TableStatus } from '../core/index.js';
 import { type Deserializers, deserializePart, deserializersOf } from '../core/serde.js';
-import type { TopicScan } from '../core/table/scan.js';
 import {
   type Source,
   type SubscriptionOptions,
@@ -59,7 +59,7 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   readonly #options: StreamOptions<Key, Value>;
   readonly #deserializers: Deserializers;
   readonly #onChange: () => void;
-  #scan: TopicScan | undefined;
+  #scan: StreamScan | undefined;
   #expiryTimer: ReturnType<typeof setInterval> | undefined;
   #limit = Number.POSITIVE_INFINITY;
   /** By sample id, or else by a serial number. Holds up to twice the limit, so that old records are removed in bulk. */
@@ -101,18 +101,14 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
       options.from = { time: Math.max(0, this.#windowStartMs) };
       this.#expiryTimer = setInterval(() => this.#checkExpiry(), expiryCheckMs);
     }
-    const markStale = () => this.#status === 'live' && this.#setStatus('stale');
     const settings = consumerSettings({ ...options, topics: [topic] });
     const [selection] = selectionsOf([topic], options, encodeFilter('useStream', options.filter)) as [Selection];
     this.#scan = this.#client.scan(
       { ...selection, ...settings },
       {
         onRecord: (record) => this.#append(record),
-        onCaughtUp: () => this.#setStatus(this.#scan?.lag.isBehind ? 'stale' : 'live'),
-        onBehind: markStale,
-        onConnectionLost: markStale,
-        // Like a consumer, a stream continues after a truncation or a gap.
-        onInvalid: () => this.#scan?.restartCheck(),
+        onCaughtUp: () => this.#setStatus('live'),
+        onBehind: () => this.#status === 'live' && this.#setStatus('stale'),
         // The status already reports an outage, but not why a stream is still loading.
         onRetry: (error) => this.#status === 'loading' && this.#client.isConnected && this.#report(error),
         onFailed: (error) => this.#fail(error),

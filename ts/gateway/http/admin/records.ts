@@ -47,7 +47,7 @@ export const recordHandlers = {
     const search = new Search(context, topic, request, filter.value.keys);
     const page = await serially(context, 'search', () => search.run(), topic.partitions.length);
     context.chargeScanned(search.scannedSize);
-    context.subscriptions.countScanned(search.scannedSize);
+    context.tables.subscriptions.countScanned(search.scannedSize);
     // The ACLs may have changed in the meantime.
     const allowed = access.checkFiltered(request.topic, filter.value);
     if (!allowed.ok) return allowed;

@@ -52,10 +52,12 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   importBatches: ({ topic }) => [actions.alterCluster, actions.produce(topic)],
   listOpenTransactions: ({ topic }) => [actions.describeProducers(topic)],
 
-  // This and `getRecord` are authorized together with their keys. See `Access.checkFiltered`.
+  // This, `openTable` and `getRecord` are authorized together with their keys. See `Access.checkFiltered`.
   subscribe: 'per-resource',
   unsubscribe: 'own-state',
   credit: 'own-state',
+  openTable: 'per-resource',
+  syncTable: 'own-state',
   fetch: ({ topic }) => [actions.consume(topic)],
   getRecord: 'per-resource',
   listOffsets: ({ topic }) => [actions.describeTopic(topic)],
@@ -92,7 +94,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
  * They create and trim their own topics.
  */
 export const applicationRequests: ReadonlySet<RequestName> = new Set<RequestName>([
-  ...(['ping', 'refreshLogin'] as const),
+  ...(['ping', 'refreshLogin', 'openTable', 'syncTable'] as const),
   ...(['produce', 'allocateProducer', 'subscribe', 'unsubscribe', 'credit', 'fetch', 'getRecord', 'listOffsets'] as const),
   ...(['admin', 'metadata', 'describeTopic', 'createTopic', 'deleteRecords'] as const),
   ...(['initTransactions', 'sendOffsets', 'endTransaction'] as const),

@@ -4,10 +4,9 @@ import type { Offset } from '@millrace/protocol/offset';
 import type { FetchRequest, FetchResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { actions } from '@millrace/protocol/security/actions';
-import { effectiveConfig } from '@millrace/protocol/topic-config';
 import { listOffsets as listOffsetsOperation } from '../../operations/list-offsets.js';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
-import { lookUpKey } from '../../subscriptions/lookup.js';
+import { lookUpKey } from '../../tables/lookup.js';
 import { type MessageHandler, wireError } from './handler.js';
 import { isolationOf, startOf } from './starts.js';
 
@@ -71,8 +70,7 @@ function replyTo(
 }
 
 export const getRecord: MessageHandler<'getRecord'> = (context, requestId, { topic, key }, access) => {
-  const { ports, flow } = context.subscriptions;
-  lookUpKey(ports, { topic, key, access, flow }, (result) => {
+  lookUpKey(context.tables.reads, { topic, key, access, flow: context.subscriptions.flow }, (result) => {
     if (!result.ok) context.fail(requestId, result.error);
     else if (context.canSend(result.value?.batch.length ?? 0))
       context.respondImmediately(requestId, { getRecord: result.value ?? {} });
@@ -93,9 +91,6 @@ export const listOffsets: MessageHandler<'listOffsets'> = (context, requestId, {
     const offsets = result.value.offsets.map(({ partition, result: each }) =>
       each.ok ? { partition, ...each.value } : { partition, error: wireError(each.error) },
     );
-    const { view } = context.operations.routing;
-    const retention = effectiveConfig(view.configsOf(topic) ?? {}, 'delete.retention.ms', view.topicDefaults);
-    const deleteRetentionMs = Math.min(Number(retention), Number.MAX_SAFE_INTEGER);
-    context.respond(requestId, { listOffsets: { topicId: topicIdBytes(result.value.topicId), offsets, deleteRetentionMs } });
+    context.respond(requestId, { listOffsets: { topicId: topicIdBytes(result.value.topicId), offsets } });
   });
 };

@@ -17,6 +17,7 @@ import type { ConnectionQueues } from '../../queues/connection-queues.js';
 import { abbreviate } from '../../requests/client-name.js';
 import type { ConnectionGrants } from '../../sockets/fast-path-grants.js';
 import type { ConnectionSubscriptions } from '../../subscriptions/subscriptions.js';
+import type { Tables } from '../../tables/tables.js';
 import type { ConnectionIdentity } from '../identity.js';
 import type { BodyName } from '../session.js';
 
@@ -44,6 +45,7 @@ export function wireError({ error, message, retry: retryOverride, recordIndex }:
 export interface MessageContext {
   readonly operations: Operations;
   readonly subscriptions: ConnectionSubscriptions;
+  readonly tables: Tables;
   readonly members: ConnectionMembers;
   readonly queues: ConnectionQueues;
   /** The client's name from Hello. */

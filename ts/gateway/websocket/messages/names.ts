@@ -13,6 +13,8 @@ const names: { readonly [Name in RequestName]: Name } = {
   subscribe: 'subscribe',
   unsubscribe: 'unsubscribe',
   credit: 'credit',
+  openTable: 'openTable',
+  syncTable: 'syncTable',
   fetch: 'fetch',
   getRecord: 'getRecord',
   listOffsets: 'listOffsets',

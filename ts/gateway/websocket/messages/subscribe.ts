@@ -1,15 +1,20 @@
-import { failed, ok, type Result } from '@millrace/common/result';
+import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import type { SubscribeResponse, SubscribeRequest as WireRequest } from '@millrace/protocol/proto/generated/messages';
-import type { Draft } from '@millrace/protocol/proto/messages';
+import { type Draft, encodeServerMessage } from '@millrace/protocol/proto/messages';
 import { parseFilter } from '@millrace/protocol/record-filter';
 import type { Access } from '../../authorization/access.js';
 import { senderOf } from '../../requests/scheduler.js';
-import { type Selection, selectionOf } from '../../subscriptions/selection.js';
+import { filterSize, type Selection, selectionOf, tableSelectionOf } from '../../subscriptions/selection.js';
 import type { Subscribed, SubscribeRequest } from '../../subscriptions/subscription.js';
-import type { MessageHandler } from './handler.js';
+import type { ConnectionSubscriptions } from '../../subscriptions/subscriptions.js';
+import { Table } from '../../tables/table.js';
+import { type MessageHandler, wireError } from './handler.js';
 import { isolationOf, startOf } from './starts.js';
+
+/** A checkpoint has at most nine bytes for each partition. A table with a larger one loads from the beginning. */
+const checkpointSizeMax = 32 << 10;
 
 export const subscribe: MessageHandler<'subscribe'> = (context, requestId, body, access) => {
   const selection = authorizedSelection(body, access);
@@ -26,10 +31,7 @@ export const subscribe: MessageHandler<'subscribe'> = (context, requestId, body,
 function authorizedSelection(body: WireRequest, access: Access): Result<Selection | undefined, Failure> {
   const requested = parseFilter({ keys: body.filter?.keys ?? undefined, headers: body.filter?.headers ?? [] });
   const filter = requested.ok ? access.checkFiltered(body.topic, requested.value) : requested;
-  if (!filter.ok) return filter;
-  if (body.latestValues && isolationOf(body.isolation) !== 'read_committed')
-    return failed({ error: 'invalid-request', message: 'latest values need the isolation level read_committed' });
-  return selectionOf(filter.value, body.latestValues?.intervalMs, body.sampleMs);
+  return filter.ok ? ok(selectionOf(filter.value, body.sampleMs)) : filter;
 }
 
 function requestOf(body: WireRequest, selection: Selection | undefined): Result<SubscribeRequest, Failure> {
@@ -69,8 +71,46 @@ function wireReply(subscriptionId: number, { topicId, partitions }: Subscribed):
   };
 }
 
-export const credit: MessageHandler<'credit'> = (context, _requestId, { subscriptionId, size, flush }) => {
-  context.subscriptions.addCredit(subscriptionId, size);
+export const openTable: MessageHandler<'openTable'> = (context, requestId, body, access) => {
+  const { subscriptions, tables, operations } = context;
+  const { subscriptionId: id, credit } = body;
+  const requested = parseFilter({ keys: body.keys ?? undefined, headers: [] });
+  // The request's bytes are valid only until this handler returns.
+  const checkpoint = new Uint8Array(body.checkpoint.length > checkpointSizeMax ? [] : body.checkpoint);
+  const open = () => {
+    const filter = requested.ok ? access.checkFiltered(body.topic, requested.value) : requested;
+    const selection = filter.ok ? tableSelectionOf(filter.value, body.intervalMs) : filter;
+    if (!selection.ok) return selection.error;
+    return tables.open(
+      { id, topic: body.topic, selection: selection.value, credit, checkpoint, onFailed: failureSender(subscriptions, id) },
+      subscriptions,
+    );
+  };
+  const respond = (failure: Failure | undefined) =>
+    failure === undefined ? context.respond(requestId, { openTable: {} }) : context.fail(requestId, failure);
+  const failure = open();
+  if (failure?.error !== 'unknown-topic') return respond(failure);
+  // A table that gets this error ends for good, so the node first makes sure that its metadata is current.
+  operations.leaders.readCurrent(
+    () => respond(subscriptions.flow.isClosed ? failure : open()),
+    (synced) => respond(synced.ok ? undefined : synced.error),
+    checkpoint.length + (requested.ok ? filterSize(requested.value) : 0),
+  );
+};
+
+/** It is made apart from the handler, so that a table does not keep its request in memory. */
+const failureSender = (subscriptions: ConnectionSubscriptions, subscriptionId: number) => (failure: Failure) =>
+  subscriptions.send(encodeServerMessage({ rows: { subscriptionId, error: wireError(failure) } }));
+
+export const syncTable: MessageHandler<'syncTable'> = (context, requestId, { subscriptionId }) => {
+  // An unknown id is not an error, because the table may have just ended.
+  const table = context.subscriptions.find(subscriptionId);
+  if (table instanceof Table) table.sync();
+  context.respond(requestId, { syncTable: {} });
+};
+
+export const credit: MessageHandler<'credit'> = (context, _requestId, { subscriptionId, size, withdrawnSize, flush }) => {
+  context.subscriptions.addCredit(subscriptionId, size - withdrawnSize);
   if (flush) context.subscriptions.flush(subscriptionId);
 };
 

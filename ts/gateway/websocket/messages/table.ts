@@ -11,7 +11,7 @@ import type { RequestName } from './names.js';
 import { allocateProducer, importBatches, listOpenTransactions, produce } from './produce.js';
 import { acknowledge, acquire, joinQueue, leaveQueue, queueHeartbeat } from './queues.js';
 import { commitProgress, findServer } from './requests.js';
-import { credit, subscribe, unsubscribe } from './subscribe.js';
+import { credit, openTable, subscribe, syncTable, unsubscribe } from './subscribe.js';
 import { createTopic, deleteRecords, describeTopic } from './topic-admin.js';
 import { endTransaction, initTransactions } from './transactions.js';
 
@@ -25,6 +25,8 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   subscribe,
   unsubscribe,
   credit,
+  openTable,
+  syncTable,
   fetch,
   getRecord,
   listOffsets,

@@ -1,5 +1,4 @@
 import { sleep } from '@millrace/common/async';
-import type { Push } from '@millrace/protocol/proto/generated/messages';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { Context } from '../context.js';
 import type { MillraceError } from '../errors.js';
@@ -14,15 +13,8 @@ const windowMin = 64 * 1024;
 
 interface Hooks {
   readonly group?: GroupHooks;
-  readonly table?: TableHooks;
-}
-
-/** Tells a table or a stream about each push. */
-interface TableHooks {
-  /** Called before the push moves any position. `delayMs` is how long ago the node sent it. */
-  onPushStart(push: Push, delayMs: number): void;
-  /** Called when the loop has finished with the last batch of the push. */
-  onPushEnd(push: Push): void;
+  /** Called when the loop has finished with the last batch of a push. */
+  readonly onPushEnd?: () => void;
 }
 
 /** Makes a consumer read for a group member. It starts without partitions, and the member adds and removes them. */
@@ -40,7 +32,7 @@ export interface GroupHooks {
 }
 
 /**
- * Subscribes to topics, and turns what the node pushes into one sequence of batches, events and errors. Consumers and tables both
+ * Subscribes to topics, and turns what the node pushes into one sequence of batches, events and errors. Consumers and streams both
  * read through it. They move a partition's `delivered` position themselves, as they hand on a batch's records.
  */
 export class BatchSource {
@@ -127,7 +119,7 @@ export class BatchSource {
       } else if (pushReader.isExhausted) {
         this.#pushReader = undefined;
         pushReader.release();
-        this.#hooks.table?.onPushEnd(pushReader.push);
+        this.#hooks.onPushEnd?.();
       } else {
         const current = await pushReader.next(this.#settings.onSkip, this.#prepare).catch(this.#handleReadError);
         if (current === undefined) continue;
@@ -161,7 +153,6 @@ export class BatchSource {
       group?.onWaited();
     } else if (item.kind === 'push') {
       this.#pushReader = new PushReader(item, this.#context);
-      this.#hooks.table?.onPushStart(item.push, this.#context.clock.monotonicMs() - item.sentMs);
     } else if (item.onReached()) {
       if (item.kind === 'event') this.#settings.onEvent(item.event);
       else if (group && item.error.retriable) group.onError(item.error);

@@ -1,16 +1,6 @@
 import type { RecordFilter as WireFilter } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import {
-  anObject,
-  arrayOf,
-  checkArgument,
-  checkOptions,
-  checkRange,
-  objectOf,
-  rule,
-  type Shape,
-  timerMsMax,
-} from '../arguments.js';
+import { anObject, arrayOf, checkArgument, checkOptions, objectOf, rule, type Shape } from '../arguments.js';
 import { encodeUtf8 } from '../serde.js';
 
 /** Strings are compared as UTF-8. */
@@ -45,8 +35,3 @@ export function encodeFilter(method: string, filter: RecordFilter | undefined): 
   if (keys === undefined && keyPrefixes === undefined) return headers.length === 0 ? undefined : { headers };
   return { keys: { keys: keys?.map(bytesOf) ?? [], prefixes: keyPrefixes?.map(bytesOf) ?? [] }, headers };
 }
-
-/** This only checks that the interval fits the protocol's field. The node enforces a lower limit. */
-export const latestValuesEvery = (intervalMs = 0) => ({
-  intervalMs: Math.ceil(checkRange('intervalMs', intervalMs, 0, timerMsMax)),
-});

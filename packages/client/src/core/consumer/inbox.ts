@@ -8,7 +8,7 @@ export const defaultMaxBufferedBytes = 4 * 1024 * 1024;
 
 /** The reader that queued an item. It is notified when pushed bytes have been consumed. */
 export interface ItemOwner {
-  consumed(push: Push, sentMs: number): void;
+  consumed(push: Push): void;
 }
 
 export type InboxItem =
@@ -20,8 +20,6 @@ export type InboxItem =
       readonly generation: number;
       readonly push: Push;
       readonly sampler?: Sampler | undefined;
-      /** When the node sent the push, on the local monotonic clock. For a push that does not say, when it arrived. */
-      readonly sentMs: number;
       /** Records at or after this offset were truncated from the log after the push arrived, or will be pushed again. */
       limit: number;
     }

@@ -17,7 +17,7 @@ import {
 import { invalidArgument } from '../errors.js';
 import { type Deserializer, deserializersOf } from '../serde.js';
 import type { ConsumerEvent, Skip } from './events.js';
-import { type EncodedFilter, encodeFilter, latestValuesEvery, type RecordFilter } from './filter.js';
+import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
 import { defaultMaxBufferedBytes } from './inbox.js';
 import { type IsolationOption, isolationShape } from './isolation.js';
 import { decodeToken, type Position, type StartPosition, startAt } from './positions.js';
@@ -41,11 +41,6 @@ export interface ConsumerOptions<Key, Value> extends IsolationOption {
   readonly resumeToken?: string;
   /** The node sends only the records that match. */
   readonly filter?: RecordFilter | undefined;
-  /**
-   * The node skips a record if a later one of the same key exists by the time it would be sent. With `intervalMs`, it pushes each
-   * partition at most that often.
-   */
-  readonly latestValues?: boolean | { readonly intervalMs?: number | undefined };
   /**
    * Thins out the history, which is what a partition holds when reading starts or after a seek. Only the first record of each key
    * in each interval of this many milliseconds is returned. Later records are all returned.
@@ -73,7 +68,6 @@ export const consumerShape: Shape<ConsumerOptions<unknown, unknown>> = {
   topics: required(anArray),
   ...assignShape,
   filter: checkedLater,
-  latestValues: rule('true, false or { intervalMs }', (value) => typeof value === 'boolean' || isPlainObject(value)),
   sampleMs: aCount,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
@@ -107,7 +101,6 @@ export interface ConsumerSettings extends IsolationOption {
   readonly key: Deserializer<unknown>;
   readonly value: Deserializer<unknown>;
   readonly maxBufferedBytes: number;
-  readonly latestValues: { readonly intervalMs: number } | undefined;
   readonly sampleMs?: number | undefined;
   /** With `sampleMs`, this creates the sampler for a partition whose history ends at `end`. */
   readonly createSampler?: ((end: number) => Sampler) | undefined;
@@ -119,24 +112,15 @@ export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value
   checkOptions('consumer', options, consumerShape);
   const { sampleMs } = options;
   if (sampleMs !== undefined) checkRange('sampleMs', sampleMs, 1, 2 ** 32 - 1);
-  if (sampleMs && options.latestValues) throw invalidArgument('consumer: sampleMs cannot be combined with latestValues');
   return {
     ...deserializersOf(options),
     maxBufferedBytes: checkRange('maxBufferedBytes', options.maxBufferedBytes ?? defaultMaxBufferedBytes, 1, 2 ** 31),
-    latestValues: latestValuesOf(options.latestValues),
     sampleMs,
     createSampler: sampleMs === undefined ? undefined : (end) => new Sampler(sampleMs, end),
     onEvent: options.onEvent ?? (() => undefined),
     onSkip: options.onSkip,
     isolation: options.isolation,
   };
-}
-
-function latestValuesOf(option: ConsumerOptions<unknown, unknown>['latestValues']): ConsumerSettings['latestValues'] {
-  if (!option) return undefined;
-  if (option === true) return { intervalMs: 0 };
-  checkOptions('consumer: latestValues', option, { intervalMs: aNumber });
-  return latestValuesEvery(option.intervalMs);
 }
 
 export function selectionsOf(

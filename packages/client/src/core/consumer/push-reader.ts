@@ -1,5 +1,4 @@
 import { topicIdOf } from '@millrace/protocol/ids';
-import type { Push } from '@millrace/protocol/proto/generated/messages';
 import type { BatchHeader } from '@millrace/protocol/records/header';
 import type { Context } from '../context.js';
 import { CorruptDataError } from '../errors.js';
@@ -37,10 +36,6 @@ export class PushReader {
     this.#retryFrom = this.#rest;
   }
 
-  get push(): Push {
-    return this.#item.push;
-  }
-
   /** Whether all batches have been read, or a seek has made them stale. */
   get isExhausted(): boolean {
     return this.#rest.length === 0 || this.#isStale;
@@ -48,8 +43,8 @@ export class PushReader {
 
   /** Returns the push's bytes to the server as flow-control credit. */
   release(): void {
-    const { owner, push, sentMs, sampler, partition } = this.#item;
-    owner.consumed(push, sentMs);
+    const { owner, push, sampler, partition } = this.#item;
+    owner.consumed(push);
     sampler?.release(partition.delivered?.offset);
   }
 

@@ -8,7 +8,6 @@ import type { ConsumerEvent } from './events.js';
 import type { EncodedFilter } from './filter.js';
 import type { Inbox } from './inbox.js';
 import { wireIsolation } from './isolation.js';
-import { LatestCredit } from './latest-credit.js';
 import type { ConsumerSettings, Selection } from './options.js';
 import { PartitionReader } from './partition-reader.js';
 import { PausedPartitions } from './pauses.js';
@@ -17,7 +16,7 @@ import { type Position, type StartPosition, startAt, wirePosition } from './posi
 /** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
 const retryTimeoutMs = 15_000;
 
-type ReaderSelection = Selection & Pick<ConsumerSettings, 'isolation' | 'latestValues' | 'sampleMs' | 'createSampler'>;
+type ReaderSelection = Selection & Pick<ConsumerSettings, 'isolation' | 'sampleMs' | 'createSampler'>;
 
 /**
  * Manages a consumer's subscription to one topic. The subscription is replaced after every reconnect, seek, pause, resume or
@@ -43,8 +42,6 @@ export class TopicReader {
    * Whether the subscription's pushes are wanted: its response has arrived, and the filter and the history are still the same.
    */
   #isReceiving = false;
-  /** Set while the active subscription is to latest values. */
-  #latestCredit: LatestCredit | undefined;
   /** Whether the active subscription has pushed records beyond a sampler's `pushLimit`, which must be read again. */
   #hasDiscarded = false;
   /** A partition has failed. The next subscription is not sampled, because the others would wait for that partition's history. */
@@ -149,17 +146,9 @@ export class TopicReader {
   }
 
   /** Records a push as read. Its bytes are returned as credit once a quarter of the window has been read. */
-  consumed(push: Push, sentMs: number): void {
+  consumed(push: Push): void {
     const { length: size } = push.batches;
     this.#bufferedSize -= size;
-    if (this.#latestCredit !== undefined) {
-      const { subscriptionId } = push;
-      const delayMs = this.#context.clock.monotonicMs() - sentMs;
-      const grant = subscriptionId === this.#subscriptionId ? this.#latestCredit.use(size, delayMs) : 0;
-      if (grant === 'revoke') this.sync();
-      else if (grant > 0) this.#context.connection.post({ credit: { subscriptionId, size: grant } });
-      return;
-    }
     this.#consumedSize += size;
     if (this.#subscriptionId === undefined || this.#consumedSize * 4 < this.#effectiveWindow) return;
     const credit = { subscriptionId: this.#subscriptionId, size: this.#consumedSize };
@@ -186,18 +175,17 @@ export class TopicReader {
     const topicId = topicIdOf(push.topicId);
     if (partition === undefined || topicId === undefined || partition.isStale || this.isFinished) return;
     const { length: size } = push.batches;
-    const sentMs = this.#context.connection.localTimeOf(push.sentAtMs);
     this.#bufferedSize += size;
     const { sampler, generation, received } = partition;
     const limit = sampler?.pushLimit ?? Number.POSITIVE_INFINITY;
     const isCut = push.nextOffset > limit;
     const offset = isCut ? limit : push.nextOffset;
-    if (received !== undefined && offset <= received.offset) this.consumed(push, sentMs);
+    if (received !== undefined && offset <= received.offset) this.consumed(push);
     else {
       if (!isCut) partition.epochs = withRead(partition.epochs, received?.offset ?? push.baseOffset, push.leaderEpoch);
       partition.received = { topicId, offset, leaderEpoch: isCut ? undefined : push.leaderEpoch };
       this.#context.observe('consumer.push', { topic: partition.topic, partition: partition.partition, size });
-      this.#inbox.put({ kind: 'push', owner: this, partition, generation, push, sampler, sentMs, limit });
+      this.#inbox.put({ kind: 'push', owner: this, partition, generation, push, sampler, limit });
     }
     this.#hasDiscarded ||= isCut;
     if (this.#hasDiscarded && !this.#needsHistory) this.sync();
@@ -330,12 +318,11 @@ export class TopicReader {
     const isAll = this.selection.partitions === undefined && (isPositionLookup || this.#pauses.isEmpty);
     if (wanted.length === 0 && !isAll) return;
     const { connection, subscriptions } = this.#context;
-    const { topic, latestValues } = this.selection;
+    const { topic } = this.selection;
     const filter = this.#filter;
     const sampleMs = this.#needsHistory && !this.#skipsSampling ? this.selection.sampleMs : undefined;
-    const { id: subscriptionId, isTagged } = subscriptions.add(topic, this, (filter ?? latestValues ?? sampleMs) !== undefined);
+    const { id: subscriptionId, isTagged } = subscriptions.add(topic, this, (filter ?? sampleMs) !== undefined);
     const freeSize = Math.max(1, this.#effectiveWindow - this.#bufferedSize);
-    this.#latestCredit = latestValues && new LatestCredit(this.#effectiveWindow, freeSize, subscriptions.count);
     this.#isReceiving = false;
     this.#hasDiscarded = false;
     this.#skipsSampling = false;
@@ -348,11 +335,10 @@ export class TopicReader {
         start: received === undefined ? startAt(from) : { position: { ...wirePosition(received), epochs: [...epochs] } },
       })),
       start: startAt(this.#defaultStart),
-      credit: isPositionLookup ? 0 : (this.#latestCredit?.initial ?? freeSize),
+      credit: isPositionLookup ? 0 : freeSize,
       includeNewPartitions: isAll,
       isolation: wireIsolation(this.selection),
       filter,
-      latestValues,
       sampleMs,
       tagPushes: isTagged,
     };

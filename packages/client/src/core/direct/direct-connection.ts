@@ -77,8 +77,7 @@ export class DirectConnection extends Connection {
 
   override post(body: Draft<ClientMessage>): boolean {
     if (!('credit' in body && body.credit) || this.welcome === undefined) return super.post(body);
-    this.#router.addCredit(body.credit);
-    return true;
+    return this.#router.addCredit(body.credit) || super.post(body);
   }
 
   override close(error?: Error): void {

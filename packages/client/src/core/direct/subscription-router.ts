@@ -22,8 +22,6 @@ const fallbackMs = 5_000;
 /**
  * Places subscriptions on the connections to their partitions' leaders. A partition never moves within a subscription. The
  * consumer replaces the subscription instead and resumes at its positions, as it does after a reconnect.
- *
- * A subscription to latest values stays on the client's own connection, because its credit and lag are measured on one link.
  */
 export class SubscriptionRouter {
   readonly #ports: RouterPorts;
@@ -68,7 +66,6 @@ export class SubscriptionRouter {
       }
     };
     const isWhole = (parts: ReadonlyMap<Channel, Subscribe>) => parts.size === 1 && parts.has(own);
-    if (request.latestValues) return start(new Map([[own, request]]), Number.POSITIVE_INFINITY);
     const parts = splitRequest(request, own, (partition) => channelFor(topic, partition));
     // Whatever went wrong with the parts, the consumer sees only what its own node makes of the whole request.
     return isWhole(parts) ? start(parts, 0) : start(parts, 0).catch(() => start(new Map([[own, request]]), fallbackMs));
@@ -79,10 +76,12 @@ export class SubscriptionRouter {
     return this.#byId.get(id)?.end();
   }
 
-  addCredit({ subscriptionId, size = 0, flush }: Draft<Credit>): void {
+  /** Returns false if the subscription is unknown, as a table's is. */
+  addCredit({ subscriptionId, size = 0, flush }: Draft<Credit>): boolean {
     const subscription = this.#byId.get(subscriptionId);
     subscription?.addCredit(size);
     if (flush) subscription?.flush();
+    return subscription !== undefined;
   }
 
   handlePush(channel: Channel, push: Push): void {
@@ -123,7 +122,7 @@ export class SubscriptionRouter {
   #check(subscription: SplitSubscription, partitions: Iterable<number> = subscription.partitions.keys()): void {
     const { clock, channelFor, isConnecting, onReroute } = this.#ports;
     const keepUntilMs = this.#subscriptions.get(subscription) ?? 0;
-    if (!subscription.isActive || keepUntilMs === Number.POSITIVE_INFINITY) return;
+    if (!subscription.isActive) return;
     let isMisplaced = false;
     // Look up all partitions, because that also starts the connections to their leaders.
     for (const partition of partitions)

@@ -68,7 +68,7 @@ interface GroupOptions {
 
 export interface GroupConsumerOptions<Key, Value>
   extends GroupOptions,
-    Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken' | 'filter' | 'latestValues' | 'sampleMs'> {}
+    Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken' | 'filter' | 'sampleMs'> {}
 
 export interface RunOptions<Key, Value> {
   /**
@@ -125,7 +125,7 @@ export function isMemberOption(name: string): boolean {
 export function splitGroupOptions<Key, Value>(
   options: GroupConsumerOptions<Key, Value>,
 ): readonly [GroupSettings, ConsumerOptions<Key, Value>] {
-  for (const name of ['filter', 'latestValues', 'sampleMs']) {
+  for (const name of ['filter', 'sampleMs']) {
     if (Reflect.get(options, name) === undefined) continue;
     const reason = 'the group would commit past the records that this member skips, and no other member would get them';
     throw invalidArgument(`consumer: ${name} cannot be combined with group, because ${reason}`);

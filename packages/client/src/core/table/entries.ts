@@ -1,7 +1,7 @@
 import type { ConsumerRecord } from '../consumer/batch.js';
 
-/** The record that a key's value came from. */
-export interface TableEntry<Value> extends Pick<ConsumerRecord, 'partition' | 'offset' | 'timestamp'> {
+/** The latest record of a key in one partition. */
+export interface Row<Value> extends Pick<ConsumerRecord, 'partition' | 'offset' | 'timestamp'> {
   /** Undefined for a tombstone. */
   readonly value: Value | undefined;
 }
@@ -14,56 +14,58 @@ export interface TableChange<Key, Value> {
   readonly previous: Value | undefined;
 }
 
-export type Entries<Key, Value> = Map<Key, TableEntry<Value>>;
+/** Adding partitions moves keys between partitions, whose records arrive in any order, so only timestamps can compare those. */
+const newer = <Value>(one: Row<Value>, other: Row<Value>) =>
+  (one.timestamp - other.timestamp || one.partition - other.partition) > 0 ? one : other;
 
-/**
- * Whether `entry`, which was read after `known`, is the later of the two. Adding partitions moves keys between partitions, whose
- * records arrive in any order, so only timestamps can compare those.
- */
-export function supersedes(entry: TableEntry<unknown>, known: TableEntry<unknown> | undefined): boolean {
-  return known === undefined || entry.partition === known.partition || entry.timestamp >= known.timestamp;
-}
+/** The rows of a table. Changes are staged, and take effect together at `commit`. */
+export class Entries<Key, Value> {
+  /** The newest row of each key that has a value. */
+  readonly current = new Map<Key, Row<Value>>();
+  /** All rows of the keys that are in several partitions. */
+  readonly #moved = new Map<Key, readonly Row<Value>[]>();
+  readonly #staged = new Map<Key, readonly Row<Value>[]>();
 
-/** Lists what changes when `after` replaces `before`. Neither may contain tombstones. */
-export function* changesBetween<Key, Value>(
-  before: Entries<Key, Value>,
-  after: Entries<Key, Value>,
-): Generator<TableChange<Key, Value>> {
-  for (const [key, { value: previous }] of before) if (!after.has(key)) yield { key, value: undefined, previous };
-  for (const [key, { value, partition, offset, timestamp }] of after) {
-    const old = before.get(key);
-    const isSame = old?.partition === partition && old.offset === offset && old.timestamp === timestamp;
-    if (!isSame) yield { key, value, previous: old?.value };
-  }
-}
-
-/** The rows of a table that a second pass over its topic has not found yet. See `TopicScan`. */
-export class UnconfirmedRows {
-  readonly #entries: Entries<unknown, unknown>;
-  readonly #keysByPosition = new Map<string, unknown>();
-
-  constructor(entries: Entries<unknown, unknown>) {
-    this.#entries = entries;
-    for (const [key, entry] of entries) this.#keysByPosition.set(positionOf(entry), key);
+  #rowsOf(key: Key): readonly Row<Value>[] {
+    const row = this.current.get(key);
+    return this.#staged.get(key) ?? this.#moved.get(key) ?? (row === undefined ? [] : [row]);
   }
 
-  get isEmpty(): boolean {
-    return this.#keysByPosition.size === 0;
+  put(key: Key, row: Row<Value>): void {
+    this.#staged.set(key, [...this.#rowsOf(key).filter(({ partition }) => partition !== row.partition), row]);
   }
 
-  confirm(record: Position): void {
-    this.#keysByPosition.delete(positionOf(record));
+  remove(isRemoved: (row: Row<Value>) => boolean): void {
+    for (const keys of [this.#staged.keys(), this.#moved.keys(), this.current.keys()])
+      for (const key of keys) {
+        const rows = this.#rowsOf(key);
+        if (rows.some(isRemoved))
+          this.#staged.set(
+            key,
+            rows.filter((row) => !isRemoved(row)),
+          );
+      }
   }
 
-  /** Deletes them from the table, except those that have got a newer value since. */
-  deleteUnconfirmed(): void {
-    for (const [position, key] of this.#keysByPosition) {
-      const entry = this.#entries.get(key);
-      if (entry !== undefined && positionOf(entry) === position) this.#entries.delete(key);
+  discard(): void {
+    this.#staged.clear();
+  }
+
+  commit(): readonly TableChange<Key, Value>[] {
+    const changes = [];
+    for (const [key, rows] of this.#staged) {
+      const row = rows.length === 0 ? undefined : rows.reduce(newer);
+      const old = this.current.get(key);
+      if (rows.length > 1 && rows.some(({ value }) => value !== undefined)) this.#moved.set(key, rows);
+      else this.#moved.delete(key);
+      if (row?.value === undefined) {
+        if (this.current.delete(key)) changes.push({ key, value: undefined, previous: old?.value });
+      } else if (old?.partition !== row.partition || old.offset !== row.offset || old.timestamp !== row.timestamp) {
+        this.current.set(key, row);
+        changes.push({ key, value: row.value, previous: old?.value });
+      }
     }
+    this.#staged.clear();
+    return changes;
   }
 }
-
-type Position = Pick<ConsumerRecord, 'partition' | 'offset'>;
-
-const positionOf = ({ partition, offset }: Position) => `${partition}:${offset}`;

@@ -9,7 +9,7 @@ export type TableKey = string | number | bigint | boolean;
 export interface TableOptions<Key extends TableKey, Value> {
   /** The table holds only these keys, and the node sends no others. */
   readonly filter?: KeyFilter | undefined;
-  /** The node pushes each partition's changes at most this often, and only the latest value of each key. Default: 0. */
+  /** The node sends changes at most this often, and only the latest value of each key. Default: 0. */
   readonly intervalMs?: number | undefined;
   /** Default: `text.deserialize`. Records without a key are ignored. */
   readonly keyDeserializer?: Deserializer<Key | null>;

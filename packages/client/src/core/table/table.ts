@@ -1,17 +1,18 @@
-import { aFunction, checkArgument, checkOptions, checkTopicName, oneOf } from '../arguments.js';
+import { sleep, unlessAborted } from '@millrace/common/async';
+import { aFunction, checkArgument, checkOptions, checkRange, checkTopicName, oneOf, timerMsMax } from '../arguments.js';
 import { invokeCallback, throwUncaught, warn } from '../callbacks.js';
-import type { ConsumerRecord } from '../consumer/batch.js';
-import { type EncodedFilter, type KeyFilter, latestValuesEvery } from '../consumer/filter.js';
-import { defaultMaxBufferedBytes } from '../consumer/inbox.js';
-import { closedError, invalidArgument, RecordError } from '../errors.js';
-import { type Deserializer, deserializePart, type RecordPart, text } from '../serde.js';
-import { changesBetween, type Entries, supersedes, type TableChange, type TableEntry, UnconfirmedRows } from './entries.js';
+import type { EncodedFilter, KeyFilter } from '../consumer/filter.js';
+import { retryDelayMs } from '../context.js';
+import { closedError, invalidArgument, MillraceError, RecordError, UnknownTopicError } from '../errors.js';
+import { type Deserializer, type Deserializers, deserializePart, type RecordPart, text } from '../serde.js';
+import { Entries, type TableChange } from './entries.js';
+import type { TableLink } from './link.js';
 import { encodeKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
-import { type ScanPorts, TopicScan } from './scan.js';
+import { type RowRecord, type SubscriptionListener, TableSubscription, type Update } from './subscription.js';
 
 /**
- * A table is `loading`, and empty, until it has caught up for the first time. It is `stale` while it reconnects, rebuilds, loads
- * the keys of a new filter or is more than 2 s behind, and keeps its contents meanwhile.
+ * A table is `loading`, and empty, until it has its first rows. It is `live` while the node confirms that it is at most 2 s behind.
+ * Otherwise it is `stale`, and keeps its contents: while it reconnects, loads the keys of a new filter, or lacks a partition.
  */
 export type TableStatus = 'loading' | 'live' | 'stale' | 'closed';
 
@@ -26,19 +27,20 @@ export interface TableEvents<Key, Value> {
   readonly error: unknown;
 }
 
-/** A table forgets its tombstones by running a check whenever it has collected this many. */
-const tombstonesPerCheck = 10_000;
+/** A table is stale while it has left a message unread for this long. */
+const unreadMsMax = 2000;
+/** After a handover, a table stays live for this long without a message from its new node. */
+const handoverMs = 1000;
 
-/** A view on a batch would keep the whole batch in memory. */
+/** A view on a message would keep the whole message in memory. */
 const copyBytes: Deserializer<unknown> = (bytes) => bytes && new Uint8Array(bytes);
 
 /** The latest committed value of each key of a topic, kept up to date. Read it like a Map. */
 export class Table<Key extends TableKey = string, Value = Uint8Array> {
   readonly topic: string;
-  readonly #ports: ScanPorts;
-  readonly #key: Deserializer<Key | null>;
-  readonly #value: Deserializer<Value>;
-  readonly #intervalMs: number | undefined;
+  readonly #link: TableLink;
+  readonly #deserializers: Deserializers;
+  readonly #intervalMs: number;
   readonly #onClosed: () => void;
   readonly #listeners: { readonly [Name in keyof TableEvents<Key, Value>]: Set<(event: TableEvents<Key, Value>[Name]) => void> } =
     {
@@ -46,45 +48,42 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       status: new Set(),
       error: new Set(),
     };
-  #entries: Entries<Key, Value> = new Map();
-  /** The entries of a scan that has not caught up yet. */
-  #building: Entries<Key, Value> | undefined;
-  /**
-   * Recent tombstones, each with the number of the check during which it arrived. An older record of the key may still arrive
-   * from another partition, until a later check has completed.
-   */
-  readonly #tombstones = new Map<Key, TableEntry<Value> & { readonly checkNumber: number }>();
-  #checkNumber = 0;
-  #scan: TopicScan | undefined;
+  readonly #entries = new Entries<Key, Value>();
+  readonly #closing = new AbortController();
+  readonly #running: Promise<void>;
+  #subscription: TableSubscription | undefined;
   #filter: EncodedFilter | undefined;
+  #checkpoint: Uint8Array | undefined;
+  /** Whether the staged changes replace all rows. */
+  #hasReset = false;
   #status: TableStatus = 'loading';
-  /** While the table is reconnecting or rebuilding: the monotonic time at which its contents were last current. */
-  #interruptedMs: number | undefined;
-  #closeError: unknown;
-  /** Whether any record has had a key. Undefined until there is a record. */
-  #hasKeys: boolean | undefined;
+  /** Set unless the node has said that the table is live: the monotonic time at which its contents were last current. */
+  #behindSinceMs: number | undefined;
+  /** Set during a handover. */
+  #cancelHandover: (() => void) | undefined;
   readonly #waiters: { resolve(): void; reject(error: unknown): void }[] = [];
-  /** How many of the waiters were there when the current check began. */
-  #coveredCount = 0;
+  /** While the table waits for a sync: how many of the waiters were there when it was asked for. */
+  #syncingCount: number | undefined = 0;
+  #failuresCount = 0;
   #rejectedCount = 0;
 
   /** Internal. Use `Client.table`. */
-  constructor(topic: string, options: TableOptions<Key, Value>, ports: ScanPorts, onClosed: () => void) {
+  constructor(topic: string, options: TableOptions<Key, Value>, link: TableLink, onClosed: () => void) {
     checkTopicName('table', topic);
     checkOptions('table', options, tableShape);
     this.topic = topic;
-    this.#ports = ports;
-    this.#key = options.keyDeserializer ?? (text.deserialize as Deserializer<Key | null>);
-    this.#value = options.valueDeserializer ?? (copyBytes as Deserializer<Value>);
+    this.#link = link;
+    this.#deserializers = { key: options.keyDeserializer ?? text.deserialize, value: options.valueDeserializer ?? copyBytes };
     this.#filter = encodeKeyFilter('table', options.filter);
-    this.#intervalMs = options.intervalMs;
+    // The node enforces a lower limit.
+    this.#intervalMs = Math.ceil(checkRange('intervalMs', options.intervalMs ?? 0, 0, timerMsMax));
     const { signal } = options;
     const close = () => void this.close();
     this.#onClosed = () => {
       signal?.removeEventListener('abort', close);
       onClosed();
     };
-    this.#startScan();
+    this.#running = this.#run();
     signal?.addEventListener('abort', close);
     if (signal?.aborted) queueMicrotask(close);
   }
@@ -99,24 +98,25 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
    */
   get lagMs(): number {
     if (this.#status === 'loading' || this.#status === 'closed') return 0;
-    const nowMs = this.#ports.context.clock.monotonicMs();
-    return Math.round(Math.max(this.#scan?.lag.ms ?? 0, nowMs - (this.#interruptedMs ?? nowMs)));
+    const nowMs = this.#link.context.clock.monotonicMs();
+    const sinceMs = Math.min(this.#behindSinceMs ?? nowMs, this.#subscription?.unreadSinceMs ?? nowMs);
+    return Math.round(Math.max(nowMs - sinceMs, this.#link.lagMs));
   }
 
   get size(): number {
-    return this.#entries.size;
+    return this.#entries.current.size;
   }
 
   get(key: Key): Value | undefined {
-    return this.#entries.get(key)?.value;
+    return this.#entries.current.get(key)?.value;
   }
 
   has(key: Key): boolean {
-    return this.#entries.has(key);
+    return this.#entries.current.has(key);
   }
 
   keys(): IterableIterator<Key> {
-    return this.#entries.keys();
+    return this.#entries.current.keys();
   }
 
   *values(): IterableIterator<Value> {
@@ -124,7 +124,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   *[Symbol.iterator](): IterableIterator<[Key, Value]> {
-    for (const [key, { value }] of this.#entries) yield [key, value as Value];
+    for (const [key, { value }] of this.#entries.current) yield [key, value as Value];
   }
 
   /**
@@ -132,8 +132,9 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
    * that write. It waits for as long as the cluster or a partition is unavailable.
    */
   ready(): Promise<void> {
-    if (this.#status === 'closed') return Promise.reject(this.#closeError);
-    this.#scan?.check();
+    if (this.#status === 'closed') return Promise.reject(this.#closing.signal.reason);
+    // Calls in the same task share a sync.
+    queueMicrotask(() => this.#syncIfNeeded());
     return new Promise((resolve, reject) => this.#waiters.push({ resolve, reject }));
   }
 
@@ -143,12 +144,12 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
    */
   setFilter(filter: KeyFilter | undefined): void {
     const encoded = encodeKeyFilter('setFilter', filter);
-    if (this.#status === 'closed') throw this.#closeError;
+    this.#closing.signal.throwIfAborted();
     if (JSON.stringify(encoded) === JSON.stringify(this.#filter)) return;
     this.#filter = encoded;
-    void this.#scan?.close();
-    this.#startScan();
-    this.#markInterrupted();
+    this.#checkpoint = undefined;
+    this.#subscription?.stop();
+    this.#interrupt();
   }
 
   /** Adds a listener, and returns a function that removes it. */
@@ -169,58 +170,109 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   async #close(error: unknown): Promise<void> {
     if (this.#status === 'closed') return;
-    this.#closeError = error;
+    this.#closing.abort(error);
     this.#onClosed();
-    const closing = this.#scan?.close();
+    this.#subscription?.stop();
+    this.#cancelHandover?.();
     this.#rejectWaiters(error);
     this.#setStatus('closed');
-    await closing;
+    await this.#running;
   }
 
-  #startScan(): void {
-    const building: Entries<Key, Value> = new Map();
-    this.#building = building;
-    this.#tombstones.clear();
-    this.#scan = new TopicScan(
-      this.#ports,
-      {
-        topic: this.topic,
-        from: 'beginning',
-        positions: new Map(),
-        filter: this.#filter,
-        latestValues: latestValuesEvery(this.#intervalMs),
-        maxBufferedBytes: defaultMaxBufferedBytes,
-        key: this.#key,
-        value: this.#value,
+  /** Opens the table on the node, and again after each temporary failure. */
+  async #run(): Promise<void> {
+    const { signal } = this.#closing;
+    const { context } = this.#link;
+    while (!signal.aborted) {
+      this.#subscription = new TableSubscription(this.#link, this.#deserializers, this.#subscriptionListener());
+      try {
+        await this.#subscription.run({
+          topic: this.topic,
+          keys: this.#filter?.keys,
+          intervalMs: this.#intervalMs,
+          checkpoint: this.#checkpoint,
+        });
+      } catch (error) {
+        if (!(error instanceof MillraceError) || !error.retriable || error.code === 'unknown-topic') return this.#fail(error);
+        if (error.code === 'connection-lost') continue;
+        this.#interrupt();
+        await unlessAborted(sleep(context.clock, retryDelayMs(context, error, this.#failuresCount++)), signal).catch(
+          () => undefined,
+        );
+      }
+    }
+  }
+
+  #subscriptionListener(): SubscriptionListener {
+    return {
+      onOpening: () => {
+        this.#entries.discard();
+        this.#syncingCount = this.#waiters.length;
       },
-      {
-        onRecord: (record) => this.#apply(record),
-        onCheckStarted: () => {
-          this.#coveredCount = this.#waiters.length;
-          this.#checkNumber++;
-        },
-        onCaughtUp: () => this.#handleCaughtUp(),
-        rowsToConfirm: () => new UnconfirmedRows(building),
-        onBehind: () => this.#markStale(),
-        onConnectionLost: () => this.#markInterrupted(),
-        onInvalid: () => void this.#rebuild().catch((error: unknown) => this.#fail(error)),
-        onFailed: (error) => this.#fail(error),
+      onUpdate: (update) => this.#apply(update),
+      onLinkChanged: () => this.#updateStatus(),
+      onLost: (isHandover) => {
+        this.#syncingCount = 0;
+        if (!isHandover) this.#interrupt();
+        else this.#cancelHandover ??= this.#link.context.clock.after(handoverMs, () => this.#interrupt());
       },
-    );
+    };
   }
 
-  async #rebuild(): Promise<void> {
-    const scan = this.#scan;
-    const closing = scan?.close();
-    this.#markInterrupted();
-    // The old subscription counts against the connection's limit until it has ended.
-    await closing;
-    if (this.#status !== 'closed' && this.#scan === scan) this.#startScan();
+  #syncIfNeeded(): void {
+    if (this.#syncingCount !== undefined || this.#waiters.length === 0) return;
+    this.#syncingCount = this.#waiters.length;
+    this.#subscription?.sync();
   }
 
-  #apply(record: ConsumerRecord): void {
-    this.#hasKeys ||= record.key !== null;
-    const key = this.#decode(record, 'key', this.#key);
+  /** Called when the subscription has ended. The next one covers all waiters. */
+  #interrupt(): void {
+    this.#syncingCount = 0;
+    this.#endHandover();
+    this.#behindSinceMs ??= this.#link.context.clock.monotonicMs() - this.lagMs;
+    this.#updateStatus();
+  }
+
+  #endHandover(): void {
+    this.#cancelHandover?.();
+    this.#cancelHandover = undefined;
+  }
+
+  #apply({ message, records, logStarts, sentMs }: Update): void {
+    if (message.lacksKeys && this.#status === 'loading' && this.#filter === undefined)
+      throw invalidArgument(`table: no record of topic '${this.topic}' has a key; read it with a consumer instead`);
+    if (message.isReset) this.#entries.remove(() => true);
+    this.#hasReset ||= message.isReset;
+    for (const record of records) this.#put(record);
+    const starts = new Map(logStarts.map(({ partition, offset }) => [partition, offset]));
+    if (starts.size > 0) this.#entries.remove(({ partition, offset }) => offset < (starts.get(partition) ?? 0));
+    // An error listener may have closed the table or changed its filter.
+    if (this.#subscription?.isStopped || (message.isPartial && this.#cancelHandover !== undefined)) return;
+    this.#endHandover();
+    if (message.isLive) this.#behindSinceMs = undefined;
+    else if (message.lagMs > 0 && !(message.isPartial && this.#behindSinceMs)) this.#behindSinceMs = sentMs - message.lagMs;
+    else this.#behindSinceMs ??= sentMs;
+    if (message.isPartial) this.#updateStatus();
+    else this.#commit(message);
+  }
+
+  #commit(message: Update['message']): void {
+    this.#failuresCount = 0;
+    const waiters = message.isSynced ? this.#waiters.splice(0, this.#syncingCount) : [];
+    if (message.isSynced) this.#syncingCount = undefined;
+    const changes = this.#entries.commit();
+    if (message.checkpoint.length > 0) this.#checkpoint = new Uint8Array(message.checkpoint);
+    // A stale table's rows may be older than its checkpoint.
+    else if (this.#hasReset || (changes.length > 0 && !message.isLive)) this.#checkpoint = undefined;
+    this.#hasReset = false;
+    if (this.#listeners.change.size > 0) for (const change of changes) this.#emit('change', change);
+    this.#updateStatus(true);
+    for (const { resolve } of waiters) resolve();
+    this.#syncIfNeeded();
+  }
+
+  #put(record: RowRecord): void {
+    const key = this.#decode(record, 'key');
     if (key === undefined || key === null) return;
     if (typeof key === 'object') {
       this.#report(
@@ -228,60 +280,27 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       );
       return;
     }
-    const { partition, offset, timestamp } = record;
-    const entries = this.#building ?? this.#entries;
-    const known = entries.get(key);
+    if (record.isTooLarge)
+      this.#report(new RecordError('limit-exceeded', record, 'the record has more than 8 MiB; read it with a consumer'));
     // A value that cannot be decoded deletes its key, as a table that starts after compaction would not have the key either.
-    const entry = { value: this.#decode(record, 'value', this.#value), partition, offset, timestamp };
-    if (!supersedes(entry, known ?? this.#tombstones.get(key))) return;
-    if (entry.value === undefined) {
-      this.#tombstones.set(key, { ...entry, checkNumber: this.#checkNumber });
-      if (this.#tombstones.size % tombstonesPerCheck === 0) this.#scan?.check();
-      if (!entries.delete(key)) return;
-    } else {
-      this.#tombstones.delete(key);
-      entries.set(key, entry);
-    }
-    if (entries === this.#entries) this.#emit('change', { key, value: entry.value, previous: known?.value });
+    const { partition, offset, timestamp } = record;
+    this.#entries.put(key as Key, { value: this.#decode(record, 'value') as Value | undefined, partition, offset, timestamp });
   }
 
-  #decode<T>(record: ConsumerRecord, part: RecordPart, deserialize: Deserializer<T>): T | undefined {
+  #decode(record: RowRecord, part: RecordPart): unknown {
     try {
-      return record[part] === null ? undefined : deserializePart(record, part, deserialize);
+      return record[part] === null ? undefined : deserializePart(record, part, this.#deserializers[part]);
     } catch (error) {
       this.#report(error);
       return undefined;
     }
   }
 
-  #handleCaughtUp(): void {
-    if (this.#status === 'loading' && this.#hasKeys === false) {
-      this.#fail(invalidArgument(`table: no record of topic '${this.topic}' has a key; read it with a consumer instead`));
-      return;
-    }
-    const before = this.#entries;
-    const built = this.#building;
-    const scan = this.#scan;
-    this.#interruptedMs = undefined;
-    const waiters = this.#waiters.splice(0, this.#coveredCount);
-    for (const [key, { checkNumber }] of this.#tombstones) if (checkNumber < this.#checkNumber) this.#tombstones.delete(key);
-    if (built !== undefined) {
-      this.#entries = built;
-      this.#building = undefined;
-      if (this.#listeners.change.size > 0) for (const change of changesBetween(before, built)) this.#emit('change', change);
-    }
-    // A listener may have changed the filter.
-    this.#setStatus(scan !== this.#scan || scan?.lag.isBehind ? 'stale' : 'live');
-    for (const { resolve } of waiters) resolve();
-  }
-
-  #markInterrupted(): void {
-    this.#interruptedMs ??= this.#ports.context.clock.monotonicMs() - this.lagMs;
-    this.#markStale();
-  }
-
-  #markStale(): void {
-    if (this.#status === 'live') this.#setStatus('stale');
+  #updateStatus(hasRows = this.#status !== 'loading'): void {
+    if (!hasRows || this.#cancelHandover !== undefined) return;
+    const nowMs = this.#link.context.clock.monotonicMs();
+    const isRead = nowMs - (this.#subscription?.unreadSinceMs ?? nowMs) <= unreadMsMax;
+    this.#setStatus(this.#behindSinceMs === undefined && !this.#link.isLate && isRead ? 'live' : 'stale');
   }
 
   #setStatus(status: TableStatus): void {
@@ -290,7 +309,10 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     this.#emit('status', status);
   }
 
-  #fail(error: unknown): void {
+  #fail(cause: unknown): void {
+    if (this.#status === 'closed') return;
+    const wasDeleted = cause instanceof UnknownTopicError && this.#status !== 'loading';
+    const error = wasDeleted ? new UnknownTopicError('topic-deleted', `topic '${this.topic}' was deleted`) : cause;
     this.#report(error);
     void this.#close(error);
   }
@@ -305,7 +327,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   #rejectWaiters(error: unknown): void {
-    this.#coveredCount = 0;
+    this.#syncingCount &&= 0;
     for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
 

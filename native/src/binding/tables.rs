@@ -1,0 +1,178 @@
+//! Exports a thread's views and tables (`push/table/`), and the scans for latest records. `Tables` describes the calls.
+
+use super::cursors::{at, BindingCursors, BindingScan, BindingSelectionSpec};
+use crate::fast_path::feeds::leader_offsets;
+use crate::fast_path::PartitionKey;
+use crate::push::table::{checkpoint, BackfillRange, PartitionEnds, ViewStatus};
+use crate::push::{CursorId, SubscriptionId, ViewId};
+use crate::storage::types::TopicId;
+use napi::bindgen_prelude::Uint8Array;
+use napi_derive::napi;
+
+#[napi(object, js_name = "ViewStatus")]
+pub struct BindingViewStatus {
+    pub size: i64,
+    pub has_tables: bool,
+    pub is_complete: bool,
+    pub may_fit: bool,
+}
+
+#[napi(object, js_name = "BackfillRange")]
+pub struct BindingBackfillRange {
+    pub partition: u32,
+    pub from: i64,
+    pub until: i64,
+    pub log_start: i64,
+}
+
+/// How far a scan for latest records has come.
+#[napi(object, js_name = "LatestProgress")]
+pub struct BindingLatestProgress {
+    pub next: i64,
+    pub scanned_size: i64,
+}
+
+#[napi(object, js_name = "LatestRecord")]
+pub struct BindingLatestRecord {
+    pub offset: i64,
+    pub timestamp: i64,
+    pub is_tombstone: bool,
+    /// Absent if the record is too large to send.
+    pub batch: Option<Uint8Array>,
+}
+
+#[napi]
+impl BindingCursors {
+    /// `replicas` has a partition's number, shard and handle, over and over. The result has the number, leader epoch, log start
+    /// and last stable offset of each that this node leads, in the same way.
+    #[napi]
+    pub fn leader_ends(&self, replicas: &[u32]) -> Vec<f64> {
+        let ends = self.with_feeds(|_, _, env| {
+            let ends = replicas.as_chunks().0.iter().filter_map(|&[partition, shard, handle]| {
+                let offsets = leader_offsets(env, PartitionKey { shard, handle })?;
+                Some([partition.into(), offsets.leader_epoch.into(), offsets.log_start.0 as f64, offsets.last_stable.0 as f64])
+            });
+            Some(ends.flatten().collect())
+        });
+        ends.unwrap_or_default()
+    }
+
+    #[napi]
+    pub fn open_view(&mut self, id: i64, topic_id: String) -> bool {
+        self.with(|cursors| cursors.open_view(ViewId(id as u64), TopicId::from_hex(&topic_id).expect("a valid topic id")))
+    }
+
+    #[napi]
+    pub fn close_view(&mut self, id: i64) {
+        self.with(|cursors| cursors.tables().close_view(ViewId(id as u64)));
+    }
+
+    #[napi]
+    pub fn view_status(&mut self, id: i64) -> BindingViewStatus {
+        let ViewStatus { size, has_tables, is_complete, may_fit } = self.with(|cursors| cursors.view_status(ViewId(id as u64)));
+        BindingViewStatus { size: size as i64, has_tables, is_complete, may_fit }
+    }
+
+    #[napi]
+    pub fn start_barrier(&mut self, view: i64, now_ms: f64) {
+        self.with(|cursors| cursors.tables().start_barrier(ViewId(view as u64), now_ms as u64));
+    }
+
+    /// `ends` has two numbers for each partition: its log start and last stable offset, or -1 if it is unavailable.
+    #[napi]
+    pub fn end_barrier(&mut self, view: i64, logs: String, ends: &[f64]) {
+        let convert = |&[start, end]: &[f64; 2]| {
+            (end >= 0.0).then(|| PartitionEnds { log_start: at(start as i64), last_stable: at(end as i64) })
+        };
+        let ends: Vec<_> = ends.as_chunks().0.iter().map(convert).collect();
+        self.with(|cursors| cursors.end_barrier(ViewId(view as u64), checkpoint::fingerprint(0, &logs), &ends));
+    }
+
+    #[napi]
+    pub fn reload_partition(&mut self, view: i64, partition: u32, gives_up: bool) {
+        self.with(|cursors| cursors.tables().reload(ViewId(view as u64), partition, gives_up));
+    }
+
+    /// A table has the id of its subscription.
+    #[napi]
+    pub fn open_table(&mut self, id: i64, view: i64, checkpoint: &[u8]) {
+        self.with(|cursors| cursors.open_table(CursorId(id as u64), SubscriptionId(id as u64), ViewId(view as u64), checkpoint));
+    }
+
+    #[napi]
+    pub fn sync_table(&mut self, id: i64) {
+        self.with(|cursors| cursors.tables().sync(CursorId(id as u64)));
+    }
+
+    #[napi]
+    pub fn close_table(&mut self, id: i64) {
+        self.with(|cursors| cursors.close_table(CursorId(id as u64)));
+    }
+
+    #[napi]
+    pub fn backfill_ranges(&mut self, table: i64) -> Vec<BindingBackfillRange> {
+        let ranges = self.with(|cursors| cursors.tables().ranges(CursorId(table as u64))).into_iter();
+        let convert = |BackfillRange { partition, offsets, log_start }| BindingBackfillRange {
+            partition,
+            from: offsets.start.signed(),
+            until: offsets.end.signed(),
+            log_start: log_start.signed(),
+        };
+        ranges.map(convert).collect()
+    }
+
+    /// Returns the bytes of the rows.
+    #[napi]
+    pub fn add_rows(&mut self, table: i64, partition: u32, scan: &mut BindingScan, log_start: Option<i64>) -> u32 {
+        let (rows, next) = scan.with(|scan| (scan.latest().rows(partition), scan.latest().next()));
+        self.with(|cursors| cursors.tables().add_rows(CursorId(table as u64), &rows, log_start.map(at), Some(next)));
+        rows.len() as u32
+    }
+
+    #[napi]
+    pub fn restart_range(&mut self, table: i64) {
+        self.with(|cursors| cursors.tables().add_rows(CursorId(table as u64), &[], None, None));
+    }
+
+    #[napi]
+    pub fn end_table_read(&mut self, table: i64) {
+        self.with(|cursors| cursors.tables().end_read(CursorId(table as u64)));
+    }
+
+    #[napi]
+    pub fn scan_for_latest(&mut self, selection: BindingSelectionSpec, from: i64, until: i64, size_max: u32) -> BindingScan {
+        BindingScan {
+            scan: Some(self.with(|cursors| cursors.scan_for_latest(selection.into(), at(from)..at(until), size_max as usize))),
+        }
+    }
+}
+
+#[napi]
+impl BindingScan {
+    #[napi]
+    pub fn skip_to(&mut self, log_start: i64, next: i64) {
+        self.with(|scan| scan.skip_to(at(log_start), at(next)));
+    }
+
+    #[napi]
+    pub fn progress(&mut self) -> BindingLatestProgress {
+        self.with(|scan| BindingLatestProgress {
+            next: scan.latest().next().signed(),
+            scanned_size: scan.latest().scanned_size() as i64,
+        })
+    }
+
+    #[napi]
+    pub fn found(&mut self) -> Option<BindingLatestRecord> {
+        self.with(|scan| {
+            let (record, batch) = scan.latest().found()?;
+            let is_tombstone = record.value.is_none() && batch.is_some();
+            Some(BindingLatestRecord {
+                offset: record.offset.signed(),
+                timestamp: record.timestamp,
+                is_tombstone,
+                batch: batch.map(Into::into),
+            })
+        })
+    }
+}

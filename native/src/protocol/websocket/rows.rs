@@ -1,0 +1,104 @@
+//! Encodes the messages of tables (proto/millrace/v1/table.proto). A Rows message is a head, which is for one table, followed by
+//! a body that equal tables share.
+
+use super::fields::FieldWriter;
+use flate2::write::GzEncoder;
+use flate2::Compression;
+use std::io::Write;
+
+const ROWS_FIELD: u8 = 29;
+const HEARTBEAT_FIELD: u8 = 67;
+/// Lower levels have no dynamic Huffman codes, and higher ones take twice as long for a few percent.
+const GZIP_LEVEL: u32 = 3;
+
+pub struct RowFields<'row> {
+    pub key: &'row [u8],
+    pub value: Option<&'row [u8]>,
+    pub partition: u32,
+    pub offset: u64,
+    pub timestamp_ms: Option<u64>,
+    pub is_too_large: bool,
+}
+
+#[derive(Default)]
+pub struct RowsHead {
+    pub subscription: u32,
+    pub is_reset: bool,
+    pub is_partial: bool,
+    pub is_synced: bool,
+    pub is_live: bool,
+    pub lag_ms: u64,
+    pub checkpoint: Vec<u8>,
+    pub lacks_keys: bool,
+    pub sent_at_ms: u64,
+}
+
+fn write_bytes(field: u8, bytes: &[u8], out: &mut Vec<u8>) {
+    out.extend_from_slice(FieldWriter::new().begin_bytes(field, bytes.len()).as_slice());
+    out.extend_from_slice(bytes);
+}
+
+/// Encodes one element of `Rows.rows`.
+pub fn encode_row<'row>(row: &RowFields, headers: impl Iterator<Item = (&'row [u8], Option<&'row [u8]>)>) -> Box<[u8]> {
+    let mut numbers = FieldWriter::new().number(3, row.partition.into()).number(4, row.offset);
+    if let Some(timestamp_ms) = row.timestamp_ms {
+        numbers = numbers.number_always(5, timestamp_ms);
+    }
+    let mut rest = Vec::new();
+    for (name, value) in headers {
+        let mut header = Vec::new();
+        write_bytes(1, name, &mut header);
+        value.into_iter().for_each(|value| write_bytes(2, value, &mut header));
+        write_bytes(6, &header, &mut rest);
+    }
+    let key_head = FieldWriter::new().begin_bytes(1, row.key.len());
+    let value_head = row.value.map_or(FieldWriter::new(), |value| FieldWriter::new().begin_bytes(2, value.len()));
+    let numbers = numbers.number(7, row.is_too_large.into());
+    let parts = [key_head.as_slice(), row.key, value_head.as_slice(), row.value.unwrap_or_default(), numbers.as_slice(), &rest];
+    let head = FieldWriter::new().begin_bytes(3, parts.iter().map(|part| part.len()).sum());
+    let [first, second, third, fourth, fifth, sixth] = parts;
+    [head.as_slice(), first, second, third, fourth, fifth, sixth].concat().into()
+}
+
+/// Appends one element of `Rows.log_starts`.
+pub fn write_log_start(partition: u32, offset: u64, body: &mut Vec<u8>) {
+    write_bytes(5, FieldWriter::new().number(1, partition.into()).number(2, offset).as_slice(), body);
+}
+
+/// Returns `Rows.compressed` for a body.
+#[must_use]
+pub fn compress_rows(body: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::new(GZIP_LEVEL));
+    let head = FieldWriter::new().begin_bytes(ROWS_FIELD, body.len());
+    let written = encoder.write_all(head.as_slice()).and_then(|()| encoder.write_all(body)).and_then(|()| encoder.finish());
+    let mut compressed = Vec::new();
+    write_bytes(4, &written.expect("writing to memory cannot fail"), &mut compressed);
+    compressed
+}
+
+/// Encodes the part of a ServerMessage that precedes a body of this size.
+#[must_use]
+pub fn encode_rows_head(head: &RowsHead, body_size: usize) -> Vec<u8> {
+    let mut fields = FieldWriter::new()
+        .number(1, head.subscription.into())
+        .number(2, head.is_reset.into())
+        .number(6, head.is_partial.into())
+        .number(7, head.is_synced.into())
+        .number(8, head.is_live.into())
+        .number(9, head.lag_ms.min(u32::MAX.into()))
+        .number(11, body_size as u64)
+        .number(13, head.lacks_keys.into())
+        .number(14, head.sent_at_ms);
+    if !head.checkpoint.is_empty() {
+        fields = fields.begin_bytes(10, head.checkpoint.len());
+    }
+    let start = FieldWriter::new().begin_bytes(ROWS_FIELD, fields.as_slice().len() + head.checkpoint.len() + body_size);
+    [start.as_slice(), fields.as_slice(), &head.checkpoint].concat()
+}
+
+#[must_use]
+pub fn encode_heartbeat(now_ms: u64, interval_ms: u64) -> Vec<u8> {
+    let mut message = Vec::new();
+    write_bytes(HEARTBEAT_FIELD, FieldWriter::new().number(1, now_ms).number(2, interval_ms).as_slice(), &mut message);
+    message
+}

@@ -1,0 +1,100 @@
+//! Tracks the barriers of a view. A barrier has the ends that the partitions had after it began. A view that has reached them
+//! reflects every write that was acknowledged before then.
+
+use super::Sequence;
+use crate::storage::types::Offset;
+use rustc_hash::FxHashMap;
+
+#[derive(Clone, Copy, Default)]
+pub struct Barrier {
+    /// The first is number 1.
+    pub number: u64,
+    pub started_ms: u64,
+    /// The view's last change when it reached the barrier.
+    pub sequence: Sequence,
+}
+
+struct Pending {
+    barrier: Barrier,
+    /// The partitions that have not reached their ends yet.
+    ends: FxHashMap<u32, Offset>,
+    unavailable: Vec<u32>,
+}
+
+#[derive(Default)]
+pub struct Barriers {
+    started: Barrier,
+    is_wanted: bool,
+    /// The oldest and the newest. A view that lags might never reach the newest before it is replaced.
+    pending: Vec<Pending>,
+    reached: Barrier,
+    confirmed: Barrier,
+    unavailable: Vec<u32>,
+}
+
+impl Barriers {
+    /// The last barrier that was reached, perhaps without some partitions.
+    pub fn reached(&self) -> Barrier {
+        self.reached
+    }
+
+    /// The partitions that `reached` lacks, in ascending order.
+    pub fn unavailable(&self) -> &[u32] {
+        &self.unavailable
+    }
+
+    /// The last barrier that was reached in all partitions.
+    pub fn confirmed(&self) -> Barrier {
+        self.confirmed
+    }
+
+    /// How long ago the view was last known to be current, if it ever was.
+    pub fn lag_ms(&self, now_ms: u64) -> Option<u64> {
+        (self.confirmed.number > 0).then(|| now_ms.saturating_sub(self.confirmed.started_ms))
+    }
+
+    /// Returns the number of the next barrier. One that has begun could miss a write.
+    pub fn want(&mut self) -> u64 {
+        self.is_wanted = true;
+        self.started.number + 1
+    }
+
+    pub fn take_wanted(&mut self) -> bool {
+        std::mem::take(&mut self.is_wanted)
+    }
+
+    pub fn start(&mut self, now_ms: u64) {
+        self.is_wanted = false;
+        self.started = Barrier { number: self.started.number + 1, started_ms: now_ms, sequence: Sequence::default() };
+    }
+
+    /// Takes the ends of the barrier that started last, apart from those that the view has reached already.
+    pub fn set_ends(&mut self, ends: FxHashMap<u32, Offset>, unavailable: Vec<u32>) {
+        self.pending.truncate(1);
+        self.pending.push(Pending { barrier: self.started, ends, unavailable });
+    }
+
+    /// The view has the latest record of every key below `next` in this partition.
+    pub fn on_progress(&mut self, partition: u32, next: Offset) {
+        for pending in self.pending.iter_mut().filter(|pending| pending.ends.get(&partition).is_some_and(|end| *end <= next)) {
+            pending.ends.remove(&partition);
+        }
+    }
+
+    /// Returns true if a further barrier has been reached.
+    pub fn complete(&mut self, sequence: Sequence) -> bool {
+        let Some(last) = self.pending.iter().rposition(|pending| pending.ends.is_empty()) else { return false };
+        let Pending { barrier, unavailable, .. } = self.pending.drain(..=last).next_back().expect("one has been reached");
+        self.reached = Barrier { sequence, ..barrier };
+        self.unavailable = unavailable;
+        if self.unavailable.is_empty() {
+            self.confirmed = self.reached;
+        }
+        true
+    }
+
+    /// Called when the view has dropped rows, so that earlier barriers no longer prove anything.
+    pub fn restart(&mut self) {
+        *self = Self { started: self.started, is_wanted: true, ..Self::default() };
+    }
+}

@@ -1,0 +1,198 @@
+//! Reads a selection's rows from a view, one page at a time, and shares the encoded pages between equal tables.
+
+use super::rows::{Key, Row};
+use super::view::View;
+use super::{offset_in, Mark, Offsets, Sequence};
+use crate::protocol::websocket::compress_rows;
+use crate::push::filter::Filter;
+use crate::push::payload::Payload;
+use crate::push::walk::BYTES_PER_COST;
+use crate::push::ViewId;
+use crate::storage::types::Offset;
+use std::collections::{HashMap, VecDeque};
+use std::ops::Bound::{Excluded, Included};
+use std::rc::Rc;
+
+/// A page ends at this size, so that a client on a slow link receives messages steadily.
+const PAGE_SIZE: usize = 32 << 10;
+/// Bounds the time for which a page holds the view's lock.
+const VISITS_MAX: usize = 4096;
+const COMPRESSED_SIZE_MIN: usize = 4096;
+/// Compressing this many bytes costs about as much as visiting a row.
+const COMPRESSED_BYTES_PER_COST: usize = 8;
+const CACHE_SIZE_MAX: usize = 8 << 20;
+const CACHE_ENTRY_OVERHEAD: usize = 512;
+/// A table that uses an older page would have too many changes to read afterwards.
+const CACHED_MS_MAX: u64 = 1000;
+
+/// The keys that a scan sends.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Wanted {
+    /// Those that have a value.
+    Values,
+    ChangedAfter(Sequence),
+    /// Those that have a record at or after a checkpoint.
+    WrittenFrom(Offsets),
+}
+
+impl Wanted {
+    fn includes(&self, row: &Row) -> bool {
+        match self {
+            Self::Values => !row.is_tombstone,
+            Self::ChangedAfter(sequence) => row.sequence > *sequence,
+            Self::WrittenFrom(offsets) => row.offset >= offset_in(offsets, row.partition),
+        }
+    }
+}
+
+/// Where a scan continues: at a term of the filter, whose prefixes come before its keys, and after a key of that term.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+pub struct Place {
+    term: usize,
+    after: Option<Key>,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Query {
+    /// Visits the view's changes, oldest first. It is cheaper if there are few.
+    Changes(Sequence),
+    /// Visits the selection's keys in order. It is cheaper if those are few, and no key can be overtaken by the others.
+    Scan(Wanted, Place),
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct Extent {
+    pub count: usize,
+    pub size: usize,
+}
+
+/// A page whose rows are not compressed yet.
+pub struct Draft {
+    pub body: Vec<u8>,
+    /// The page has the changes up to here.
+    pub position: Mark,
+    pub is_last: bool,
+    /// Where a scan continues.
+    pub place: Place,
+    /// The rows that it has visited.
+    pub visited: Extent,
+}
+
+pub struct Page {
+    pub payload: Rc<Payload>,
+    pub position: Mark,
+    pub is_last: bool,
+    pub place: Place,
+    pub visited: Extent,
+    pub read_ms: u64,
+}
+
+impl Draft {
+    pub fn new(body: Vec<u8>, position: Mark) -> Self {
+        Self { body, position, is_last: true, place: Place::default(), visited: Extent::default() }
+    }
+
+    pub fn read(view: &View, filter: &Filter, query: &Query) -> Self {
+        let mut draft = Self::new(Vec::new(), view.head().clone());
+        match query {
+            Query::Changes(since) => draft.add_changes(view, filter, *since),
+            Query::Scan(wanted, place) => draft.is_last = draft.scan(view, filter, wanted, place).is_some(),
+        }
+        draft
+    }
+
+    /// Returns false if the page is full. A key's rows are sent together, so that a tombstone always reaches the value that it hides.
+    fn visit(&mut self, rows: &[Row], is_wanted: bool) -> bool {
+        self.visited.count += 1;
+        for row in rows {
+            self.visited.size += row.encoded.len();
+            self.body.extend_from_slice(if is_wanted { &row.encoded } else { &[] });
+        }
+        self.body.len() < PAGE_SIZE && self.visited.count < VISITS_MAX
+    }
+
+    fn add_changes(&mut self, view: &View, filter: &Filter, since: Sequence) {
+        view.write_log_starts(Some(since), &mut self.body);
+        for (sequence, key, _) in view.rows().changes_after(since) {
+            let rows = if filter.matches_key(Some(key)) { view.rows().get(key) } else { &[] };
+            if !self.visit(rows, true) && sequence < self.position.sequence {
+                self.position.sequence = sequence;
+                self.is_last = false;
+                return;
+            }
+        }
+    }
+
+    /// Returns `None` if the page ends before the scan does.
+    fn scan(&mut self, view: &View, filter: &Filter, wanted: &Wanted, from: &Place) -> Option<()> {
+        match wanted {
+            _ if *from != Place::default() => {}
+            Wanted::Values => {}
+            Wanted::ChangedAfter(since) => view.write_log_starts(Some(*since), &mut self.body),
+            Wanted::WrittenFrom(_) => view.write_log_starts(None, &mut self.body),
+        }
+        let all = [Box::default()];
+        let (prefixes, keys) = filter.keys.as_ref().map_or((&all[..], &[][..]), |set| (set.prefixes(), set.keys()));
+        for (term, bytes) in prefixes.iter().chain(keys).enumerate().skip(from.term) {
+            let start = from.after.as_deref().filter(|_| term == from.term).map_or(Included(&**bytes), Excluded);
+            let matches = |key: &[u8]| if term < prefixes.len() { key.starts_with(bytes) } else { *key == **bytes };
+            for (key, rows) in view.rows().keys_from(start).take_while(|(key, _)| matches(key)) {
+                if !self.visit(rows, rows.iter().any(|row| wanted.includes(row))) {
+                    self.place = Place { term, after: Some(Key::clone(key)) };
+                    return None;
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// Also returns the cost of making the page.
+    pub fn finish(self, may_compress: bool, read_ms: u64) -> (Page, usize) {
+        let Self { body, position, is_last, place, visited } = self;
+        let compresses = may_compress && body.len() >= COMPRESSED_SIZE_MIN;
+        let cost = visited.count + body.len() / if compresses { COMPRESSED_BYTES_PER_COST } else { BYTES_PER_COST };
+        let compressed = compresses.then(|| compress_rows(&body)).filter(|compressed| compressed.len() < body.len());
+        let payload = Rc::new(Payload::owned(Offset(0), Offset(0), -1, compressed.unwrap_or(body)));
+        (Page { payload, position, is_last, place, visited, read_ms }, cost)
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct PageName {
+    pub view: ViewId,
+    pub version: u64,
+    pub selection: u64,
+    pub query: Query,
+    pub may_compress: bool,
+}
+
+/// The newest pages of one thread.
+#[derive(Default)]
+pub struct PageCache {
+    pages: HashMap<PageName, Rc<Page>>,
+    /// Oldest first, each with its size.
+    order: VecDeque<(PageName, usize)>,
+    size: usize,
+}
+
+impl PageCache {
+    pub fn get(&self, name: &PageName, view: &View, now_ms: u64) -> Option<Rc<Page>> {
+        let is_usable = |Page { position, read_ms, .. }: &Page| {
+            position.sequence >= view.rows().forgotten()
+                && (now_ms <= read_ms + CACHED_MS_MAX || position.sequence == view.head().sequence)
+        };
+        self.pages.get(name).filter(|page| is_usable(page)).cloned()
+    }
+
+    pub fn insert(&mut self, name: PageName, page: &Rc<Page>) {
+        let size = CACHE_ENTRY_OVERHEAD + page.payload.size;
+        self.size += size;
+        self.order.push_back((name.clone(), size));
+        self.pages.insert(name, Rc::clone(page));
+        while self.size > CACHE_SIZE_MAX {
+            let (name, size) = self.order.pop_front().expect("only pages take memory");
+            self.pages.remove(&name);
+            self.size -= size;
+        }
+    }
+}

@@ -1,0 +1,561 @@
+//! Owns one thread's tables, and schedules their messages and their connections' heartbeats.
+//!
+//! Work is done in the order in which it becomes due, with one exception. A load that needs more than one page continues from a
+//! second queue, oldest table first, so that a crowd finishes in order and never holds up changes.
+
+use super::follower::Follower;
+use super::pages::{Draft, Page, PageCache, PageName, Query, Wanted};
+use super::state::{BackfillRange, Freshness, Need, Table, LIVE_BELOW_MS, STALE_ABOVE_MS};
+use super::view::{PartitionEnds, View};
+use super::views::{SharedView, ViewStatus};
+use super::Sequence;
+use crate::protocol::websocket::{encode_heartbeat, encode_rows_head, RowsHead};
+use crate::push::cursor::{Environment, Next, Pass, Refusal, Sender, FRAME_OVERHEAD, PUSH_COST};
+use crate::push::flow::{Outlet, Subscription};
+use crate::push::hub::{Hub, Inbox, Source};
+use crate::push::payload::Payload;
+use crate::push::{CursorId, Event, Head, Host, OutletId, SocketPush, SubscriptionId, ViewId};
+use crate::storage::types::{Offset, TopicId};
+use rustc_hash::{FxHashMap, FxHashSet};
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// A thread sends about 1,000 heartbeats a second, within these intervals.
+const HEARTBEAT_MS: (u64, u64) = (1000, 5000);
+/// Timers are due at multiples of these, so that many share a wake-up.
+const HEARTBEAT_TICK_MS: u64 = 100;
+const INTERVAL_TICK_MS: u64 = 10;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Work {
+    Step(CursorId),
+    /// Tells the client if the table has become stale, even while the table waits for credit.
+    Check(CursorId),
+    /// The view has news.
+    Advance(ViewId),
+    /// The view's last barrier may have become too old.
+    Expire(ViewId),
+    /// The interval of an audience, named by its selection, has passed.
+    Distribute(ViewId, u64),
+    Heartbeat(OutletId),
+}
+
+/// The tables of one thread that have the same view and selection.
+#[derive(Default)]
+struct Audience {
+    tables: FxHashSet<CursorId>,
+    /// The tables that have reached `due`, and wait for the next changes.
+    idle: FxHashSet<CursorId>,
+    due: Sequence,
+    /// The earliest time for the next changes.
+    earliest_ms: u64,
+    /// There are further changes, which wait for a table to become idle.
+    has_changes: bool,
+}
+
+/// This thread's part in a view.
+struct Member {
+    view: Arc<SharedView>,
+    id: u64,
+    /// Set if this thread is the host.
+    hub: Option<Arc<Hub>>,
+    /// By selection.
+    audiences: FxHashMap<u64, Audience>,
+    /// The tables that wait for a barrier after `reached_number`.
+    waiting: BTreeSet<CursorId>,
+    reached_number: u64,
+    is_fresh: bool,
+    has_timer: bool,
+    /// All tables are woken when one of these changes: `is_fresh`, the view's version, or whether a partition is unavailable.
+    conditions: (bool, u64, bool),
+}
+
+impl Member {
+    fn freshness(&self, view: &View, now_ms: u64) -> Freshness {
+        let lag_ms = view.barriers.lag_ms(now_ms);
+        let is_fresh = lag_ms.is_some_and(|lag_ms| lag_ms < if self.is_fresh { STALE_ABOVE_MS } else { LIVE_BELOW_MS });
+        Freshness { is_fresh, lag_ms: lag_ms.unwrap_or(0), now_ms }
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.hub.iter().for_each(|hub| hub.views.close(&self.view));
+        self.view.with(|view| {
+            self.audiences.keys().for_each(|selection| view.unwatch(*selection));
+            view.members.remove(self.id);
+        });
+    }
+}
+
+struct Entry {
+    table: Table,
+    view: ViewId,
+    subscription: SubscriptionId,
+    outlet: OutletId,
+    number: u32,
+    /// Whether the table is in a queue or a wait list, or TypeScript is reading for it.
+    is_listed: bool,
+    /// TypeScript has just found send memory for the table, so its next page may exceed what is free.
+    may_overdraw: bool,
+    /// Work for the table that its client has not been charged with.
+    cost: usize,
+}
+
+/// The tables of one outlet.
+#[derive(Default)]
+struct Connection {
+    tables: Vec<CursorId>,
+    has_heartbeats: bool,
+}
+
+#[derive(Default)]
+pub struct Tables {
+    members: FxHashMap<ViewId, Member>,
+    entries: FxHashMap<CursorId, Entry>,
+    connections: FxHashMap<OutletId, Connection>,
+    queue: VecDeque<Work>,
+    /// TypeScript's ids rise, so the oldest table is first.
+    loads: BTreeSet<CursorId>,
+    timers: BTreeSet<(u64, Work)>,
+    pages: PageCache,
+}
+
+impl Tables {
+    // Views. Each outlives its tables and its followers.
+
+    /// Returns true if this thread is the view's host.
+    pub(in crate::push) fn open_view(&mut self, id: ViewId, topic: TopicId, env: &Environment, inbox: &Arc<Inbox>) -> bool {
+        let member = env.hub.new_id();
+        let (view, is_host) = env.hub.views.open(topic, env.settings.latest_values_size_max, |view| {
+            view.members.add(member, Arc::clone(inbox), Source::View(id), false);
+            view.members.is_first(member)
+        });
+        let (hub, (audiences, waiting, reached_number, is_fresh, has_timer, conditions)) =
+            (is_host.then(|| Arc::clone(&env.hub)), Default::default());
+        self.members
+            .insert(id, Member { view, id: member, hub, audiences, waiting, reached_number, is_fresh, has_timer, conditions });
+        is_host
+    }
+
+    pub fn close_view(&mut self, id: ViewId) {
+        self.members.remove(&id);
+        if self.members.is_empty() {
+            self.pages = PageCache::default();
+        }
+    }
+
+    pub(in crate::push) fn follower(&self, id: ViewId, partition: u32, env: &Environment) -> Follower {
+        let (view, hub) = (Arc::clone(&self.members[&id].view), Arc::clone(&env.hub));
+        Follower { view, partition, hub, memory_size: env.settings.latest_values_size_max }
+    }
+
+    pub(in crate::push) fn status(&self, id: ViewId, env: &Environment) -> ViewStatus {
+        self.members[&id].view.with(|view| env.hub.views.status_of(view, env.settings.latest_values_size_max))
+    }
+
+    pub fn start_barrier(&self, id: ViewId, now_ms: u64) {
+        self.members[&id].view.with(|view| view.barriers.start(now_ms));
+    }
+
+    pub(in crate::push) fn end_barrier(&self, id: ViewId, logs: u64, ends: &[Option<PartitionEnds>]) -> bool {
+        self.members[&id].view.with(|view| {
+            view.logs = logs;
+            view.set_ends(ends)
+        })
+    }
+
+    /// With `gives_up`, the view also becomes incomplete, so that only the tables that need an unreadable record fail.
+    pub fn reload(&self, id: ViewId, partition: u32, gives_up: bool) {
+        self.members[&id].view.with(|view| {
+            if gives_up {
+                view.shrink_by(0);
+            }
+            view.reload(partition);
+        });
+    }
+
+    pub fn wake_view(&mut self, id: ViewId) {
+        self.queue.push_front(Work::Advance(id));
+    }
+
+    // Tables.
+
+    pub(in crate::push) fn open(
+        &mut self,
+        id: CursorId,
+        view: ViewId,
+        (subscription, of): (SubscriptionId, &Subscription),
+        checkpoint: &[u8],
+    ) {
+        let selection = of.selection.clone().expect("a table has a selection");
+        let member = self.members.get_mut(&view).expect("the view is open");
+        let create = || {
+            member.view.with(|view| {
+                view.watch(Arc::clone(&selection), member.id);
+                Audience { due: view.head().sequence, ..Audience::default() }
+            })
+        };
+        member.audiences.entry(selection.id).or_insert_with(create).tables.insert(id);
+        self.connections.entry(of.outlet).or_default().tables.push(id);
+        let (table, outlet, number) = (Table::new(selection, checkpoint), of.outlet, of.number);
+        self.entries
+            .insert(id, Entry { table, view, subscription, outlet, number, is_listed: false, may_overdraw: false, cost: 0 });
+    }
+
+    pub fn sync(&mut self, id: CursorId) {
+        let entry = self.entries.get_mut(&id).expect("the table is open");
+        let member = self.members.get_mut(&entry.view).expect("the view is open");
+        entry.table.sync(member.view.with(|view| {
+            view.members.notify_first();
+            view.barriers.want()
+        }));
+        member.waiting.insert(id);
+    }
+
+    pub(in crate::push) fn close(&mut self, id: CursorId) -> SubscriptionId {
+        let Entry { table, view, subscription, outlet, .. } = self.entries.remove(&id).expect("the table is open");
+        let member = self.members.get_mut(&view).expect("the view is open");
+        let audience = member.audiences.get_mut(&table.selection.id).expect("the table has an audience");
+        audience.tables.remove(&id);
+        audience.idle.remove(&id);
+        if audience.tables.is_empty() {
+            member.audiences.remove(&table.selection.id);
+            member.view.with(|view| view.unwatch(table.selection.id));
+        }
+        member.waiting.remove(&id);
+        self.loads.remove(&id);
+        self.connections.get_mut(&outlet).expect("the table has a connection").tables.retain(|other| *other != id);
+        subscription
+    }
+
+    pub(in crate::push) fn close_outlet(&mut self, id: OutletId) {
+        self.connections.remove(&id);
+    }
+
+    pub fn subscription_of(&self, id: CursorId) -> Option<SubscriptionId> {
+        self.entries.get(&id).map(|entry| entry.subscription)
+    }
+
+    // These three answer `Event::TableRead`. See the methods of `Table`.
+
+    pub fn ranges(&mut self, id: CursorId) -> Vec<BackfillRange> {
+        let entry = self.entries.get_mut(&id).expect("the table is open");
+        self.members[&entry.view].view.with(|view| entry.table.ranges(view))
+    }
+
+    pub fn add_rows(&mut self, id: CursorId, rows: &[u8], log_start: Option<Offset>, next: Option<Offset>) {
+        self.entries.get_mut(&id).expect("the table is open").table.add_rows(rows, log_start, next);
+    }
+
+    pub fn end_read(&mut self, id: CursorId) {
+        let entry = self.entries.get_mut(&id).expect("the table is open");
+        entry.cost += entry.table.end_read();
+        entry.may_overdraw = true;
+        self.resume(id);
+    }
+
+    // Running.
+
+    /// Continues a table that has been in a wait list.
+    pub fn resume(&mut self, id: CursorId) {
+        self.queue.push_back(Work::Step(id));
+    }
+
+    pub fn deadline_ms(&self) -> Option<u64> {
+        self.timers.first().map(|(due_ms, _)| *due_ms)
+    }
+
+    pub fn has_work(&self) -> bool {
+        !self.queue.is_empty() || !self.loads.is_empty()
+    }
+
+    pub fn fire_timers(&mut self, now_ms: u64) {
+        while self.deadline_ms().is_some_and(|due_ms| due_ms <= now_ms) {
+            self.queue.extend(self.timers.pop_first().map(|(_, work)| work));
+        }
+    }
+
+    pub(in crate::push) fn next_work(&mut self) -> Option<Work> {
+        self.queue.pop_front()
+    }
+
+    pub(in crate::push) fn next_load(&mut self) -> Option<Work> {
+        self.loads.pop_first().map(Work::Step)
+    }
+
+    /// Does any work other than a step.
+    pub(in crate::push) fn run(
+        &mut self,
+        work: Work,
+        pass: &mut Pass<impl Host>,
+        env: &mut Environment,
+        outlets: &FxHashMap<OutletId, Outlet>,
+    ) {
+        match work {
+            Work::Step(_) => unreachable!("a step needs the table's subscription"),
+            Work::Check(id) => {
+                let outlet = self.entries.get(&id).map(|entry| &outlets[&entry.outlet]);
+                outlet
+                    .filter(|outlet| outlet.has_space(pass.host))
+                    .into_iter()
+                    .for_each(|outlet| self.check(id, outlet, pass, env));
+            }
+            Work::Advance(id) => self.advance(id, pass, env),
+            Work::Expire(id) => {
+                self.members.get_mut(&id).into_iter().for_each(|member| member.has_timer = false);
+                self.advance(id, pass, env);
+            }
+            Work::Distribute(id, selection) => self.distribute(id, selection, pass.now.monotonic_ms),
+            Work::Heartbeat(id) => outlets.get(&id).into_iter().for_each(|outlet| self.send_heartbeat(id, outlet, pass, env)),
+        }
+    }
+
+    fn advance(&mut self, id: ViewId, pass: &mut Pass<impl Host>, env: &mut Environment) {
+        let (Some(member), now_ms) = (self.members.get_mut(&id), pass.now.monotonic_ms) else { return };
+        let mut woken = BTreeSet::new();
+        let (due, is_changed) = Arc::clone(&member.view).with(|view| {
+            if view.is_closed {
+                env.events.push(Event::ViewClosed(id));
+            } else if member.hub.is_some() {
+                env.events.extend(view.barriers.take_wanted().then_some(Event::BarrierWanted(id)));
+                if view.sweep(&mut pass.budget) {
+                    self.queue.push_back(Work::Advance(id));
+                }
+            }
+            member.is_fresh = member.freshness(view, now_ms).is_fresh;
+            if member.is_fresh && !std::mem::replace(&mut member.has_timer, true) {
+                self.timers.insert((view.barriers.confirmed().started_ms + STALE_ABOVE_MS, Work::Expire(id)));
+            }
+            if std::mem::replace(&mut member.reached_number, view.barriers.reached().number) != member.reached_number {
+                woken = std::mem::take(&mut member.waiting);
+            }
+            let conditions = (member.is_fresh, view.version(), !view.barriers.unavailable().is_empty());
+            (view.members.take_news(member.id), std::mem::replace(&mut member.conditions, conditions) != conditions)
+        });
+        if is_changed {
+            woken.extend(member.audiences.values().flat_map(|audience| &audience.tables));
+            self.queue.extend(woken.iter().filter(|_| !member.is_fresh).copied().map(Work::Check));
+        }
+        pass.spend(due.len() + woken.len());
+        for selection in due {
+            match self.members[&id].audiences.get(&selection).map(|audience| audience.earliest_ms) {
+                Some(due_ms) if due_ms > now_ms => {
+                    self.timers.insert((due_ms.next_multiple_of(INTERVAL_TICK_MS), Work::Distribute(id, selection)));
+                }
+                _ => self.distribute(id, selection, now_ms),
+            }
+        }
+        for table in woken {
+            wake(&mut self.queue, table, self.entries.get_mut(&table).expect("a closed table has left its view"));
+        }
+    }
+
+    /// Wakes an audience's idle tables for its changes. If none is idle, the view need not look for further changes meanwhile.
+    fn distribute(&mut self, id: ViewId, selection: u64, now_ms: u64) {
+        let Some(Member { view, audiences, .. }) = self.members.get_mut(&id) else { return };
+        let Some(audience) = audiences.get_mut(&selection) else { return };
+        audience.has_changes = audience.idle.is_empty();
+        if audience.has_changes {
+            return;
+        }
+        let (unchanged_until, due) = view.with(|view| (view.take(selection), view.head().sequence));
+        audience.due = due;
+        for id in audience.idle.drain() {
+            let entry = self.entries.get_mut(&id).expect("a closed table has left its audience");
+            audience.earliest_ms = now_ms + entry.table.selection.interval_ms;
+            entry.table.skip_to(&unchanged_until);
+            wake(&mut self.queue, id, entry);
+        }
+    }
+
+    /// Sends the table's next message, or finds out what it has to wait for.
+    pub(in crate::push) fn step(&mut self, sender: &mut Sender, pass: &mut Pass<impl Host>) {
+        let (id, now_ms) = (sender.id, pass.now.monotonic_ms);
+        let entry = self.entries.get_mut(&id).expect("the table is open");
+        let member = self.members.get_mut(&entry.view).expect("the view is open");
+        let (view, selection) = (entry.view, entry.table.selection.id);
+        let next = match next_page(id, entry, member, &mut self.pages, sender, pass) {
+            Ok(page) => {
+                let Entry { table, outlet, number, .. } = entry;
+                page.iter().for_each(|page| table.advance(page));
+                let audience = &member.audiences[&selection];
+                let is_idle = table.is_settled(audience.due);
+                if is_idle && !audience.has_changes {
+                    table.rest();
+                }
+                let body = page.map(|page| Rc::clone(&page.payload)).filter(|payload| payload.size > 0);
+                let head = member.view.with(|view| table.head(view, body.is_some(), member.freshness(view, now_ms)));
+                let (outlet, subscription) = (*outlet, *number);
+                if let Some(head) = head {
+                    if !self.connections[&outlet].has_heartbeats {
+                        self.send_heartbeat(outlet, sender.outlet, pass, sender.env);
+                    }
+                    sender.env.counters.deliveries += u64::from(body.is_some());
+                    send_rows(id, RowsHead { subscription, ..head }, body, sender.outlet, pass, sender.env);
+                }
+                (!is_idle).then_some(Next::InTurn)
+            }
+            Err(Stop::Barrier) => None,
+            Err(Stop::Refused(Refusal::Wait(next))) => Some(next),
+            Err(Stop::Refused(Refusal::NeedsRead)) => {
+                sender.env.events.push(Event::TableRead(id));
+                Some(Next::Later)
+            }
+        };
+        let entry = self.entries.get_mut(&id).expect("the table is open");
+        let member = self.members.get_mut(&view).expect("the view is open");
+        sender.charge_matching(std::mem::take(&mut entry.cost) as f64);
+        entry.is_listed = next.is_some();
+        if entry.table.awaits_barrier() {
+            member.waiting.insert(id);
+        }
+        let audience = member.audiences.get_mut(&selection).expect("the table has an audience");
+        match next {
+            Some(Next::Later) => {}
+            Some(_) if entry.table.is_loading() => drop(self.loads.insert(id)),
+            Some(_) => self.queue.push_back(Work::Step(id)),
+            None if entry.table.is_settled(audience.due) => {
+                audience.idle.insert(id);
+                if audience.has_changes {
+                    self.distribute(view, selection, now_ms);
+                }
+            }
+            None => {}
+        }
+    }
+
+    fn check(&mut self, id: CursorId, outlet: &Outlet, pass: &mut Pass<impl Host>, env: &mut Environment) {
+        let Entry { table, view, number, .. } = self.entries.get_mut(&id).expect("the table is open");
+        let member = &self.members[view];
+        pass.spend(1);
+        if let Some(head) = table.become_stale(member.view.with(|view| member.freshness(view, pass.now.monotonic_ms))) {
+            send_rows(id, RowsHead { subscription: *number, ..head }, None, outlet, pass, env);
+            // If nothing else wakes the table, its next step finds out whether it is live again.
+            wake(&mut self.queue, id, self.entries.get_mut(&id).expect("the table is open"));
+        }
+    }
+
+    /// A heartbeat vouches for every table of the connection that is live, so all are checked first.
+    fn send_heartbeat(&mut self, id: OutletId, outlet: &Outlet, pass: &mut Pass<impl Host>, env: &mut Environment) {
+        let interval_ms = (self.connections.len() as u64).clamp(HEARTBEAT_MS.0, HEARTBEAT_MS.1);
+        let connection = self.connections.get_mut(&id).expect("the outlet has had a table");
+        let tables = connection.tables.clone();
+        connection.has_heartbeats = !tables.is_empty();
+        let Some(first) = tables.first().copied() else { return };
+        self.timers.insert(((pass.now.monotonic_ms + interval_ms) / HEARTBEAT_TICK_MS * HEARTBEAT_TICK_MS, Work::Heartbeat(id)));
+        if outlet.has_space(pass.host) {
+            tables.into_iter().for_each(|table| self.check(table, outlet, pass, env));
+            send(first, encode_heartbeat(pass.now.wall_ms.max(0) as u64, interval_ms), None, outlet, pass, env);
+        }
+    }
+}
+
+fn wake(queue: &mut VecDeque<Work>, id: CursorId, entry: &mut Entry) {
+    if !std::mem::replace(&mut entry.is_listed, true) {
+        queue.push_back(Work::Step(id));
+    }
+}
+
+enum Stop {
+    Barrier,
+    Refused(Refusal),
+}
+
+/// Returns the page that the table sends now, if it needs one. Its bytes have been taken from the credit and the quota.
+fn next_page(
+    id: CursorId,
+    entry: &mut Entry,
+    member: &mut Member,
+    pages: &mut PageCache,
+    sender: &mut Sender,
+    pass: &mut Pass<impl Host>,
+) -> Result<Option<Rc<Page>>, Stop> {
+    let (Entry { table, view: view_id, may_overdraw, cost, .. }, now_ms) = (entry, pass.now.monotonic_ms);
+    let audience = member.audiences.get_mut(&table.selection.id).expect("the table has an audience");
+    let was_idle = audience.idle.remove(&id);
+    let found = member.view.with(|view| {
+        if was_idle {
+            table.skip_to(view.unchanged_until(table.selection.id));
+        }
+        let need = table.plan(view, audience.due, now_ms);
+        if matches!(need, Need::Barrier) || view.is_closed {
+            return Err(Stop::Barrier);
+        }
+        if let Err(refusal) = sender.wait_for_turn(pass, !matches!(need, Need::Nothing)) {
+            if let Need::Send(page) = need {
+                table.hold(page);
+            }
+            return Err(Stop::Refused(refusal));
+        }
+        match need {
+            Need::Barrier | Need::Nothing => Ok(Found::Page(None)),
+            Need::Read => Err(Stop::Refused(Refusal::NeedsRead)),
+            Need::Send(page) => Ok(Found::Page(Some(page))),
+            Need::Page(query) => {
+                let (selection, may_compress) = (table.selection.id, table.is_loading());
+                let name = PageName { view: *view_id, version: view.version(), selection, query, may_compress };
+                let read = || Found::Draft(Draft::read(view, &table.selection.filter, &name.query), name.clone());
+                Ok(pages.get(&name, view, now_ms).map_or_else(read, |page| Found::Page(Some(page))))
+            }
+        }
+    })?;
+    let page = match found {
+        Found::Page(None) => return Ok(None),
+        Found::Page(Some(page)) => page,
+        // Compressing takes too long to do under the view's lock.
+        Found::Draft(draft, name) => {
+            let (page, page_cost) = draft.finish(name.may_compress, now_ms);
+            let page = Rc::new(page);
+            pass.spend(page_cost);
+            *cost += page_cost;
+            sender.env.counters.publishes += u64::from(page.payload.size > 0);
+            sender.env.counters.published_size += page.payload.size as u64;
+            if audience.tables.len() > 1 && !matches!(name.query, Query::Scan(Wanted::WrittenFrom(_), _)) {
+                pages.insert(name, &page);
+            }
+            page
+        }
+    };
+    let size = page.payload.size;
+    let framed_size = (size + FRAME_OVERHEAD).min(if *may_overdraw { pass.room.max(1) } else { usize::MAX });
+    if let Err(refusal) = sender.reserve(pass, size, framed_size, true) {
+        table.hold(page);
+        return Err(Stop::Refused(refusal));
+    }
+    *may_overdraw = false;
+    Ok(Some(page))
+}
+
+enum Found {
+    Page(Option<Rc<Page>>),
+    Draft(Draft, PageName),
+}
+
+fn send_rows(
+    id: CursorId,
+    head: RowsHead,
+    body: Option<Rc<Payload>>,
+    outlet: &Outlet,
+    pass: &mut Pass<impl Host>,
+    env: &mut Environment,
+) {
+    let head = RowsHead { sent_at_ms: pass.now.wall_ms.max(0) as u64, ..head };
+    send(id, encode_rows_head(&head, body.as_ref().map_or(0, |body| body.size)), body, outlet, pass, env);
+}
+
+fn send(
+    table: CursorId,
+    head: Vec<u8>,
+    body: Option<Rc<Payload>>,
+    outlet: &Outlet,
+    pass: &mut Pass<impl Host>,
+    env: &mut Environment,
+) {
+    pass.spend(PUSH_COST + body.as_ref().map_or(0, |body| body.size / 4096));
+    match outlet.socket {
+        Some(socket) => pass.pushes.push(SocketPush { socket, head: Head::Encoded(head), payload: body }),
+        None => env.events.push(Event::Message { table, bytes: [head, body.map_or(Vec::new(), |body| body.to_vec())].concat() }),
+    }
+}

@@ -1,0 +1,426 @@
+//! One topic's latest rows, and the selections that wait for their changes.
+//!
+//! Each thread with tables of the topic is a member. The first is the host, which follows the partitions and runs the barriers.
+//! Another member is woken when one of its selections gets a first change, and when a barrier is reached.
+
+use super::barriers::Barriers;
+use super::rows::{row_of, Row, Rows};
+use super::{Mark, Offsets, Sequence};
+use crate::protocol::websocket::write_log_start;
+use crate::push::filter::{FilterIndex, Selection};
+use crate::push::hub::Members;
+use crate::push::walk::{Input, Record, Step, Walk, BYTES_PER_COST};
+use crate::storage::types::Offset;
+use rustc_hash::FxHashMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The cost of storing or removing a row, in the units of `walk.rs`.
+const ROW_COST: usize = 6;
+/// A selection that has a pending change leaves the filter index after this many further matches, plus one for each of its terms.
+/// Thousands of overlapping selections would otherwise make every record expensive.
+const SPARE_MATCHES: usize = 16;
+/// A sweep passes over this many rows of other partitions at a time.
+const SKIPPED_ROWS_MAX: usize = 32;
+/// An incomplete view takes at most this fraction of the memory for all views.
+const INCOMPLETE_DIVISOR: usize = 8;
+/// A small view keeps one tombstone for this many bytes of the memory for all views.
+const MEMORY_PER_TOMBSTONE: usize = 16 << 10;
+/// Freeing the rows of a larger view would stall the thread.
+const INLINE_DROP_SIZE_MAX: usize = 1 << 20;
+
+#[derive(Default)]
+struct Partition {
+    /// The view has applied every record below this offset.
+    next: Offset,
+    /// The key index leaves out a record that is replaced below this offset, so a key may be missing until `next` gets there.
+    scanned_until: Offset,
+    /// Set if the view ignores the partition's history. The next barrier then sets `next`.
+    skips_to_end: bool,
+    log_start: Offset,
+    /// The last change in which rows below `log_start` were removed.
+    trimmed_at: Sequence,
+    /// Rows up to this change are from a log that was truncated.
+    cleared_at: Sequence,
+    /// The partition has no rows up to this change. `None` until it has had one.
+    swept: Option<Sequence>,
+    /// Below this offset, compaction or the view may have dropped tombstones.
+    tombstones_from: Offset,
+}
+
+impl Partition {
+    /// The offset below which the view has the latest record of every key, if there is one.
+    fn settled(&self) -> Option<Offset> {
+        (self.next >= self.scanned_until && !self.skips_to_end).then_some(self.next)
+    }
+}
+
+struct Watch {
+    selection: Arc<Selection>,
+    member: u64,
+    /// The position before the first change that the member has not taken.
+    since: Option<Mark>,
+    /// At 0, the selection has left the filter index.
+    spare_matches: usize,
+}
+
+#[derive(Default)]
+struct Watches {
+    by_selection: FxHashMap<u64, Watch>,
+    index: FilterIndex,
+    unindexed_count: usize,
+}
+
+impl Watches {
+    fn add(&mut self, selection: Arc<Selection>, member: u64) {
+        self.index.add(&selection);
+        let spare_matches = SPARE_MATCHES + selection.filter.terms_count();
+        self.by_selection.insert(selection.id, Watch { selection, member, since: None, spare_matches });
+    }
+
+    fn remove(&mut self, selection: u64) {
+        match self.by_selection.remove(&selection).expect("the selection is watched") {
+            Watch { spare_matches: 0, .. } => self.unindexed_count -= 1,
+            watch => self.index.remove(&watch.selection),
+        }
+    }
+
+    fn take(&mut self, selection: u64) -> Option<Mark> {
+        let watch = self.by_selection.get_mut(&selection).expect("the selection is watched");
+        if watch.spare_matches == 0 {
+            self.unindexed_count -= 1;
+            self.index.add(&watch.selection);
+        }
+        watch.spare_matches = SPARE_MATCHES + watch.selection.filter.terms_count();
+        watch.since.take()
+    }
+
+    fn mark(&mut self, selection: u64, mark: &Mark, members: &mut Members) {
+        let watch = self.by_selection.get_mut(&selection).expect("the selection is watched");
+        if watch.since.is_none() {
+            watch.since = Some(mark.clone());
+            members.get(watch.member).add_due(selection);
+        } else if watch.spare_matches > 0 {
+            watch.spare_matches -= 1;
+            if watch.spare_matches == 0 {
+                self.unindexed_count += 1;
+                self.index.remove(&watch.selection);
+            }
+        }
+    }
+}
+
+/// What a barrier has found out about one partition.
+#[derive(Clone, Copy)]
+pub struct PartitionEnds {
+    pub log_start: Offset,
+    pub last_stable: Offset,
+}
+
+#[derive(Default)]
+pub struct View {
+    pub members: Members,
+    pub barriers: Barriers,
+    /// Identifies the logs, for checkpoints.
+    pub logs: u64,
+    pub is_closed: bool,
+    rows: Rows,
+    head: Mark,
+    /// The change at which `head.offsets` were copied.
+    offsets_at: Sequence,
+    partitions: Vec<Partition>,
+    /// The partitions that may have rows below their log start, or from before a truncation.
+    unswept: BTreeSet<u32>,
+    last_trimmed_at: Sequence,
+    watches: Watches,
+    /// Rises when all tables must load again.
+    version: u64,
+    /// The size at which the view stopped being complete.
+    overflow_size: Option<usize>,
+    /// The memory for all views.
+    memory_size: usize,
+    /// Whether any record has had a key. `None` until there is a record.
+    has_keys: Option<bool>,
+}
+
+impl View {
+    pub fn new(memory_size: usize) -> Self {
+        Self { memory_size, ..Self::default() }
+    }
+
+    pub fn rows(&self) -> &Rows {
+        &self.rows
+    }
+
+    pub fn head(&self) -> &Mark {
+        &self.head
+    }
+
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub fn overflow_size(&self) -> Option<usize> {
+        self.overflow_size
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.overflow_size.is_none()
+    }
+
+    pub fn is_loading(&self) -> bool {
+        self.barriers.reached().number == 0
+    }
+
+    pub fn lacks_keys(&self) -> bool {
+        self.has_keys == Some(false)
+    }
+
+    pub fn offsets(&self) -> impl Iterator<Item = Offset> + '_ {
+        self.partitions.iter().map(|partition| partition.next)
+    }
+
+    pub fn log_start(&self, partition: u32) -> Offset {
+        self.partitions[partition as usize].log_start
+    }
+
+    /// Whether the rows include every change from these offsets on.
+    pub fn has_changes_from(&self, offsets: &Offsets) -> bool {
+        self.is_complete() && self.partitions.iter().zip(offsets.iter()).all(|(state, offset)| *offset >= state.tombstones_from)
+    }
+
+    /// Appends the log starts that have removed rows since this change, or else all of them.
+    pub fn write_log_starts(&self, since: Option<Sequence>, body: &mut Vec<u8>) {
+        if since.is_some_and(|since| since >= self.last_trimmed_at) {
+            return;
+        }
+        for (partition, state) in (0..).zip(&self.partitions) {
+            if state.log_start > Offset(0) && since.is_none_or(|since| since < state.trimmed_at) {
+                write_log_start(partition, state.log_start.0, body);
+            }
+        }
+    }
+
+    // Selections.
+
+    pub fn watch(&mut self, selection: Arc<Selection>, member: u64) {
+        self.watches.add(selection, member);
+    }
+
+    pub fn unwatch(&mut self, selection: u64) {
+        self.watches.remove(selection);
+    }
+
+    pub fn has_tables(&self) -> bool {
+        !self.watches.by_selection.is_empty()
+    }
+
+    /// Nothing that the selection matches has changed between its last `take` and this position.
+    pub fn unchanged_until(&self, selection: u64) -> &Mark {
+        self.watches.by_selection[&selection].since.as_ref().unwrap_or(&self.head)
+    }
+
+    /// Returns `unchanged_until`. The member is notified again at the next change.
+    pub fn take(&mut self, selection: u64) -> Mark {
+        self.watches.take(selection).unwrap_or_else(|| self.head.clone())
+    }
+
+    /// Numbers a change of this key. Returns the cost, and whether any table may want the change.
+    fn record_change(&mut self, key: &[u8]) -> (usize, bool) {
+        let mut found = Vec::new();
+        let cost = self.watches.index.find(&Record::of_key(key), &mut found);
+        found.iter().for_each(|selection| self.watches.mark(*selection, &self.head, &mut self.members));
+        self.head.sequence.0 += 1;
+        (cost + found.len(), !found.is_empty() || self.watches.unindexed_count > 0)
+    }
+
+    // Following the partitions.
+
+    /// The offset that the partition's follower must read next, or `None` if it must wait for a barrier.
+    pub fn next(&self, partition: u32) -> Option<Offset> {
+        let state = &self.partitions[partition as usize];
+        (!state.skips_to_end && !self.is_closed).then_some(state.next)
+    }
+
+    /// Called for each read that may use the key index. Compaction has removed tombstones below `purged_below`.
+    pub fn on_scanned(&mut self, partition: u32, until: Offset, purged_below: Offset) {
+        let state = &mut self.partitions[partition as usize];
+        state.scanned_until = state.scanned_until.max(until);
+        state.tombstones_from = state.tombstones_from.max(purged_below);
+    }
+
+    /// Continues a walk of the partition's records. It ends at once if the view has moved to another offset meanwhile.
+    pub fn apply(&mut self, partition: u32, walk: &mut Walk, input: Input, budget: &mut usize) -> Step {
+        if self.next(partition) != Some(walk.next()) {
+            return Step::Done;
+        }
+        // Copying the offsets this rarely costs about one word for each change.
+        if self.head.sequence.0 - self.offsets_at.0 >= self.partitions.len() as u64 {
+            self.copy_offsets();
+        }
+        let step = walk.step(input, budget, |record| Some(self.apply_record(partition, record)));
+        if !self.is_complete() {
+            self.rows.shrink_to(self.memory_size / INCOMPLETE_DIVISOR);
+        }
+        self.advance_to(partition, walk.next());
+        step
+    }
+
+    fn apply_record(&mut self, partition: u32, record: &Record) -> usize {
+        self.has_keys = self.has_keys.max(Some(record.key.is_some()));
+        let Some(key) = record.row_key() else { return 0 };
+        let (cost, is_wanted) = self.record_change(key);
+        if !is_wanted && !self.is_complete() {
+            self.rows.remove(key, partition);
+            return cost + 1;
+        }
+        let (sequence, encoded) = (self.head.sequence, row_of(partition, key, record));
+        let cost = cost + ROW_COST + encoded.len() / BYTES_PER_COST;
+        self.partitions[partition as usize].swept.get_or_insert(Sequence(sequence.0 - 1));
+        self.rows.insert(key, Row { sequence, partition, offset: record.offset, is_tombstone: record.value.is_none(), encoded });
+        // While the view loads, a tombstone may yet have to hide a value of a partition that comes later.
+        if record.value.is_none() && !self.is_loading() {
+            if let Some(Row { partition, offset, .. }) = self.rows.forget_tombstone(self.memory_size / MEMORY_PER_TOMBSTONE) {
+                self.on_scanned(partition, Offset(0), offset + 1);
+            }
+        }
+        cost
+    }
+
+    /// Moves on without records, because the log has none below this offset.
+    pub fn advance_to(&mut self, partition: u32, next: Offset) {
+        let state = &mut self.partitions[partition as usize];
+        state.next = state.next.max(next);
+        state.settled().into_iter().for_each(|next| self.barriers.on_progress(partition, next));
+        self.complete_barriers();
+    }
+
+    fn copy_offsets(&mut self) {
+        self.head.offsets = self.offsets().collect();
+        self.offsets_at = self.head.sequence;
+    }
+
+    fn complete_barriers(&mut self) {
+        if self.unswept.is_empty() && self.barriers.complete(self.head.sequence) {
+            self.copy_offsets();
+            self.members.notify_all();
+        }
+    }
+
+    /// Takes the result of the barrier that started last, with `None` for a partition that cannot be reached or read.
+    /// Returns true if followers have been waiting for it.
+    pub fn set_ends(&mut self, ends: &[Option<PartitionEnds>]) -> bool {
+        let has_waiting = self.partitions.iter().any(|state| state.skips_to_end);
+        self.partitions.resize_with(ends.len().max(self.partitions.len()), Partition::default);
+        let (mut unreached, mut unavailable) = (FxHashMap::default(), Vec::new());
+        for (partition, ends) in (0..).zip(ends) {
+            let Some(PartitionEnds { log_start, last_stable }) = *ends else {
+                unavailable.push(partition);
+                continue;
+            };
+            self.trim(partition, log_start);
+            let state = &mut self.partitions[partition as usize];
+            if std::mem::take(&mut state.skips_to_end) {
+                state.next = state.next.max(last_stable);
+                state.scanned_until = state.next;
+            }
+            unreached.extend((state.settled() < Some(last_stable)).then_some((partition, last_stable)));
+        }
+        self.barriers.set_ends(unreached, unavailable);
+        self.complete_barriers();
+        has_waiting
+    }
+
+    // Removing rows.
+
+    /// Retention or DeleteRecords has removed the records below `log_start`.
+    pub fn trim(&mut self, partition: u32, log_start: Offset) {
+        let state = &mut self.partitions[partition as usize];
+        if log_start <= state.log_start {
+            return;
+        }
+        state.log_start = log_start;
+        self.start_sweep(partition);
+        self.advance_to(partition, log_start);
+        if !self.is_complete() {
+            // Any table may have backfilled one of those rows.
+            let selections: Vec<u64> = self.watches.by_selection.keys().copied().collect();
+            selections.into_iter().for_each(|selection| self.watches.mark(selection, &self.head, &mut self.members));
+            self.head.sequence.0 += 1;
+            self.note_trimmed(partition);
+        }
+    }
+
+    fn note_trimmed(&mut self, partition: u32) {
+        self.partitions[partition as usize].trimmed_at = self.head.sequence;
+        self.last_trimmed_at = self.head.sequence;
+    }
+
+    /// Reads the partition again, because its log has lost records or the view may have missed a tombstone.
+    pub fn reload(&mut self, partition: u32) {
+        let (cleared_at, skips_to_end) = (self.head.sequence, !self.is_complete());
+        let state = &mut self.partitions[partition as usize];
+        *state = Partition { cleared_at, skips_to_end, swept: state.swept, ..Partition::default() };
+        self.start_sweep(partition);
+        self.restart_tables();
+    }
+
+    fn restart_tables(&mut self) {
+        self.version += 1;
+        self.barriers.restart();
+        self.copy_offsets();
+        self.members.notify_all();
+    }
+
+    fn start_sweep(&mut self, partition: u32) {
+        self.unswept.insert(partition);
+        self.members.notify_first();
+    }
+
+    /// Removes rows that the logs no longer have, until `budget` is spent. Returns true if there may be more.
+    pub fn sweep(&mut self, budget: &mut usize) -> bool {
+        while let Some(partition) = self.unswept.first().copied().filter(|_| *budget > 0) {
+            *budget = budget.saturating_sub(ROW_COST);
+            let state = &mut self.partitions[partition as usize];
+            let changes = state.swept.into_iter().flat_map(|swept| self.rows.changes_after(swept)).take(SKIPPED_ROWS_MAX);
+            let Some((sequence, key, of)) = changes.reduce(|first, next| if first.2 == partition { first } else { next }) else {
+                self.unswept.pop_first();
+                continue;
+            };
+            let is_kept = |row: &Row| row.sequence == sequence && sequence > state.cleared_at && row.offset >= state.log_start;
+            // A partition's rows are in the order of their offsets, so all later ones stay too.
+            if of == partition && self.rows.get(key).iter().any(is_kept) {
+                self.unswept.pop_first();
+                continue;
+            }
+            state.swept = Some(sequence);
+            if of == partition {
+                let key = Arc::clone(key);
+                self.rows.remove(&key, partition);
+                *budget = budget.saturating_sub(ROW_COST + self.record_change(&key).0);
+                self.note_trimmed(partition);
+            }
+        }
+        self.complete_barriers();
+        !self.unswept.is_empty()
+    }
+
+    /// Frees at least this many bytes, if the view has them. A complete view frees all its rows, and becomes incomplete.
+    pub fn shrink_by(&mut self, size: usize) {
+        if !self.is_complete() {
+            return self.rows.shrink_to(self.rows.size().saturating_sub(size));
+        }
+        self.overflow_size = Some(self.rows.size());
+        self.head.sequence.0 += 1;
+        let rows = std::mem::replace(&mut self.rows, Rows::after(self.head.sequence));
+        if rows.size() > INLINE_DROP_SIZE_MAX {
+            // Without a thread, the rows are freed here.
+            drop(std::thread::Builder::new().name("view-drop".to_owned()).spawn(move || drop(rows)));
+        }
+        // The history that is still unread is of no use now, and an unfinished sweep can no longer tell which tables it concerns.
+        if self.is_loading() || !self.barriers.unavailable().is_empty() || !self.unswept.is_empty() {
+            self.partitions.iter_mut().for_each(|state| state.skips_to_end = true);
+            self.restart_tables();
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The views of a node, and the memory that they share.
+
+use super::view::View;
+use crate::push::hub::lock;
+use crate::storage::types::TopicId;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+
+/// Making room frees up to this much more than is needed, so that it is not repeated for every record.
+const SLACK_SIZE_MAX: usize = 256 << 10;
+/// A view of less than this fraction of the memory is evicted only if it is the largest.
+const SMALL_DIVISOR: usize = 16;
+
+pub struct SharedView {
+    topic: TopicId,
+    view: Mutex<View>,
+    /// The bytes of all views.
+    total_size: Arc<AtomicUsize>,
+}
+
+impl SharedView {
+    pub fn with<T>(&self, act: impl FnOnce(&mut View) -> T) -> T {
+        let mut view = lock(&self.view);
+        let old_size = view.rows().size();
+        let result = act(&mut view);
+        if view.rows().size() != old_size {
+            self.total_size.fetch_add(view.rows().size().wrapping_sub(old_size), Relaxed);
+        }
+        let wakeups = view.members.take_wakeups();
+        drop(view);
+        wakeups.send();
+        result
+    }
+}
+
+pub struct ViewStatus {
+    pub size: usize,
+    pub has_tables: bool,
+    pub is_complete: bool,
+    /// The view is incomplete, but twice the size that it had reached is free now.
+    pub may_fit: bool,
+}
+
+#[derive(Default)]
+pub struct Views {
+    by_topic: Mutex<BTreeMap<[u8; 16], Arc<SharedView>>>,
+    total_size: Arc<AtomicUsize>,
+}
+
+impl Views {
+    /// Calls `join` with the topic's view, which is created if need be.
+    pub(super) fn open<T>(&self, topic: TopicId, memory_size: usize, join: impl FnOnce(&mut View) -> T) -> (Arc<SharedView>, T) {
+        let create = || SharedView { topic, view: Mutex::new(View::new(memory_size)), total_size: Arc::clone(&self.total_size) };
+        let mut by_topic = lock(&self.by_topic);
+        let shared = by_topic.entry(topic.0).or_insert_with(|| Arc::new(create()));
+        (Arc::clone(shared), shared.with(join))
+    }
+
+    /// Ends the view for all threads. The next table of the topic gets a new one.
+    pub(super) fn close(&self, shared: &SharedView) {
+        lock(&self.by_topic).remove(&shared.topic.0);
+        shared.with(|view| {
+            view.is_closed = true;
+            view.shrink_by(usize::MAX);
+            view.members.notify_all();
+        });
+    }
+
+    pub(super) fn status_of(&self, view: &View, memory_size: usize) -> ViewStatus {
+        let may_fit = view.overflow_size().is_some_and(|size| 2 * size + self.total_size.load(Relaxed) < memory_size);
+        ViewStatus { size: view.rows().size(), has_tables: view.has_tables(), is_complete: view.is_complete(), may_fit }
+    }
+
+    /// Evicts rows until all views fit, and returns their bytes. It starts with the views that are least missed: those that are
+    /// incomplete already, then those without tables, then those that are still loading, and only then the largest.
+    pub(super) fn make_room(&self, memory_size: usize) -> usize {
+        let mut evicted_size = 0;
+        while let Some(excess) = self.total_size.load(Relaxed).checked_sub(memory_size).filter(|excess| *excess > 0) {
+            let rank = |view: &mut View| {
+                let is_large = view.rows().size() > memory_size / SMALL_DIVISOR;
+                (is_large.then(|| (!view.is_complete(), !view.has_tables(), view.is_loading())), view.rows().size())
+            };
+            let victim = lock(&self.by_topic).values().max_by_key(|shared| shared.with(rank)).cloned();
+            let freed_size = victim.map_or(0, |shared| {
+                shared.with(|view| {
+                    let size = view.rows().size();
+                    view.shrink_by(excess + SLACK_SIZE_MAX.min(memory_size / SMALL_DIVISOR));
+                    size - view.rows().size()
+                })
+            });
+            if freed_size == 0 {
+                break;
+            }
+            evicted_size += freed_size;
+        }
+        evicted_size
+    }
+}

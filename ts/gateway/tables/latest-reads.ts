@@ -1,0 +1,121 @@
+// Reads the latest records of keys from a partition, for views, for tables whose view lacks them, and for lookups. The key index
+// gives most of them, and the rest of the log is scanned.
+
+import type { Result } from '@millrace/common/result';
+import { type Failure, retryOf } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import type { KeySet } from '@millrace/protocol/record-filter';
+import type { KeyRead, PartitionDescription } from '../../model/ports.js';
+import type { NativeScan } from '../../native/cursors.js';
+import { EndLookups } from '../partitions/ends.js';
+import { isAtFollower } from '../partitions/follower-reads.js';
+import { isLeaderFailure } from '../partitions/leader-waits.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import type { ScanEnd, ScanSource } from '../subscriptions/scanner.js';
+import { type Steps, waitFor, waitMs } from '../subscriptions/steps.js';
+import type { Subscriptions } from '../subscriptions/subscriptions.js';
+
+/**
+ * What one reader has seen of a partition. A reader that has a key's value must not miss the key's tombstone, which compaction
+ * may remove at any time. It is safe if the log has lost no tombstones from its offset on, or none since it started there.
+ */
+export class PartitionPass {
+  readonly partition: number;
+  /** The reader has no records below this offset. */
+  logStart: number;
+  /** The replica of the read at the log start, and how far that had been purged. */
+  #atStart: string | undefined;
+
+  constructor(partition: number, logStart: number) {
+    this.partition = partition;
+    this.logStart = logStart;
+  }
+
+  accepts(routed: RoutedPartition, from: number, purgedBelow: number): boolean {
+    const state = `${routed.leaderShard === undefined ? 'local' : routed.route.leader} ${purgedBelow}`;
+    if (from <= this.logStart) this.#atStart = state;
+    return purgedBelow <= from || state === this.#atStart;
+  }
+}
+
+export interface LatestQuery {
+  readonly topic: string;
+  readonly keys: KeySet | undefined;
+  readonly pass: PartitionPass;
+  readonly sizeMax: number;
+  isWanted(): boolean;
+}
+
+/** After `missed-tombstones`, the reader must forget the partition's records and start again. */
+export type LatestEnd = 'done' | 'missed-tombstones' | Failure;
+
+const retryMs = { tiered: 10, other: 100 };
+const isolation = 'read_committed';
+
+export const isTemporary = (failure: Failure) => retryOf(failure) !== 'never';
+
+export class LatestReads {
+  readonly all: Subscriptions;
+  readonly ends: EndLookups;
+
+  constructor(all: Subscriptions) {
+    this.all = all;
+    this.ends = new EndLookups(all.leaders, all.cursors.native);
+  }
+
+  /** Runs a scan on the nearest replica. The leader continues whatever that one cannot read. */
+  *run(scan: NativeScan, query: LatestQuery): Steps<LatestEnd> {
+    const { all } = this;
+    const { topic, pass } = query;
+    for (let found = all.findReplica(topic, pass.partition); found.ok; found = all.leaders.find(topic, pass.partition)) {
+      const routed = found.value;
+      const end = yield* this.#runAt(routed, scan, query);
+      if (end.kind === 'done' || end.kind === 'cancelled' || !query.isWanted()) return 'done';
+      if (end.kind === 'rejected') return 'missed-tombstones';
+      if (isAtFollower(routed)) {
+        // A follower that only lags is used again. Changing replicas in every pass could look like a purge each time.
+        const isBroken =
+          end.kind === 'failed'
+            ? !isLeaderFailure(end.failure) && end.failure.error !== 'overloaded'
+            : end.offsets.logStart > end.from;
+        if (isBroken) all.followerReads.avoid(routed);
+        scan.skipTo(0, 0);
+      } else if (end.kind === 'failed') return end.failure;
+      else if (end.kind === 'no-batches') {
+        const { logStart, lastStable } = end.offsets;
+        const next = logStart > end.from ? logStart : lastStable;
+        if (next <= end.from) return { error: 'offset-not-available' };
+        pass.logStart = Math.max(pass.logStart, logStart);
+        scan.skipTo(logStart, next);
+      }
+    }
+    const found = all.leaders.find(topic, pass.partition);
+    return found.ok ? { error: 'not-leader' } : found.error;
+  }
+
+  *#runAt(routed: RoutedPartition, scan: NativeScan, { keys, pass, sizeMax, isWanted }: LatestQuery): Steps<ScanEnd> {
+    const { scanner, keyReads } = this.all.feedPorts;
+    let lastFrom = 0 as Offset;
+    const source: ScanSource = {
+      routed,
+      isolation,
+      select({ from, until }) {
+        lastFrom = from;
+        const query = { keys, isolation, isLatest: true, from, until, sizeMax } as const;
+        return waitFor<Result<KeyRead | undefined, Failure>>((done) => keyReads.select(routed, query, done));
+      },
+      accepts: (from, purgedBelow) => pass.accepts(routed, from, purgedBelow),
+    };
+    const end = yield* scanner.run(scan, source, isWanted);
+    if (end.kind !== 'failed' || end.failure.error !== 'offset-out-of-range') return end;
+    const log = yield* waitFor<Result<PartitionDescription, Failure>>((done) => routed.calls.describe(routed.route.handle, done));
+    if (log.ok && log.value.logStart > lastFrom) return { kind: 'no-batches', from: lastFrom, offsets: log.value };
+    return { kind: 'failed', failure: { error: 'offset-not-available' } };
+  }
+
+  /** Waits before a read that did not get through is repeated. */
+  *pauseAfter(end: LatestEnd): Steps {
+    const isTiered = typeof end === 'object' && end.error === 'remote-read-pending';
+    if (end !== 'done') yield* waitMs(this.all.leaders.clock, isTiered ? retryMs.tiered : retryMs.other);
+  }
+}

@@ -1,0 +1,132 @@
+import type { Failure } from '@millrace/protocol/errors';
+import type { CursorEvent } from '../../native/cursors.js';
+import { runningQueue } from '../requests/queue.js';
+import type { CursorEventTarget } from '../subscriptions/cursors.js';
+import type { OpenSubscription } from '../subscriptions/ports.js';
+import { nativeSelection, type Selection } from '../subscriptions/selection.js';
+import { runSteps, type Steps } from '../subscriptions/steps.js';
+import { openNative } from '../subscriptions/subscription.js';
+import type { ConnectionSubscriptions } from '../subscriptions/subscriptions.js';
+import { isTemporary, type LatestEnd, PartitionPass } from './latest-reads.js';
+import type { TopicView } from './view.js';
+
+export interface TableRequest {
+  readonly id: number;
+  readonly topic: string;
+  readonly selection: Selection;
+  readonly credit: number;
+  readonly checkpoint: Uint8Array;
+  /** Tells the client that the table has ended. */
+  readonly onFailed: (failure: Failure) => void;
+}
+
+const pageSize = 256 << 10;
+/** A page ends after scanning this much, so that other connections get their turn. */
+const scannedSizeMax = 4 << 20;
+const noPartitions: readonly never[] = [];
+
+/** One table of a connection. Native code serves it, and this class only reads the rows that its view lacks. */
+export class Table implements OpenSubscription, CursorEventTarget {
+  readonly id: number;
+  readonly selection: Selection;
+  readonly nativeId: number;
+  readonly isTagged = true;
+  readonly partitions = noPartitions;
+  readonly #view: TopicView;
+  readonly #owner: ConnectionSubscriptions;
+  readonly #turns = runningQueue();
+  readonly #onFailed: TableRequest['onFailed'];
+  readonly #release: (() => void) | undefined;
+  /** The partition that was read last. A backfill reads one after the other. */
+  #pass: PartitionPass | undefined;
+  #isSyncWaiting = false;
+
+  /** `release` gives back the memory that the table is charged with. */
+  constructor(request: TableRequest, view: TopicView, owner: ConnectionSubscriptions, release: (() => void) | undefined) {
+    this.id = request.id;
+    this.selection = request.selection;
+    this.nativeId = openNative(request, owner, this);
+    this.#view = view;
+    this.#owner = owner;
+    this.#onFailed = request.onFailed;
+    this.#release = release;
+    view.tables.add(this);
+    owner.ports.cursors.native.openTable(this.nativeId, view.id, request.checkpoint);
+    this.sync();
+  }
+
+  get name(): string {
+    return this.#view.name;
+  }
+
+  readonly #isOpen = () => this.#view.tables.has(this);
+
+  sync(): void {
+    const { leaders, cursors } = this.#owner.ports;
+    if (this.#isSyncWaiting) return;
+    this.#isSyncWaiting = true;
+    leaders.inRound(() => {
+      this.#isSyncWaiting = false;
+      if (this.#isOpen()) cursors.change().syncTable(this.nativeId);
+    });
+  }
+
+  fail(failure: Failure): void {
+    if (!this.#isOpen()) return;
+    this.close();
+    this.#owner.onSubscriptionClosed(this);
+    this.#onFailed(failure);
+  }
+
+  close(): void {
+    if (!this.#view.tables.delete(this)) return;
+    const { cursors } = this.#owner.ports;
+    cursors.change().closeTable(this.nativeId);
+    cursors.native.closeSubscription(this.nativeId);
+    cursors.forget(this.nativeId);
+    this.#release?.();
+  }
+
+  onEvent({ message }: CursorEvent): void {
+    if (message !== undefined) this.#owner.send(message);
+    else runSteps(this.#turns ?? this.#owner.ports.feedPorts.turns, this.#read(), () => this.fail({ error: 'internal' }));
+  }
+
+  *#read(): Steps {
+    const { flow, ports } = this.#owner;
+    const sizeMax = Math.min(pageSize, flow.quota?.pushSizeMax ?? pageSize);
+    const end = yield* ports.readScheduler.inTurn(flow, sizeMax, this.#isOpen, (granted) => this.#readPage(granted));
+    if (typeof end === 'object' && !isTemporary(end)) return this.fail(end);
+    yield* this.#view.ports.reads.pauseAfter(end);
+    if (this.#isOpen()) ports.cursors.change().endTableRead(this.nativeId);
+  }
+
+  *#readPage(sizeMax: number): Steps<LatestEnd> {
+    const { native } = this.#owner.ports.cursors;
+    const ranges = this.#isOpen() ? native.backfillRanges(this.nativeId) : [];
+    let rowsSize = 0;
+    let scannedSize = 0;
+    for (const { partition, from, until, logStart } of ranges) {
+      const pass =
+        this.#pass !== undefined && this.#pass.partition === partition ? this.#pass : new PartitionPass(partition, logStart);
+      const scan = native.scanForLatest(nativeSelection(this.selection), from, until, sizeMax - rowsSize);
+      this.#pass = pass;
+      pass.logStart = logStart;
+      try {
+        const query = { topic: this.name, keys: this.selection.filter.keys, pass, sizeMax, isWanted: this.#isOpen };
+        const end = yield* this.#view.ports.reads.run(scan, query);
+        if (!this.#isOpen()) return 'done';
+        const progress = scan.progress();
+        scannedSize += progress.scannedSize;
+        this.#owner.flow.quota?.chargeSent(0, progress.scannedSize);
+        if (end === 'missed-tombstones') native.restartRange(this.nativeId);
+        else rowsSize += native.addRows(this.nativeId, partition, scan, pass.logStart > from ? pass.logStart : undefined);
+        if (end !== 'done' || progress.next < until || rowsSize >= sizeMax || scannedSize >= scannedSizeMax) return end;
+      } finally {
+        scan.close();
+      }
+    }
+    // Without ranges, the table lacks send memory. The grant does not prove that native code sees any, so it must not ask at once.
+    return ranges.length === 0 ? { error: 'overloaded' } : 'done';
+  }
+}

@@ -1,0 +1,109 @@
+import type { Failure } from '@millrace/protocol/errors';
+import type { DebugLog } from '../../model/ports.js';
+import { runningQueue } from '../requests/queue.js';
+import { filterSize } from '../subscriptions/selection.js';
+import type { ConnectionSubscriptions, Subscriptions } from '../subscriptions/subscriptions.js';
+import { LatestReads } from './latest-reads.js';
+import { Table, type TableRequest } from './table.js';
+import { TopicView, type ViewPorts } from './view.js';
+
+/** The time between the barriers of a view that has tables. A table is stale once the last one is 2 s old. */
+const tickMs = 500;
+/** The memory of a table apart from its filter. */
+const tableSize = 512;
+
+/** The tables of one gateway thread, and the views that serve them (decision 0189). */
+export class Tables implements ViewPorts {
+  readonly subscriptions: Subscriptions;
+  readonly reads: LatestReads;
+  readonly log: DebugLog;
+  /** By topic name. */
+  readonly #views = new Map<string, TopicView>();
+  #awaitingBarrier: TopicView[] = [];
+  #cancelTick: (() => void) | undefined;
+
+  constructor(subscriptions: Subscriptions, log: DebugLog) {
+    this.subscriptions = subscriptions;
+    this.reads = new LatestReads(subscriptions);
+    this.log = log;
+  }
+
+  get count(): number {
+    return [...this.#views.values()].reduce((sum, { tables }) => sum + tables.size, 0);
+  }
+
+  /** The views of which this thread is the host, and their bytes. */
+  get usage(): { readonly size: number; readonly completeCount: number; readonly incompleteCount: number } {
+    const { native } = this.subscriptions.cursors;
+    const hosted = [...this.#views.values()].filter(({ isHost }) => isHost).map(({ id }) => native.viewStatus(id));
+    const completeCount = hosted.filter(({ isComplete }) => isComplete).length;
+    return {
+      size: hosted.reduce((sum, { size }) => sum + size, 0),
+      completeCount,
+      incompleteCount: hosted.length - completeCount,
+    };
+  }
+
+  /** Opens a table that has been authorized, or returns why it cannot. */
+  open(request: TableRequest, owner: ConnectionSubscriptions): Failure | undefined {
+    const topic = this.subscriptions.leaders.routing.topic(request.topic);
+    if (topic === undefined) return { error: 'unknown-topic' };
+    const rejection = owner.checkId(request.id);
+    if (rejection !== undefined) return rejection;
+    const size = tableSize + filterSize(request.selection.filter) + request.checkpoint.length;
+    const reserved = runningQueue()?.reserveSubscribed(1, size);
+    if (reserved?.ok === false) return reserved.error;
+    const view = this.#views.get(topic.name) ?? new TopicView(topic, this);
+    this.#views.set(topic.name, view);
+    this.#scheduleTick();
+    owner.add(new Table(request, view, owner, reserved?.value));
+    return undefined;
+  }
+
+  onTopicsChanged(names: readonly string[]): void {
+    for (const name of names) this.#views.get(name)?.onTopicChanged();
+  }
+
+  close(): void {
+    for (const view of [...this.#views.values()]) view.close();
+    this.#cancelTick?.();
+  }
+
+  #scheduleTick(): void {
+    const { clock } = this.subscriptions.leaders;
+    this.#cancelTick ??= clock.after(tickMs, () => {
+      this.#cancelTick = undefined;
+      for (const view of [...this.#views.values()]) view.onTick(clock.monotonicMs());
+      if (this.#views.size > 0) this.#scheduleTick();
+    });
+  }
+
+  // Implementation of `ViewPorts`.
+
+  onClosed(view: TopicView): void {
+    this.#views.delete(view.name);
+  }
+
+  runBarrier(view: TopicView): void {
+    if (this.#awaitingBarrier.push(view) === 1) queueMicrotask(() => this.#runBarriers());
+  }
+
+  /** The views share one metadata sync, and one call to each leading node. */
+  #runBarriers(): void {
+    const { leaders } = this.subscriptions;
+    const views = this.#awaitingBarrier;
+    this.#awaitingBarrier = [];
+    for (const view of views) view.startBarrier(leaders.clock.monotonicMs());
+    const lookUp = (isSynced: boolean) => {
+      for (const view of views) {
+        const topic = leaders.routing.topic(view.name);
+        if (isSynced && topic?.topicId === view.topicId) this.reads.ends.lookUp(topic, (ends) => view.endBarrier(ends));
+        else view.endBarrier(undefined);
+      }
+    };
+    leaders.readCurrent(
+      () => lookUp(true),
+      () => lookUp(false),
+    );
+  }
+}

@@ -1,0 +1,288 @@
+import { Semaphore } from '@millrace/common/semaphore';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { DebugLog, PartitionOffsets, PartitionRoute, TopicRoute } from '../../model/ports.js';
+import type { CursorEvent } from '../../native/cursors.js';
+import type { CancelHandle } from '../partitions/call-queue.js';
+import type { TopicEnds } from '../partitions/ends.js';
+import { waitKeyOf } from '../partitions/leaders.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import type { CursorEventTarget } from '../subscriptions/cursors.js';
+import { Feed } from '../subscriptions/feed.js';
+import type { OpenSubscription } from '../subscriptions/ports.js';
+import { runSteps, type Steps } from '../subscriptions/steps.js';
+import { isTemporary, type LatestReads, PartitionPass } from './latest-reads.js';
+
+export interface ViewPorts {
+  readonly reads: LatestReads;
+  readonly log: DebugLog;
+  /** Calls `startBarrier` and then `endBarrier` of the view, together with those of others. */
+  runBarrier(view: TopicView): void;
+  onClosed(view: TopicView): void;
+}
+
+/** A view stays for this long after its last table. An incomplete one is loaded again after the same time, if it may fit by then. */
+const keptMs = 600_000;
+/** A failover usually ends sooner, so only a longer outage lets new tables load without the partition. */
+const outage = { msMin: 1000, retryMs: 25 };
+/** More partitions at once would push each other's plans out of the key index's memory. */
+const readsMax = 4;
+const pageSize = 1 << 20;
+
+const reopen: Failure = {
+  error: 'overloaded',
+  message: "the node has closed its view of the table's topic; open the table again",
+};
+
+/** Changes when a partition may have lost committed records. A sole replica may do so in any crash. */
+const logEpochOf = ({ replicas, uncleanEpoch = -1, leaderEpoch }: PartitionRoute) =>
+  replicas.length > 1 ? uncleanEpoch : leaderEpoch;
+
+/** One partition of a view, on its host. */
+interface Partition {
+  readonly pass: PartitionPass;
+  logEpoch: number;
+  feed: ViewFeed | undefined;
+  wait: CancelHandle | undefined;
+}
+
+/**
+ * This thread's part in the node's view of a topic (native/src/push/table/). On the thread that opened the view first, its host,
+ * it also chooses the replica to follow for each partition, and runs the barriers.
+ */
+export class TopicView implements CursorEventTarget {
+  readonly id: number;
+  readonly name: string;
+  readonly topicId: TopicId;
+  readonly isHost: boolean;
+  readonly tables = new Set<OpenSubscription>();
+  readonly ports: ViewPorts;
+  readonly readSlots = new Semaphore(readsMax);
+  /** The partitions that cannot be read at present. */
+  readonly failing = new Set<number>();
+  readonly #partitions: Partition[] = [];
+  /** The route that `#partitions` were last compared with, and the name of its logs. */
+  #logs: { readonly topic: TopicRoute; readonly name: string } | undefined;
+  #barrier: 'none' | 'running' | 'running-and-wanted' = 'none';
+  #outageSinceMs: number | undefined;
+  #usedAtMs: number;
+  #incompleteSinceMs: number | undefined;
+  #isClosed = false;
+
+  constructor({ name, topicId }: TopicRoute, ports: ViewPorts) {
+    const { cursors, leaders } = ports.reads.all;
+    this.id = cursors.newId(this);
+    this.name = name;
+    this.topicId = topicId;
+    this.isHost = cursors.native.openView(this.id, topicId);
+    this.ports = ports;
+    this.#usedAtMs = leaders.clock.monotonicMs();
+  }
+
+  get #all() {
+    return this.ports.reads.all;
+  }
+
+  onEvent({ kind }: CursorEvent): void {
+    if (kind === 'view-closed') this.close();
+    else this.#wantBarrier();
+  }
+
+  /** Called twice a second. */
+  onTick(nowMs: number): void {
+    if (!this.isHost && this.tables.size === 0) this.close();
+    if (!this.isHost) return;
+    const { hasTables, isComplete, mayFit } = this.#all.cursors.native.viewStatus(this.id);
+    if (!isComplete && this.#incompleteSinceMs === undefined) {
+      this.#incompleteSinceMs = nowMs;
+      const text =
+        'the rows of a topic are not kept in memory, so each new table reads the key index; see --latest-values-memory';
+      this.ports.log.info({ topic: this.name }, text);
+    }
+    if (hasTables) this.#usedAtMs = nowMs;
+    else this.#outageSinceMs = undefined;
+    if (nowMs >= keptMs + Math.min(this.#usedAtMs, mayFit ? (this.#incompleteSinceMs ?? nowMs) : nowMs)) this.close();
+    else if (hasTables && this.#barrier === 'none') this.#wantBarrier();
+  }
+
+  onTopicChanged(): void {
+    const topic = this.#all.leaders.routing.topic(this.name);
+    if (topic === undefined) this.close({ error: 'unknown-topic', message: `topic '${this.name}' was deleted` });
+    else if (topic.topicId !== this.topicId) this.close();
+    else if (this.isHost) {
+      this.#checkLogs(topic);
+      if (topic.partitions.length > this.#partitions.length) this.#wantBarrier();
+    }
+  }
+
+  close(failure = reopen): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const table of [...this.tables]) table.fail(failure);
+    for (const partition of this.#partitions) this.#unfollow(partition);
+    this.#all.cursors.change().closeView(this.id);
+    this.#all.cursors.forget(this.id);
+    this.ports.onClosed(this);
+  }
+
+  // Barriers. A view has one at a time.
+
+  #wantBarrier(): void {
+    if (this.#barrier === 'none') this.ports.runBarrier(this);
+    this.#barrier = this.#barrier === 'none' ? 'running' : 'running-and-wanted';
+  }
+
+  startBarrier(nowMs: number): void {
+    this.#barrier = 'running';
+    if (!this.#isClosed) this.#all.cursors.native.startBarrier(this.id, nowMs);
+  }
+
+  /** Without a result, the node could not confirm who leads the partitions. The next tick tries again. */
+  endBarrier(found: TopicEnds | undefined): void {
+    if (this.#isClosed) return;
+    const { leaders } = this.#all;
+    const nowMs = leaders.clock.monotonicMs();
+    // Lookups that ran at the same time have the same array.
+    const ends = found && { topic: found.topic, offsets: found.offsets.slice() };
+    for (const partition of this.failing) ends?.offsets.fill(-1, 2 * partition, 2 * partition + 2);
+    this.#outageSinceMs = ends?.offsets.includes(-1) ? (this.#outageSinceMs ?? nowMs) : undefined;
+    if (nowMs < (this.#outageSinceMs ?? Number.NEGATIVE_INFINITY) + outage.msMin)
+      return void leaders.clock.after(outage.retryMs, () => this.ports.runBarrier(this));
+    const current = leaders.routing.topic(this.name);
+    // The ends are of no use if a log has lost records since they were asked for.
+    const isValid =
+      ends !== undefined && current !== undefined && nameOfLogs(ends.topic, this.#logs) === this.#checkLogs(current);
+    if (isValid) this.#setEnds(ends);
+    const isWanted = this.#barrier === 'running-and-wanted' || (ends !== undefined && !isValid);
+    this.#barrier = 'none';
+    if (isWanted) this.#wantBarrier();
+  }
+
+  #setEnds({ topic, offsets }: TopicEnds): void {
+    this.#all.cursors.change().endBarrier(this.id, nameOfLogs(topic, this.#logs), offsets);
+    for (const { pass } of this.#partitions) pass.logStart = Math.max(pass.logStart, offsets[2 * pass.partition] ?? 0);
+    for (const route of topic.partitions.slice(this.#partitions.length)) {
+      const pass = new PartitionPass(route.partition, Math.max(0, offsets[2 * route.partition] ?? 0));
+      const partition = { pass, logEpoch: logEpochOf(route), feed: undefined, wait: undefined };
+      this.#partitions.push(partition);
+      if (!this.#tryFollow(partition)) this.#waitForReplica(partition);
+    }
+  }
+
+  // Following the partitions.
+
+  /** Reloads the partitions that may have lost records, and returns the name of the topic's logs. */
+  #checkLogs(topic: TopicRoute): string {
+    if (topic === this.#logs?.topic) return this.#logs.name;
+    this.#logs = { topic, name: nameOfLogs(topic) };
+    for (const [index, partition] of this.#partitions.entries()) {
+      const logEpoch = logEpochOf(topic.partitions[index] as PartitionRoute);
+      if (logEpoch !== partition.logEpoch) this.reload(index);
+      partition.logEpoch = logEpoch;
+    }
+    return this.#logs.name;
+  }
+
+  /** Drops a partition's rows and reads them again. With `givesUp`, the view becomes incomplete instead. */
+  reload(index: number, givesUp = false): void {
+    const partition = this.#partitions[index] as Partition;
+    this.#unfollow(partition);
+    this.#all.cursors.change().reloadPartition(this.id, index, givesUp);
+    this.#waitForReplica(partition);
+  }
+
+  onFeedClosed(feed: ViewFeed): void {
+    const partition = this.#partitions[feed.pass.partition];
+    if (partition?.feed !== feed) return;
+    partition.feed = undefined;
+    this.#waitForReplica(partition);
+  }
+
+  #waitForReplica(partition: Partition): void {
+    const key = waitKeyOf(this.name, partition.pass.partition);
+    this.failing.add(partition.pass.partition);
+    // Another key than that of subscriptions, which must not wait behind a partition that the view cannot follow.
+    partition.wait = this.#all.leaders.reads.add(`view ${key}`, { resume: () => this.#tryFollow(partition) });
+  }
+
+  #tryFollow(partition: Partition): boolean {
+    const found = this.#all.findReplica(this.name, partition.pass.partition);
+    if (!found.ok) return false;
+    partition.feed = new ViewFeed(this, found.value, partition.pass);
+    this.#all.follow(partition.feed);
+    return true;
+  }
+
+  #unfollow(partition: Partition): void {
+    const { feed, wait } = partition;
+    partition.feed = undefined;
+    wait?.cancel();
+    if (feed !== undefined) this.#all.release(feed);
+  }
+}
+
+/** Identifies the logs of a topic, so that a checkpoint is not used after one has lost records. */
+function nameOfLogs(topic: TopicRoute, known?: { readonly topic: TopicRoute; readonly name: string }): string {
+  return topic === known?.topic ? known.name : `${topic.topicId} ${topic.partitions.map(logEpochOf)}`;
+}
+
+/** A feed whose batches go to a view. It has no readers. */
+class ViewFeed extends Feed {
+  readonly pass: PartitionPass;
+  readonly #view: TopicView;
+
+  constructor(view: TopicView, routed: RoutedPartition, pass: PartitionPass) {
+    super(`view ${view.id}/${pass.partition}`, routed, 'read_committed', view.ports.reads.all.feedPorts);
+    this.pass = pass;
+    this.#view = view;
+  }
+
+  protected override openNative(ends: PartitionOffsets): void {
+    this.#view.failing.delete(this.pass.partition);
+    this.ports.cursors.change().openFeed(this.id, this.partition, ends, this.#view.id);
+  }
+
+  override close(): void {
+    super.close();
+    this.#view.onFeedClosed(this);
+  }
+
+  override onEvent(event: CursorEvent): void {
+    if (event.kind === 'feed-broken') this.#view.reload(this.pass.partition);
+    else super.onEvent(event);
+  }
+
+  protected override readForAll(): void {
+    this.#view.readSlots.reserve(1, () => runSteps(this.ports.turns, this.#read(), () => this.fail({ error: 'internal' })));
+  }
+
+  *#read(): Steps {
+    const { pass, ports } = this;
+    const { name: topic, failing, readSlots, ports: viewPorts } = this.#view;
+    if (!this.isOpen) return readSlots.release(1);
+    const scan = ports.cursors.native.scanForFeed(this.id);
+    try {
+      const end = yield* viewPorts.reads.run(scan, {
+        topic,
+        keys: undefined,
+        pass,
+        sizeMax: pageSize,
+        isWanted: () => this.isOpen,
+      });
+      if (!this.isOpen) return;
+      if (end === 'missed-tombstones') return this.#view.reload(pass.partition);
+      if (end === 'done' || end.error === 'remote-read-pending') failing.delete(pass.partition);
+      else if (isTemporary(end)) failing.add(pass.partition);
+      else {
+        const text = 'a view cannot read its topic, so each table will read its own rows';
+        viewPorts.log.info({ topic, partition: pass.partition, reason: end.message ?? end.error }, text);
+        return this.#view.reload(pass.partition, true);
+      }
+      yield* viewPorts.reads.pauseAfter(end);
+      if (this.isOpen) ports.cursors.change().endFeedRead(this.id, false);
+    } finally {
+      scan.close();
+      readSlots.release(1);
+    }
+  }
+}
