@@ -66,6 +66,7 @@ export const optionalTools = {
     install: 'apt-get install postgresql, version 15 or later, or MILLRACE_POSTGRES_BIN=/path/to/bin',
   },
   prometheus: { probe: ['promtool', '--version'], install: 'apt-get install prometheus' },
+  nginx: { probe: ['sh', '-c', 'PATH=$PATH:/usr/sbin nginx -v'], install: 'apt-get install nginx' },
   curl: { probe: ['curl', '--version'], install: 'apt-get install curl' },
   faketime: { probe: ['sh', '-c', 'ls /usr/lib/*/faketime'], install: 'apt-get install libfaketime' },
   // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http.

@@ -99,7 +99,7 @@ const filesIn = (folder: string, names: string) =>
 /** The slowest files that are not marked as long. `npm test` leaves them to `--extended`. */
 const slowFiles = [
   ...filesIn('e2e/cli', 'load records'),
-  ...filesIn('e2e/browser', 'getting-started'),
+  ...filesIn('e2e/browser', 'getting-started nginx'),
   ...filesIn('e2e/security', 'development'),
   ...filesIn('e2e/cluster', 'drives peer-tls proxy queues sdk-and-cli sdk-groups sdk-transactions websocket-groups'),
   ...filesIn(
@@ -115,6 +115,7 @@ const toolsByPath: readonly (readonly [RegExp, OptionalTool])[] = [
   [/e2e\/(browser\/|node\/tracing\.long)/, 'chromium'],
   [/e2e\/(cli\/shell\.long|cluster\/sdk-transactions\.long|examples\/)/, 'curl'],
   [/e2e\/(cli\/shell\.long|security\/development)/, 'kcat'],
+  [/e2e\/browser\/nginx/, 'nginx'],
   [/e2e\/cluster\/clocks|fault\/disk\/health/, 'faketime'],
   [/fault\/disk\//, 'disks'],
   [/fault\/disk\/hung\.long/, 'clusterFaults'],

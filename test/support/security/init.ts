@@ -44,7 +44,7 @@ export async function connectAsAdmin(node: RunningNode, directory: string): Prom
 }
 
 /** Prepares nodes with `millrace init --secure`, of which the first three vote. Clients log in as the admin. */
-export async function initSecureCluster(nodeIds = [1, 2, 3, 4]) {
+export async function initSecureCluster(nodeIds = [1, 2, 3, 4], aliases: readonly string[] = []) {
   const [root, host] = await Promise.all([newDirectory(), reserveHost()]);
   const directoryOf = (nodeId: number) => join(root, `node-${nodeId}`);
   const peerOf = (nodeId: number) => `${host}:${19300 + nodeId}`;
@@ -54,13 +54,14 @@ export async function initSecureCluster(nodeIds = [1, 2, 3, 4]) {
     );
     const quorum = [1, 2, 3].map((voter) => `${voter}@${peerOf(voter)}`).join();
     const membership = nodeId === 1 ? ['--quorum', quorum] : ['--from', directoryOf(1), '--node-id', String(nodeId)];
-    await initSecure(directoryOf(nodeId), '--host', host, ...ports, ...membership);
+    await initSecure(directoryOf(nodeId), '--host', [host, ...aliases].join(), ...ports, ...membership);
   }
   const { ca, name: username, secret: password } = adminOf(directoryOf(1));
   const login = { ssl: { ca }, auth: { username, password } };
   const gatewayOf = (nodeId: number) => `${host}:${19200 + nodeId}`;
   return {
     nodeIds,
+    host,
     ca,
     login,
     gatewayOf,
