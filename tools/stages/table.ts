@@ -101,7 +101,7 @@ const slowFiles = [
   ...filesIn('e2e/cli', 'load records'),
   ...filesIn('e2e/browser', 'getting-started nginx'),
   ...filesIn('e2e/security', 'development'),
-  ...filesIn('e2e/cluster', 'drives peer-tls proxy queues sdk-and-cli sdk-groups sdk-transactions websocket-groups'),
+  ...filesIn('e2e/cluster', 'drives handover peer-tls proxy queues sdk-and-cli sdk-groups sdk-transactions websocket-groups'),
   ...filesIn(
     'e2e/node',
     'backup compaction connect damaged-metadata fast-path-messages fetch-sessions kafka record-validation tiered-storage',
