@@ -13,7 +13,7 @@ afterAll(killAll);
 /** The start of a ServerHello's key_share extension for X25519MLKEM768. */
 const postQuantumShare = Buffer.from('0033046411ec', 'hex');
 
-test('a page with its token is logged in after three round trips, with a post-quantum key exchange', async () => {
+test('a page with its token has two ready tables after four round trips, with a post-quantum key exchange', async () => {
   const authority = new TestAuthority();
   const identity = authority.issue();
   const tls = authority.writeFiles(await newDirectory(), identity);
@@ -28,16 +28,18 @@ test('a page with its token is logged in after three round trips, with a post-qu
   await page.goto(`https://${relay.address}/healthz`);
   await page.evaluate("import('/sdk.js').then((sdk) => { globalThis.connect = sdk.connect; })");
 
-  relay.roundTripsMax = 3;
+  relay.roundTripsMax = 4;
   for (const given of [`'${token}'`, `() => '${token}'`, `async () => '${token}'`]) {
     relay.received.length = 0;
-    const nodeId = await page.evaluate(`(async () => {
+    const values = await page.evaluate(`(async () => {
       const client = await connect('https://${relay.address}', { auth: { token: ${given} } });
-      const { nodeId } = client;
+      const tables = [client.table('prices'), client.table('carts')];
+      await Promise.all(tables.map((table) => table.ready()));
+      const values = tables.map((table) => new TextDecoder().decode(table.get('a')));
       client.destroy();
-      return nodeId;
+      return values;
     })()`);
-    expect(nodeId).toBe(1);
+    expect(values).toEqual(['prices', 'carts']);
     expect(relay.received.some((flight) => flight.includes(postQuantumShare))).toBe(true);
   }
   const rejected = page.evaluate(`connect('https://${relay.address}', { auth: { token: 'a.b.c' } }).catch(({ name }) => name)`);
