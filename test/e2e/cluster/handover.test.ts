@@ -21,7 +21,7 @@ test('a stopping node refuses connections, and serves its tables until each clie
   await backend.admin.createTopic('t', { partitions: 3, replicationFactor: 3 });
   const producer = backend.producer();
   const gaps: number[] = [];
-  const tables: Table<string, string>[] = [];
+  const tables: Table<string, string | null>[] = [];
   // There are more clients on each thread than may move at once.
   for (let index = 0; index < 200; index++) {
     const client = await connect(cluster.gateways, { directConnections: false });
