@@ -107,7 +107,7 @@ fn a_cursor_gets_each_batch_until_it_is_closed() {
     assert!(pushes.iter().enumerate().all(|(content, push)| push.ends_with(&batch(content as u64)[61..])));
     assert!(pushes.len() == 20 && !subscribed.needs_javascript());
     assert_eq!(
-        (subscribed.cursors().close_cursor(CURSOR).next, subscribed.cursors().take_counters().0.deliveries),
+        (subscribed.cursors().close_cursor(CURSOR).next, subscribed.cursors().take_counters().deliveries),
         (Offset(20), 20)
     );
     subscribed.produce(1);
@@ -160,7 +160,7 @@ fn a_stalled_subscriber_is_reported_and_gets_nothing_more_until_it_reads() {
     let number = subscribed.reader.number;
     let is_reported = |event: &NetEvent| matches!(event, NetEvent::Drained { connection, unsent: 1.. } if *connection == number);
     assert!(subscribed.server.events.iter().any(is_reported));
-    assert_eq!(subscribed.cursors().take_counters().0.deliveries, 1);
+    assert_eq!(subscribed.cursors().take_counters().deliveries, 1);
     for _ in 0..20 {
         drop(subscribed.reader.peer.read(usize::MAX));
         subscribed.server.settle();
