@@ -167,6 +167,8 @@ export interface KeyQuery {
   readonly from: Offset;
   readonly until: Offset;
   readonly sizeMax: number;
+  /** The client whose share of the index's memory the read uses. `KeyReads` sets it. */
+  readonly sender?: string | undefined;
 }
 
 export interface KeyRead {
@@ -176,6 +178,8 @@ export interface KeyRead {
   readonly purgedBelow: number;
   /** Without batches: the record at `from` is wanted, and no other near it. */
   readonly isIsolated: boolean;
+  /** Without batches: the read has taken one step of a long pass over the index, and the same query takes the next. */
+  readonly isUnfinished?: boolean | undefined;
   /** The offsets that the index has. */
   readonly indexStart: number;
   readonly indexEnd: number;
@@ -493,7 +497,7 @@ export interface ShardPort {
    * reserved, and never exceed `sizeMax`.
    */
   hold(handle: number, range: HeldRange, done: (result: Result<HeldRead | LargerBatch, Failure>) => void): SubmitStatus;
-  /** Reads by the replica's key index, which this opens unless it is off. The result is `undefined` if there is no index. */
+  /** Takes one step of a read by the replica's key index, which this opens unless it is off. Without one, it gives `undefined`. */
   select(handle: number, query: KeyQuery, done: (result: Result<KeyRead | undefined, Failure>) => void): SubmitStatus;
   /** Finds the first record at or after the timestamp. The result is `undefined` if the isolation level may read none. */
   find(

@@ -9,9 +9,19 @@ export type StoreKeyIndexes = Pick<BindingStore, 'updateKeyIndex' | 'closeKeyInd
 
 /** Reads the index with this id. Any thread may call it. `done` may be called before it returns. */
 export function selectByKey(id: number, query: KeyQuery, done: (read: KeyRead) => void): void {
-  const { keys, isolation, isLatest = false, sampling, from, until, sizeMax } = query;
+  const { keys, isolation, isLatest = false, sampling, from, until, sizeMax, sender = '' } = query;
   const { intervalMs: sampleMs = 0, from: sampledFrom = 0 } = sampling ?? {};
-  const request = { isCommitted: isolation === 'read_committed', isLatest, sampleMs, sampledFrom, from, until, sizeMax, ...keys };
+  const request = {
+    isCommitted: isolation === 'read_committed',
+    isLatest,
+    sampleMs,
+    sampledFrom,
+    from,
+    until,
+    sizeMax,
+    sender,
+    ...keys,
+  };
   const finish = ({ range, bytes, ...read }: NativeRead) =>
     done({
       batches: range && bytes && ({ parts: [bytes], size: bytes.length, ...range } as Omit<Batches, 'base' | 'next'> as Batches),

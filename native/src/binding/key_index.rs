@@ -14,12 +14,13 @@ use napi::bindgen_prelude::{Function, Uint8Array};
 use napi::threadsafe_function::ThreadsafeFunctionCallMode;
 use napi_derive::napi;
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 const IS_SIMULATED: bool = cfg!(feature = "simulation");
-/// Selects mostly wait for the drive, and one with very many keys should not hold up the others.
+/// Selects mostly wait for the drive.
 const READERS_PER_SHARD_MAX: usize = 4;
 const READERS_PER_DRIVE_MAX: usize = 32;
 const INDEXERS_PER_DRIVE_MAX: usize = if IS_SIMULATED { 0 } else { 16 };
@@ -146,6 +147,7 @@ pub struct BindingKeyQuery {
     pub from: i64,
     pub until: i64,
     pub size_max: u32,
+    pub sender: String,
 }
 
 /// See `KeyRead` in ts/model/ports.ts.
@@ -156,6 +158,7 @@ pub struct BindingKeyRead {
     pub bytes: Option<Uint8Array>,
     pub purged_below: i64,
     pub is_isolated: bool,
+    pub is_unfinished: bool,
     pub index_start: i64,
     pub index_end: i64,
     pub duration_ms: f64,
@@ -167,6 +170,7 @@ impl BindingKeyRead {
         let read = Self { index_start, index_end, duration_ms, purged_below: purged_below.signed(), ..Self::default() };
         match found {
             Found::Nothing { is_isolated } => Self { is_isolated, ..read },
+            Found::Unfinished => Self { is_unfinished: true, ..read },
             Found::Records { batches, next, leader_epoch } => {
                 let range = Some(BindingBatchRange { base, next: next.signed(), leader_epoch });
                 Self { range, bytes: Some(batches.into()), ..read }
@@ -188,9 +192,10 @@ pub fn select_by_key(id: u32, request: BindingKeyQuery, done: Function<BindingKe
         let keys = request.keys.zip(request.prefixes).map(|(keys, prefixes)| KeySet::new(latin1(&keys), latin1(&prefixes)));
         let sampling = (sample_ms > 0).then_some((sample_ms, Offset(request.sampled_from as u64)));
         let (query, readers) = (Query { keys, is_committed, is_latest, sampling }, Arc::clone(&open.readers));
+        let client = BuildHasherDefault::<DefaultHasher>::default().hash_one(&request.sender);
         let select = move || {
             let started = Instant::now();
-            let selected = open.index.select(&mut open_lookup_io(), &query, range.clone(), size_max as usize);
+            let selected = open.index.select(&mut open_lookup_io(), client, &query, range.clone(), size_max as usize);
             BindingKeyRead::of(selected, from, started.elapsed())
         };
         if IS_SIMULATED {

@@ -3,7 +3,7 @@
 use super::files::{Disk, FileReader, DAMAGED};
 use super::log_view::LogView;
 use super::run::{encode_chunk, encode_key, Chunk, Extent, Merged, Posting, SortedRun};
-use super::tree::{shared_size, TreeWriter};
+use super::tree::{shared_size, Target, TreeWriter};
 use super::Limits;
 use crate::compaction::Aborted;
 use crate::io::disk::task::block_on;
@@ -57,7 +57,7 @@ pub fn merge(disk: &mut Disk, log: &LogView, runs: &[Arc<SortedRun>], limits: Li
     let depends_on = runs.iter().map(|run| run.extent.depends_on).max().expect("a merge has inputs");
     let extent = Extent { base: runs[0].extent.base.max(log.earliest), depends_on, ..runs[runs.len() - 1].extent };
     SortedRun::write(disk, log, extent, limits.block_size, |disk, tree| {
-        let mut merged = Merged::open(disk, runs, &[])?;
+        let mut merged = Merged::open(disk, runs, Target::START)?;
         while let Some((key, chunk)) = merged.entry() {
             if Chunk::open(chunk)?.newest >= extent.base {
                 tree.add(disk, key, chunk)?;

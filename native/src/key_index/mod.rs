@@ -17,12 +17,15 @@
 //! 3. Every byte that is read has a checksum, which is stored with the pointer that led to it. No file needs a sync, therefore.
 //! 4. A read stops before the first record that it cannot return. The caller then reads the log there, so damage, compaction and
 //!    tiered storage cost time, and never change an answer.
+//! 5. A select does a bounded amount of work: one step of a pass, and one page. Its caller decides when the next one runs
+//!    (ts/gateway/partitions/key-reads.ts).
 
 mod build;
 mod files;
 mod indexer;
 mod log_view;
 mod plan;
+mod plan_cache;
 mod run;
 mod select;
 #[cfg(test)]
@@ -37,7 +40,7 @@ use crate::io::{Io, IoError};
 use crate::storage::types::Offset;
 use files::Disk;
 use indexer::Indexer;
-use plan::Plans;
+use plan_cache::PlanCache;
 use run::SortedRun;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -46,6 +49,8 @@ use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 /// A log that has not grown for this long is quiet. Its runs are then merged further, which would not pay while it grows.
 const QUIET_MS: u64 = 1000;
 const RETRY_MS: u64 = 10_000;
+/// A step of a pass ends once it has read this many bytes. So does a page, which also counts the bytes that it decompresses.
+const STEP_SIZE_MAX: u64 = 2 << 20;
 
 /// The sizes that bound memory and work.
 #[derive(Clone, Copy)]
@@ -57,6 +62,10 @@ pub struct Limits {
     /// Fewer bytes at the end of a growing log are cheaper to scan than to index.
     pub tail_size_min: u64,
     pub plan_postings_max: usize,
+    /// The plans and unfinished passes that a shard keeps.
+    pub plans_max: usize,
+    /// The chunks and postings that one step of a pass visits.
+    pub step_visits_max: u64,
 }
 
 impl Limits {
@@ -66,16 +75,25 @@ impl Limits {
         build_size_max: 8 << 20,
         tail_size_min: 64 << 10,
         plan_postings_max: 128 << 10,
+        plans_max: 128,
+        step_visits_max: 64 << 10,
     };
     /// Makes the short logs of tests and simulations reach every case.
-    pub const SMALL: Self =
-        Self { block_size: 128, chunk_postings_max: 3, build_size_max: 2048, tail_size_min: 256, plan_postings_max: 16 };
+    pub const SMALL: Self = Self {
+        block_size: 128,
+        chunk_postings_max: 3,
+        build_size_max: 2048,
+        tail_size_min: 256,
+        plan_postings_max: 16,
+        plans_max: 4,
+        step_visits_max: 12,
+    };
 }
 
 /// What the indexes of one shard share.
 pub struct Shared {
     limits: Limits,
-    plans: Mutex<Plans>,
+    plans: Mutex<PlanCache>,
     opened_count: AtomicU64,
     /// Bytes that selects have read from runs and logs, or decompressed.
     pub read_size: AtomicU64,
@@ -203,15 +221,16 @@ impl KeyIndex {
         });
     }
 
-    /// Reads about `size_max` bytes of the records that the query wants, from the start of the range.
-    pub fn select(&self, io: &mut dyn Io, query: &Query, range: Range<Offset>, size_max: usize) -> Selected {
+    /// Reads about `size_max` bytes of the records that the query wants, from the start of the range. `client` identifies
+    /// the client that is charged for the memory of the plan.
+    pub fn select(&self, io: &mut dyn Io, client: u64, query: &Query, range: Range<Offset>, size_max: usize) -> Selected {
         let disk = &mut Disk::new(io, &self.is_closed);
         self.load(disk);
-        let (log, runs) = {
+        let (log, runs, now_ms) = {
             let state = lock(&self.state);
-            (Arc::clone(&state.log), state.valid_runs().to_vec())
+            (Arc::clone(&state.log), state.valid_runs().to_vec(), state.now_ms)
         };
-        let source = select::Source { index: self.number, log: &log, runs: &runs, shared: &self.shared };
+        let source = select::Source { index: self.number, log: &log, runs: &runs, shared: &self.shared, client, now_ms };
         let selected = source.select(disk, query, range, size_max);
         self.shared.read_size.fetch_add(disk.read_size, Relaxed);
         selected

@@ -3,13 +3,17 @@
 //! Runs are in key order and results in offset order, so even the first page needs a pass over all wanted keys. A plan keeps the
 //! result of that pass for the next pages. If it would be too large, it keeps the lowest offsets, and a later pass finds the
 //! rest.
+//!
+//! One select takes one step of a pass, and the next select with the same query continues it. Between steps, a pass has only a
+//! key and an offset as its position. It holds no file, so the runs may be merged meanwhile.
 
 use super::files::Disk;
 use super::run::{encode_key, is_cut_off, Chunk, Merged, Posting, SortedRun};
-use crate::io::IoResult;
+use super::tree::Target;
+use super::{Limits, STEP_SIZE_MAX};
+use crate::io::{IoError, IoResult};
 use crate::protocol::records::key_set::KeySet;
-use crate::storage::types::{Generation, Offset};
-use std::collections::VecDeque;
+use crate::storage::types::Offset;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -18,7 +22,6 @@ use std::sync::Arc;
 const VISITS_PER_OFFSET: u64 = 32;
 /// A history that needs many passes gives up sooner. Its scan reads at most this many records for each that it returns.
 const OFFSETS_PER_HISTORY_VISIT: u64 = 16;
-const PLANS_MAX: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
@@ -48,6 +51,54 @@ impl Query {
     }
 }
 
+pub enum Stage {
+    Pass(Pass),
+    Plan(Arc<Plan>),
+}
+
+impl Stage {
+    pub fn plan(&self) -> Option<&Arc<Plan>> {
+        let Self::Plan(plan) = self else { return None };
+        Some(plan)
+    }
+
+    /// Whether it can serve a select of this range. A plan from before the index grew serves only the readers that are part of
+    /// the way through it.
+    pub fn fits(&self, range: &Range<Offset>) -> bool {
+        match self {
+            Self::Pass(pass) => pass.range.start == range.start && pass.until <= range.end,
+            Self::Plan(plan) => {
+                plan.range.contains(&range.start)
+                    && (plan.until == range.end || (plan.until < range.end && plan.range.start < range.start))
+            }
+        }
+    }
+
+    pub fn postings_count(&self) -> usize {
+        match self {
+            Self::Pass(pass) => pass.postings.len(),
+            Self::Plan(plan) => plan.postings.as_ref().map_or(0, Vec::len),
+        }
+    }
+
+    /// Drops at least half of the postings, by shortening the range. A plan also drops those below `from`.
+    pub fn halve(&mut self, from: Offset) {
+        let count_max = self.postings_count() / 2;
+        match self {
+            Self::Pass(pass) => {
+                pass.shorten(count_max);
+                pass.postings.shrink_to_fit();
+            }
+            Self::Plan(plan) => {
+                let postings = plan.postings_from(from).expect("the plan has postings");
+                let (kept, dropped) = postings.split_at(postings.len().min(count_max));
+                let end = dropped.first().map_or(plan.range.end, |posting| posting.offset);
+                *plan = Arc::new(Plan { until: plan.until, range: from..end, postings: Some(kept.to_vec()) });
+            }
+        }
+    }
+}
+
 pub struct Plan {
     /// The end that was asked for. `range` may end before it.
     until: Offset,
@@ -57,159 +108,134 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(
-        disk: &mut Disk,
-        runs: &[Arc<SortedRun>],
-        query: &Query,
-        range: Range<Offset>,
-        postings_max: usize,
-    ) -> IoResult<Self> {
-        let runs = &runs[runs.partition_point(|run| run.extent.next <= range.start)..];
-        let runs = &runs[..runs.partition_point(|run| run.extent.base < range.end)];
-        let mut pass = Pass { query, until: range.end, range, postings: Vec::new(), postings_max, visits_count: 0 };
-        let is_complete = pass.run(disk, runs)?;
-        let Pass { until, range, mut postings, .. } = pass;
-        postings.sort_unstable_by_key(|posting| posting.offset);
-        postings.shrink_to_fit();
-        Ok(Self { until, range, postings: is_complete.then_some(postings) })
-    }
-
     /// The postings from this offset on.
     pub fn postings_from(&self, from: Offset) -> Option<&[Posting]> {
         self.postings.as_ref().map(|postings| &postings[postings.partition_point(|posting| posting.offset < from)..])
     }
-
-    fn count(&self) -> usize {
-        self.postings.as_ref().map_or(0, Vec::len)
-    }
-
-    /// A plan of at most half the size that starts at `from`.
-    fn halved(&self, from: Offset) -> Self {
-        let postings = self.postings_from(from).expect("the plan has postings");
-        let (kept, dropped) = postings.split_at(postings.len().min(self.count() / 2));
-        let end = dropped.first().map_or(self.range.end, |posting| posting.offset);
-        Self { until: self.until, range: from..end, postings: Some(kept.to_vec()) }
-    }
 }
 
-struct Pass<'query> {
-    query: &'query Query,
+pub struct Pass {
     until: Offset,
     range: Range<Offset>,
     postings: Vec<Posting>,
-    postings_max: usize,
+    limits: Limits,
     visits_count: u64,
+    /// The pass has yet to visit the postings of this key that are below `below`, and those of all later keys.
+    key: Vec<u8>,
+    below: Offset,
+    /// The key's last wanted posting so far. Whether it is the first of its interval is known only at the next one.
+    held: Option<Posting>,
 }
 
-impl Pass<'_> {
-    /// Returns false if it has given up.
-    fn run(&mut self, disk: &mut Disk, runs: &[Arc<SortedRun>]) -> IoResult<bool> {
-        let terms = self.query.terms();
-        let Some((first, _)) = terms.first() else { return Ok(true) };
-        let (mut merged, mut key) = (Merged::open(disk, runs, first)?, Vec::new());
-        for (term, is_exact) in &terms {
-            merged.seek(disk, term)?;
-            while let Some((found, _)) =
-                merged.entry().filter(|(key, _)| if *is_exact { key == term } else { key.starts_with(term) })
-            {
-                found.clone_into(&mut key);
-                self.visit_key(disk, &mut merged, &key)?;
-                if self.is_too_costly() {
-                    return Ok(false);
-                }
-                if *is_exact {
-                    break;
-                }
-                key.push(0);
-                merged.seek(disk, &key)?;
-            }
-        }
-        Ok(true)
+impl Pass {
+    pub fn new(range: Range<Offset>, limits: Limits) -> Self {
+        let (postings, key) = Default::default();
+        Self { until: range.end, range, postings, limits, visits_count: 0, key, below: Offset::MAX, held: None }
     }
 
-    fn is_too_costly(&self) -> bool {
+    /// Returns the plan, or the pass itself if it needs another step.
+    pub fn step(mut self, disk: &mut Disk, runs: &[Arc<SortedRun>], query: &Query) -> IoResult<Stage> {
+        let runs = &runs[runs.partition_point(|run| run.extent.next <= self.range.start)..];
+        let runs = &runs[..runs.partition_point(|run| run.extent.base < self.until)];
+        let mut terms = query.terms();
+        terms.retain(|(term, is_exact)| *term >= self.key || (!is_exact && self.key.starts_with(term)));
+        let Some((first, _)) = terms.first() else { return Ok(self.finish(true)) };
+        self.skip_to(first);
+        let mut merged = match Merged::open(disk, runs, self.target()) {
+            // A merge has just replaced a run. That run now counts as damaged, so the next step does not try it again.
+            Err(IoError::NOT_FOUND) => return Ok(Stage::Pass(self)),
+            opened => opened?,
+        };
+        let (visits_max, read_size_max) = (self.visits_count + self.limits.step_visits_max, disk.read_size + STEP_SIZE_MAX);
+        for (term, is_exact) in &terms {
+            self.skip_to(term);
+            while !is_exact || self.key == *term {
+                if self.is_too_costly(query) {
+                    return Ok(self.finish(false));
+                }
+                if self.visits_count >= visits_max || disk.read_size >= read_size_max {
+                    self.postings.shrink_to_fit();
+                    return Ok(Stage::Pass(self));
+                }
+                merged.seek(disk, self.target())?;
+                let found = merged.entry().filter(|(key, _)| if *is_exact { key == term } else { key.starts_with(term) });
+                let Some((key, chunk)) = found else { break };
+                self.skip_to(key);
+                self.visit(query, Chunk::open(chunk)?)?;
+            }
+        }
+        Ok(self.finish(true))
+    }
+
+    fn finish(mut self, is_complete: bool) -> Stage {
+        self.end_key();
+        let postings = is_complete.then_some(self.postings).map(|mut postings| {
+            postings.sort_unstable_by_key(|posting| posting.offset);
+            postings.shrink_to_fit();
+            postings
+        });
+        Stage::Plan(Arc::new(Plan { until: self.until, range: self.range, postings }))
+    }
+
+    fn target(&self) -> Target<'_> {
+        Target { key: &self.key, rank_below: self.below.0 }
+    }
+
+    fn skip_to(&mut self, key: &[u8]) {
+        if *self.key < *key {
+            self.end_key();
+            key.clone_into(&mut self.key);
+        }
+    }
+
+    /// Moves to the lowest possible key after the current one.
+    fn end_key(&mut self) {
+        let held = self.held.take();
+        self.add(held);
+        self.key.push(0);
+        self.below = Offset::MAX;
+    }
+
+    fn is_too_costly(&self, query: &Query) -> bool {
         let length = self.range.end - self.range.start;
         let is_long_history =
-            !self.query.is_latest && self.query.sampling.is_none() && self.visits_count > 8 * self.postings_max as u64;
+            !query.is_latest && query.sampling.is_none() && self.visits_count > 8 * self.limits.plan_postings_max as u64;
         self.visits_count
             > if is_long_history { length / OFFSETS_PER_HISTORY_VISIT } else { length.saturating_mul(VISITS_PER_OFFSET) }
     }
 
-    /// Visits the key's postings from the newest, for as long as any may be wanted.
-    fn visit_key(&mut self, disk: &mut Disk, merged: &mut Merged, key: &[u8]) -> IoResult<()> {
-        let (is_latest, sampling) = if is_cut_off(key) { (false, None) } else { (self.query.is_latest, self.query.sampling) };
+    /// Visits a chunk of the current key, from its newest posting, and moves past it.
+    fn visit(&mut self, query: &Query, mut chunk: Chunk) -> IoResult<()> {
+        let (is_latest, sampling) = if is_cut_off(&self.key) { (false, None) } else { (query.is_latest, query.sampling) };
         let interval_of = |posting: &Posting| sampling.map(|(interval_ms, _)| posting.timestamp.div_euclid(interval_ms.into()));
-        // Whether a posting is the first of its interval is known only at the next one.
-        let mut held = None::<Posting>;
-        'chunks: while let Some((_, bytes)) = merged.entry().filter(|(found, _)| *found == key && !self.is_too_costly()) {
-            let (mut chunk, end) = (Chunk::open(bytes)?, if is_latest { self.until } else { self.range.end });
+        let end = self.below.min(if is_latest { self.until } else { self.range.end });
+        self.below = end.min(chunk.oldest);
+        self.visits_count += 1;
+        while let Some(posting) = chunk.next()?.filter(|_| chunk.oldest < end) {
             self.visits_count += 1;
-            while let Some(posting) = chunk.next()?.filter(|_| chunk.oldest < end) {
-                self.visits_count += 1;
-                if posting.offset < self.range.start {
-                    break 'chunks;
-                }
-                if posting.offset >= end || (posting.is_aborted && self.query.is_committed) {
-                    continue;
-                }
-                self.add(held.replace(posting).filter(|later| sampling.is_none() || interval_of(later) != interval_of(&posting)));
-                if is_latest {
-                    break 'chunks;
-                }
+            let is_before_range = posting.offset < self.range.start;
+            let is_wanted = !is_before_range && posting.offset < end && !(posting.is_aborted && query.is_committed);
+            if is_wanted {
+                let later = self.held.replace(posting);
+                self.add(later.filter(|later| sampling.is_none() || interval_of(later) != interval_of(&posting)));
             }
-            merged.advance(disk)?;
+            if is_before_range || (is_wanted && is_latest) {
+                self.end_key();
+                break;
+            }
         }
-        self.add(held);
         Ok(())
     }
 
     fn add(&mut self, posting: Option<Posting>) {
         self.postings.extend(posting.filter(|posting| posting.offset < self.range.end));
-        if self.postings.len() == self.postings_max {
-            let kept_count = self.postings_max / 4 * 3;
-            self.range.end = self.postings.select_nth_unstable_by_key(kept_count, |posting| posting.offset).1.offset;
-            self.postings.truncate(kept_count);
+        if self.postings.len() == self.limits.plan_postings_max {
+            self.shorten(self.postings.len() / 4 * 3);
         }
     }
-}
 
-/// An index's number, the generation of its runs, and the truncation count of its log. A plan is valid while these stay the same.
-pub type Version = (u64, Generation, u32);
-
-struct KeptPlan {
-    version: Version,
-    query: Query,
-    plan: Arc<Plan>,
-    /// Where its last page started.
-    read_from: Offset,
-}
-
-/// The plans of one shard, with the most recently used last.
-#[derive(Default)]
-pub struct Plans(VecDeque<KeptPlan>);
-
-impl Plans {
-    /// A plan from before the index grew serves only the readers that are part of the way through it.
-    pub fn find(&mut self, version: Version, query: &Query, range: &Range<Offset>) -> Option<Arc<Plan>> {
-        let fits = |plan: &Plan| {
-            plan.range.contains(&range.start)
-                && (plan.until == range.end || (plan.until < range.end && plan.range.start < range.start))
-        };
-        let found = self
-            .0
-            .remove(self.0.iter().rposition(|kept| kept.version == version && fits(&kept.plan) && kept.query == *query)?)?;
-        let plan = Arc::clone(&found.plan);
-        self.0.push_back(KeptPlan { read_from: range.start, ..found });
-        Some(plan)
-    }
-
-    /// Makes room by shortening the largest plans. Readers that take turns would evict each other's plans before every page.
-    pub fn insert(&mut self, version: Version, query: &Query, plan: &Arc<Plan>, postings_max: usize) {
-        self.0.drain(..self.0.len() / PLANS_MAX);
-        self.0.push_back(KeptPlan { version, query: query.clone(), plan: Arc::clone(plan), read_from: plan.range.start });
-        while self.0.iter().map(|kept| kept.plan.count()).sum::<usize>() > postings_max {
-            let largest = self.0.iter_mut().rev().max_by_key(|kept| kept.plan.count()).expect("some plan has postings");
-            largest.plan = Arc::new(largest.plan.halved(largest.read_from));
-        }
+    fn shorten(&mut self, kept_count: usize) {
+        self.range.end = self.postings.select_nth_unstable_by_key(kept_count, |posting| posting.offset).1.offset;
+        self.postings.truncate(kept_count);
     }
 }

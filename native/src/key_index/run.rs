@@ -4,14 +4,14 @@
 //!   file:      tree (tree.rs) · trailer
 //!   key:       nothing for a record without a key, or else 1 · the record's key, cut off after `KEY_SIZE_MAX + 1` bytes
 //!   value:     a chunk of postings, newest first. A key's chunks are in that order too.
-//!   chunk:     newest offset · distance to the oldest · postings
+//!   chunk:     oldest offset, which is its rank in the tree · distance to the newest · postings
 //!   posting:   offset and flags · timestamp · position · size · CRC u32
 //! ```
 //! Numbers are varints. A posting's offset, timestamp and position are differences from the posting before it.
 
 use super::files::{Disk, FileReader, FileWriter, DAMAGED};
 use super::log_view::LogView;
-use super::tree::{Pointer, Root, TreeCursor, TreeWriter};
+use super::tree::{Pointer, Root, Target, TreeCursor, TreeWriter};
 use crate::io::IoResult;
 use crate::protocol::records::key_set::KEY_SIZE_MAX;
 use crate::protocol::records::sealed::{self, FormatError, ENVELOPE_SIZE};
@@ -27,7 +27,7 @@ use std::sync::Arc;
 /// Must equal the suffix in ts/broker/drives/replica-copy.ts.
 const SUFFIX: &str = ".keys";
 const MAGIC: [u8; 4] = *b"MRKI";
-const VERSION: u16 = 1;
+const VERSION: u16 = 2;
 /// A topic ID and 13 numbers.
 const TRAILER_SIZE: usize = ENVELOPE_SIZE + 16 + 13 * 8;
 
@@ -59,8 +59,9 @@ pub struct Posting {
 /// The postings must be in descending order.
 pub fn encode_chunk(postings: &[Posting], target: &mut Vec<u8>) {
     let mut previous = Posting { offset: postings[0].offset, ..Posting::default() };
-    write_varint(target, previous.offset.signed());
-    write_varint(target, (previous.offset - postings[postings.len() - 1].offset) as i64);
+    let oldest = postings[postings.len() - 1].offset;
+    write_varint(target, oldest.signed());
+    write_varint(target, (previous.offset - oldest) as i64);
     for posting in postings {
         let flags = i64::from(posting.is_compressed) | i64::from(posting.is_aborted) << 1;
         write_varint(target, ((previous.offset - posting.offset) as i64) << 2 | flags);
@@ -82,8 +83,8 @@ pub struct Chunk<'bytes> {
 impl<'bytes> Chunk<'bytes> {
     pub fn open(mut rest: &'bytes [u8]) -> IoResult<Self> {
         let mut field = || take_varlong(&mut rest).map(i64::cast_unsigned).map_err(|_| DAMAGED);
-        let newest = Offset(field()?);
-        let oldest = Offset(newest.0.wrapping_sub(field()?));
+        let oldest = Offset(field()?);
+        let newest = Offset(oldest.0.wrapping_add(field()?));
         Ok(Self { newest, oldest, previous: Posting { offset: newest, ..Posting::default() }, rest })
     }
 
@@ -231,13 +232,12 @@ struct Input<'runs> {
 }
 
 impl<'runs> Merged<'runs> {
-    /// Starts at the first entry whose key is at least `key_min`.
-    pub fn open(disk: &mut Disk, runs: &'runs [Arc<SortedRun>], key_min: &[u8]) -> IoResult<Self> {
+    pub fn open(disk: &mut Disk, runs: &'runs [Arc<SortedRun>], target: Target) -> IoResult<Self> {
         let mut inputs = BinaryHeap::new();
         for run in runs {
             let opened = FileReader::open(disk, &run.path, run.size()).and_then(|file| TreeCursor::open(disk, file, run.root));
             let mut cursor = run.check(opened)?;
-            if run.check(cursor.advance(disk, key_min))? {
+            if run.check(cursor.advance(disk, target))? {
                 inputs.push(Box::new(Input { run, cursor }));
             }
         }
@@ -250,20 +250,20 @@ impl<'runs> Merged<'runs> {
     }
 
     pub fn advance(&mut self, disk: &mut Disk) -> IoResult<()> {
-        self.advance_first(disk, &[])
+        self.advance_first(disk, Target::START)
     }
 
-    /// Skips the entries whose keys are below `key_min`.
-    pub fn seek(&mut self, disk: &mut Disk, key_min: &[u8]) -> IoResult<()> {
-        while self.entry().is_some_and(|(key, _)| key < key_min) {
-            self.advance_first(disk, key_min)?;
+    /// Skips the entries before the target.
+    pub fn seek(&mut self, disk: &mut Disk, target: Target) -> IoResult<()> {
+        while self.entry().is_some_and(|(key, chunk)| target.is_after(key, chunk)) {
+            self.advance_first(disk, target)?;
         }
         Ok(())
     }
 
-    fn advance_first(&mut self, disk: &mut Disk, key_min: &[u8]) -> IoResult<()> {
+    fn advance_first(&mut self, disk: &mut Disk, target: Target) -> IoResult<()> {
         let mut input = self.0.peek_mut().expect("there is a current entry");
-        let advanced = input.cursor.advance(disk, key_min);
+        let advanced = input.cursor.advance(disk, target);
         if !input.run.check(advanced)? {
             PeekMut::pop(input);
         }

@@ -2,9 +2,10 @@
 
 use super::files::{Disk, FileReader, DAMAGED};
 use super::log_view::LogView;
-use super::plan::{Plan, Query};
+use super::plan::{Pass, Query, Stage};
+use super::plan_cache::Entry;
 use super::run::{range_of, Posting, SortedRun};
-use super::{lock, Shared};
+use super::{lock, Shared, STEP_SIZE_MAX};
 use crate::io::IoResult;
 use crate::protocol::records::batch::HEADER_SIZE;
 use crate::protocol::records::crc32c::crc32c;
@@ -14,13 +15,11 @@ use crate::storage::types::Offset;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A select ends once it has read or decompressed this many bytes of the log.
-const WORK_SIZE_MAX: u64 = 16 << 20;
 /// A larger record or batch is left to an ordinary read, which reserves memory for it.
 const RECORD_SIZE_MAX: usize = 1 << 20;
 const DECOMPRESSED_SIZE_MAX: usize = 4 << 20;
-/// A plan that took fewer bytes to make is not worth keeping.
-const KEPT_READ_BLOCKS_MIN: u64 = 32;
+/// A plan that took fewer blocks to make is not worth keeping.
+const CHEAP_READ_BLOCKS_MAX: u64 = 32;
 /// A record is isolated if no other within this many offsets is wanted.
 const ISOLATED_DISTANCE: u64 = 1000;
 
@@ -37,6 +36,8 @@ pub enum Found {
     Records { batches: Vec<u8>, next: Offset, leader_epoch: i32 },
     /// The caller must read the log at the start of the range. For an isolated record, one batch is enough.
     Nothing { is_isolated: bool },
+    /// The pass over the index needs another step. The caller must repeat the select.
+    Unfinished,
 }
 
 pub struct Source<'index> {
@@ -44,6 +45,8 @@ pub struct Source<'index> {
     pub log: &'index LogView,
     pub runs: &'index [Arc<SortedRun>],
     pub shared: &'index Shared,
+    pub client: u64,
+    pub now_ms: u64,
 }
 
 impl Source<'_> {
@@ -53,9 +56,8 @@ impl Source<'_> {
         let until = range.end.min(indexed.end).min(self.log.end);
         let is_covered = (indexed.start.max(self.log.earliest)..until).contains(&from);
         // Compaction may have removed the record that an outdated run takes for the first of its interval.
-        let query = &Query { sampling: query.sampling.filter(|_| !self.is_outdated()), ..query.clone() };
-        let plan = is_covered.then(|| self.plan(disk, query, from..until).ok()).flatten();
-        let found = plan.and_then(|plan| Some(self.read(disk, plan.postings_from(from)?, from..plan.range.end, size_max)));
+        let query = Query { sampling: query.sampling.filter(|_| !self.is_outdated()), ..query.clone() };
+        let found = is_covered.then(|| self.find(disk, query, from..until, size_max)).flatten();
         let found = found.unwrap_or(Found::Nothing { is_isolated: false });
         Selected { found, indexed, purged_below: self.log.compaction.purged_below }
     }
@@ -64,22 +66,31 @@ impl Source<'_> {
         self.runs.first().is_some_and(|run| run.extent.generation != self.log.compaction.generation)
     }
 
-    fn plan(&self, disk: &mut Disk, query: &Query, range: Range<Offset>) -> IoResult<Arc<Plan>> {
-        let (version, Shared { plans, limits, .. }) =
-            ((self.index, self.runs[0].extent.generation, self.log.truncation_count), self.shared);
-        if let Some(plan) = lock(plans).find(version, query, &range) {
-            return Ok(plan);
-        }
-        let plan = Arc::new(Plan::new(disk, self.runs, query, range, limits.plan_postings_max)?);
-        // A new plan for the next page would start every key's interval again.
-        if query.sampling.is_some() || disk.read_size >= KEPT_READ_BLOCKS_MIN * limits.block_size as u64 {
-            lock(plans).insert(version, query, &plan, 2 * limits.plan_postings_max);
-        }
-        Ok(plan)
+    /// Finds the query's plan, or takes a step towards it, and reads a page if the plan is ready.
+    fn find(&self, disk: &mut Disk, query: Query, range: Range<Offset>, size_max: usize) -> Option<Found> {
+        let (Shared { plans, limits, .. }, from) = (self.shared, range.start);
+        let version = (self.index, self.runs[0].extent.generation, self.log.truncation_count);
+        let kept = lock(plans).find(version, &query, &range, self.client, self.now_ms);
+        let is_new = kept.is_none();
+        let plan = match kept.unwrap_or_else(|| (Stage::Pass(Pass::new(range, *limits)), self.client)) {
+            (Stage::Plan(plan), _) => plan,
+            (Stage::Pass(pass), owner) => {
+                let stage = pass.step(disk, self.runs, &query).ok()?;
+                let plan = stage.plan().cloned();
+                let is_cheap = is_new && plan.is_some() && disk.read_size < CHEAP_READ_BLOCKS_MAX * limits.block_size as u64;
+                // With sampling, a new plan for the next page would start every key's interval again.
+                let is_needed = !is_cheap || query.sampling.is_some();
+                let entry = Entry { version, query, owner, stage, is_cheap, read_from: from, used_ms: self.now_ms };
+                let is_kept = is_needed && lock(plans).insert(entry, *limits);
+                let Some(plan) = plan else { return is_kept.then_some(Found::Unfinished) };
+                plan
+            }
+        };
+        Some(self.read(disk, plan.postings_from(from)?, from..plan.range.end, size_max))
     }
 
     fn read(&self, disk: &mut Disk, postings: &[Posting], range: Range<Offset>, size_max: usize) -> Found {
-        let (log, read_size_max) = (self.log, disk.read_size + WORK_SIZE_MAX);
+        let (log, read_size_max) = (self.log, disk.read_size + STEP_SIZE_MAX);
         let readable_from = if self.is_outdated() { log.start.max(log.compaction.gaps_below) } else { log.start };
         let mut page = Page { unread: postings, records: SelectedRecords::new(size_max), file: None };
         while page.unread.first().is_some_and(|posting| posting.offset >= readable_from)

@@ -1,4 +1,5 @@
-//! An immutable B+ tree in a file. It maps keys to values, and equal keys keep the order in which they were added.
+//! An immutable B+ tree in a file. It maps keys to values. A value starts with a varint, its rank, and the entries of one key
+//! are in descending order of rank.
 //!
 //! ```text
 //!   block:   entries, of about `block_size` bytes together
@@ -6,14 +7,34 @@
 //! ```
 //! Sizes are varints.
 //!
-//! An inner block has one entry for each child: the child's last key, and a `Pointer`. Writing and reading both hold one block
-//! of each level, whatever the size of the tree.
+//! An inner block has one entry for each child: the child's last key and rank, and a `Pointer`. Writing and reading both hold
+//! one block of each level, whatever the size of the tree.
 
 use super::files::{Disk, FileReader, FileWriter, DAMAGED};
 use crate::io::IoResult;
 use crate::protocol::records::crc32c::crc32c;
 use crate::protocol::records::varint::{take_varint, take_varlong, write_varint};
 use std::ops::Range;
+
+/// A place in a tree: before the first entry of the key that has a rank below this one, or else before the next key.
+#[derive(Clone, Copy)]
+pub struct Target<'key> {
+    pub key: &'key [u8],
+    pub rank_below: u64,
+}
+
+impl Target<'_> {
+    pub const START: Self = Self { key: &[], rank_below: u64::MAX };
+
+    pub fn is_after(self, key: &[u8], value: &[u8]) -> bool {
+        let order = self.key.cmp(key);
+        order.is_gt() || (order.is_eq() && rank_of(value) as u64 >= self.rank_below)
+    }
+}
+
+fn rank_of(mut value: &[u8]) -> i64 {
+    take_varlong(&mut value).unwrap_or(0)
+}
 
 #[derive(Clone, Copy)]
 pub struct Pointer {
@@ -23,14 +44,16 @@ pub struct Pointer {
 }
 
 impl Pointer {
-    fn encode(self) -> Vec<u8> {
+    fn encode(self, rank: i64) -> Vec<u8> {
         let mut bytes = Vec::new();
-        [self.position as i64, self.size.into(), self.crc.into()].into_iter().for_each(|field| write_varint(&mut bytes, field));
+        let fields = [rank, self.position as i64, self.size.into(), self.crc.into()];
+        fields.into_iter().for_each(|field| write_varint(&mut bytes, field));
         bytes
     }
 
     fn decode(mut bytes: &[u8]) -> IoResult<Self> {
         let mut field = || take_varlong(&mut bytes).map_err(|_| DAMAGED);
+        let _rank = field()?;
         Ok(Self { position: field()? as u64, size: field()? as u32, crc: field()? as u32 })
     }
 }
@@ -46,6 +69,7 @@ pub struct Root {
 struct OpenBlock {
     bytes: Vec<u8>,
     last_key: Vec<u8>,
+    last_rank: i64,
     count: usize,
 }
 
@@ -73,7 +97,7 @@ impl TreeWriter {
         if self.levels[level].count >= 2 && self.levels[level].bytes.len() + value.len() >= self.block_size {
             self.end_block(disk, level)?;
         }
-        let OpenBlock { bytes, last_key, count } = &mut self.levels[level];
+        let OpenBlock { bytes, last_key, last_rank, count } = &mut self.levels[level];
         debug_assert!(**last_key <= *key, "keys must be added in order");
         let shared_size = shared_size(last_key, key);
         write_varint(bytes, shared_size as i64);
@@ -83,16 +107,17 @@ impl TreeWriter {
         }
         last_key.truncate(shared_size);
         last_key.extend_from_slice(&key[shared_size..]);
+        *last_rank = rank_of(value);
         *count += 1;
         Ok(())
     }
 
     fn end_block(&mut self, disk: &mut Disk, level: usize) -> IoResult<()> {
         let (pointer, block) = (self.write(disk, level)?, &mut self.levels[level]);
-        let last_key = std::mem::take(&mut block.last_key);
+        let (last_key, value) = (std::mem::take(&mut block.last_key), pointer.encode(block.last_rank));
         block.bytes.clear();
         block.count = 0;
-        self.add_to(disk, level + 1, &last_key, &pointer.encode())
+        self.add_to(disk, level + 1, &last_key, &value)
     }
 
     fn write(&mut self, disk: &mut Disk, level: usize) -> IoResult<Pointer> {
@@ -169,9 +194,9 @@ impl TreeCursor {
         self.path[usize::from(self.root.height)].value()
     }
 
-    /// Moves to the next entry whose key is at least `key_min`. Returns false if there is none.
-    pub fn advance(&mut self, disk: &mut Disk, key_min: &[u8]) -> IoResult<bool> {
-        let is_below = |block: &Block| !key_min.is_empty() && *block.key < *key_min;
+    /// Moves to the next entry that is not before the target. Returns false if there is none.
+    pub fn advance(&mut self, disk: &mut Disk, target: Target) -> IoResult<bool> {
+        let is_below = |block: &Block| target.is_after(&block.key, block.value());
         while self.depth > 1 && is_below(&self.path[self.depth - 2]) {
             self.depth -= 1;
         }

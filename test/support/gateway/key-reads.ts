@@ -1,6 +1,7 @@
 import type { KeyReads } from '../../../ts/gateway/partitions/key-reads.js';
 
-/** Reads by key without telling the cluster. */
-export const keyReads: Pick<KeyReads, 'select'> = {
-  select: ({ calls, route }, query, done) => calls.call((port, respond) => port.select(route.handle, query, respond), done),
-};
+const step: KeyReads['step'] = ({ calls, route }, query, done) =>
+  calls.call((port, respond) => port.select(route.handle, query, respond), done);
+
+/** Reads by key without telling the cluster, and without turns or quotas. */
+export const keyReads: Pick<KeyReads, 'select' | 'step'> = { select: step, step };

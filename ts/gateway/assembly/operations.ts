@@ -77,7 +77,7 @@ export function createOperations(
     routing,
     leaders,
     followerReads,
-    keyReads: new KeyReads(routing, (topic) => commands.markReadByKey(topic)),
+    keyReads: new KeyReads({ routing, clock, log, markReadByKey: (topic) => commands.markReadByKey(topic) }),
     commands,
     nodeCommands,
     services,

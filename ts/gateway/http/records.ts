@@ -10,7 +10,7 @@ import type { PartitionOffsets } from '../../model/ports.js';
 import { checkRecordKeys } from '../authorization/visitor-writes.js';
 import { checkAutoCreation } from '../authorization/web-rules.js';
 import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';
-import { fetchPartition } from '../operations/partition-fetch.js';
+import { type Fetched, fetchPartition } from '../operations/partition-fetch.js';
 import type { ProduceResult } from '../operations/produce.js';
 import { offsetsOf } from '../partitions/isolation.js';
 import type { Start } from '../partitions/start.js';
@@ -342,7 +342,7 @@ export function fetchBytes(
   const wanted = keys && { keys, until: Number.MAX_SAFE_INTEGER };
   const request = { ...from, wanted, sizeMax, sizeMin: 0, waitMs: 0, topicId: undefined, leaderEpoch: undefined };
   return new Promise((resolve) => {
-    fetchPartition(context.operations, request, (result) => {
+    const onFetched = (result: Result<Fetched, Failure>) => {
       if (!result.ok) return resolve(result);
       const { batches, divergence } = result.value;
       if (divergence !== undefined) {
@@ -352,7 +352,8 @@ export function fetchBytes(
       }
       // Copy the batches, because they are in shard memory that is valid only during this callback.
       resolve(ok({ bytes: concatBytes(batches?.parts ?? []), ...offsetsOf(result.value) }));
-    });
+    };
+    context.requests.run(() => fetchPartition(context.operations, request, onFetched));
   });
 }
 

@@ -37,7 +37,7 @@ export interface Operations {
   readonly routing: Routing;
   readonly leaders: Leaders;
   readonly followerReads: FollowerReads;
-  readonly keyReads: Pick<KeyReads, 'select'>;
+  readonly keyReads: Pick<KeyReads, 'select' | 'step'>;
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly services: ServiceCaller;

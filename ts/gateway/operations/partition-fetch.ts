@@ -106,7 +106,8 @@ function fetchFrom(
     };
     keyReads.select(routed, query, (selected) => {
       const batches = selected.ok ? selected.value?.batches : undefined;
-      if (batches === undefined) readLog();
+      if (!selected.ok && selected.error.error === 'overloaded') done(selected);
+      else if (batches === undefined) readLog();
       else describe((log) => done(ok({ ...offsetsOf(log), routed, batches, divergence: undefined })));
     });
   };

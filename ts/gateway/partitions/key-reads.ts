@@ -1,39 +1,146 @@
-import { ok, type Result } from '@millrace/common/result';
+// Shares the threads of the key indexes among clients (decision 0175).
+//
+// A read is a series of steps, each of which does a bounded amount of work (native/src/key_index). The gateway that knows the
+// client decides when its next step starts, so the same rules hold for a replica on another node.
+//
+// 1. Each step is charged to the client's `request_percentage`, and none starts while that is in debt.
+// 2. A thread has only a few steps in flight to one shard, and senders take turns. Visitors have a queue of their own, so
+//    thousands of them delay a user, or the node's own reads, by a few steps.
+// 3. A visitor has at most two steps in flight for each leader, which bounds its debt.
+
+import type { Clock } from '@millrace/common/clock';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { KeyQuery, KeyRead } from '../../model/ports.js';
-import { runningQueue } from '../requests/queue.js';
+import { nodePrincipalName } from '@millrace/protocol/security/principal';
+import type { DebugLog, KeyQuery, KeyRead } from '../../model/ports.js';
+import { FairQueue } from '../../security/fair-queue.js';
+import { inRequest, type RequestQueue, runningQueue } from '../requests/queue.js';
+import { SerialTasks } from '../requests/serial-tasks.js';
+import { remoteShard } from './leaders.js';
 import type { RoutedPartition, Routing } from './routing.js';
+import type { ShardCalls } from './shard-calls.js';
 
-type MarkReadByKey = (topic: { readonly topicId: TopicId }) => Promise<unknown>;
+export interface KeyReadsPorts {
+  readonly routing: Pick<Routing, 'view'>;
+  readonly clock: Clock;
+  readonly log: DebugLog;
+  markReadByKey(topic: { readonly topicId: TopicId }): Promise<unknown>;
+}
+
+type Done = (result: Result<KeyRead | undefined, Failure>) => void;
+
+const stepsInFlightMax = 8;
+const waitingMax = 16_384;
+const waitingPerSenderMax = 4096;
+/** The log names the heaviest client of a window once it has used this much time, or less if it is then over its quota. */
+const heavy = { windowMs: 10_000, usedMs: 2000, throttledUsedMs: 50 };
+
+export const overQuota: Failure = {
+  error: 'overloaded',
+  message: 'the client is over its request_percentage quota; retry later',
+};
+const tooMany: Failure = { error: 'overloaded', message: 'too many reads by key of this client are waiting; retry later' };
 
 /** Reads by key indexes. The first read of a topic also has all its replicas indexed, so that they are ready for a failover. */
 export class KeyReads {
-  readonly #routing: Routing;
-  readonly #markReadByKey: MarkReadByKey;
+  readonly #ports: KeyReadsPorts;
   readonly #marking = new Set<TopicId>();
+  readonly #turns = new WeakMap<ShardCalls, { readonly visitors: FairQueue; readonly others: FairQueue }>();
+  readonly #visitorSteps = new SerialTasks(waitingPerSenderMax);
+  /** The selects that wait for their sender's quota. */
+  readonly #throttled = new SerialTasks(waitingPerSenderMax);
+  /** The time that each sender has used in the current window. */
+  #window = { endMs: 0, usedMs: new Map<string, number>(), usedMsMax: 0, isLogged: false };
 
-  constructor(routing: Routing, markReadByKey: MarkReadByKey) {
-    this.#routing = routing;
-    this.#markReadByKey = markReadByKey;
+  constructor(ports: KeyReadsPorts) {
+    this.#ports = ports;
   }
 
-  /** See `ShardPort.select`. The time of the index's thread is charged to the client whose request is running. */
-  select({ calls, route }: RoutedPartition, query: KeyQuery, done: (result: Result<KeyRead | undefined, Failure>) => void): void {
-    const { view } = this.#routing;
-    const { topicId } = route;
-    const setting = view.topicById(topicId)?.keyIndex;
+  /** Takes steps until there is a result, and waits for the quota in between. It is part of the request that is running. */
+  select(routed: RoutedPartition, query: KeyQuery, done: Done): void {
+    const queue = runningQueue();
+    const retry = inRequest((next: () => void) =>
+      this.step(routed, query, (result) => {
+        next();
+        onStep(result);
+      }),
+    );
+    const onStep: Done = (result) => {
+      if (result.ok && result.value?.isUnfinished === true) this.step(routed, query, onStep);
+      else if (result.ok || result.error !== overQuota || queue === undefined) done(result);
+      else if (!this.#throttled.add(queue.sender, (next) => this.#ports.clock.after(queue.throttleMs, () => retry(next))))
+        done(failed(tooMany));
+    };
+    this.step(routed, query, onStep);
+  }
+
+  /**
+   * Makes one call of `ShardPort.select` in the client's turn. It fails if the client is over its quota, so it suits a caller that
+   * holds something that other clients need.
+   */
+  step(routed: RoutedPartition, query: KeyQuery, done: Done): void {
+    if (!this.#mayHaveIndex(routed.route.topicId)) return void done(ok(undefined));
+    const queue = runningQueue();
+    const { sender = '', principal } = queue ?? {};
+    const { calls, route } = routed;
+    const turns = this.#turns.get(calls) ?? { visitors: newTurns(), others: newTurns() };
+    this.#turns.set(calls, turns);
+    const call = inRequest((resolve: Done) => this.#call(routed, { ...query, sender }, queue, resolve));
+    const finish = inRequest((result?: Parameters<Done>[0]) => done(result ?? failed(tooMany)));
+    const run = (among: FairQueue) => among.run(sender, () => new Promise<Parameters<Done>[0]>(call)).then(finish);
+    const lane = `${route.leader} ${route.partition % 2} ${sender}`;
+    if (principal?.visitor === undefined) void run(turns.others);
+    else if (!this.#visitorSteps.add(lane, (next) => void run(turns.visitors).finally(next))) finish();
+  }
+
+  #mayHaveIndex(topicId: TopicId): boolean {
+    const setting = this.#ports.routing.view.topicById(topicId)?.keyIndex;
     if (setting === undefined && !this.#marking.has(topicId)) {
       this.#marking.add(topicId);
       // After a failure, the next read tries again.
-      void this.#markReadByKey({ topicId }).then(() => this.#marking.delete(topicId));
+      void this.#ports.markReadByKey({ topicId }).then(() => this.#marking.delete(topicId));
     }
-    const queue = runningQueue();
-    const finish: typeof done = (result) => {
-      if (result.ok) queue?.chargeTime(result.value?.durationMs ?? 0);
+    return setting !== 'off';
+  }
+
+  #call(routed: RoutedPartition, query: KeyQuery, queue: RequestQueue | undefined, done: Done): void {
+    const finish: Done = (result) => {
+      if (result.ok && queue !== undefined) this.#charge(queue, routed.topic.name, result.value?.durationMs ?? 0);
       done(result);
     };
-    if (setting === 'off') done(ok(undefined));
-    else calls.call((port, respond) => port.select(route.handle, query, respond), finish);
+    if (queue?.isClosed === true) done(failed({ error: 'overloaded', message: 'the connection has closed' }));
+    else if ((queue?.throttleMs ?? 0) > 0) done(failed(overQuota));
+    else if (this.#hasLeft(routed)) done(failed({ error: 'not-leader' }));
+    else routed.calls.call((port, respond) => port.select(routed.route.handle, query, respond), finish);
   }
+
+  /** Whether the replica has left its shard while the read waited. Its handle may then belong to another partition. */
+  #hasLeft({ route: { topicId, partition, shard, handle } }: RoutedPartition): boolean {
+    const now = this.#ports.routing.view.topicById(topicId)?.partitions[partition];
+    return shard !== remoteShard && (now?.shard !== shard || (now.handle !== handle && now.followerHandle !== handle));
+  }
+
+  #charge(queue: RequestQueue, topic: string, durationMs: number): void {
+    const { name: principal, subject, host: address } = queue.principal;
+    if (principal === nodePrincipalName) return;
+    queue.chargeTime(durationMs);
+    const nowMs = this.#ports.clock.monotonicMs();
+    if (nowMs >= this.#window.endMs)
+      this.#window = { endMs: nowMs + heavy.windowMs, usedMs: new Map(), usedMsMax: 0, isLogged: false };
+    const window = this.#window;
+    const usedMs = (window.usedMs.get(queue.sender) ?? 0) + durationMs;
+    window.usedMs.set(queue.sender, usedMs);
+    window.usedMsMax = Math.max(window.usedMsMax, usedMs);
+    if (window.isLogged || usedMs < window.usedMsMax) return;
+    if (usedMs < (queue.throttleMs > 0 ? heavy.throttledUsedMs : heavy.usedMs)) return;
+    window.isLogged = true;
+    const text = 'this client has used the most time for reads by key in the last 10 s; its request_percentage limits them';
+    const fields = { principal, subject, address, topic, usedMs: Math.round(usedMs) };
+    this.#ports.log.info(fields, text, `reads by key of ${queue.sender}`);
+  }
+}
+
+function newTurns(): FairQueue {
+  return new FairQueue(stepsInFlightMax, waitingMax);
 }

@@ -204,7 +204,9 @@ export class Leaders {
   withLeader<T>(request: LeaderRequest, attempt: (routed: RoutedPartition, done: Done<T>) => void, done: Done<T>): void {
     const { topic, partition, waitMs = leaderWaitMs, drainWaitMs = 0 } = request;
     const endMs = this.clock.monotonicMs() + waitMs;
-    const run = (found: Result<RoutedPartition, Failure>) => (found.ok ? attempt(found.value, onResult) : onResult(found));
+    const run = inRequest((found: Result<RoutedPartition, Failure>) =>
+      found.ok ? attempt(found.value, onResult) : onResult(found),
+    );
     const resume = () => {
       const found = this.find(topic, partition);
       if (mustWait(found)) return false;

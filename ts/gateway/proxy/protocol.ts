@@ -120,11 +120,13 @@ const keyQuery = typed<KeyQuery>({
   from: offset,
   until: offset,
   sizeMax: between(1, readSizeMax),
+  sender: optional(text),
 });
 const keyReadHeader = object({
   batches: batchRange,
   purgedBelow: count,
   isIsolated: boolean,
+  isUnfinished: optional(boolean),
   indexStart: count,
   indexEnd: count,
   durationMs: number,

@@ -118,6 +118,7 @@ export class RequestQueue implements Holder {
   /** Set while a handler waits for its next turn. The following requests wait for it to return. */
   #isPaused = false;
   #cancelTimer: (() => void) | undefined;
+  #lastMeter: ClientMeter | undefined;
   #named: Pick<Holder, 'principal' | 'sender'> | undefined;
   #onClosed: Set<() => void> | undefined;
   #onEmpty: (() => void) | undefined;
@@ -139,6 +140,21 @@ export class RequestQueue implements Holder {
     const { principal } = this;
     if (principal !== this.#named?.principal) this.#named = { principal, sender: senderOf(principal) };
     return this.#named.sender;
+  }
+
+  get isClosed(): boolean {
+    return this.#state === 'closed';
+  }
+
+  /** How long the client must wait for its `request_percentage`. */
+  get throttleMs(): number {
+    return this.#meter?.throttle()?.delayMs ?? 0;
+  }
+
+  /** A connection gives up its quotas when it closes, but the work that it leaves behind must still be charged. */
+  get #meter(): ClientMeter | undefined {
+    if (this.#state !== 'closed') this.#lastMeter = this.#source.meter;
+    return this.#lastMeter;
   }
 
   /**
@@ -206,7 +222,7 @@ export class RequestQueue implements Holder {
   ): Promise<Result<T, Failure>> {
     const { clock } = this.#scheduler.ports;
     const result = await lane.run(this.sender, async () => {
-      if (this.#state === 'closed' || (this.#source.meter?.throttle()?.delayMs ?? 0) > debtMsMax) return undefined;
+      if (this.#state === 'closed' || this.throttleMs > debtMsMax) return undefined;
       const startMs = clock.monotonicMs();
       return work().finally(() => this.chargeTime(Math.min(clock.monotonicMs() - startMs, chargedMsMax)));
     });
@@ -245,8 +261,8 @@ export class RequestQueue implements Holder {
 
   #decodeLarge(request: QueuedRequest): void {
     const scheduler = this.#scheduler;
-    const { principal, meter, isExempt } = this.#source;
-    const timeThrottleMs = meter?.throttle()?.delayMs ?? 0;
+    const { principal, isExempt } = this.#source;
+    const timeThrottleMs = this.throttleMs;
     if (timeThrottleMs > 0) {
       this.#throttle(timeThrottleMs, 'request_percentage');
       return;
@@ -277,7 +293,7 @@ export class RequestQueue implements Holder {
 
   /** Charges the time that another thread has worked for the request to the client's `request_percentage`. */
   chargeTime(durationMs: number): void {
-    this.#source.meter?.chargeTime(durationMs, this.#scheduler.isCrowded);
+    this.#meter?.chargeTime(durationMs, this.#scheduler.isCrowded);
   }
 
   /** The wait can take seconds, so the requests are copied out of the receive buffers, which other clients need. */
@@ -356,7 +372,7 @@ export class RequestQueue implements Holder {
     const nowMs = this.#scheduler.ports.clock.monotonicMs();
     if (running !== undefined) {
       running.#scheduler.spend(nowMs - chargedUntilMs);
-      running.#source.meter?.chargeStep(nowMs - chargedUntilMs, running.#scheduler.isCrowded);
+      running.#meter?.chargeStep(nowMs - chargedUntilMs, running.#scheduler.isCrowded);
     }
     running = next;
     chargedUntilMs = nowMs;

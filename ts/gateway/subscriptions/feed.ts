@@ -47,7 +47,7 @@ export interface FeedPorts {
   readonly cursors: Cursors;
   readonly tails: Tails;
   readonly scanner: Scanner;
-  readonly keyReads: Pick<KeyReads, 'select'>;
+  readonly keyReads: Pick<KeyReads, 'step'>;
   readonly turns: Turns;
   readonly clock: Clock;
   readonly pushSizeMax: number;

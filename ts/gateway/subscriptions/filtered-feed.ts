@@ -68,7 +68,7 @@ export class FilteredFeed extends Feed {
       if (keys === undefined && !isSampled) return ok(undefined);
       const sampling = isSampled ? { intervalMs: sampleMs, from: history.from } : undefined;
       const query = { keys, isolation, sampling, from, until: isSampled ? history.until : until, sizeMax };
-      return yield* waitFor<Result<KeyRead | undefined, Failure>>((done) => ports.keyReads.select(routed, query, done));
+      return yield* waitFor<Result<KeyRead | undefined, Failure>>((done) => ports.keyReads.step(routed, query, done));
     };
   }
 
@@ -78,6 +78,8 @@ export class FilteredFeed extends Feed {
     const { pushes, scannedSize, tooLarge } = scan.finish();
     if (pushes.length > 0 && ends !== undefined)
       return ok({ ...ends, logStart: next, pushes: pushes.map(batchesOf), scannedSize });
+    // The reader stays where it is and queues again, so a long pass does not keep one of the thread's few reads for itself.
+    if (end.kind === 'unfinished') return ok({ logStart: next, highWatermark: next, lastStable: next, pushes: [], scannedSize });
     if (tooLarge !== undefined) {
       const message = `the record at offset ${tooLarge} has more than ${filterLimits.recordSizeMax} bytes; skip it, or read it without a filter`;
       return failed({ error: 'limit-exceeded', message });

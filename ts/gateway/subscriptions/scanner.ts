@@ -22,12 +22,13 @@ export interface ChunkRead extends Omit<ReadResult, 'batches' | 'aborted'> {
   readonly chunk: Chunk | undefined;
 }
 
-/** Why a native scan has stopped. */
+/** Why a native scan has stopped. `unfinished` means that the key index needs another step, which the next scan takes. */
 export type ScanEnd =
   | { readonly kind: 'done' }
   | { readonly kind: 'cancelled' }
   | { readonly kind: 'rejected' }
   | { readonly kind: 'no-batches'; readonly from: Offset; readonly offsets: PartitionOffsets }
+  | { readonly kind: 'unfinished' }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
 type ReadStep = { readonly kind: 'read'; readonly from: Offset; readonly until: Offset };
@@ -158,6 +159,7 @@ export class Scanner {
   ): Steps<ScanEnd | ReadStep> {
     const selected = source.select === undefined ? ok(undefined) : yield* source.select(step);
     if (!selected.ok) return { kind: 'failed', failure: selected.error };
+    if (selected.value?.isUnfinished === true) return { kind: 'unfinished' };
     const { batches, purgedBelow = 0, isIsolated, indexEnd = 0 } = selected.value ?? {};
     if (batches === undefined) return yield* this.#runOnLog(scan, step.from, isIsolated ? 1 : readSize, source, isWanted);
     if (source.accepts?.(step.from, purgedBelow) === false) return { kind: 'rejected' };

@@ -9,8 +9,10 @@ import type { KeyRead, PartitionDescription } from '../../model/ports.js';
 import type { NativeScan } from '../../native/cursors.js';
 import { EndLookups } from '../partitions/ends.js';
 import { isAtFollower } from '../partitions/follower-reads.js';
+import { overQuota } from '../partitions/key-reads.js';
 import { isLeaderFailure } from '../partitions/leader-waits.js';
 import type { RoutedPartition } from '../partitions/routing.js';
+import { runningQueue } from '../requests/queue.js';
 import type { ScanEnd, ScanSource } from '../subscriptions/scanner.js';
 import { type Steps, waitFor, waitMs } from '../subscriptions/steps.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
@@ -63,15 +65,19 @@ export class LatestReads {
     this.ends = new EndLookups(all.leaders, all.cursors.native);
   }
 
-  /** Runs a scan on the nearest replica. The leader continues whatever that one cannot read. */
+  /**
+   * Runs a scan on the nearest replica. The leader continues whatever that one cannot read. The caller holds one of the thread's
+   * few reads, so the scan ends early instead of waiting for a long pass over the index or for the client's quota.
+   */
   *run(scan: NativeScan, query: LatestQuery): Steps<LatestEnd> {
     const { all } = this;
     const { topic, pass } = query;
     for (let found = all.findReplica(topic, pass.partition); found.ok; found = all.leaders.find(topic, pass.partition)) {
       const routed = found.value;
       const end = yield* this.#runAt(routed, scan, query);
-      if (end.kind === 'done' || end.kind === 'cancelled' || !query.isWanted()) return 'done';
+      if (end.kind === 'done' || end.kind === 'unfinished' || end.kind === 'cancelled' || !query.isWanted()) return 'done';
       if (end.kind === 'rejected') return 'missed-tombstones';
+      if (end.kind === 'failed' && end.failure === overQuota) return overQuota;
       if (isAtFollower(routed)) {
         // A follower that only lags is used again. Changing replicas in every pass could look like a purge each time.
         const isBroken =
@@ -102,7 +108,7 @@ export class LatestReads {
       select({ from, until }) {
         lastFrom = from;
         const query = { keys, isolation, isLatest: true, from, until, sizeMax } as const;
-        return waitFor<Result<KeyRead | undefined, Failure>>((done) => keyReads.select(routed, query, done));
+        return waitFor<Result<KeyRead | undefined, Failure>>((done) => keyReads.step(routed, query, done));
       },
       accepts: (from, purgedBelow) => pass.accepts(routed, from, purgedBelow),
     };
@@ -116,6 +122,7 @@ export class LatestReads {
   /** Waits before a read that did not get through is repeated. */
   *pauseAfter(end: LatestEnd): Steps {
     const isTiered = typeof end === 'object' && end.error === 'remote-read-pending';
-    if (end !== 'done') yield* waitMs(this.all.leaders.clock, isTiered ? retryMs.tiered : retryMs.other);
+    const throttleMs = end === overQuota ? runningQueue()?.throttleMs : undefined;
+    if (end !== 'done') yield* waitMs(this.all.leaders.clock, throttleMs ?? (isTiered ? retryMs.tiered : retryMs.other));
   }
 }

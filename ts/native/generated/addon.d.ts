@@ -1295,6 +1295,7 @@ export interface KeyQuery {
   readonly from: number
   readonly until: number
   readonly sizeMax: number
+  readonly sender: string
 }
 
 /** See `KeyRead` in ts/model/ports.ts. */
@@ -1303,6 +1304,7 @@ export interface KeyRead {
   readonly bytes?: Uint8Array
   readonly purgedBelow: number
   readonly isIsolated: boolean
+  readonly isUnfinished: boolean
   readonly indexStart: number
   readonly indexEnd: number
   readonly durationMs: number

@@ -33,6 +33,8 @@ pub struct KeyReads {
     /// The records that came from the index, and those for which it sent the reader to the log.
     pub selected_count: usize,
     pub scanned_count: usize,
+    /// The selects that ended in the middle of a pass.
+    pub unfinished_count: usize,
 }
 
 impl KeyReads {
@@ -48,6 +50,7 @@ impl KeyReads {
             now_ms: 0,
             selected_count: 0,
             scanned_count: 0,
+            unfinished_count: 0,
         }
     }
 
@@ -149,14 +152,16 @@ impl KeyReads {
         Query { keys, is_committed, is_latest: kind == 0, sampling: (kind == 1).then_some((10, from)) }
     }
 
-    /// Reads as a gateway does. Where the index has nothing, it takes one offset from the scan.
+    /// Reads as a gateway does. Where the index has nothing, it takes one offset from the scan. Between its selects, runs
+    /// are merged, and other clients leave their plans and passes behind.
     fn read(&mut self, harness: &Harness, query: &Query, mut range: Range<Offset>, scan: &[Row]) -> Vec<Row> {
         let (mut rows, size_max) = (Vec::new(), [1, 200, 1 << 20][self.random.below(3) as usize]);
         while !range.is_empty() {
             let (index, count) = (self.index.as_ref().expect("the index is open"), rows.len());
-            if let Found::Records { batches, next, .. } =
-                index.select((harness.io_factory)().as_mut(), query, range.clone(), size_max).found
-            {
+            let found = index.select((harness.io_factory)().as_mut(), 0, query, range.clone(), size_max).found;
+            if let Found::Unfinished = found {
+                self.unfinished_count += 1;
+            } else if let Found::Records { batches, next, .. } = found {
                 let batches = decode(&batches).expect("valid batches");
                 assert!(range.start < next && next <= range.end && batches.last().is_some_and(|last| last.header.next() == next));
                 rows.extend(batches.iter().flat_map(rows_of));
@@ -167,6 +172,11 @@ impl KeyReads {
             }
             if self.random.chance(0.2) {
                 self.run_indexer(harness);
+            }
+            if self.random.chance(0.2) {
+                let other = if self.random.chance(0.2) { query.clone() } else { self.query(range.start) };
+                let index = self.index.as_ref().expect("the index is open");
+                index.select((harness.io_factory)().as_mut(), self.random.between(1, 3), &other, range.clone(), size_max);
             }
         }
         rows
