@@ -53,7 +53,7 @@ export function summaryOf(result: Result, { date, commit, kernel, node }: Machin
 
 /** Ratios, and each variant's rates, CPU costs, latencies and failures. Diagnostic metrics stay in the results file. */
 const mainMetrics =
-  /^\w+_ratio$|^(?:[a-z]+_)?(?:read_|fresh_)?(?:krecords_per_s|mb_per_s|cpu_per_million|cpu_per_gb|cpu_us|p50_ms|p99_ms|first_ack_s|kib|kib_each)$|^ours_resident_mib$|_device_|_peak_mib$|_resume_ms$|_gap_ms$|_failed$|_repeated$|_core_percent$/;
+  /^\w+_ratio$|^(?:[a-z]+_)?(?:read_|fresh_|resume_)?(?:krecords_per_s|mb_per_s|cpu_per_million|cpu_per_gb|cpu_us|p50_ms|p99_ms|first_ack_s|kib|kib_each)$|^ours_resident_mib$|_device_|_peak_mib$|_resume_ms$|_gap_ms$|_failed$|_repeated$|_core_percent$/;
 
 /** Reduces a measurement to what a baseline stores: its main metrics, to seven significant digits. */
 function baselineEntryOf(result: Result, machine: Machine): Summary {

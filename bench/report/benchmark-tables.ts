@@ -230,21 +230,6 @@ export const sdkTables: readonly Table[] = [
     columns: { 'All live': 'ours_resume_ms', 'Half live': 'ours_p50_ms', 'CPU µs per table': 'ours_cpu_us' },
     rows: { 'live-data/reconnect': '2000 tables' },
   },
-  {
-    title: 'Visitors under attack',
-    description:
-      'Three secured nodes, and visitors with two tables each. CPU and memory are per visitor, for its arrival and 20 changes. The p99 ratio compares a visitor with and without 100 hostile tokens. Then 300 anonymous addresses join in, and a node restarts. All clients share the two cores with the nodes. This is one run, whose p99 was already 65 ms without the attack; short runs gave ratios from 1 to 9. The CPU goes to starting tables, which read the past and ask each leader for its offsets in TypeScript.',
-    columns: {
-      ...{
-        'All live, ms': 'ours_resume_ms',
-        'p99 ratio': 'p99_ratio',
-        'CPU µs': 'ours_cpu_us',
-        'Centrifugo: CPU µs': 'centrifugo_cpu_us',
-      },
-      ...{ KiB: 'ours_kib', 'Centrifugo: KiB': 'centrifugo_kib' },
-    },
-    rows: { 'visitors/5000 visitors on 3 partitions': '5000 visitors, 3 partitions' },
-  },
   ...serviceTables,
   {
     title: 'An honest producer while a hostile client sends its worst requests',
@@ -252,6 +237,51 @@ export const sdkTables: readonly Table[] = [
       'The p99 of the producer, divided by its usual value. The hostile client sends requests that are throttled or rejected, and then the largest that are exempt from the element quota. Memory is a share of the documented bound.',
     columns: { Throttled: 'p99_ratio', Exempt: 'exempt_p99_ratio', Memory: 'memory_share' },
     rows: { 'hostile-client/user': 'A user' },
+  },
+];
+
+const visitorRows = { 'visitors/3 partitions': '3 partitions', 'visitors/24 partitions': '24 partitions' };
+
+export const visitorTables: readonly Table[] = [
+  {
+    title: 'Visitors: arriving and resuming',
+    description:
+      '20,000 visitors on three secured nodes, against three unconnected Centrifugo servers with JWTs and cache recovery. Each visitor has a token, a browser’s TLS handshake, a shared table of 20 rows and a row of its own. Every partition has 5,000 earlier records. CPU is that of all three servers, for each visitor, while up to 1,000 connect in a second. This is one run.',
+    columns: {
+      ...{ 'Arrival ratio': 'cpu_ratio', 'Arrival, µs': 'ours_cpu_us', 'Centrifugo: arrival, µs': 'centrifugo_cpu_us' },
+      ...{ 'Resume ratio': 'resume_cpu_ratio', 'Resume, µs': 'ours_resume_cpu_us' },
+      'Centrifugo: resume, µs': 'centrifugo_resume_cpu_us',
+    },
+    rows: visitorRows,
+  },
+  {
+    title: 'Visitors: staying connected',
+    description:
+      'The same visitors while no row changes. Memory is the growth of resident memory for each visitor. CPU is that of all three servers, in percent of a core. A Millrace node sends a heartbeat at least every 5 s, and Centrifugo a ping every 25 s.',
+    columns: {
+      ...{ 'Memory ratio': 'memory_ratio', KiB: 'ours_kib', 'Centrifugo: KiB': 'centrifugo_kib' },
+      ...{ 'CPU ratio': 'idle_cpu_ratio', 'CPU %': 'ours_core_percent', 'Centrifugo: CPU %': 'centrifugo_core_percent' },
+    },
+    rows: visitorRows,
+    isSupplement: true,
+  },
+  {
+    title: 'Visitors: one of three nodes restarts',
+    description:
+      'The time from SIGTERM until every visitor is live and has left the stopping process, the longest time for which one was stale, and how many visitors of the other two nodes were stale at all. Centrifugo’s visitors count as live once they have subscribed again, even on the restarted server, which has lost its rows.',
+    columns: {
+      ...{ Ratio: 'restart_ratio', 'All live, ms': 'ours_resume_ms', 'Centrifugo: all live, ms': 'centrifugo_resume_ms' },
+      ...{ 'Stale, ms': 'ours_gap_ms', 'Centrifugo: stale, ms': 'centrifugo_gap_ms', 'Others stale': 'ours_others_stale' },
+    },
+    rows: visitorRows,
+    isSupplement: true,
+  },
+  {
+    title: 'Visitors under attack',
+    description:
+      'The p99 ratio compares a visitor’s latency with and without 100 hostile tokens. Then 300 anonymous addresses join in, and one of the three nodes restarts. The attackers share the cores with the nodes. This is one run.',
+    columns: { 'p99 ratio': 'p99_ratio', 'p99, ms': 'ours_p99_ms', 'All live, ms': 'ours_resume_ms' },
+    rows: { 'visitors-attack/5000 visitors': '5000 visitors, 3 partitions' },
   },
 ];
 

@@ -8,7 +8,7 @@ import { spreadSuffix } from '../harness/statistics.js';
 import type { Goal, Scenario } from '../scenarios/definition.js';
 import { scenarios } from '../scenarios/table.js';
 import type { Baseline, Summary } from './baseline.js';
-import { clusterTables, driveTables, sdkTables, shardCounts, type Table, tables } from './benchmark-tables.js';
+import { clusterTables, driveTables, sdkTables, shardCounts, type Table, tables, visitorTables } from './benchmark-tables.js';
 import { formatNumber, nameOf } from './results.js';
 import { readBaseline } from './results-file.js';
 import { describeGoals } from './table.js';
@@ -47,7 +47,7 @@ export function committedBaselines(): readonly Baseline[] {
   return baselines.toSorted((a, b) => b.measurements.length - a.measurements.length);
 }
 
-const allTables = [...tables, shardCounts, ...driveTables, ...sdkTables, ...clusterTables];
+const allTables = [...tables, ...visitorTables, shardCounts, ...driveTables, ...sdkTables, ...clusterTables];
 
 /** Shows every saved result. */
 export function benchmarksPage(

@@ -1,95 +1,165 @@
-// Honest visitors. Each has its own connection and token, the table `prices`, and its own rows of `orders`.
+// Honest visitors of a site. Most are played by the native driver (bench/native/src/visitors). On Millrace, a few use the real SDK,
+// as a check on that driver.
 
-import tls from 'node:tls';
-import * as sdk from '@millrace/client';
-import { Centrifuge } from 'centrifuge/build/protobuf';
-import { WebSocket } from 'ws';
-import { serveParent } from './child.js';
+import { spawn } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { killAtExit } from '../../harness/child-server.js';
+import { type ScenarioContext, sleep } from '../../harness/scenario.js';
+import { startChild } from './child.js';
+import type { SdkVisitors } from './sdk-visitors.js';
+import { namesOf, ownKeyOf, type Site, sharedKeys } from './site.js';
 
-export interface Visitor {
-  readonly name: string;
-  readonly token: string;
-  readonly addresses: string[];
+export interface CrowdStatus {
+  /** Visitors with a table that is not live, or that are moving to another server. */
+  readonly waitingCount: number;
+  /** Visitors whose rows differ from those of the latest `expect`. */
+  readonly wrongCount: number;
+  /** The live visitors of each server. */
+  readonly liveCounts: readonly number[];
+  /** The visitors that have been stale since `mark`, by the server that they had then. */
+  readonly staleCounts: readonly number[];
+  /** When a visitor last became live on its server, in milliseconds since the Unix epoch. */
+  readonly lastLiveMs: number;
+  /** The longest time for which a visitor has been stale since `mark`. */
+  readonly staleMaxMs: number;
+  /** The longest stall of the visitors' own process since `mark`. */
+  readonly delayMaxMs: number;
+  /** Counts since `mark` of dials, key exchanges, and the reasons for stale tables and lost connections. */
+  readonly events: Readonly<Record<string, number>>;
+  /** Wrong rows and errors that end a table. */
+  readonly problems: readonly string[];
 }
 
-interface Table {
-  /** The value that arrived last. */
-  value?: string | undefined;
-  /** When it became stale. Undefined while it is live. */
-  staleSinceMs?: number | undefined;
+/** A process that plays some of the visitors. */
+interface Driver {
+  readonly pid: number;
+  readonly names: readonly string[];
+  readonly isSdk: boolean;
+  /** Runs a command of bench/native/src/visitors/mod.rs. */
+  run(command: string): Promise<CrowdStatus>;
+  kill(): unknown;
 }
 
-const connectingMax = 100;
-const tables: Table[] = [];
-const problems: string[] = [];
-let [lastLiveMs, longestStaleMs, dialsCount] = [0, 0, 0];
+/** A process may be limited to 20,000 descriptors, and a visitor that moves has two connections. */
+const visitorsPerDriverMax = 7000;
+const sdkShare = 1 / 200;
+const connectionsPerSecond = 1000;
+/** A wait fails if this long passes without progress. */
+const stuckMsMax = 60_000;
 
-// Visitors come from many addresses, and neither client has an option for that. The curve is the one that browsers use.
-const [connectTls, secureContext] = [tls.connect, tls.createSecureContext({ ecdhCurve: 'X25519' })];
-tls.connect = (options: unknown) =>
-  connectTls({
-    ...(options as object),
-    secureContext,
-    localAddress: `127.1.0.${1 + (dialsCount++ % 250)}`,
-  } as tls.ConnectionOptions);
+export const sum = (numbers: readonly number[]) => numbers.reduce((total, each) => total + each, 0);
 
-async function openTables({ name, token, addresses }: Visitor): Promise<unknown> {
-  const client = await sdk.connect(addresses, {
-    auth: { token: () => token },
-    directConnections: false,
-    connectTimeoutMs: 120_000,
-  });
-  const open = (topic: string) => {
-    const [rows, table] = [client.table(topic, { valueDeserializer: sdk.text.deserialize }), {} as Table];
-    tables.push(table);
-    rows.on('change', ({ key, value }) => {
-      if (topic === 'orders' && !key.startsWith(`${name}/`)) problems.push(`${name} has received ${key}`);
-      if (key.endsWith('/0')) table.value = value ?? undefined;
-    });
-    rows.on('error', (error) => problems.push(`${topic} of ${name}: ${error}`));
-    rows.on('status', (status) => {
-      if (status === 'live')
-        [lastLiveMs, longestStaleMs] = [Date.now(), Math.max(longestStaleMs, Date.now() - (table.staleSinceMs ?? Infinity))];
-      table.staleSinceMs = status === 'live' ? undefined : (table.staleSinceMs ?? Date.now());
-    });
-    return rows.ready();
+function startNativeDriver(program: string, args: readonly string[], names: readonly string[]): Driver {
+  const child = spawn(program, ['visitors', ...args], { stdio: ['pipe', 'pipe', 'inherit'] });
+  killAtExit(child);
+  // A write to an exited process is detected by the missing response.
+  child.stdin.on('error', () => undefined);
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  const run = async (command: string) => {
+    child.stdin.write(`${command}\n`);
+    const { value, done } = await lines.next();
+    if (done === true) throw new Error('a driver of visitors has exited');
+    return JSON.parse(value) as CrowdStatus;
   };
-  return Promise.all(['prices', 'orders'].map(open));
+  return { pid: child.pid as number, names, isSdk: false, run, kill: () => child.kill('SIGKILL') };
 }
 
-function openChannels({ name, token, addresses: [address] }: Visitor): Promise<unknown> {
-  const client = new Centrifuge(`${address}/connection/websocket`, { websocket: WebSocket, token, timeout: 60_000 });
-  client.connect();
-  const open = (channel: string) => {
-    const [subscription, table] = [client.newSubscription(`history:${channel}`), {} as Table];
-    tables.push(table);
-    subscription.on('publication', ({ data }) => {
-      table.value = Buffer.from(data).toString();
-    });
-    subscription.subscribe();
-    return subscription.ready(60_000);
+function merge(all: readonly CrowdStatus[]): CrowdStatus {
+  const max = (field: 'lastLiveMs' | 'staleMaxMs' | 'delayMaxMs') => Math.max(0, ...all.map((status) => status[field]));
+  const byServer = (field: 'liveCounts' | 'staleCounts') => [0, 1, 2].map((at) => sum(all.map((one) => one[field][at] ?? 0)));
+  const events: Record<string, number> = {};
+  for (const [name, count] of all.flatMap((status) => Object.entries(status.events))) events[name] = (events[name] ?? 0) + count;
+  return {
+    waitingCount: sum(all.map(({ waitingCount }) => waitingCount)),
+    wrongCount: sum(all.map(({ wrongCount }) => wrongCount)),
+    ...{ liveCounts: byServer('liveCounts'), staleCounts: byServer('staleCounts') },
+    ...{ lastLiveMs: max('lastLiveMs'), staleMaxMs: max('staleMaxMs'), delayMaxMs: max('delayMaxMs') },
+    events,
+    problems: all.flatMap(({ problems }) => problems),
   };
-  return Promise.all(['prices', name].map(open));
 }
 
-const crowd = {
-  async arrive({ visitors, isCentrifugo }: { readonly visitors: Visitor[]; readonly isCentrifugo: boolean }) {
-    const arriveInTurn = async () => {
-      for (let next = visitors.pop(); next !== undefined; next = visitors.pop())
-        await (isCentrifugo ? openChannels : openTables)(next);
-    };
-    await Promise.all(Array.from({ length: Math.min(connectingMax, Math.ceil(visitors.length / 25)) }, arriveInTurn));
-  },
-  /** `value` is what the first key of every table should have. */
-  status: (value: string) => ({
-    staleCount: tables.filter(({ staleSinceMs }) => staleSinceMs !== undefined).length,
-    outdatedCount: tables.filter((table) => table.value !== value).length,
-    problems: problems.slice(0, 5),
-    lastLiveMs,
-    longestStaleMs,
-    dialsCount,
-  }),
-};
+/** The status of all visitors, and of those that use the SDK. */
+type Status = CrowdStatus & { readonly sdk: CrowdStatus };
 
-export type Crowd = typeof crowd;
-serveParent(crowd);
+export class Crowd {
+  readonly ownKeys: readonly string[];
+  readonly #site: Site;
+  readonly #drivers: readonly Driver[];
+
+  private constructor(site: Site, drivers: readonly Driver[]) {
+    this.#site = site;
+    this.#drivers = drivers;
+    this.ownKeys = drivers.flatMap(({ names }) => names.map(ownKeyOf));
+  }
+
+  /** Writes all rows, issues the tokens and starts the drivers. The visitors wait for `connect`. */
+  static async prepare(site: Site, count: number, { native, directory }: ScenarioContext): Promise<Crowd> {
+    const names = namesOf(count);
+    await site.change([...sharedKeys, ...names.map(ownKeyOf)]);
+    const tokens = await site.tokensOf(names);
+    const ports = site.servers.nodes.map(({ gatewayPort }) => gatewayPort);
+    const sdkCount = site.system === 'millrace' ? Math.max(10, Math.round(count * sdkShare)) : 0;
+    const share = Math.ceil((count - sdkCount) / Math.ceil(count / visitorsPerDriverMax));
+    const drivers: Driver[] = [];
+    for (let from = sdkCount; from < count; from += share) {
+      const [file, own] = [join(directory, `visitors-${site.system}-${from}.txt`), names.slice(from, from + share)];
+      writeFileSync(file, own.map((name, index) => `${from + index} ${name} ${tokens[from + index]}\n`).join(''));
+      drivers.push(startNativeDriver(native, [site.system, ports.join(','), file], own));
+    }
+    if (sdkCount > 0) {
+      const [child, own] = [startChild<SdkVisitors>('sdk-visitors.js'), names.slice(0, sdkCount)];
+      await child.call('prepare', { ports, names: own, tokens: tokens.slice(0, sdkCount) });
+      drivers.push({ ...child, names: own, isSdk: true, run: (command) => child.call('run', command) });
+    }
+    return new Crowd(site, drivers);
+  }
+
+  get pids(): readonly number[] {
+    return this.#drivers.map(({ pid }) => pid);
+  }
+
+  /** Every visitor connects, after dropping its connection if it has one. Resolves when all are live. */
+  async connect(): Promise<Status> {
+    await this.#run(({ names }) => `connect ${(connectionsPerSecond * names.length) / this.ownKeys.length}`);
+    return this.whenLive();
+  }
+
+  mark(): Promise<Status> {
+    return this.#run(() => 'mark');
+  }
+
+  whenLive(): Promise<Status> {
+    return this.#when('live', ({ waitingCount }) => waitingCount);
+  }
+
+  /** Resolves when all visitors are live and show exactly the rows that the site has now. */
+  async whenCurrent(): Promise<Status> {
+    const versionsOf = (names: readonly string[]) =>
+      [...sharedKeys, ...names.map(ownKeyOf)].map((key) => this.#site.versionOf(key));
+    await this.#run(({ names }) => `expect ${versionsOf(names).join(' ')}`);
+    return this.#when('current', ({ waitingCount, wrongCount }) => waitingCount + wrongCount);
+  }
+
+  end(): void {
+    for (const driver of this.#drivers) driver.kill();
+  }
+
+  async #when(condition: string, remainingIn: (status: Status) => number): Promise<Status> {
+    for (let [fewest, endMs] = [Number.POSITIVE_INFINITY, 0]; ; await sleep(250)) {
+      const status = await this.#run(() => 'status');
+      if (remainingIn(status) === 0) return status;
+      if (remainingIn(status) < fewest) [fewest, endMs] = [remainingIn(status), Date.now() + stuckMsMax];
+      if (Date.now() > endMs) throw new Error(`not all visitors are ${condition}: ${JSON.stringify(status)}`);
+    }
+  }
+
+  async #run(commandOf: (driver: Driver) => string): Promise<Status> {
+    const all = await Promise.all(this.#drivers.map((driver) => driver.run(commandOf(driver))));
+    const status = { ...merge(all), sdk: merge(all.filter((_, index) => this.#drivers[index]?.isSdk)) };
+    if (status.problems.length > 0) throw new Error(`visitors have seen problems: ${JSON.stringify(status)}`);
+    return status;
+  }
+}

@@ -32,7 +32,7 @@ impl Connection {
         let socket = Socket::open(options.port)?;
         let mut connection = Self { socket, protocol, is_upgraded, responses: 0, consumed: 0 };
         if !is_upgraded {
-            connection.socket.send(&websocket::upgrade(options.port, &options.path, options.subprotocol.as_deref()), &[])?;
+            connection.socket.send(&websocket::upgrade(options.port, &options.path, options.subprotocol.as_deref(), ""), &[])?;
         }
         Ok(connection)
     }

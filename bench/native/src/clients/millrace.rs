@@ -1,7 +1,7 @@
 //! The subset of the WebSocket protocol (docs/reference/websocket-protocol.md) that a subscriber and a publisher need, parsed in
 //! place.
 
-use super::protobuf::{bytes_of, Fields, Value};
+use super::protobuf::{bytes_of, put_varint, Fields, Value};
 
 pub enum Message<'bytes> {
     /// Record batches in their stored form.
@@ -62,14 +62,6 @@ pub fn credit(size: u64) -> Vec<u8> {
 pub fn put_request_id(id: u32, output: &mut Vec<u8>) {
     output.push(0x08);
     put_varint(u64::from(id), output);
-}
-
-fn put_varint(mut value: u64, output: &mut Vec<u8>) {
-    while value >= 0x80 {
-        output.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    output.push(value as u8);
 }
 
 #[cfg(test)]

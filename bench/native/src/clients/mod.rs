@@ -8,12 +8,12 @@ mod delivery;
 mod millrace;
 mod nats;
 mod options;
-mod poll;
+pub mod poll;
 mod pool;
-mod protobuf;
+pub mod protobuf;
 mod publication;
 mod socket;
-mod websocket;
+pub mod websocket;
 
 use commands::{Command, Commands};
 use options::Options;

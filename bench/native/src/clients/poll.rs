@@ -6,7 +6,7 @@ use std::io::{Error, Result};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::time::Duration;
 
-const EVENTS_MAX: usize = 256;
+pub const EVENTS_MAX: usize = 256;
 
 pub struct Poll {
     descriptor: OwnedFd,
@@ -46,8 +46,13 @@ impl Poll {
             return Ok(());
         }
         socket.awaits_writable = socket.has_unsent();
-        let also = if socket.awaits_writable { libc::EPOLLOUT } else { 0 };
-        self.control(libc::EPOLL_CTL_MOD, socket.descriptor(), token, libc::EPOLLIN | also)
+        self.set_writable(socket.descriptor(), token, socket.awaits_writable)
+    }
+
+    /// # Errors
+    /// Returns the error of `epoll_ctl`.
+    pub fn set_writable(&self, socket: RawFd, token: usize, is_watched: bool) -> Result<()> {
+        self.control(libc::EPOLL_CTL_MOD, socket, token, libc::EPOLLIN | if is_watched { libc::EPOLLOUT } else { 0 })
     }
 
     fn control(&self, operation: i32, socket: RawFd, token: usize, events: i32) -> Result<()> {

@@ -1,7 +1,7 @@
-//! A minimal in-place protobuf parser for the load generator.
+//! A minimal in-place protobuf parser and an encoder for the load generator.
 
 pub enum Value<'bytes> {
-    Number,
+    Number(u64),
     Bytes(&'bytes [u8]),
 }
 
@@ -15,6 +15,16 @@ pub fn bytes_of(message: &[u8], wanted: u64) -> Option<&[u8]> {
         (number, Value::Bytes(bytes)) if number == wanted => Some(bytes),
         _ => None,
     })
+}
+
+/// Returns the first varint field with the given number, or 0 if there is none.
+#[must_use]
+pub fn number_of(message: &[u8], wanted: u64) -> u64 {
+    let found = Fields(message).find_map(|field| match field {
+        (number, Value::Number(value)) if number == wanted => Some(value),
+        _ => None,
+    });
+    found.unwrap_or(0)
 }
 
 impl<'bytes> Fields<'bytes> {
@@ -40,10 +50,45 @@ impl<'bytes> Iterator for Fields<'bytes> {
     fn next(&mut self) -> Option<Self::Item> {
         let tag = self.varint()?;
         let value = match tag & 7 {
-            0 => self.varint().map(|_| Value::Number)?,
+            0 => Value::Number(self.varint()?),
             2 => Value::Bytes(self.length_delimited()?),
             _ => return None,
         };
         Some((tag >> 3, value))
     }
+}
+
+/// An encoded message, to which fields are appended.
+#[derive(Default)]
+pub struct Message(Vec<u8>);
+
+impl Message {
+    #[must_use]
+    pub fn number(mut self, field: u64, value: u64) -> Self {
+        put_varint(field << 3, &mut self.0);
+        put_varint(value, &mut self.0);
+        self
+    }
+
+    #[must_use]
+    pub fn bytes(mut self, field: u64, value: impl AsRef<[u8]>) -> Self {
+        put_varint(field << 3 | 2, &mut self.0);
+        put_varint(value.as_ref().len() as u64, &mut self.0);
+        self.0.extend(value.as_ref());
+        self
+    }
+}
+
+impl AsRef<[u8]> for Message {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+pub fn put_varint(mut value: u64, output: &mut Vec<u8>) {
+    while value >= 0x80 {
+        output.push(value as u8 | 0x80);
+        value >>= 7;
+    }
+    output.push(value as u8);
 }

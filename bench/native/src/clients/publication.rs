@@ -2,7 +2,7 @@ use super::centrifugo::{base64_of, BASE64_TIMESTAMP_SIZE};
 use super::millrace::put_request_id;
 use super::options::Protocol;
 use super::websocket::{put_header, BINARY};
-use millrace_native::protocol::records::crc32c::crc32c;
+use crc_fast::crc32_iscsi as crc32c;
 
 /// A pre-encoded request that is sent repeatedly. Only its record's timestamp changes.
 #[derive(Clone)]

@@ -33,6 +33,7 @@ pub fn split(input: &[u8]) -> Result<Option<(Frame<'_>, usize)>, String> {
 }
 
 pub const BINARY: u8 = 0x82;
+pub const CLOSE: u8 = 0x88;
 pub const PONG: u8 = 0x8a;
 
 /// Appends the frame header for a payload of `size` bytes.
@@ -52,12 +53,13 @@ pub fn put_header(kind: u8, size: usize, output: &mut Vec<u8>) {
     output.extend([0; 4]);
 }
 
+/// Each of the further `headers` ends in CRLF.
 #[must_use]
-pub fn upgrade(port: u16, path: &str, protocol: Option<&str>) -> Vec<u8> {
+pub fn upgrade(port: u16, path: &str, protocol: Option<&str>, headers: &str) -> Vec<u8> {
     let protocol = protocol.map_or(String::new(), |name| format!("Sec-WebSocket-Protocol: {name}\r\n"));
     format!(
         "GET {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
-         Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n{protocol}\r\n"
+         Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n{protocol}{headers}\r\n"
     )
     .into_bytes()
 }
@@ -71,7 +73,7 @@ pub fn upgraded(input: &[u8]) -> Result<Option<usize>, String> {
     if input.starts_with(b"HTTP/1.1 101") {
         return Ok(Some(size));
     }
-    Err(format!("the upgrade failed: {}", String::from_utf8_lossy(&input[..size])))
+    Err(format!("the upgrade failed: {}", String::from_utf8_lossy(&input[..size]).lines().next().unwrap_or_default()))
 }
 
 /// Returns the size of an HTTP response's head, or `None` if it is incomplete.
