@@ -20,10 +20,11 @@ import { ResponseBatcher } from '../websocket/response-batcher.js';
 import type { ServerContext } from './servers.js';
 
 /**
- * A stopping thread lets `movingMax` clients move at once, so a crowd leaves as fast as the other nodes admit it. However slow they
- * are, the goodbyes take at most `msPerClient` each and `spreadMsMax` in all. The last clients then get `lastMs`, or more in a crowd.
+ * A stopping thread lets `movingMax` clients move at once, so a crowd leaves as fast as the other nodes admit it. However slow
+ * they are, the goodbyes take at most `msPerClient` each and `spreadMsMax` in all. The thread then serves the remaining clients
+ * until none has left for `quietMs`, or longer in a crowd, but for at most `msMax` from the start.
  */
-const handover = { movingMax: 64, msPerClient: 4, spreadMsMax: 8_000, lastMs: 1_000, pollMs: 10 };
+const handover = { movingMax: 64, msPerClient: 4, spreadMsMax: 8_000, quietMs: 1_000, msMax: 11_000, pollMs: 10 };
 
 /** Serves the WebSocket and HTTP clients of one gateway, which share its listeners. Owns the open WebSocket connections. */
 export class WebClients {
@@ -141,16 +142,20 @@ export class WebClients {
     const spreadMs = Math.min(count * handover.msPerClient, handover.spreadMsMax);
     const startedMs = ports.clock.monotonicMs();
     let moving: Connection[] = [];
+    let progressMs = 0;
     for (;;) {
       const elapsedMs = ports.clock.monotonicMs() - startedMs;
       const stayingMax = count * Math.max(0, 1 - elapsedMs / spreadMs);
+      const before = moving.length;
       moving = moving.filter((connection) => this.#connections.has(connection));
+      if (moving.length < before || staying.length > 0) progressMs = elapsedMs;
       while (staying.length > 0 && (moving.length < handover.movingMax || staying.length > stayingMax)) {
         const connection = staying.pop() as Connection;
         connection.sendGoodbye(reason, reconnectAfterMs);
         moving.push(connection);
       }
-      if (moving.length === 0 || elapsedMs > 1.25 * spreadMs + handover.lastMs) return;
+      const endMs = Math.min(progressMs + handover.quietMs + spreadMs / 4, handover.msMax);
+      if (moving.length === 0 || elapsedMs > endMs) return;
       await sleep(ports.clock, handover.pollMs);
     }
   }
