@@ -13,7 +13,7 @@ import { type KcatRecord, kcatRead } from './kafka-clients.js';
 
 // Filtered consumers, tables and lookups on four nodes with two shards each, compared with what librdkafka reads without a
 // filter. Each partition has three replicas, so the clients read from leaders, from followers and through other nodes. Node 4 has
-// room for only a few of the keys. Security is on, and each node also has a visitor whose token is limited to keys. After each
+// room for less than a tenth of the rows. Security is on, and each node also has a visitor whose token is limited to keys. After each
 // restart, one stored batch of each of the node's replicas is damaged.
 
 removeDirectoriesAfterwards();
@@ -46,7 +46,7 @@ function matches(
 }
 
 const lineOf = (partition: number, offset: number, key: string | null, value: string | null, timestamp: number) =>
-  `${partition} ${String(offset).padStart(9)} ${key} ${value} ${timestamp}`;
+  `${String(partition).padStart(2)} ${String(offset).padStart(9)} ${key} ${value} ${timestamp}`;
 
 /** Reads with a filter, and starts again from a resume token on the next client every so often. */
 class FilteredReader {
@@ -134,7 +134,7 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
     size: 4,
     votersCount: 3,
     options: [...eagerCleaner, ...smallInternalTopics, ...(await securityOptions())],
-    optionsOf: (nodeId) => (nodeId === 4 ? ['--latest-values-memory', '16KiB'] : []),
+    optionsOf: (nodeId) => (nodeId === 4 ? ['--latest-values-memory', '4KiB'] : []),
   });
   const { gateways } = cluster;
   const rotations = gateways.map((_, at) => [...gateways.slice(at), ...gateways.slice(0, at)]);
@@ -146,9 +146,9 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
   await first.admin.createAcls([{ principal: 'User:ANONYMOUS', resourceType: 'topic', resourceName: '*', operation: 'read' }]);
   const readTopics = ['events', 'state'].map((topic) => ({ topic, ...visitorKeys }));
   const { token } = await first.admin.issueToken({ subject: 'ann', readTopics });
-  await first.admin.createTopic('events', { partitions: 3 });
+  await first.admin.createTopic('events', { partitions: 24 });
   const { topicId } = await first.admin.describeTopic('events');
-  await first.admin.createTopic('state', { partitions: 3, configs: { ...eagerCompaction, 'segment.ms': '500' } });
+  await first.admin.createTopic('state', { partitions: 24, configs: { ...eagerCompaction, 'segment.ms': '500' } });
   const writer = new Writer(first);
   await writer.writeRound();
 
@@ -179,7 +179,7 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
   let damagedCount = 0;
   for (const nodeId of cluster.nodeIds) {
     openTables();
-    if (nodeId === 3) for (const topic of ['events', 'state']) await first.admin.createPartitions(topic, 5);
+    if (nodeId === 3) for (const topic of ['events', 'state']) await first.admin.createPartitions(topic, 48);
     await sleep(1000);
     await cluster.node(nodeId).kill('SIGKILL');
     await sleep(2000);
@@ -197,13 +197,13 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
 
   const kafka = cluster.kafkaAddresses.join(',');
   const logs = { events: await kcatRead(kafka, 'events'), state: await kcatRead(kafka, 'state') };
-  expect(new Set(logs.events.map(({ partition }) => partition)).size).toBe(5);
+  expect(new Set(logs.events.map(({ partition }) => partition)).size).toBeGreaterThan(40);
   expect(logs.state.length).toBeLessThan(logs.events.length);
   for (const reader of readers) {
     const expected = logs.events.filter((record) => matches(reader.filter, record));
     await expect.poll(() => reader.lines.length, patience).toBeGreaterThanOrEqual(expected.length);
     await reader.stop();
-    const byPartition = reader.lines.toSorted((a, b) => a.charCodeAt(0) - b.charCodeAt(0));
+    const byPartition = reader.lines.toSorted((a, b) => Number(a.slice(0, 2)) - Number(b.slice(0, 2)));
     expect(byPartition).toEqual(
       expected.map(({ partition, offset, key, payload, ts }) => lineOf(partition, offset, key, payload, ts)).sort(),
     );

@@ -1,7 +1,7 @@
 // Clients that read a compacted topic by key. One producer counts upwards, so a value says how recent it is.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Client, connect, json, MillraceError } from '@millrace/client';
+import { type Client, connect, json, MillraceError, type Table } from '@millrace/client';
 import type { Random } from '../fault/crash/kill/random.mjs';
 import type { SimulatedNode } from './nodes.js';
 import { oneOf } from './plan.mjs';
@@ -10,6 +10,8 @@ import { patienceMs } from './workload.js';
 
 const topic = 'keyed';
 const keys = Array.from({ length: 12 }, (_, index) => `${index % 3}/${index}`);
+/** A table promises 2 s, and its client notices a silent node 2 s later. The lasting table adds its interval. */
+const liveLagMsMax = 4500;
 const options = { valueDeserializer: json.deserialize<number> };
 
 export class KeyReaders {
@@ -18,6 +20,8 @@ export class KeyReaders {
   /** The key of each value that was sent, and each key's highest acknowledged value. */
   readonly #sent: string[] = [];
   readonly #acknowledged = new Map<string, number>();
+  /** When each value was acknowledged. */
+  readonly #acknowledgedMs: number[] = [];
   /** When each client began its last completed round of reads. */
   readonly #servedMs = new Map<string, number>();
   /** When the reader of each single node began its last completed lookup, and its last loaded table. */
@@ -43,6 +47,7 @@ export class KeyReaders {
       const value = this.#sent.push(key) - 1;
       await producer.send({ topic, key, value: String(value) });
       this.#acknowledged.set(key, value);
+      this.#acknowledgedMs[value] = performance.now();
       this.#lastAcknowledgedKey = key;
     }
   }
@@ -50,6 +55,7 @@ export class KeyReaders {
   /** In each round it looks up a key, loads a new table, and lets a lasting table catch up. */
   async read(name: string, client: Client): Promise<never> {
     const lasting = client.table(topic, { ...options, intervalMs: 300 });
+    this.#checkWhileLive(name, lasting);
     for (this.#servedMs.set(name, -1); ; await sleep(1500)) {
       const [startedMs, floor, key] = [performance.now(), new Map(this.#acknowledged), oneOf(this.#random, keys)];
       const check = (reader: string, each: string, value: number | null | undefined) =>
@@ -83,6 +89,7 @@ export class KeyReaders {
       requestTimeoutMs: timeoutMs,
       directConnections: false,
     });
+    this.#checkWhileLive(name, client.table(topic, options));
     const readers = {
       lookup: async (key: string) => (await client.get(topic, key, options))?.value,
       async table(key: string) {
@@ -103,6 +110,17 @@ export class KeyReaders {
       };
       readers[kind](key).then(onValue, () => undefined);
     }
+  }
+
+  #checkWhileLive(name: string, table: Table<string, number | null>): void {
+    let checkedCount = 0;
+    setInterval(() => {
+      const dueMs = performance.now() - liveLagMsMax;
+      for (; table.status === 'live' && (this.#acknowledgedMs[checkedCount] ?? dueMs) < dueMs; checkedCount++) {
+        const key = this.#sent[checkedCount] as string;
+        this.#check(`${name}: a live table`, key, table.get(key), checkedCount);
+      }
+    }, 250);
   }
 
   /** `floor` is the key's highest value that was acknowledged before the read began. */

@@ -140,6 +140,8 @@ export function planOf(seed) {
       'leader-imbalance-check-interval-seconds': random.pick([5, 300]),
       'offsets-topic-num-partitions': random.between(1, 2),
       'transaction-state-log-num-partitions': random.between(1, 2),
+      // The smaller size holds only a few rows of the topic that is read by key.
+      'latest-values-memory': seed % 3 === 0 ? '1KiB' : '1MiB',
     },
     network: { latencyMs: random.pick([0.1, 0.5, 5]), sendBufferSize: random.pick([16 << 10, 256 << 10]) },
     machines: { diskLatencyMs: random.pick([0.1, 1, 5]), preemptionChance: random.pick([0, 0.001, 0.02]) },

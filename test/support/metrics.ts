@@ -23,11 +23,11 @@ export async function secureMetricsOf(
 /**
  * Returns metrics that include everything that any gateway did before this call. A gateway publishes its counters
  * periodically and when it serves /metrics, so one request is current only for the thread that the kernel gave it to. This
- * opens new connections until every gateway has served one.
+ * opens new connections until every gateway has served one. `auth` is `user:password`.
  */
-export async function currentMetricsOf(url: string): Promise<Metrics> {
+export async function currentMetricsOf(url: string, auth?: string): Promise<Metrics> {
   const request = async () => {
-    const [response] = await once(get(`${url}/metrics`, { agent: false }), 'response');
+    const [response] = await once(get(`${url}/metrics`, { agent: false, auth }), 'response');
     return parse(await text(response));
   };
   const served = (metrics: Metrics, gateway: string) => totalOf('millrace_gateway_http_requests_total', metrics, gateway);

@@ -142,6 +142,30 @@ test.for(['second', 'controller'] as const)(
   },
 );
 
+test.for(['second', 'controller'] as const)(
+  'a table on a cut-off node (%s) is stale until it has the writes that others have acknowledged',
+  async (role) => {
+    const { client, roles, partitionLedBy } = await startCluster(['t']);
+    const node = roles[role];
+    const partition = await partitionLedBy('t', node);
+    await client.producer().send({ topic: 't', partition, key: 'k', value: 'old' });
+    const table = (await clientOf(node)).table('t', { valueDeserializer: text.deserialize });
+    const state = () => `${table.status} ${table.get('k')}`;
+    await expect.poll(state, patience).toBe('live old');
+
+    const writer = await clientOf(...othersThan(node));
+    const heal = await cutOff(node);
+    await writer.producer().send({ topic: 't', partition, key: 'k', value: 'new' });
+    await expect.poll(state, patience).not.toBe('live old');
+    const states = new Set<string>();
+    table.on('status', () => states.add(state()));
+    await sleep(5000);
+    await heal();
+    await expect.poll(state, patience).toBe('live new');
+    expect([...states]).not.toContain('live old');
+  },
+);
+
 test.for([
   ['the link between the two non-controllers is cut', 'second', 'third'],
   ['a link to the controller is cut', 'second', 'controller'],

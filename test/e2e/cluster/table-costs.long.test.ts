@@ -1,0 +1,176 @@
+// What a visitor with two tables costs three secured nodes, counted for topics of 3 and of 96 partitions.
+
+import { once } from 'node:events';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { type Client, connect, text } from '@millrace/client';
+import { adminClient } from '@millrace/client/admin';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
+import { killAll } from '../../support/node-process.mjs';
+import { securityOptions } from '../../support/security/secured-node.js';
+import { userAuth } from '../../support/security/web-clients.js';
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+const patience = { timeout: 60_000, interval: 10 };
+const topicsOf = (partitions: number) => [`prices-${partitions}`, `orders-${partitions}`];
+const sum = (counts: readonly number[]) => counts.reduce((a, b) => a + b, 0);
+
+let cluster: ProcessCluster;
+let admin: Client;
+let meterDirectory: string;
+
+beforeAll(async () => {
+  meterDirectory = await newDirectory();
+  const meter = new URL(`../../support/call-meter.mjs?directory=${meterDirectory}`, import.meta.url);
+  cluster = await ProcessCluster.plan(await newDirectory(), { options: await securityOptions() });
+  await Promise.all(cluster.nodeIds.map((nodeId) => cluster.start(nodeId, { env: { NODE_OPTIONS: `--import=${meter}` } })));
+  admin = await connect(cluster.gateways, { auth: userAuth('admin') });
+  const producer = admin.producer();
+  for (const partitions of [3, 96])
+    for (const topic of topicsOf(partitions)) {
+      await admin.admin.createTopic(topic, { partitions, configs: { 'cleanup.policy': 'compact' } });
+      const keyOf = (index: number) => `user-${index % 500}/${(index % 5000) % 11}`;
+      await Promise.all(Array.from({ length: 20_000 }, (_, index) => producer.send({ topic, key: keyOf(index), value: 'v' })));
+    }
+  return () => admin.destroy();
+}, 180_000);
+
+/** The calls in the gateways' modules on all nodes since the last call of this function. Metrics are published by a timer. */
+async function takeCalls(modules = /^gateway\/(?!metrics)/): Promise<number> {
+  for (const nodeId of cluster.nodeIds) process.kill(cluster.node(nodeId).pid, 'SIGUSR2');
+  const paths = () => readdirSync(meterDirectory).map((name) => join(meterDirectory, name));
+  const reports = () => paths().map((path) => readFileSync(path, 'utf8'));
+  const dataThreadsCount = 2 * cluster.nodeIds.length;
+  await expect.poll(() => reports().filter((report) => /"gateway\/.*\n/.test(report)).length, patience).toBe(dataThreadsCount);
+  const lines = reports().flatMap((report) => report.split('\n').slice(0, -1));
+  for (const path of paths()) rmSync(path);
+  const calls = lines.flatMap((line) => Object.entries<number>(JSON.parse(line)));
+  return sum(calls.map(([path, count]) => (modules.test(path) ? count : 0)));
+}
+
+async function metric(name: string): Promise<number> {
+  const { username, password } = userAuth('admin') as { username: string; password: string };
+  const all = await Promise.all(cluster.nodeIds.map((nodeId) => currentMetricsOf(cluster.node(nodeId).url, `${username}:${password}`)));
+  return sum(all.map((metrics) => totalOf(`millrace_gateway_${name}`, metrics)));
+}
+
+/** A proxy in front of node 1, which keeps the size of each message from the node. */
+async function startCountingProxy() {
+  const { hostname: host, port } = new URL(cluster.node(1).url);
+  const sockets = new Set<Socket>();
+  const sizes: number[] = [];
+  const server = createServer({ noDelay: true }, (near) => {
+    const far = createConnection({ host, port: Number(port), noDelay: true });
+    let [unread, isUpgraded] = [Buffer.alloc(0), false];
+    far.on('data', (bytes) => {
+      unread = Buffer.concat([unread, bytes]);
+      if (!isUpgraded && unread.includes('\r\n\r\n')) [unread, isUpgraded] = [unread.subarray(unread.indexOf('\r\n\r\n') + 4), true];
+      while (isUpgraded && unread.length >= 4) {
+        const [start, size] = unread[1] === 126 ? [4, unread.readUInt16BE(2)] : [2, unread[1] as number];
+        if (unread.length < start + size) break;
+        sizes.push(size);
+        unread = unread.subarray(start + size);
+      }
+    });
+    near.pipe(far).pipe(near);
+    for (const socket of [near, far]) sockets.add(socket.on('error', () => undefined).on('close', () => near.destroy()));
+  });
+  await once(server.listen(0, host), 'listening');
+  const dropConnections = () => {
+    for (const socket of sockets) socket.destroy();
+  };
+  onTestFinished(() => {
+    server.close();
+    dropConnections();
+  });
+  return { address: `${host}:${(server.address() as AddressInfo).port}`, sizes, dropConnections };
+}
+
+async function tokenOf(user: number, partitions: number) {
+  const readTopics = topicsOf(partitions).map((topic) => ({ topic, keyPrefixes: [`user-${user}/`] }));
+  return (await admin.admin.issueToken({ subject: `user-${user}`, readTopics })).token;
+}
+
+async function arrive(address: string, token: string, partitions: number) {
+  const client = await connect(address, { auth: { token }, directConnections: false, reconnect: { initialMs: 1 } });
+  onTestFinished(() => client.destroy());
+  const tables = topicsOf(partitions).map((topic) => client.table(topic, { valueDeserializer: text.deserialize }));
+  const ready = () => Promise.all(tables.map((table) => table.ready()));
+  await ready();
+  expect(tables.map(({ size }) => size)).toEqual([10, 10]);
+  return { client, tables, ready };
+}
+
+/** The least of each count among 15 visitors, one at a time. The others include the work of some timer. */
+async function costsWith(partitions: number) {
+  const proxy = await startCountingProxy();
+  const costs: Record<string, number> = {};
+  const count = async <T>(name: string, work: () => Promise<T>): Promise<T> => {
+    const requestsBefore = await metric('proxy_requests_total');
+    await takeCalls();
+    proxy.sizes.length = 0;
+    const result = await work();
+    const counts = {
+      frames: proxy.sizes.length,
+      bytes: sum(proxy.sizes),
+      calls: await takeCalls(),
+      'requests to other nodes': (await metric('proxy_requests_total')) - requestsBefore,
+      cursors: await metric('subscriptions'),
+    };
+    for (const [kind, value] of Object.entries(counts)) costs[`${name}: ${kind}`] = Math.min(value, costs[`${name}: ${kind}`] ?? value);
+    return result;
+  };
+  for (let user = 100; user < 115; user++) {
+    const token = await tokenOf(user, partitions);
+    const visitor = await count('arrival', () => arrive(proxy.address, token, partitions));
+    await count('resume', () => {
+      proxy.dropConnections();
+      return visitor.ready();
+    });
+    await visitor.client.close();
+  }
+  return costs;
+}
+
+test('an arrival and a resume cost no more with 96 partitions than with 3', async ({ annotate }) => {
+  const [few, many] = [await costsWith(3), await costsWith(96)];
+  await annotate(JSON.stringify({ few, many }));
+  // One call or one byte for each partition of each table would add 186.
+  const allowed: Record<string, number> = { calls: 90, bytes: 20 };
+  for (const [name, count] of Object.entries(few)) {
+    expect(count, name).toBeGreaterThan(0);
+    expect(many[name], name).toBeLessThanOrEqual(count + (allowed[name.split(': ')[1] as string] ?? 0));
+  }
+});
+
+test('when every partition gets a new leader, no code runs for a table and no row is sent again', async () => {
+  const proxy = await startCountingProxy();
+  const users = Array.from({ length: 30 }, (_, index) => 200 + index);
+  const visitors = await Promise.all(users.map(async (user) => arrive(proxy.address, await tokenOf(user, 96), 96)));
+  const routes = async () =>
+    (await admin.admin.listTopics(topicsOf(96))).flatMap(({ name, partitions }) => partitions.map((each) => ({ ...each, topic: name })));
+  const before = await routes();
+  await takeCalls();
+  proxy.sizes.length = 0;
+
+  const partitions = before.map(({ topic, partition, replicas }) => ({ topic, partition, replicas: [...replicas.slice(1), replicas[0] ?? 0] }));
+  await adminClient(cluster.node(1).url, { auth: userAuth('admin') }).startReassignments({ partitions });
+  const unchangedCount = async () => {
+    await admin.admin.electLeaders();
+    return (await routes()).filter(({ leaderId }, index) => leaderId === before[index]?.leaderId).length;
+  };
+  await expect.poll(unchangedCount, { ...patience, interval: 500 }).toBe(0);
+  const producer = admin.producer();
+  await Promise.all(users.map((user) => producer.send({ topic: 'orders-96', key: `user-${user}/new`, value: 'v' })));
+  await expect.poll(() => visitors.map(({ tables }) => `${tables[1]?.size} ${tables[1]?.status}`), patience).toEqual(users.map(() => '11 live'));
+
+  expect(await takeCalls(/^gateway\/(tables\/table|subscriptions\/subscription)\.js/)).toBe(0);
+  // A table's ten rows take more than 200 bytes.
+  expect(proxy.sizes.filter((size) => size > 100)).toEqual([]);
+});

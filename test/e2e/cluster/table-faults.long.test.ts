@@ -1,0 +1,93 @@
+// Tables on node 1 of three, while a partition that it has no replica of is offline, loses records or expires.
+
+import { connect, text } from '@millrace/client';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
+import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { freeze } from '../../support/freeze.js';
+import { killAll } from '../../support/node-process.mjs';
+
+removeDirectoriesAfterwards();
+afterEach(killAll);
+
+const patience = { timeout: 60_000, interval: 100 };
+
+describe.each([
+  ['that fits in memory', []],
+  ['that does not fit in memory', ['--latest-values-memory', '1KiB']],
+])('a table of a topic %s', (_, options) => {
+  /** Node 1 is the only voter, and has partition 0. Nodes 2 and 3 have partition 1. */
+  async function start(configs: Readonly<Record<string, string>> = {}) {
+    const cluster = await ProcessCluster.start(await newDirectory(), { votersCount: 1, options });
+    const client = await connect(cluster.node(1).gateway, { directConnections: false });
+    onTestFinished(() => client.destroy());
+    const replicaAssignment = [
+      [1, 3],
+      [2, 3],
+    ];
+    await client.admin.createTopic('t', { replicaAssignment, configs: { 'min.insync.replicas': '1', ...configs } });
+    const producer = client.producer({ idempotent: false });
+    const write = (partition: number, key: string, value: string, timestamp = Date.now()) =>
+      producer.send({ topic: 't', partition, key, value, timestamp });
+    await Promise.all(Array.from({ length: 20 }, (_, index) => write(0, `filler ${index}`, 'x')));
+    const open = () => {
+      const table = client.table('t', { filter: { keyPrefixes: ['k'] }, valueDeserializer: text.deserialize });
+      return { table, state: () => ({ status: table.status, rows: Object.fromEntries(table) }) };
+    };
+    const partition = async () => (await client.admin.describeTopic('t')).partitions[1];
+    return { cluster, client, write, open, partition };
+  }
+
+  test('is stale with the other rows while a partition is offline, and loses what an unclean election loses', async () => {
+    const { cluster, client, write, open, partition } = await start();
+    await Promise.all([write(0, 'k0', 'a'), write(1, 'k1', 'kept')]);
+    await cluster.node(3).kill('SIGKILL');
+    await expect.poll(partition, patience).toMatchObject({ inSyncReplicas: [2] });
+    await Promise.all([write(1, 'k1', 'lost'), write(1, 'k2', 'lost')]);
+    await cluster.node(2).kill('SIGKILL');
+
+    const first = open();
+    await expect.poll(first.state, patience).toEqual({ status: 'stale', rows: { k0: 'a' } });
+    await write(0, 'k0', 'b');
+    await expect.poll(first.state, patience).toEqual({ status: 'stale', rows: { k0: 'b' } });
+    await cluster.start(2);
+    await expect.poll(first.state, patience).toEqual({ status: 'live', rows: { k0: 'b', k1: 'lost', k2: 'lost' } });
+
+    await cluster.node(2).kill('SIGKILL');
+    await expect.poll(first.state, patience).toEqual({ status: 'stale', rows: { k0: 'b', k1: 'lost', k2: 'lost' } });
+    await cluster.start(3);
+    await expect.poll(partition, patience).toMatchObject({ health: 'offline' });
+    await client.admin.electLeaders({ type: 'unclean' });
+    await Promise.all(['k3', 'k4', 'k5'].map((key) => write(1, key, 'new')));
+    const rows = { k0: 'b', k1: 'kept', k3: 'new', k4: 'new', k5: 'new' };
+    for (const { table, state } of [first, open()]) {
+      await table.ready();
+      expect(state().rows).toEqual(rows);
+      await expect.poll(state, patience).toEqual({ status: 'live', rows });
+    }
+  });
+
+  test('loses the rows that retention removes on another node, as a new one does', async () => {
+    const { client, write, open } = await start({ 'segment.ms': '100', 'retention.ms': '-1' });
+    await Promise.all(Array.from({ length: 100 }, (_, index) => write(1, `k${index}`, 'old', Date.now() - 7_200_000)));
+    const first = open();
+    await first.table.ready();
+    expect(first.table.size).toBe(100);
+    await client.admin.alterTopicConfigs('t', { 'retention.ms': '3600000' });
+    await expect.poll(() => write(1, 'k', 'new').then(first.state), patience).toEqual({ status: 'live', rows: { k: 'new' } });
+    await expect.poll(open().state, patience).toEqual(first.state());
+  });
+});
+
+test('a table is stale while its only node is frozen, and live again afterwards', async () => {
+  const cluster = await ProcessCluster.start(await newDirectory(), { size: 1 });
+  const client = await connect(cluster.gateways);
+  onTestFinished(() => client.destroy());
+  await client.admin.createTopic('t', { partitions: 2 });
+  const table = client.table('t');
+  await expect.poll(() => table.status, patience).toBe('live');
+  await freeze(cluster.node(1).pid);
+  await expect.poll(() => table.status, patience).toBe('stale');
+  process.kill(cluster.node(1).pid, 'SIGCONT');
+  await expect.poll(() => table.status, patience).toBe('live');
+});
