@@ -112,7 +112,7 @@ export class KeyReaders {
     }
   }
 
-  #checkWhileLive(name: string, table: Table<string, number | null>): void {
+  #checkWhileLive(name: string, table: Table<string, number>): void {
     let checkedCount = 0;
     setInterval(() => {
       const dueMs = performance.now() - liveLagMsMax;

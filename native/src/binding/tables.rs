@@ -43,8 +43,8 @@ pub struct BindingLatestRecord {
 
 #[napi]
 impl BindingCursors {
-    /// `replicas` has a partition's number, shard and handle, over and over. The result has the number, leader epoch, log start
-    /// and last stable offset of each that this node leads, in the same way.
+    /// `replicas` has three numbers for each partition: its index, shard and handle. The result has four for each that this node
+    /// leads: its index, leader epoch, log start and last stable offset.
     #[napi]
     pub fn leader_ends(&self, replicas: &[u32]) -> Vec<f64> {
         let ends = self.with_feeds(|_, _, env| {

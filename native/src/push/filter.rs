@@ -4,7 +4,7 @@ use super::walk::Record;
 use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
 use rustc_hash::FxHashMap;
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// A filter is compared with only this many headers of a record, which can have millions.
 const RECORD_HEADERS_MAX: usize = 1024;
@@ -93,7 +93,7 @@ fn terms_of(record: &Record) -> (Vec<Term>, usize) {
 /// The selections whose filters have the same key or prefix, and the headers on the path to this node.
 #[derive(Default)]
 struct Node {
-    selections: Vec<u64>,
+    selections: BTreeSet<u64>,
     /// The selections that need further headers, by the first of those.
     by_header: Nodes,
 }
@@ -106,8 +106,8 @@ impl Nodes {
         let node = self.0.entry(term.into()).or_default();
         match headers {
             [first, rest @ ..] => node.by_header.change(first, rest, selection, is_added),
-            [] if is_added => node.selections.push(selection),
-            [] => node.selections.retain(|other| *other != selection),
+            [] if is_added => drop(node.selections.insert(selection)),
+            [] => drop(node.selections.remove(&selection)),
         }
         if node.selections.is_empty() && node.by_header.0.is_empty() {
             self.0.remove(term);

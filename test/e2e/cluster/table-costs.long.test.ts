@@ -56,7 +56,9 @@ async function takeCalls(modules = /^gateway\/(?!metrics)/): Promise<number> {
 
 async function metric(name: string): Promise<number> {
   const { username, password } = userAuth('admin') as { username: string; password: string };
-  const all = await Promise.all(cluster.nodeIds.map((nodeId) => currentMetricsOf(cluster.node(nodeId).url, `${username}:${password}`)));
+  const all = await Promise.all(
+    cluster.nodeIds.map((nodeId) => currentMetricsOf(cluster.node(nodeId).url, `${username}:${password}`)),
+  );
   return sum(all.map((metrics) => totalOf(`millrace_gateway_${name}`, metrics)));
 }
 
@@ -70,7 +72,8 @@ async function startCountingProxy() {
     let [unread, isUpgraded] = [Buffer.alloc(0), false];
     far.on('data', (bytes) => {
       unread = Buffer.concat([unread, bytes]);
-      if (!isUpgraded && unread.includes('\r\n\r\n')) [unread, isUpgraded] = [unread.subarray(unread.indexOf('\r\n\r\n') + 4), true];
+      if (!isUpgraded && unread.includes('\r\n\r\n'))
+        [unread, isUpgraded] = [unread.subarray(unread.indexOf('\r\n\r\n') + 4), true];
       while (isUpgraded && unread.length >= 4) {
         const [start, size] = unread[1] === 126 ? [4, unread.readUInt16BE(2)] : [2, unread[1] as number];
         if (unread.length < start + size) break;
@@ -123,7 +126,8 @@ async function costsWith(partitions: number) {
       'requests to other nodes': (await metric('proxy_requests_total')) - requestsBefore,
       cursors: await metric('subscriptions'),
     };
-    for (const [kind, value] of Object.entries(counts)) costs[`${name}: ${kind}`] = Math.min(value, costs[`${name}: ${kind}`] ?? value);
+    for (const [kind, value] of Object.entries(counts))
+      costs[`${name}: ${kind}`] = Math.min(value, costs[`${name}: ${kind}`] ?? value);
     return result;
   };
   for (let user = 100; user < 115; user++) {
@@ -154,12 +158,18 @@ test('when every partition gets a new leader, no code runs for a table and no ro
   const users = Array.from({ length: 30 }, (_, index) => 200 + index);
   const visitors = await Promise.all(users.map(async (user) => arrive(proxy.address, await tokenOf(user, 96), 96)));
   const routes = async () =>
-    (await admin.admin.listTopics(topicsOf(96))).flatMap(({ name, partitions }) => partitions.map((each) => ({ ...each, topic: name })));
+    (await admin.admin.listTopics(topicsOf(96))).flatMap(({ name, partitions }) =>
+      partitions.map((each) => ({ ...each, topic: name })),
+    );
   const before = await routes();
   await takeCalls();
   proxy.sizes.length = 0;
 
-  const partitions = before.map(({ topic, partition, replicas }) => ({ topic, partition, replicas: [...replicas.slice(1), replicas[0] ?? 0] }));
+  const partitions = before.map(({ topic, partition, replicas }) => ({
+    topic,
+    partition,
+    replicas: [...replicas.slice(1), replicas[0] ?? 0],
+  }));
   await adminClient(cluster.node(1).url, { auth: userAuth('admin') }).startReassignments({ partitions });
   const unchangedCount = async () => {
     await admin.admin.electLeaders();
@@ -168,7 +178,9 @@ test('when every partition gets a new leader, no code runs for a table and no ro
   await expect.poll(unchangedCount, { ...patience, interval: 500 }).toBe(0);
   const producer = admin.producer();
   await Promise.all(users.map((user) => producer.send({ topic: 'orders-96', key: `user-${user}/new`, value: 'v' })));
-  await expect.poll(() => visitors.map(({ tables }) => `${tables[1]?.size} ${tables[1]?.status}`), patience).toEqual(users.map(() => '11 live'));
+  await expect
+    .poll(() => visitors.map(({ tables }) => `${tables[1]?.size} ${tables[1]?.status}`), patience)
+    .toEqual(users.map(() => '11 live'));
 
   expect(await takeCalls(/^gateway\/(tables\/table|subscriptions\/subscription)\.js/)).toBe(0);
   // A table's ten rows take more than 200 bytes.

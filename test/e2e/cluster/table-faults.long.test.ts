@@ -1,6 +1,7 @@
 // Tables on node 1 of three, while a partition that it has no replica of is offline, loses records or expires.
 
 import { connect, text } from '@millrace/client';
+import { adminClient } from '@millrace/client/admin';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -16,16 +17,16 @@ describe.each([
   ['that fits in memory', []],
   ['that does not fit in memory', ['--latest-values-memory', '1KiB']],
 ])('a table of a topic %s', (_, options) => {
-  /** Node 1 is the only voter, and has partition 0. Nodes 2 and 3 have partition 1. */
+  /** Node 1 is the only voter. Nodes 1 and 3 have partition 0, and nodes 2 and 3 have partition 1. */
   async function start(configs: Readonly<Record<string, string>> = {}) {
     const cluster = await ProcessCluster.start(await newDirectory(), { votersCount: 1, options });
     const client = await connect(cluster.node(1).gateway, { directConnections: false });
     onTestFinished(() => client.destroy());
-    const replicaAssignment = [
-      [1, 3],
-      [2, 3],
-    ];
-    await client.admin.createTopic('t', { replicaAssignment, configs: { 'min.insync.replicas': '1', ...configs } });
+    await client.admin.createTopic('t', { partitions: 2, configs: { 'min.insync.replicas': '1', ...configs } });
+    const partitions = [0, 1].map((partition) => ({ topic: 't', partition, replicas: [partition + 1, 3] }));
+    await adminClient(cluster.node(1).url).startReassignments({ partitions });
+    const described = async () => (await client.admin.describeTopic('t')).partitions;
+    await expect.poll(described, patience).toMatchObject(partitions.map(({ replicas }) => ({ replicas })));
     const producer = client.producer({ idempotent: false });
     const write = (partition: number, key: string, value: string, timestamp = Date.now()) =>
       producer.send({ topic: 't', partition, key, value, timestamp });
@@ -34,7 +35,7 @@ describe.each([
       const table = client.table('t', { filter: { keyPrefixes: ['k'] }, valueDeserializer: text.deserialize });
       return { table, state: () => ({ status: table.status, rows: Object.fromEntries(table) }) };
     };
-    const partition = async () => (await client.admin.describeTopic('t')).partitions[1];
+    const partition = async () => (await described())[1];
     return { cluster, client, write, open, partition };
   }
 

@@ -169,6 +169,7 @@ export interface HarnessOptions {
   readonly pushSizeMax?: number;
   /** Whether work pauses wherever it may. It goes on with `takeTurn`. */
   readonly alwaysYields?: boolean;
+  readonly isCompacted?: boolean;
 }
 
 const quietLog = { debug: () => undefined, info: () => undefined };
@@ -200,12 +201,13 @@ export class FilterHarness {
     readSizeMax = 1 << 20,
     pushSizeMax = 1 << 20,
     alwaysYields = false,
+    isCompacted = false,
   }: HarnessOptions = {}) {
     this.#fastPath = new ManualFastPath({ pushSizeMax, latestValuesSizeMax, stepCost: alwaysYields ? 8 : 16_384 });
     this.clock = this.#fastPath.clock;
     const { clock, cluster, shard } = this;
     const deadlines = new Deadlines(clock);
-    cluster.add('t', 1);
+    cluster.add('t', 1, 'fsync', isCompacted ? { 'cleanup.policy': 'compact' } : {});
     this.#handle = cluster.topics.get('t')?.partitions[0]?.handle ?? -1;
     const read = shard.read.bind(shard);
     shard.read = (...[handle, offset, sizeMax, done, ...rest]: Parameters<ShardPort['read']>) => {
@@ -307,6 +309,19 @@ export class FilterHarness {
       partition.tailHasBatches &&= next <= partition.notifiedEnd;
       return false;
     });
+  }
+
+  /** Before the next read of the log at this offset, replaces the key's record, compacts the log and calls `then`. */
+  replaceBeforeRead(offset: number, key: string, then: () => Promise<void>): void {
+    const { read } = this.shard;
+    this.shard.read = (...args) => {
+      if (args[1] !== offset) return read(...args);
+      this.shard.read = read;
+      for (const each of [key, 'last']) this.write([{ key: each }]);
+      this.compact();
+      void then().then(() => read(...args));
+      return 'accepted';
+    };
   }
 
   extendIndex(): void {

@@ -27,6 +27,15 @@ test('a lookup finds a record whose tail has not arrived yet, and leaves nothing
   expect(harness.sendBudget.used).toBe(0);
 });
 
+test('a lookup finds a key whose record is replaced and compacted away while it runs', async () => {
+  const harness = new FilterHarness({ readSizeMax: 1, isCompacted: true });
+  for (const key of ['a', 'k', 'b']) harness.write([{ key }]);
+  harness.replaceBeforeRead(1, 'k', async () => undefined);
+  const found = lookUp(harness);
+  await harness.settle();
+  expect(await found).toMatchObject({ value: { partition: 0 } });
+});
+
 /** Writes a large value, and then as many other batches as one catch-up reads. */
 function writeOnePush(harness: FilterHarness): void {
   harness.write([{ key: 'k', size: 5000 }]);

@@ -99,6 +99,21 @@ test.each(memorySizes)(
   },
 );
 
+test.each(memorySizes)(
+  'a table is not ready without a key that is replaced and compacted away during its load (%i)',
+  async (size) => {
+    const harness = new FilterHarness({ readSizeMax: 1, latestValuesSizeMax: size });
+    for (const key of ['a', 'b', 'k', 'c']) harness.write([{ key }]);
+    let continueRead: () => void = expect.unreachable;
+    harness.replaceBeforeRead(2, 'k', () => new Promise((resolve) => (continueRead = resolve)));
+    const table = new TableClient(harness);
+    await passTime(harness, 600);
+    continueRead();
+    await passTime(harness, 600);
+    table.expectComplete();
+  },
+);
+
 test.each(memorySizes)('a value that is too large to send is left out, and fails no table (%i)', async (latestValuesSizeMax) => {
   const harness = new FilterHarness({ latestValuesSizeMax });
   harness.write([{ key: 'large', size: 9 << 20 }]);

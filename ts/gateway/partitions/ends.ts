@@ -16,7 +16,7 @@ export interface TopicEnds {
   readonly offsets: Float64Array;
 }
 
-/** A partition's number, leader epoch, log start and last stable offset, over and over. */
+/** Four numbers for each partition: its index, leader epoch, log start and last stable offset. */
 type LeaderEnds = readonly number[];
 
 interface Leadership {

@@ -160,6 +160,7 @@ export class Scanner {
     const selected = source.select === undefined ? ok(undefined) : yield* source.select(step);
     if (!selected.ok) return { kind: 'failed', failure: selected.error };
     if (selected.value?.isUnfinished === true) return { kind: 'unfinished' };
+    if (!isWanted()) return { kind: 'cancelled' };
     const { batches, purgedBelow = 0, isIsolated, indexEnd = 0 } = selected.value ?? {};
     if (batches === undefined) return yield* this.#runOnLog(scan, step.from, isIsolated ? 1 : readSize, source, isWanted);
     if (source.accepts?.(step.from, purgedBelow) === false) return { kind: 'rejected' };
@@ -182,6 +183,7 @@ export class Scanner {
     if (!read.ok) return { kind: 'failed', failure: read.error };
     const { chunk, purgedBelow = 0, ...offsets } = read.value;
     try {
+      if (!isWanted()) return { kind: 'cancelled' };
       if (offsets.logStart <= from && source.accepts?.(from, purgedBelow) === false) return { kind: 'rejected' };
       if (chunk === undefined || offsets.logStart > from) return { kind: 'no-batches', from, offsets };
       scan.onRead(from, chunk, purgedBelow);

@@ -79,7 +79,7 @@ export class LatestReads {
       if (end.kind === 'rejected') return 'missed-tombstones';
       if (end.kind === 'failed' && end.failure === overQuota) return overQuota;
       if (isAtFollower(routed)) {
-        // A follower that only lags is used again. Changing replicas in every pass could look like a purge each time.
+        // A follower that only lags is used again, because `PartitionPass.accepts` may reject a change of replica.
         const isBroken =
           end.kind === 'failed'
             ? !isLeaderFailure(end.failure) && end.failure.error !== 'overloaded'

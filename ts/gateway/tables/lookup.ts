@@ -33,6 +33,7 @@ type Done = (result: Result<FoundRecord | undefined, Failure>) => void;
 /** Below the 30 s after which the SDK gives up. The key index is built meanwhile, so a retry has less to scan. */
 const timeoutMs = 25_000;
 const readSize = 64 << 10;
+const partitionsPerTurn = 16;
 /** A smaller value is not counted against the memory for results. */
 const countedSizeMin = 4096;
 const timedOut: Failure = {
@@ -124,14 +125,11 @@ class Lookup {
 
   *#run(): Steps {
     const { flow } = this.#request;
-    const ends = yield* this.#findEnds();
+    let ends = yield* this.#readToEnds(undefined);
+    // Compaction may have removed the key's record in favor of one that was written after the ends were found.
+    if (ends.ok && this.#newest === undefined && ends.value.topic.rules.needsKeys) ends = yield* this.#readToEnds(ends.value);
     if (!ends.ok) return this.#finish(ends);
-    const { topic, offsets } = ends.value;
-    while (this.#pass.partition < topic.partitions.length && this.#isWanted()) {
-      const end = yield* this.#reads.all.readScheduler.inTurn(flow, readSize, this.#isWanted, () => this.#readSome(offsets));
-      if (typeof end === 'object' && !isTemporary(end)) return this.#finish(failed(end));
-      yield* this.#reads.pauseAfter(end);
-    }
+    const { topic } = ends.value;
     const record = this.#newest;
     const current = this.#reads.all.leaders.routing.topic(topic.name);
     if (current?.topicId !== topic.topicId) this.#finish(failed({ error: current ? 'stale-topic-id' : 'unknown-topic' }));
@@ -143,6 +141,22 @@ class Lookup {
       flow.quota?.chargeSent(record.batch.length, 0);
       this.#finish(ok({ partition: record.partition, batch: record.batch }));
     }
+  }
+
+  /** Reads each partition from the end that it had `earlier`, or else from its start. */
+  *#readToEnds(earlier: TopicEnds | undefined): Steps<Result<TopicEnds, Failure>> {
+    const ends = yield* this.#findEnds();
+    if (!ends.ok) return ends;
+    const { topic, offsets } = ends.value;
+    if (earlier !== undefined && earlier.topic.topicId !== topic.topicId) return ok(earlier);
+    this.#pass = new PartitionPass(-1, 0);
+    while (this.#pass.partition < topic.partitions.length && this.#isWanted()) {
+      const read = () => this.#readSome(offsets, earlier?.offsets);
+      const end = yield* this.#reads.all.readScheduler.inTurn(this.#request.flow, readSize, this.#isWanted, read);
+      if (typeof end === 'object' && !isTemporary(end)) return failed(end);
+      yield* this.#reads.pauseAfter(end);
+    }
+    return ends;
   }
 
   *#findEnds(): Steps<Result<TopicEnds, Failure>> {
@@ -163,9 +177,9 @@ class Lookup {
     return failed(timedOut);
   }
 
-  /** Reads on until a partition needs more than one scan, or all have been read. */
-  *#readSome(offsets: Float64Array): Steps<LatestEnd> {
-    while (2 * this.#pass.partition < offsets.length && this.#isWanted()) {
+  /** Reads on until a partition needs more than one scan, or the turn is over. */
+  *#readSome(offsets: Float64Array, earlier: Float64Array | undefined): Steps<LatestEnd> {
+    for (let count = 0; count < partitionsPerTurn && 2 * this.#pass.partition < offsets.length && this.#isWanted(); count++) {
       const until = offsets[2 * this.#pass.partition + 1] ?? 0;
       const end = this.#next < until ? yield* this.#scan(until) : 'done';
       if (end !== 'done' || this.#next < until) return end;
@@ -174,8 +188,8 @@ class Lookup {
         this.#newest = this.#last;
       const partition = this.#pass.partition + 1;
       this.#last = undefined;
-      this.#next = offsets[2 * partition] ?? 0;
-      this.#pass = new PartitionPass(partition, this.#next);
+      this.#pass = new PartitionPass(partition, offsets[2 * partition] ?? 0);
+      this.#next = Math.max(this.#pass.logStart, earlier?.[2 * partition + 1] ?? 0);
     }
     return 'done';
   }

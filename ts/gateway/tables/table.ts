@@ -126,7 +126,7 @@ export class Table implements OpenSubscription, CursorEventTarget {
         scan.close();
       }
     }
-    // Without ranges, the table lacks send memory. The grant does not prove that native code sees any, so it must not ask at once.
+    // Without ranges, the table has a page and waits for send memory. It pauses, so that it does not ask for that in a busy loop.
     return ranges.length === 0 ? { error: 'overloaded' } : 'done';
   }
 }

@@ -100,7 +100,6 @@ export class TopicView implements CursorEventTarget {
       this.ports.log.info({ topic: this.name }, text);
     }
     if (hasTables) this.#usedAtMs = nowMs;
-    else this.#outageSinceMs = undefined;
     if (nowMs >= keptMs + Math.min(this.#usedAtMs, mayFit ? (this.#incompleteSinceMs ?? nowMs) : nowMs)) this.close();
     else if (hasTables && this.#barrier === 'none') this.#wantBarrier();
   }
@@ -142,7 +141,7 @@ export class TopicView implements CursorEventTarget {
     if (this.#isClosed) return;
     const { leaders } = this.#all;
     const nowMs = leaders.clock.monotonicMs();
-    // Lookups that ran at the same time have the same array.
+    // The next line changes the array, which other lookups share.
     const ends = found && { topic: found.topic, offsets: found.offsets.slice() };
     for (const partition of this.failing) ends?.offsets.fill(-1, 2 * partition, 2 * partition + 2);
     this.#outageSinceMs = ends?.offsets.includes(-1) ? (this.#outageSinceMs ?? nowMs) : undefined;
@@ -230,6 +229,7 @@ function nameOfLogs(topic: TopicRoute, known?: { readonly topic: TopicRoute; rea
 class ViewFeed extends Feed {
   readonly pass: PartitionPass;
   readonly #view: TopicView;
+  #hasReadFailed = false;
 
   constructor(view: TopicView, routed: RoutedPartition, pass: PartitionPass) {
     super(`view ${view.id}/${pass.partition}`, routed, 'read_committed', view.ports.reads.all.feedPorts);
@@ -253,6 +253,7 @@ class ViewFeed extends Feed {
   }
 
   protected override readForAll(): void {
+    if (this.#hasReadFailed) this.#view.failing.add(this.pass.partition);
     this.#view.readSlots.reserve(1, () => runSteps(this.ports.turns, this.#read(), () => this.fail({ error: 'internal' })));
   }
 
@@ -271,15 +272,18 @@ class ViewFeed extends Feed {
       });
       if (!this.isOpen) return;
       if (end === 'missed-tombstones') return this.#view.reload(pass.partition);
-      if (end === 'done' || end.error === 'remote-read-pending') failing.delete(pass.partition);
-      else if (isTemporary(end)) failing.add(pass.partition);
-      else {
+      if (end !== 'done' && !isTemporary(end)) {
         const text = 'a view cannot read its topic, so each table will read its own rows';
         viewPorts.log.info({ topic, partition: pass.partition, reason: end.message ?? end.error }, text);
         return this.#view.reload(pass.partition, true);
       }
+      this.#hasReadFailed = end !== 'done' && end.error !== 'remote-read-pending';
+      if (this.#hasReadFailed) failing.add(pass.partition);
       yield* viewPorts.reads.pauseAfter(end);
-      if (this.isOpen) ports.cursors.change().endFeedRead(this.id, false);
+      if (!this.isOpen) return;
+      // The view may not need another read, as it may have skipped to the end meanwhile.
+      failing.delete(pass.partition);
+      ports.cursors.change().endFeedRead(this.id, false);
     } finally {
       scan.close();
       readSlots.release(1);

@@ -32,7 +32,7 @@ impl Follower {
     /// The leader's log starts at `log_start`, and has no batches below `next`.
     pub fn skip_to(&self, log_start: Offset, next: Offset) {
         self.view.with(|view| {
-            view.trim(self.partition, log_start);
+            view.trim(vec![(self.partition, log_start)]);
             view.advance_to(self.partition, next);
         });
     }

@@ -68,56 +68,60 @@ pub struct Extent {
 
 /// A page whose rows are not compressed yet.
 pub struct Draft {
-    pub body: Vec<u8>,
+    body: Vec<u8>,
+    pub covers: Coverage,
+}
+
+#[derive(Default)]
+pub struct Coverage {
     /// The page has the changes up to here.
     pub position: Mark,
-    pub is_last: bool,
+    /// The view's last change when the page was read. The rows can be this recent.
+    pub read_at: Sequence,
+    pub has_more: bool,
     /// Where a scan continues.
     pub place: Place,
-    /// The rows that it has visited.
+    /// The rows and the terms of the filter that were visited.
     pub visited: Extent,
 }
 
 pub struct Page {
     pub payload: Rc<Payload>,
-    pub position: Mark,
-    pub is_last: bool,
-    pub place: Place,
-    pub visited: Extent,
+    pub covers: Coverage,
     pub read_ms: u64,
 }
 
 impl Draft {
     pub fn new(body: Vec<u8>, position: Mark) -> Self {
-        Self { body, position, is_last: true, place: Place::default(), visited: Extent::default() }
+        Self { body, covers: Coverage { read_at: position.sequence, position, ..Coverage::default() } }
     }
 
     pub fn read(view: &View, filter: &Filter, query: &Query) -> Self {
         let mut draft = Self::new(Vec::new(), view.head().clone());
         match query {
             Query::Changes(since) => draft.add_changes(view, filter, *since),
-            Query::Scan(wanted, place) => draft.is_last = draft.scan(view, filter, wanted, place).is_some(),
+            Query::Scan(wanted, place) => draft.covers.has_more = draft.scan(view, filter, wanted, place).is_none(),
         }
         draft
     }
 
     /// Returns false if the page is full. A key's rows are sent together, so that a tombstone always reaches the value that it hides.
     fn visit(&mut self, rows: &[Row], is_wanted: bool) -> bool {
-        self.visited.count += 1;
+        self.covers.visited.count += 1;
         for row in rows {
-            self.visited.size += row.encoded.len();
+            self.covers.visited.size += row.encoded.len();
             self.body.extend_from_slice(if is_wanted { &row.encoded } else { &[] });
         }
-        self.body.len() < PAGE_SIZE && self.visited.count < VISITS_MAX
+        self.body.len() < PAGE_SIZE && self.covers.visited.count < VISITS_MAX
     }
 
     fn add_changes(&mut self, view: &View, filter: &Filter, since: Sequence) {
         view.write_log_starts(Some(since), &mut self.body);
         for (sequence, key, _) in view.rows().changes_after(since) {
             let rows = if filter.matches_key(Some(key)) { view.rows().get(key) } else { &[] };
-            if !self.visit(rows, true) && sequence < self.position.sequence {
-                self.position.sequence = sequence;
-                self.is_last = false;
+            if !self.visit(rows, true) && sequence < self.covers.position.sequence {
+                self.covers.position.sequence = sequence;
+                self.covers.has_more = true;
                 return;
             }
         }
@@ -134,11 +138,12 @@ impl Draft {
         let all = [Box::default()];
         let (prefixes, keys) = filter.keys.as_ref().map_or((&all[..], &[][..]), |set| (set.prefixes(), set.keys()));
         for (term, bytes) in prefixes.iter().chain(keys).enumerate().skip(from.term) {
+            self.covers.visited.count += 1;
             let start = from.after.as_deref().filter(|_| term == from.term).map_or(Included(&**bytes), Excluded);
             let matches = |key: &[u8]| if term < prefixes.len() { key.starts_with(bytes) } else { *key == **bytes };
             for (key, rows) in view.rows().keys_from(start).take_while(|(key, _)| matches(key)) {
                 if !self.visit(rows, rows.iter().any(|row| wanted.includes(row))) {
-                    self.place = Place { term, after: Some(Key::clone(key)) };
+                    self.covers.place = Place { term, after: Some(Key::clone(key)) };
                     return None;
                 }
             }
@@ -148,12 +153,12 @@ impl Draft {
 
     /// Also returns the cost of making the page.
     pub fn finish(self, may_compress: bool, read_ms: u64) -> (Page, usize) {
-        let Self { body, position, is_last, place, visited } = self;
+        let Self { body, covers } = self;
         let compresses = may_compress && body.len() >= COMPRESSED_SIZE_MIN;
-        let cost = visited.count + body.len() / if compresses { COMPRESSED_BYTES_PER_COST } else { BYTES_PER_COST };
+        let cost = covers.visited.count + body.len() / if compresses { COMPRESSED_BYTES_PER_COST } else { BYTES_PER_COST };
         let compressed = compresses.then(|| compress_rows(&body)).filter(|compressed| compressed.len() < body.len());
         let payload = Rc::new(Payload::owned(Offset(0), Offset(0), -1, compressed.unwrap_or(body)));
-        (Page { payload, position, is_last, place, visited, read_ms }, cost)
+        (Page { payload, covers, read_ms }, cost)
     }
 }
 
@@ -177,7 +182,7 @@ pub struct PageCache {
 
 impl PageCache {
     pub fn get(&self, name: &PageName, view: &View, now_ms: u64) -> Option<Rc<Page>> {
-        let is_usable = |Page { position, read_ms, .. }: &Page| {
+        let is_usable = |Page { covers: Coverage { position, .. }, read_ms, .. }: &Page| {
             position.sequence >= view.rows().forgotten()
                 && (now_ms <= read_ms + CACHED_MS_MAX || position.sequence == view.head().sequence)
         };

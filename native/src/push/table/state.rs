@@ -47,8 +47,8 @@ struct Scan {
     place: Place,
     /// The scan would miss rows if the view forgot a later change than this.
     forgotten_max: Sequence,
-    /// The page that was read first. A shared one can be older than those before it.
-    oldest: Option<Rc<Page>>,
+    /// The position and the time of the page that was read first. A shared one can be older than those before it.
+    oldest: Option<(Mark, u64)>,
     visited: Extent,
 }
 
@@ -57,6 +57,8 @@ struct Backfill {
     unread: Vec<(u32, Range<Offset>)>,
     until: Mark,
     started_ms: u64,
+    /// Whether this is the first pass of a load.
+    is_load: bool,
     /// What TypeScript has read for the next page.
     body: Vec<u8>,
 }
@@ -91,6 +93,8 @@ pub struct Table {
     position: Mark,
     /// The table must reach this change before it has loaded, or is synced.
     goal: Sequence,
+    /// The client may have rows of this change, which is later than `position` after a scan.
+    newest_sent: Sequence,
     /// The number of the barrier that the table needs.
     barrier: u64,
     sync: Sync,
@@ -120,6 +124,7 @@ impl Table {
             state: State::Opening(checkpoint.into()),
             position: Mark::default(),
             goal: Sequence::default(),
+            newest_sent: Sequence::default(),
             barrier: u64::MAX,
             sync: Sync::NotAsked,
             version: 0,
@@ -180,14 +185,23 @@ impl Table {
             self.sync = Sync::AwaitsRows;
             self.goal = self.goal.max(barriers.confirmed().sequence);
         }
+        if self.held.is_none() && self.is_settled(due) {
+            return Need::Nothing;
+        }
+        if self.held.is_none() {
+            self.behind_since_ms.get_or_insert(now_ms);
+            self.choose_source(view, now_ms);
+        }
+        if let State::Backfilling(backfill) = &self.state {
+            if backfill.unread.is_empty() {
+                // Compaction may have removed an unread record in favor of one that was written during the load.
+                self.goal = if backfill.is_load { view.head().sequence } else { self.goal };
+                self.end_read();
+            }
+        }
         if let Some(page) = self.held.take() {
             return Need::Send(page);
         }
-        if self.is_settled(due) {
-            return Need::Nothing;
-        }
-        self.behind_since_ms.get_or_insert(now_ms);
-        self.choose_source(view, now_ms);
         match &self.state {
             State::Scanning(scan) => Need::Page(Query::Scan(scan.wanted.clone(), scan.place.clone())),
             State::Backfilling(_) => Need::Read,
@@ -211,7 +225,7 @@ impl Table {
         if since < forgotten && view.is_complete() {
             self.load(view, None, now_ms);
         } else if since < forgotten {
-            self.backfill(view, Some(Arc::clone(&self.position.offsets)), now_ms);
+            self.backfill(view, Some(Arc::clone(&self.position.offsets)), false, now_ms);
         } else if has_chased_long || view.head().sequence.0 - since.0 > self.extent.count as u64 {
             self.scan(Wanted::ChangedAfter(since), since);
         }
@@ -229,7 +243,7 @@ impl Table {
         self.must_reset = from.is_none() && !self.is_provisional;
         self.extent = Extent { count: 0, size: if from.is_some() { CHECKPOINT_SIZE_MIN } else { 0 } };
         match from {
-            _ if !view.is_complete() => self.backfill(view, from, now_ms),
+            _ if !view.is_complete() => self.backfill(view, from, true, now_ms),
             Some(offsets) => self.scan(Wanted::WrittenFrom(offsets), view.rows().forgotten()),
             None => self.scan(Wanted::Values, Sequence(u64::MAX)),
         }
@@ -240,7 +254,7 @@ impl Table {
         self.state = State::Scanning(Box::new(scan));
     }
 
-    fn backfill(&mut self, view: &View, from: Option<Offsets>, started_ms: u64) {
+    fn backfill(&mut self, view: &View, from: Option<Offsets>, is_load: bool, started_ms: u64) {
         let until = Mark { sequence: view.head().sequence, offsets: view.offsets().collect() };
         let mut body = Vec::new();
         if from.is_some() {
@@ -251,7 +265,7 @@ impl Table {
         let mut unread: Vec<_> =
             ranges.filter(|(partition, range)| range.start.max(view.log_start(*partition)) < range.end).collect();
         unread.reverse();
-        self.state = State::Backfilling(Box::new(Backfill { unread, until, started_ms, body }));
+        self.state = State::Backfilling(Box::new(Backfill { unread, until, started_ms, is_load, body }));
     }
 
     // TypeScript reads for a backfill, and its result becomes the next page.
@@ -287,8 +301,9 @@ impl Table {
     /// Returns the cost of making the page.
     pub fn end_read(&mut self) -> usize {
         let (State::Backfilling(backfill), None) = (&mut self.state, &self.held) else { return 0 };
-        let draft = Draft::new(std::mem::take(&mut backfill.body), backfill.until.clone());
-        let (page, cost) = Draft { is_last: backfill.unread.is_empty(), ..draft }.finish(self.is_loading, backfill.started_ms);
+        let mut draft = Draft::new(std::mem::take(&mut backfill.body), backfill.until.clone());
+        draft.covers.has_more = !backfill.unread.is_empty();
+        let (page, cost) = draft.finish(self.is_loading, backfill.started_ms);
         self.held = Some(Rc::new(page));
         cost
     }
@@ -300,30 +315,36 @@ impl Table {
         self.held = Some(page);
     }
 
+    /// Whether a page that was read for another table has no older rows than this one's client shows.
+    pub fn may_share(&self, page: &Page) -> bool {
+        self.is_loading || page.covers.read_at >= self.newest_sent
+    }
+
     /// Moves past a page that is being sent.
-    pub fn advance(&mut self, page: &Rc<Page>) {
-        let mut oldest = Rc::clone(page);
+    pub fn advance(&mut self, Page { covers, read_ms, .. }: &Page) {
+        let mut oldest = (covers.position.clone(), *read_ms);
+        self.newest_sent = self.newest_sent.max(covers.read_at);
         match &mut self.state {
             State::Scanning(scan) => {
-                oldest = scan.oldest.take().filter(|old| old.position.sequence <= page.position.sequence).unwrap_or(oldest);
+                oldest = scan.oldest.take().filter(|(old, _)| old.sequence <= covers.position.sequence).unwrap_or(oldest);
                 scan.visited =
-                    Extent { count: scan.visited.count + page.visited.count, size: scan.visited.size + page.visited.size };
-                scan.place = page.place.clone();
-                scan.oldest = Some(Rc::clone(&oldest));
-                if page.is_last {
+                    Extent { count: scan.visited.count + covers.visited.count, size: scan.visited.size + covers.visited.size };
+                scan.place = covers.place.clone();
+                scan.oldest = Some(oldest.clone());
+                if !covers.has_more {
                     self.extent = Extent { size: scan.visited.size.max(self.extent.size), ..scan.visited };
                 }
             }
-            State::Following { is_chasing } if !page.is_last => {
+            State::Following { is_chasing } if covers.has_more => {
                 *is_chasing = true;
-                self.position.sequence = page.position.sequence;
+                self.position.sequence = covers.position.sequence;
             }
             _ => {}
         }
-        if page.is_last {
+        if !covers.has_more {
             self.state = State::Following { is_chasing: false };
-            self.position = oldest.position.clone();
-            self.behind_since_ms = self.behind_since_ms.max(Some(oldest.read_ms));
+            self.behind_since_ms = self.behind_since_ms.max(Some(oldest.1));
+            self.position = oldest.0;
         }
     }
 
@@ -374,6 +395,11 @@ impl Table {
         self.was_partial = is_partial;
         let (is_reset, lacks_keys) = (std::mem::take(&mut self.must_reset), has_loaded && view.lacks_keys());
         Some(RowsHead { is_reset, is_synced, checkpoint, lacks_keys, ..self.status(is_live, freshness) })
+    }
+
+    /// Whether the client takes the table for live.
+    pub fn was_live(&self) -> bool {
+        self.was_live
     }
 
     /// Returns a message for a table that is stale, but whose client takes it for live.

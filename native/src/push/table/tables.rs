@@ -427,13 +427,16 @@ impl Tables {
     }
 
     fn check(&mut self, id: CursorId, outlet: &Outlet, pass: &mut Pass<impl Host>, env: &mut Environment) {
-        let Entry { table, view, number, .. } = self.entries.get_mut(&id).expect("the table is open");
-        let member = &self.members[view];
+        let entry = self.entries.get_mut(&id).expect("the table is open");
+        let member = &self.members[&entry.view];
+        let freshness = member.view.with(|view| member.freshness(view, pass.now.monotonic_ms));
         pass.spend(1);
-        if let Some(head) = table.become_stale(member.view.with(|view| member.freshness(view, pass.now.monotonic_ms))) {
-            send_rows(id, RowsHead { subscription: *number, ..head }, None, outlet, pass, env);
-            // If nothing else wakes the table, its next step finds out whether it is live again.
-            wake(&mut self.queue, id, self.entries.get_mut(&id).expect("the table is open"));
+        if let Some(head) = entry.table.become_stale(freshness) {
+            send_rows(id, RowsHead { subscription: entry.number, ..head }, None, outlet, pass, env);
+        }
+        // A table may have seen its view stale for so short a time that `advance` has not.
+        if freshness.is_fresh && !entry.table.was_live() {
+            wake(&mut self.queue, id, entry);
         }
     }
 
@@ -497,7 +500,8 @@ fn next_page(
                 let (selection, may_compress) = (table.selection.id, table.is_loading());
                 let name = PageName { view: *view_id, version: view.version(), selection, query, may_compress };
                 let read = || Found::Draft(Draft::read(view, &table.selection.filter, &name.query), name.clone());
-                Ok(pages.get(&name, view, now_ms).map_or_else(read, |page| Found::Page(Some(page))))
+                let shared = pages.get(&name, view, now_ms).filter(|page| table.may_share(page));
+                Ok(shared.map_or_else(read, |page| Found::Page(Some(page))))
             }
         }
     })?;

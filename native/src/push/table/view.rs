@@ -254,7 +254,7 @@ impl View {
         if self.next(partition) != Some(walk.next()) {
             return Step::Done;
         }
-        // Copying the offsets this rarely costs about one word for each change.
+        // The offsets are copied once for as many changes as there are partitions, which costs one word for each change.
         if self.head.sequence.0 - self.offsets_at.0 >= self.partitions.len() as u64 {
             self.copy_offsets();
         }
@@ -312,17 +312,20 @@ impl View {
     pub fn set_ends(&mut self, ends: &[Option<PartitionEnds>]) -> bool {
         let has_waiting = self.partitions.iter().any(|state| state.skips_to_end);
         self.partitions.resize_with(ends.len().max(self.partitions.len()), Partition::default);
+        self.trim((0..).zip(ends).filter_map(|(partition, ends)| ends.map(|ends| (partition, ends.log_start))).collect());
         let (mut unreached, mut unavailable) = (FxHashMap::default(), Vec::new());
         for (partition, ends) in (0..).zip(ends) {
-            let Some(PartitionEnds { log_start, last_stable }) = *ends else {
+            let Some(PartitionEnds { last_stable, .. }) = *ends else {
                 unavailable.push(partition);
                 continue;
             };
-            self.trim(partition, log_start);
             let state = &mut self.partitions[partition as usize];
             if std::mem::take(&mut state.skips_to_end) {
                 state.next = state.next.max(last_stable);
                 state.scanned_until = state.next;
+            } else if state.next < state.scanned_until && self.barriers.reached().number == 0 {
+                // During a long load, compaction may remove an unread record in favor of one that was written meanwhile.
+                state.scanned_until = state.scanned_until.max(last_stable);
             }
             unreached.extend((state.settled() < Some(last_stable)).then_some((partition, last_stable)));
         }
@@ -333,21 +336,20 @@ impl View {
 
     // Removing rows.
 
-    /// Retention or DeleteRecords has removed the records below `log_start`.
-    pub fn trim(&mut self, partition: u32, log_start: Offset) {
-        let state = &mut self.partitions[partition as usize];
-        if log_start <= state.log_start {
-            return;
-        }
-        state.log_start = log_start;
-        self.start_sweep(partition);
-        self.advance_to(partition, log_start);
-        if !self.is_complete() {
+    /// Retention or DeleteRecords has removed the records of these partitions below these offsets.
+    pub fn trim(&mut self, mut log_starts: Vec<(u32, Offset)>) {
+        log_starts.retain(|(partition, log_start)| *log_start > self.log_start(*partition));
+        if !self.is_complete() && !log_starts.is_empty() {
             // Any table may have backfilled one of those rows.
             let selections: Vec<u64> = self.watches.by_selection.keys().copied().collect();
             selections.into_iter().for_each(|selection| self.watches.mark(selection, &self.head, &mut self.members));
             self.head.sequence.0 += 1;
-            self.note_trimmed(partition);
+            log_starts.iter().for_each(|(partition, _)| self.note_trimmed(*partition));
+        }
+        for (partition, log_start) in log_starts {
+            self.partitions[partition as usize].log_start = log_start;
+            self.start_sweep(partition);
+            self.advance_to(partition, log_start);
         }
     }
 
@@ -417,7 +419,8 @@ impl View {
             // Without a thread, the rows are freed here.
             drop(std::thread::Builder::new().name("view-drop".to_owned()).spawn(move || drop(rows)));
         }
-        // The history that is still unread is of no use now, and an unfinished sweep can no longer tell which tables it concerns.
+        // A view that is loading or lacks a partition has history to read, which is of no use now. An unfinished sweep can no
+        // longer tell which tables it concerns.
         if self.is_loading() || !self.barriers.unavailable().is_empty() || !self.unswept.is_empty() {
             self.partitions.iter_mut().for_each(|state| state.skips_to_end = true);
             self.restart_tables();

@@ -81,10 +81,12 @@ export class TableSubscription {
       this.#link.tables.delete(id);
       const unsubscribe = () => connection.request({ unsubscribe: { subscriptionId: id } }, 'unsubscribe').then(ignore);
       // A table that the node might keep would count against the connection's limit, and never be read.
-      if (session === connection.session && connection.welcome !== undefined)
+      if (session === connection.session && connection.welcome !== undefined) {
+        if (signal.reason !== this) this.#listener.onLost(false);
         await subscriptions
           .inTurn(unsubscribe)
           .catch(() => session === connection.session && connection.welcome && connection.reset('a table could not be closed'));
+      }
       subscriptions.remove(id);
     }
   }

@@ -262,7 +262,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     if (message.isSynced) this.#syncingCount = undefined;
     const changes = this.#entries.commit();
     if (message.checkpoint.length > 0) this.#checkpoint = new Uint8Array(message.checkpoint);
-    // A stale table's rows may be older than its checkpoint.
+    // A load that lacks a partition has no reset, and may bring older rows than the checkpoint stands for.
     else if (this.#hasReset || (changes.length > 0 && !message.isLive)) this.#checkpoint = undefined;
     this.#hasReset = false;
     if (this.#listeners.change.size > 0) for (const change of changes) this.#emit('change', change);
