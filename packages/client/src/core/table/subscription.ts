@@ -81,7 +81,7 @@ export class TableSubscription {
       this.#link.tables.delete(id);
       const unsubscribe = () => connection.request({ unsubscribe: { subscriptionId: id } }, 'unsubscribe').then(ignore);
       // A table that the node might keep would count against the connection's limit, and never be read.
-      if (session === connection.session && connection.welcome !== undefined) {
+      if (session === connection.session && connection.welcome !== undefined && !this.#unread[0]?.message.error) {
         if (signal.reason !== this) this.#listener.onLost(false);
         await subscriptions
           .inTurn(unsubscribe)
