@@ -14,6 +14,8 @@ import { ownKeyOf, sharedKeys } from './site.js';
 interface Visitor {
   readonly name: string;
   readonly token: string;
+  /** A node admits addresses in turns, so visitors that shared one would wait longer. */
+  readonly localAddress: string;
   readonly tables: sdk.Table<string, string>[];
   /** Its latest connection. */
   socket?: Socket;
@@ -35,7 +37,7 @@ const delays = monitorEventLoopDelay({ resolution: 100 });
 const current = new AsyncLocalStorage<Visitor>();
 const connectTls = tls.connect;
 tls.connect = (options: unknown) => {
-  const socket = connectTls(options as tls.ConnectionOptions);
+  const socket = connectTls({ ...(options as object), localAddress: current.getStore()?.localAddress } as tls.ConnectionOptions);
   Object.assign(current.getStore() ?? {}, { socket });
   return socket;
 };
@@ -66,6 +68,7 @@ async function arrive(visitor: Visitor): Promise<void> {
     const table = client.table(topic, { valueDeserializer: sdk.text.deserialize }) as sdk.Table<string, string>;
     tables.push(table);
     table.on('change', ({ key, value }) => {
+      if (topic === 'prices' && key.startsWith('retired/') && (value === undefined || table.status !== 'live')) return;
       if (!keys.includes(key) || value?.startsWith(`${key} `) === false) problems.push(`${name} has received ${key}: ${value}`);
     });
     table.on('error', (error) => problems.push(`${topic} of ${name}: ${error}`));
@@ -110,7 +113,12 @@ function statusOf(): CrowdStatus {
 const sdkVisitors = {
   prepare({ ports, names, tokens }: { ports: readonly number[]; names: readonly string[]; tokens: readonly string[] }) {
     addresses = ports.map((port) => `wss://127.0.0.1:${port}`);
-    visitors = names.map((name, index) => ({ name, token: tokens[index] ?? '', tables: [] }));
+    visitors = names.map((name, index) => ({
+      name,
+      token: tokens[index] ?? '',
+      localAddress: `127.15.${index >> 7}.${1 + (index & 127)}`,
+      tables: [],
+    }));
     delays.enable();
   },
   run(command: string): CrowdStatus {

@@ -1,7 +1,8 @@
 //! What a visitor sees, whichever server it comes from: two tables, and whether they are live.
 //!
 //! The shared table has the keys `price/0` to `price/19`. The other has the visitor's own key, `NAME/0`. Each value starts with its
-//! key and a version that rises with every write. bench/load/visitors/site.ts writes them.
+//! key and a version that rises with every write. bench/load/visitors/site.ts writes them. Both topics also have keys that
+//! start with `retired/`, which were deleted before any visitor came.
 
 use super::Ms;
 
@@ -15,6 +16,8 @@ struct Table {
     versions: Vec<u32>,
     /// The highest version that each row has had while the table was live.
     highest: Vec<u32>,
+    /// The retired keys that have a value, which a stale table may show.
+    retired: Vec<String>,
     is_live: bool,
 }
 
@@ -30,12 +33,13 @@ pub struct Page {
 impl Page {
     #[must_use]
     pub fn new(name: &str) -> Self {
-        let table = |count| Table { versions: vec![0; count], highest: vec![0; count], is_live: false };
+        let table = |count| Table { versions: vec![0; count], highest: vec![0; count], ..Table::default() };
         Self { name: name.to_owned(), tables: [table(SHARED_ROWS), table(1)], stale_since_ms: None, stale_max_ms: None }
     }
 
     pub fn reset(&mut self, table: usize) {
         self.tables[table].versions.fill(0);
+        self.tables[table].retired.clear();
     }
 
     /// Sets a row, or deletes it if there is no value.
@@ -44,24 +48,32 @@ impl Page {
     /// Returns a message if the row does not belong in this table.
     pub fn apply(&mut self, table: usize, key: &[u8], value: Option<&[u8]>) -> Result<(), String> {
         let key = String::from_utf8_lossy(key);
+        if table == SHARED && key.starts_with("retired/") {
+            self.tables[table].retired.retain(|other| *other != key);
+            self.tables[table].retired.extend(value.map(|_| key.into_owned()));
+            return Ok(());
+        }
         let prefix = if table == SHARED { "price" } else { &self.name };
         let index = key.strip_prefix(prefix).and_then(|rest| rest.strip_prefix('/')?.parse::<usize>().ok());
         let row = index.and_then(|index| self.tables[table].versions.get_mut(index));
-        let row = row.ok_or_else(|| format!("has received the key {key}"))?;
+        let row = row.ok_or_else(|| format!("has received the key {key} in table {table}"))?;
         let version_in = |value| str::from_utf8(value).ok()?.strip_prefix(&*key)?.split(' ').nth(1)?.parse().ok();
         *row = value.map_or(Some(0), version_in).ok_or_else(|| format!("has received another key's value for {key}"))?;
         Ok(())
     }
 
     /// # Errors
-    /// Returns a message if the table shows an older version than it has shown before.
+    /// Returns a message if the table shows a retired key, or an older version than it has shown before.
     pub fn set_live(&mut self, table: usize, now_ms: Ms) -> Result<(), String> {
         self.tables[table].is_live = true;
         if self.is_live() {
             self.stale_max_ms = self.stale_max_ms(now_ms);
             self.stale_since_ms = None;
         }
-        let Table { versions, highest, .. } = &mut self.tables[table];
+        let Table { versions, highest, retired, .. } = &mut self.tables[table];
+        if let Some(key) = retired.first() {
+            return Err(format!("shows the deleted key {key} while live"));
+        }
         for (index, (&version, highest)) in versions.iter().zip(highest).enumerate() {
             if version != 0 && version < *highest {
                 return Err(format!("row {index} of table {table} went back from version {highest} to {version} while live"));
@@ -116,6 +128,16 @@ mod tests {
         assert!(page.apply(OWN, b"v2/0", None).is_err());
         assert!(page.apply(OWN, b"v1/0", Some(b"v2/0 7 x")).is_err());
         assert!(page.apply(SHARED, b"v1/0", Some(b"v1/0 7 x")).is_err());
+    }
+
+    #[test]
+    fn only_a_stale_shared_table_may_show_a_retired_key() {
+        let mut page = Page::new("v1");
+        assert!(page.apply(OWN, b"retired/0", None).is_err());
+        page.apply(SHARED, b"retired/0", Some(b"x")).unwrap();
+        assert!(page.set_live(SHARED, 0).is_err());
+        page.apply(SHARED, b"retired/0", None).unwrap();
+        assert!(page.set_live(SHARED, 0).is_ok());
     }
 
     #[test]
