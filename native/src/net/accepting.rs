@@ -119,7 +119,9 @@ impl<S: Sockets> Net<S> {
                 self.finish(number, CloseReason::PeerClosed);
                 continue;
             }
-            match self.sockets.tls().expect("a TLS listener has a TLS layer").handshake(connection.socket) {
+            let tls = self.sockets.tls().expect("a TLS listener has a TLS layer");
+            match tls.handshake(connection.socket) {
+                Handshake::Pending if tls.has_answered_hello(connection.socket) => self.handshakes.on_answered(number),
                 Handshake::Pending => {}
                 Handshake::Complete => {
                     connection.phase = Phase::Open;

@@ -4,8 +4,8 @@
 //! Anyone who can reach the port can start a handshake, so everything about them is bounded: their number (`login.rs`), their
 //! duration, their size (`HANDSHAKE_SIZE_MAX`) and their share of a busy thread. Addresses take turns.
 //!
-//! A handshake has two steps: the client's hello, and its last flight. One turn pays for both, so the second step goes ahead of
-//! all hellos. Otherwise it would queue behind a whole crowd's hellos, and every client of the crowd would finish last.
+//! Answering a client's hello costs a key exchange and a signature. The cheap steps after that go ahead of all hellos. Otherwise
+//! they would queue behind a whole crowd's hellos, and every client of the crowd would finish last.
 
 use super::connection_limiter::ConnectionLimiter;
 use super::connections::Connections;
@@ -20,6 +20,8 @@ use std::time::Duration;
 pub(super) const STEPS_PER_TICK: usize = 4;
 /// The most time that one tick spends on further steps.
 const TICK_MS_MAX: u64 = 50;
+/// A client's last flight may arrive in this many parts before it has to wait for turns again.
+const LAST_STEPS_MAX: usize = 8;
 
 /// How a listener secures its connections.
 #[derive(Clone)]
@@ -31,8 +33,8 @@ pub struct TlsListener {
 struct Pending {
     since_ms: u64,
     is_readable: bool,
-    /// Every second step needs no turn.
-    steps_count: usize,
+    /// The steps that may still go ahead of all hellos. `None` until the client's hello has been answered.
+    last_steps_count: Option<usize>,
 }
 
 #[derive(Default)]
@@ -41,7 +43,7 @@ pub(super) struct Handshakes {
     pending: HashMap<ConnectionNumber, Pending>,
     by_age: BTreeSet<(u64, ConnectionNumber)>,
     /// Those that have new input are in one of these three lists, which may also name closed connections.
-    second_steps: VecDeque<ConnectionNumber>,
+    last_steps: VecDeque<ConnectionNumber>,
     this_round: VecDeque<ConnectionNumber>,
     later: Vec<ConnectionNumber>,
     /// The time of the previous tick, if it left steps undone.
@@ -52,15 +54,16 @@ impl Handshakes {
     pub fn on_readable(&mut self, number: ConnectionNumber) {
         let Some(pending) = self.pending.get_mut(&number).filter(|pending| !pending.is_readable) else { return };
         pending.is_readable = true;
-        if pending.steps_count % 2 == 1 {
-            self.second_steps.push_back(number);
+        if let Some(count @ 1..) = &mut pending.last_steps_count {
+            *count -= 1;
+            self.last_steps.push_back(number);
         } else {
             self.later.push(number);
         }
     }
 
     pub fn has_readable(&self) -> bool {
-        !self.second_steps.is_empty() || !self.this_round.is_empty() || !self.later.is_empty()
+        !self.last_steps.is_empty() || !self.this_round.is_empty() || !self.later.is_empty()
     }
 
     pub fn pop_readable(&mut self, connections: &Connections, limiter: &ConnectionLimiter) -> Option<ConnectionNumber> {
@@ -71,18 +74,23 @@ impl Handshakes {
                 self.later = order.split_off(length.max(order.len() / 32));
                 self.this_round = order.into();
             }
-            let number = self.second_steps.pop_front().or_else(|| self.this_round.pop_front())?;
+            let number = self.last_steps.pop_front().or_else(|| self.this_round.pop_front())?;
             if let Some(pending) = self.pending.get_mut(&number) {
                 pending.is_readable = false;
-                pending.steps_count += 1;
                 return Some(number);
             }
         }
     }
 
-    /// Whether this is the connection's first step, and it has waited behind others.
+    pub fn on_answered(&mut self, number: ConnectionNumber) {
+        self.pending
+            .entry(number)
+            .and_modify(|pending| pending.last_steps_count = pending.last_steps_count.or(Some(LAST_STEPS_MAX)));
+    }
+
+    /// Whether the connection's hello is still to be answered, and it has waited behind others.
     pub fn starts_late(&self, number: ConnectionNumber) -> bool {
-        self.behind_at_ms.is_some() && self.pending.get(&number).is_some_and(|pending| pending.steps_count == 1)
+        self.behind_at_ms.is_some() && self.pending.get(&number).is_some_and(|pending| pending.last_steps_count.is_none())
     }
 
     /// A third of the time since the previous tick. With only `STEPS_PER_TICK`, a thread with long ticks would admit few clients.
@@ -95,7 +103,7 @@ impl Handshakes {
     }
 
     pub fn add(&mut self, number: ConnectionNumber, since_ms: u64) {
-        self.pending.insert(number, Pending { since_ms, is_readable: false, steps_count: 0 });
+        self.pending.insert(number, Pending { since_ms, is_readable: false, last_steps_count: None });
         self.by_age.insert((since_ms, number));
     }
 

@@ -95,7 +95,7 @@ const handshakeCases: readonly (readonly [string, Record<string, string | undefi
   ['no key', { 'sec-websocket-key': undefined }, 400],
   ['an invalid key', { 'sec-websocket-key': 'short' }, 400],
   ['an unsupported version', { 'sec-websocket-version': '8' }, 426],
-  ['no Upgrade header', { upgrade: undefined }, 404],
+  ['no Upgrade header', { upgrade: undefined }, 426],
   ['an unsupported subprotocol', { 'sec-websocket-protocol': 'chat' }, 400],
   ['an origin that is not allowed', { origin: 'https://elsewhere.example' }, 403],
 ];

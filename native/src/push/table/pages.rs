@@ -129,12 +129,6 @@ impl Draft {
 
     /// Returns `None` if the page ends before the scan does.
     fn scan(&mut self, view: &View, filter: &Filter, wanted: &Wanted, from: &Place) -> Option<()> {
-        match wanted {
-            _ if *from != Place::default() => {}
-            Wanted::Values => {}
-            Wanted::ChangedAfter(since) => view.write_log_starts(Some(*since), &mut self.body),
-            Wanted::WrittenFrom(_) => view.write_log_starts(None, &mut self.body),
-        }
         let all = [Box::default()];
         let (prefixes, keys) = filter.keys.as_ref().map_or((&all[..], &[][..]), |set| (set.prefixes(), set.keys()));
         for (term, bytes) in prefixes.iter().chain(keys).enumerate().skip(from.term) {
@@ -147,6 +141,12 @@ impl Draft {
                     return None;
                 }
             }
+        }
+        // These come last, because a row that is removed during the scan may have replaced one that the client has.
+        match wanted {
+            Wanted::Values => {}
+            Wanted::ChangedAfter(since) => view.write_log_starts(Some(*since), &mut self.body),
+            Wanted::WrittenFrom(_) => view.write_log_starts(None, &mut self.body),
         }
         Some(())
     }

@@ -59,6 +59,8 @@ struct Backfill {
     started_ms: u64,
     /// Whether this is the first pass of a load.
     is_load: bool,
+    /// The client knows the log starts up to this change.
+    trimmed_at: Sequence,
     /// What TypeScript has read for the next page.
     body: Vec<u8>,
 }
@@ -265,7 +267,8 @@ impl Table {
         let mut unread: Vec<_> =
             ranges.filter(|(partition, range)| range.start.max(view.log_start(*partition)) < range.end).collect();
         unread.reverse();
-        self.state = State::Backfilling(Box::new(Backfill { unread, until, started_ms, is_load, body }));
+        self.state =
+            State::Backfilling(Box::new(Backfill { unread, trimmed_at: until.sequence, until, started_ms, is_load, body }));
     }
 
     // TypeScript reads for a backfill, and its result becomes the next page.
@@ -276,6 +279,8 @@ impl Table {
         let (count, unavailable) = (backfill.unread.len(), view.barriers.unavailable());
         backfill.unread.retain(|(partition, _)| unavailable.binary_search(partition).is_err());
         self.is_provisional |= backfill.unread.len() < count;
+        // A record that is skipped below may have replaced a row that the client has.
+        view.write_log_starts(Some(std::mem::replace(&mut backfill.trimmed_at, view.head().sequence)), &mut backfill.body);
         let range_of = |(partition, range): &(u32, Range<Offset>)| BackfillRange {
             partition: *partition,
             offsets: range.start.clamp(view.log_start(*partition).min(range.end), range.end)..range.end,

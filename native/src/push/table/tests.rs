@@ -104,6 +104,7 @@ fn field<'bytes>(fields: &[(u64, u64, &'bytes [u8])], wanted: u64) -> Option<(u6
 struct Client {
     prefix: Vec<u8>,
     interval_ms: u64,
+    outlet: u64,
     shown: State,
     staged: State,
     checkpoint: Vec<u8>,
@@ -219,7 +220,7 @@ impl Node {
         *last_id += 1;
         let (id, selection) = (*last_id, Some(selection_of(&client)));
         let spec = SubscriptionSpec {
-            outlet: OutletId(0),
+            outlet: OutletId(client.outlet),
             number: id as u32,
             is_tagged: true,
             credit,
@@ -463,7 +464,8 @@ fn a_resume_from_a_checkpoint_gets_only_the_later_rows() {
 #[test]
 fn equal_tables_share_their_pages_and_finish_in_order() {
     let mut node = node_with_rows(3000, 100);
-    let ids: Vec<CursorId> = (0..50).map(|_| node.open(1, Client::default(), 1 << 20)).collect();
+    (1..=50).for_each(|outlet| node.threads[1].cursors.open_outlet(OutletId(outlet), None));
+    let ids: Vec<CursorId> = (1..=50).map(|outlet| node.open(1, Client { outlet, ..Client::default() }, 1 << 20)).collect();
     for _ in 0..10_000 {
         for thread in 0..2 {
             node.run(thread);

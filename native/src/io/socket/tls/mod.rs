@@ -86,6 +86,11 @@ impl TlsSockets {
         self.connections.get(&socket)?.session.peer_certificate()
     }
 
+    #[must_use]
+    pub fn has_answered_hello(&self, socket: SocketId) -> bool {
+        self.connections[&socket].session.has_answered_hello()
+    }
+
     /// Why a receive or send on the socket failed with EPROTO.
     #[must_use]
     pub fn failure(&self, socket: SocketId) -> Option<&str> {

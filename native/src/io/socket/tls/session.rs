@@ -137,6 +137,10 @@ impl TlsSession {
         }
     }
 
+    pub(super) fn has_answered_hello(&self) -> bool {
+        self.tls.negotiated_cipher_suite().is_some()
+    }
+
     /// Decrypts into `target`. Runs the handshake first if it is not complete.
     pub(super) fn receive(&mut self, transport: &mut Transport<'_>, buffer: &mut [u8], target: &SharedSlice) -> Received {
         if self.failure.is_some() && self.shutdown != Shutdown::No {
