@@ -10,7 +10,7 @@ use super::view::{PartitionEnds, View};
 use super::views::{SharedView, ViewStatus};
 use super::Sequence;
 use crate::protocol::websocket::{encode_heartbeat, encode_rows_head, RowsHead};
-use crate::push::cursor::{Environment, Next, Pass, Refusal, Sender, FRAME_OVERHEAD, PUSH_COST};
+use crate::push::cursor::{Environment, Next, Pass, Refusal, Sender, FRAME_OVERHEAD};
 use crate::push::flow::{Outlet, Subscription};
 use crate::push::hub::{Hub, Inbox, Source};
 use crate::push::payload::Payload;
@@ -26,6 +26,8 @@ const HEARTBEAT_MS: (u64, u64) = (1000, 5000);
 /// Timers are due at multiples of these, so that many share a wake-up.
 const HEARTBEAT_TICK_MS: u64 = 100;
 const INTERVAL_TICK_MS: u64 = 10;
+/// A pass sends about 300 messages. A barrier takes several turns of the event loop, so longer passes would make tables stale.
+const MESSAGE_COST: usize = 24;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
@@ -557,7 +559,7 @@ fn send(
     pass: &mut Pass<impl Host>,
     env: &mut Environment,
 ) {
-    pass.spend(PUSH_COST + body.as_ref().map_or(0, |body| body.size / 4096));
+    pass.spend(MESSAGE_COST + body.as_ref().map_or(0, |body| body.size / 4096));
     match outlet.socket {
         Some(socket) => pass.pushes.push(SocketPush { socket, head: Head::Encoded(head), payload: body }),
         None => env.events.push(Event::Message { table, bytes: [head, body.map_or(Vec::new(), |body| body.to_vec())].concat() }),
