@@ -138,7 +138,7 @@ test('a page and other visitors leave a frozen node, and are handed over in a ro
   timeout: 180_000,
 }, async () => {
   await inPage(`
-    globalThis.client = await sdk.connect('${site}/millrace', { auth });
+    globalThis.client = await sdk.connect('/millrace', { auth });
     globalThis.table = client.table('prices', { valueDeserializer: sdk.text.deserialize });`);
   const visitors = await Promise.all(Array.from({ length: 9 }, () => visit(`${site}/millrace`)));
   const tables = visitors.map((client) => client.table('prices', { valueDeserializer: text.deserialize }));

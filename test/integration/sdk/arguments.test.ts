@@ -120,6 +120,7 @@ test.each<readonly [string, Call]>([
   ["unknown option 'dryRun'; did you mean 'validateOnly'?", ({ admin }) => admin.createPartitions('t', 6, { dryRun: true })],
   ['alterTopicConfigs: configs must be', ({ admin }) => admin.alterTopicConfigs('t', [{ name: 'a', value: 'b' }])],
   ["alterTopicConfigs: unknown option 'dryRun'", ({ admin }) => admin.alterTopicConfigs('t', {}, { dryRun: true })],
+  ['names must be an array of strings, not one with 1', ({ admin }) => admin.listTopics(['t', 1])],
   ["listTopics: names must be an array of strings, not 't'", ({ admin }) => admin.listTopics('t')],
   ['listOffsets: partitions must be', ({ admin }) => admin.listOffsets('t', 'end', 0)],
   ['describeTopic: the topic must be a string', ({ admin }) => admin.describeTopic(['t'])],

@@ -96,7 +96,7 @@ export class Admission {
     if (name === undefined || !this.#isOwnHost(name)) {
       return rejected(
         'host',
-        `Host ${quoted(host)} is not a known name of this node; if it should be, add it to --gateway-advertised`,
+        `Host ${quoted(host)} is not a known name of this node; have any proxy pass on the client's Host header, and add that name to --gateway-advertised`,
       );
     }
     if (origin === '' || this.#isOwnOrigin(origin, host, listener) || this.allowsCrossOrigin(origin, listener)) return admitted;

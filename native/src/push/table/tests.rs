@@ -46,7 +46,7 @@ impl Logs {
         let (mut builder, mut next) = (BatchBuilder::new().base_offset(from.signed()), from);
         for (key, size) in self.0[partition as usize].records[from.0 as usize..].iter().take(2) {
             builder.push(&NewRecord { key: Some(key), value: size.map(|size| vec![0; size]).as_deref(), ..NewRecord::default() });
-            next = next + 1;
+            next += 1;
         }
         Payload::owned(from, next, 1, builder.finish())
     }

@@ -1,6 +1,8 @@
 // Minimal declarations of the browser globals that this package uses, so that the project type-checks without the full DOM
 // library.
 
+import type { GatewayAddresses } from '../core/client.js';
+
 export interface BrowserSocket {
   binaryType: string;
   onopen: (() => void) | null;
@@ -24,8 +26,18 @@ interface Page extends Target {
 
 export const page = globalThis as unknown as Page;
 
-/** The gateway that served this page. */
-export function defaultGateway(): string {
+/**
+ * Completes gateway addresses as a link would be. A path, or no address at all, means the page's own host. A page that has TLS may
+ * do without it only on the local machine, so any other host gets it too.
+ */
+export function onPage(addresses?: GatewayAddresses): GatewayAddresses {
   const { location } = page;
-  return location === undefined ? '127.0.0.1:9080' : `${location.protocol}//${location.host}`;
+  if (location === undefined) return addresses ?? '127.0.0.1:9080';
+  const complete = (address: string) => {
+    if (typeof address !== 'string') return address;
+    if (address.startsWith('/')) return `${location.protocol}//${location.host}${address}`;
+    return location.protocol === 'https:' && !/:\/\/|^(127\.|localhost\b|\[::1])/.test(address) ? `https://${address}` : address;
+  };
+  const list = typeof addresses === 'string' ? addresses.split(/\s*,\s*/) : (addresses ?? ['/']);
+  return Array.isArray(list) ? list.map(complete) : list;
 }

@@ -11,6 +11,8 @@ export interface Rule {
   readonly isRequired?: true;
   /** For an object: the rule for the value of each property. */
   readonly values?: Rule;
+  /** For an array: the rule for each item. `test` includes it. */
+  readonly item?: Rule;
   test(value: unknown): boolean;
 }
 
@@ -40,7 +42,7 @@ export function oneOf(...choices: readonly unknown[]): Rule {
 }
 
 export function arrayOf(what: string, item: Rule): Rule {
-  return rule(`an array of ${what}`, (value) => Array.isArray(value) && value.every(item.test));
+  return { ...rule(`an array of ${what}`, (value) => Array.isArray(value) && value.every(item.test)), item };
 }
 
 export function objectOf(values: Rule): Rule {
@@ -53,13 +55,16 @@ export function isPlainObject(value: unknown): boolean {
 }
 
 /** Throws unless `value` follows the rule. `method` and `name` identify it in the message. */
-export function checkArgument(method: string, name: string, value: unknown, { expected, test, values }: Rule): void {
-  if (!test(value)) throw invalidArgument(`${method}: ${name} must be ${expected}, not ${describe(value)}`);
+export function checkArgument(method: string, name: string, value: unknown, { expected, test, values, item }: Rule): void {
+  if (!test(value)) {
+    const found = item && Array.isArray(value) ? `one with ${describe(value.find((each) => !item.test(each)))}` : describe(value);
+    throw invalidArgument(`${method}: ${name} must be ${expected}, not ${found}`);
+  }
   if (values === undefined) return;
-  for (const [key, item] of Object.entries(value as object)) {
-    if (values.test(item)) continue;
-    const type = typeof item === 'number' || typeof item === 'boolean' ? `the ${typeof item} ` : '';
-    throw invalidArgument(`${method}: ${name}['${key}'] must be ${values.expected}, not ${type}${describe(item)}`);
+  for (const [key, each] of Object.entries(value as object)) {
+    if (values.test(each)) continue;
+    const type = typeof each === 'number' || typeof each === 'boolean' ? `the ${typeof each} ` : '';
+    throw invalidArgument(`${method}: ${name}['${key}'] must be ${values.expected}, not ${type}${describe(each)}`);
   }
 }
 

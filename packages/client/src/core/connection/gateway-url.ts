@@ -4,6 +4,7 @@ import { invalidArgument } from '../errors.js';
 /** Parses a gateway address (`host:port`, `http(s)://…` or `ws(s)://…`). The result has a WebSocket scheme. */
 function parseAddress(address: string, requiresTls: boolean): URL {
   const text = /^[a-z]+:\/\//i.test(address) ? address : `${requiresTls ? 'wss' : 'ws'}://${address}`;
+  if (address.startsWith('/')) throw invalidArgument(`invalid gateway address '${address}': only a page may leave out the host`);
   let url: URL;
   try {
     url = new URL(text.replace(/^http/i, 'ws'));
