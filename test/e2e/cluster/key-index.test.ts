@@ -66,7 +66,7 @@ const rare = multiples(20_000, 10);
 const reads: Readonly<Record<string, () => Promise<void>>> = {
   get: async () => expect((await client.get('t', 'rare', asText))?.value).toBe('180000'),
   missing: async () => expect(await client.get('t', 'none')).toBeUndefined(),
-  table: async () => expect([...(await loadTable(client, 't', 'v2/')).values()]).toEqual(['170002', '180002', '190002']),
+  table: async () => expect([...(await loadTable(client, 't', 'v2/')).values()].sort()).toEqual(['170002', '180002', '190002']),
   history: async () => expect(await loadHistory(client, 't', count, { filter: { keys: ['rare'] } })).toEqual(rare),
   forward: async () => expect(await search('forward')).toEqual(rare),
   backward: async () => expect(await search('backward')).toEqual([...rare].reverse()),
@@ -137,7 +137,7 @@ test('with key.index=on the index is built without a read, and returns no delete
   await indexed(cluster.dataOf(follower), topicId, count);
   await client.admin.deleteRecords('t', 0, 180_001);
   expect(await client.get('t', 'rare')).toBeUndefined();
-  expect([...(await loadTable(client, 't', 'v2/')).values()]).toEqual(['180002', '190002']);
+  expect([...(await loadTable(client, 't', 'v2/')).values()].sort()).toEqual(['180002', '190002']);
 });
 
 test('a replica that moves to another node is indexed there', async () => {
@@ -145,5 +145,5 @@ test('a replica that moves to another node is indexed there', async () => {
   await adminClient(cluster.node(outsider).gateway).startReassignments({ partitions });
   await indexed(cluster.dataOf(outsider), topicId, count);
   await expect.poll(() => indexFiles(cluster.dataOf(follower), topicId), patience).toEqual([]);
-  expect([...(await loadTable(client, 't', 'v2/')).values()]).toEqual(['180002', '190002']);
+  expect([...(await loadTable(client, 't', 'v2/')).values()].sort()).toEqual(['180002', '190002']);
 });

@@ -49,6 +49,6 @@ test('docs/reference/websocket-protocol.md has a row for every client message ty
   const source = readFileSync(new URL('../../../proto/millrace/v1/session.proto', import.meta.url), 'utf8');
   const client = source.match(/message ClientMessage \{([\s\S]*?)\n\}/)?.[1] ?? '';
   const bodies = [...client.matchAll(/^ {4}\w+ (\w+) = (\d+);/gm)].filter(([, , number]) => Number(number) < 30);
-  expect(bodies.length).toBe(14);
+  expect(bodies.length).toBe(16);
   for (const [, name, number] of bodies) expect(page).toContain(`| \`${name}\` ${number} |`);
 });

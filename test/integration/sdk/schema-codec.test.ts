@@ -38,7 +38,8 @@ function messageOf(fields: readonly Field[]): fc.Arbitrary<object> {
 /** Copies a decoded message as its readers see it, including the defaults on a generated message's prototype. */
 function plain(type: Field[2], value: unknown): unknown {
   if (Array.isArray(value)) return value.map((item) => plain(type, item));
-  if (value === null || typeof type !== 'number') return type === 'bytes' ? Array.from(value as Uint8Array) : value;
+  if (value === null) return null;
+  if (typeof type !== 'number') return type === 'bytes' ? Array.from(value as Uint8Array) : value;
   const message = value as Record<string, unknown>;
   return (schema[type] ?? []).map(([, name, type, label = '']) => [
     name,
