@@ -58,7 +58,7 @@ const exceptions = [
   { from: 'ts/coordinator/log/clock-jumps\\.', also: ['ts/coordinator/groups/machine'] },
   { from: 'ts/gateway/http/admin/', also: [rpc] },
   { from: 'ts/gateway/proxy/', also: [rpc, peer, 'ts/native'] },
-  { from: 'ts/gateway/subscriptions/', also: ['ts/native(?=/cursors\\.ts$)'] },
+  { from: 'ts/gateway/(subscriptions/|tables/|partitions/ends)', also: ['ts/native(?=/cursors\\.ts$)'] },
   { from: 'ts/cli/(commands/(load|qualify)\\.|load/)', also: ['ts/load', rpc] },
   { from: 'ts/cli/run\\.', also: ['ts/broker(?=/version\\.ts$)'] },
   { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['ts/broker'] },

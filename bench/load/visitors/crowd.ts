@@ -9,28 +9,7 @@ import { killAtExit } from '../../harness/child-server.js';
 import { type ScenarioContext, sleep } from '../../harness/scenario.js';
 import { startChild } from './child.js';
 import type { SdkVisitors } from './sdk-visitors.js';
-import { namesOf, ownKeyOf, type Site, sharedKeys } from './site.js';
-
-export interface CrowdStatus {
-  /** Visitors with a table that is not live, or that are moving to another server. */
-  readonly waitingCount: number;
-  /** Visitors whose rows differ from those of the latest `expect`. */
-  readonly wrongCount: number;
-  /** The live visitors of each server. */
-  readonly liveCounts: readonly number[];
-  /** The visitors that have been stale since `mark`, by the server that they had then. */
-  readonly staleCounts: readonly number[];
-  /** When a visitor last became live on its server, in milliseconds since the Unix epoch. */
-  readonly lastLiveMs: number;
-  /** The longest time for which a visitor has been stale since `mark`. */
-  readonly staleMaxMs: number;
-  /** The longest stall of the visitors' own process since `mark`. */
-  readonly delayMaxMs: number;
-  /** Counts since `mark` of dials, key exchanges, and the reasons for stale tables and lost connections. */
-  readonly events: Readonly<Record<string, number>>;
-  /** Wrong rows and errors that end a table. */
-  readonly problems: readonly string[];
-}
+import { type CrowdStatus, namesOf, ownKeyOf, type Site, sharedKeys } from './site.js';
 
 /** A process that plays some of the visitors. */
 interface Driver {

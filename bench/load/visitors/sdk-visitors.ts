@@ -8,8 +8,7 @@ import tls from 'node:tls';
 import * as sdk from '@millrace/client';
 import { sleep } from '../../harness/scenario.js';
 import { serveParent } from './child.js';
-import type { CrowdStatus } from './crowd.js';
-import { ownKeyOf, sharedKeys } from './site.js';
+import { type CrowdStatus, ownKeyOf, sharedKeys } from './site.js';
 
 interface Visitor {
   readonly name: string;

@@ -7,6 +7,27 @@ import { Cluster, planNodes } from '../../harness/cluster.js';
 import { startPublicCentrifugo } from '../../peers/centrifugo.js';
 import { SecuredCluster } from '../../soak/cluster.js';
 
+export interface CrowdStatus {
+  /** Visitors with a table that is not live, or that are moving to another server. */
+  readonly waitingCount: number;
+  /** Visitors whose rows differ from those of the latest `expect`. */
+  readonly wrongCount: number;
+  /** The live visitors of each server. */
+  readonly liveCounts: readonly number[];
+  /** The visitors that have been stale since `mark`, by the server that they had then. */
+  readonly staleCounts: readonly number[];
+  /** When a visitor last became live on its server, in milliseconds since the Unix epoch. */
+  readonly lastLiveMs: number;
+  /** The longest time for which a visitor has been stale since `mark`. */
+  readonly staleMaxMs: number;
+  /** The longest stall of the visitors' own process since `mark`. */
+  readonly delayMaxMs: number;
+  /** Counts since `mark` of dials, key exchanges, and the reasons for stale tables and lost connections. */
+  readonly events: Readonly<Record<string, number>>;
+  /** Wrong rows and errors that end a table. */
+  readonly problems: readonly string[];
+}
+
 export const sharedKeys = Array.from({ length: 20 }, (_, index) => `price/${index}`);
 export const ownKeyOf = (name: string) => `${name}/0`;
 export const namesOf = (count: number, prefix = 'v') => Array.from({ length: count }, (_, index) => `${prefix}${index}`);

@@ -104,7 +104,9 @@ export class TableClient implements SocketWriter {
     const records = this.#records;
     for (const [key, last] of new Map(records.filter(({ offset }) => offset < end).map((record) => [record.key, record]))) {
       const allowed = records.filter((record) => record.key === key && record.offset >= last.offset);
-      expect(allowed.map(({ offset, isTombstone, size = 0 }) => (isTombstone || size > 8 << 20 ? undefined : offset))).toContain(this.shown.get(key ?? ''));
+      expect(allowed.map(({ offset, isTombstone, size = 0 }) => (isTombstone || size > 8 << 20 ? undefined : offset))).toContain(
+        this.shown.get(key ?? ''),
+      );
     }
   }
 

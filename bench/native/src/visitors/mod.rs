@@ -287,7 +287,7 @@ impl<C: Client> Crowd<C> {
         Ok(())
     }
 
-    /// Prints the `CrowdStatus` of bench/load/visitors/crowd.ts.
+    /// Prints the `CrowdStatus` of bench/load/visitors/site.ts.
     fn print_status(&mut self) {
         let (mut waiting_count, mut wrong_count) = (self.visitors.len() - self.started_count, 0);
         let (mut last_live_ms, mut stale_max_ms) = (0, 0);
