@@ -87,6 +87,8 @@ export interface TopicRoute {
   readonly rules: ProduceRules;
   /** Present if the topic has tiered storage. */
   readonly isTiered?: true;
+  /** Present if the topic is compacted. */
+  readonly deleteRetentionMs?: number;
   /** See `keyIndexOf`. */
   readonly keyIndex?: KeyIndexSetting;
   /** `min.insync.replicas`, before it is capped by a partition's number of replicas. */

@@ -85,7 +85,7 @@ impl Credit {
     }
 
     pub fn spend(&mut self, size: usize) {
-        self.balance -= size as i64;
+        self.balance = self.balance.saturating_sub(size as i64);
     }
 
     /// False during a read, because an overdraft would spend the credit that is reserved for it.

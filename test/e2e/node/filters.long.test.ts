@@ -96,5 +96,8 @@ test('decompression bombs and an absurd timestamp under other keys do not stop a
   const consumer = client.consumer({ topics: ['hostile'], from: 'beginning', ...options })[Symbol.asyncIterator]();
   expect([(await consumer.next()).value, (await consumer.next()).value]).toMatchObject([{ timestamp: -1 }, { value: 'after' }]);
   expect(await client.get('hostile', 'never')).toBeUndefined();
-  await expect(client.table('hostile').ready()).rejects.toThrow(/offset 1 has more than 8388608 bytes/);
+  const [all, errors] = [client.table('hostile'), [] as unknown[]];
+  all.on('error', (error) => errors.push(error));
+  await all.ready();
+  expect([all.has('k'), errors]).toMatchObject([true, [{ code: 'limit-exceeded', offset: 1 }]]);
 });

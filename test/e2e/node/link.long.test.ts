@@ -57,7 +57,10 @@ test('a batch is appended, acknowledged with its offsets and durability, and rea
     value: { logStart: 0, highWatermark: 2, batches: { base: 0, next: 2, leaderEpoch: 1 } },
   });
   expect(bytes.subarray(21)).toEqual(Buffer.from(batch.subarray(21)));
-  expect((await read(port, handles[1], 0)).result).toEqual({ ok: true, value: { logStart: 0, highWatermark: 0, lastStable: 0 } });
+  expect((await read(port, handles[1], 0)).result).toEqual({
+    ok: true,
+    value: { logStart: 0, highWatermark: 0, lastStable: 0, purgedBelow: 0 },
+  });
 });
 
 test('batches no longer in the ring are read completely from their segment', async () => {
@@ -430,7 +433,7 @@ test.each([1, 7 << 20])('a batch of %i bytes is delivered only once it is commit
   const describe = () => request((done) => port.describe(handle, done));
   await expect.poll(describe).toMatchObject({ value: { highWatermark: 0, replication: { logEnd: 2, followers: [] } } });
   for (const from of [0, 2])
-    expect((await read(port, handle, from)).result).toEqual(ok({ logStart: 0, highWatermark: 0, lastStable: 0 }));
+    expect((await read(port, handle, from)).result).toEqual(ok({ logStart: 0, highWatermark: 0, lastStable: 0, purgedBelow: 0 }));
   expect(tails).toEqual([]);
   setRole({ ...replicated, partitionEpoch: 2, isr: [1], minInSyncReplicas: 1 });
   expect(await held).toMatchObject({ ok: true, value: { base: 1 } });

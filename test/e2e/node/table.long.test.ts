@@ -1,11 +1,14 @@
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { setTimeout } from 'node:timers/promises';
 import { connect, text } from '@millrace/client';
 import { afterAll, expect, test } from 'vitest';
+import { residentKibOf } from '../../../bench/harness/meters/processes.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
+import { logIn } from '../../support/security/web-clients.js';
 import { smallInternalTopics } from '../../support/transactions.js';
 
 removeDirectoriesAfterwards();
@@ -109,4 +112,34 @@ test('a table too large for the node drops a key whose tombstone is removed duri
   expect([table.has('gone'), table.size]).toEqual([false, 10_000]);
   await Promise.all([reader.close(), writer.close()]);
   link.close();
+});
+
+test('tables whose clients do not read take bounded memory, and hold up no other table', async () => {
+  const node = await startNode(await newDirectory(), ['--shards', '1', '--memory', '256MiB']);
+  const client = await connect(node.gateway);
+  await client.admin.createTopic('t', { partitions: 16 });
+  const producer = client.producer({ compression: 'none' });
+  const honest = client.table('t', { ...asText, filter: { keys: ['small'] } });
+  // A key's rows are sent together, so each of the tables below needs one message of 14 MB.
+  for (let partition = 0; partition < 16; partition++)
+    await producer.send({ topic: 't', partition, key: 'large', value: randomBytes(900_000) });
+  await honest.ready();
+  const kibBefore = residentKibOf(node.pid);
+  const stalled = await Promise.all(Array.from({ length: 4 }, () => logIn(node.gateway)));
+  for (const [index, each] of stalled.entries()) {
+    each.socket.pause();
+    for (let subscriptionId = 1; subscriptionId <= 20; subscriptionId++) {
+      const keys = { keys: ['large', `${index} ${subscriptionId}`].map((key) => Buffer.from(key)) };
+      each.send({ requestId: 100 + subscriptionId, openTable: { subscriptionId, topic: 't', credit: 1e9, keys } });
+    }
+  }
+  for (let round = 0; round < 10; round++) {
+    await setTimeout(500);
+    await producer.send({ topic: 't', partition: 0, key: 'small', value: `${round}` });
+    await honest.ready();
+    expect(honest.get('small')).toBe(`${round}`);
+  }
+  expect(residentKibOf(node.pid) - kibBefore).toBeLessThan(400 << 10);
+  for (const { socket } of stalled) socket.terminate();
+  await client.close();
 });

@@ -136,9 +136,11 @@ describe.each([
     await expect(table.ready()).rejects.toMatchObject({ code: 'topic-deleted' });
   });
 
-  test('fails if its topic has records but none with a key', async () => {
+  test('fails if its topic has records but none with a key, until those are deleted', async () => {
     await writer.admin.createTopic('keyless', { partitions: 2 });
-    await writer.producer().send({ topic: 'keyless', value: 'a' });
+    await writer.producer().send({ topic: 'keyless', partition: 1, value: 'a' });
     await expect(reader.table('keyless').ready()).rejects.toMatchObject({ code: 'invalid-argument', message: /has a key/ });
+    await writer.admin.deleteRecords('keyless', 1, 1);
+    await reader.table('keyless').ready();
   });
 });

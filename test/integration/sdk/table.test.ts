@@ -181,6 +181,14 @@ test('a value that cannot be deserialized or is too large is reported and remove
   ]);
 });
 
+test('a reload replaces a value even if its record has the same offset and timestamp as the old one', async () => {
+  const { changes, load, reconnect } = await setUp();
+  await load({ rows: [row('a=old'), row('b=same', 1)] });
+  await reconnect();
+  await load({ rows: [row('a=new'), row('b=same', 1)] });
+  expect(changes.slice(2)).toEqual([{ key: 'a', value: 'new', previous: 'old' }]);
+});
+
 test('a table opens again after a temporary error, and closes after any other', async () => {
   const { node, table, statuses, pass, send, load } = await setUp();
   await load({});

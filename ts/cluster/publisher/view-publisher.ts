@@ -7,7 +7,7 @@ import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import type { HostResult } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
 import type { GroupConfigChanges } from '../../model/config/group-config.js';
-import { areSameSettings, type CompleteSettings, isTiered, keyIndexOf } from '../../model/config/topic-settings.js';
+import { areSameSettings, type CompleteSettings, compactionOf, isTiered, keyIndexOf } from '../../model/config/topic-settings.js';
 import { describeDrive, driveOfReplica } from '../../model/drives.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { securityChanges } from '../../model/security/tables.js';
@@ -80,7 +80,12 @@ export class ViewPublisher {
     const rules = produceRulesOf(configs, topicDefaults);
     const minInSyncReplicas = minInSyncReplicasOf(configs, topicDefaults);
     const keyIndex = keyIndexOf(topic);
-    const storage = { ...(isTiered(configs) && { isTiered: true as const }), ...(keyIndex && { keyIndex }) };
+    const compaction = compactionOf(configs, topicDefaults);
+    const storage = {
+      ...(isTiered(configs) && { isTiered: true as const }),
+      ...(keyIndex && { keyIndex }),
+      ...(compaction && { deleteRetentionMs: compaction.deleteRetentionMs }),
+    };
     return { topicId, name, ...storage, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas, partitions };
   }
 

@@ -19,24 +19,28 @@ import type { Subscriptions } from '../subscriptions/subscriptions.js';
 
 /**
  * What one reader has seen of a partition. A reader that has a key's value must not miss the key's tombstone, which compaction
- * may remove at any time. It is safe if the log has lost no tombstones from its offset on, or none since it started there.
+ * may remove. It is safe if the log has lost no tombstones from its offset on, or none since it started there. It is also safe for
+ * `delete.retention.ms` after its start, because a tombstone stays for that long after the values that it has replaced.
  */
 export class PartitionPass {
   readonly partition: number;
   /** The reader has no records below this offset. */
   logStart: number;
-  /** The replica of the read at the log start, and how far that had been purged. */
-  #atStart: string | undefined;
+  /** The read at the log start. `leader` is undefined for this node's replica. */
+  #atStart: { readonly leader: number | undefined; readonly purgedBelow: number; readonly nowMs: number } | undefined;
 
   constructor(partition: number, logStart: number) {
     this.partition = partition;
     this.logStart = logStart;
   }
 
-  accepts(routed: RoutedPartition, from: number, purgedBelow: number): boolean {
-    const state = `${routed.leaderShard === undefined ? 'local' : routed.route.leader} ${purgedBelow}`;
-    if (from <= this.logStart) this.#atStart = state;
-    return purgedBelow <= from || state === this.#atStart;
+  accepts(routed: RoutedPartition, from: number, purgedBelow: number, nowMs: number): boolean {
+    const leader = routed.leaderShard === undefined ? undefined : routed.route.leader;
+    if (from <= this.logStart) this.#atStart = { leader, purgedBelow, nowMs };
+    const start = this.#atStart;
+    if (purgedBelow <= from) return true;
+    if (start === undefined || start.leader !== leader) return false;
+    return start.purgedBelow === purgedBelow || nowMs - start.nowMs < (routed.topic.deleteRetentionMs ?? 0) - slowReadMs;
   }
 }
 
@@ -51,6 +55,8 @@ export interface LatestQuery {
 /** After `missed-tombstones`, the reader must forget the partition's records and start again. */
 export type LatestEnd = 'done' | 'missed-tombstones' | Failure;
 
+/** A read may have been made this long before its result arrives. */
+const slowReadMs = 30_000;
 const retryMs = { tiered: 10, other: 100 };
 const isolation = 'read_committed';
 
@@ -110,7 +116,7 @@ export class LatestReads {
         const query = { keys, isolation, isLatest: true, from, until, sizeMax } as const;
         return waitFor<Result<KeyRead | undefined, Failure>>((done) => keyReads.step(routed, query, done));
       },
-      accepts: (from, purgedBelow) => pass.accepts(routed, from, purgedBelow),
+      accepts: (from, purgedBelow) => pass.accepts(routed, from, purgedBelow, this.all.leaders.clock.monotonicMs()),
     };
     const end = yield* scanner.run(scan, source, isWanted);
     if (end.kind !== 'failed' || end.failure.error !== 'offset-out-of-range') return end;

@@ -101,6 +101,7 @@ export class Table implements OpenSubscription, CursorEventTarget {
     if (this.#isOpen()) ports.cursors.change().endTableRead(this.nativeId);
   }
 
+  /** A table without ranges only needed its turn for send memory. */
   *#readPage(sizeMax: number): Steps<LatestEnd> {
     const { native } = this.#owner.ports.cursors;
     const ranges = this.#isOpen() ? native.backfillRanges(this.nativeId) : [];
@@ -126,7 +127,6 @@ export class Table implements OpenSubscription, CursorEventTarget {
         scan.close();
       }
     }
-    // Without ranges, the table has a page and waits for send memory. It pauses, so that it does not ask for that in a busy loop.
-    return ranges.length === 0 ? { error: 'overloaded' } : 'done';
+    return 'done';
   }
 }

@@ -315,9 +315,9 @@ impl Table {
 
     // Sending.
 
-    /// The page cannot be sent yet.
-    pub fn hold(&mut self, page: Rc<Page>) {
-        self.held = Some(page);
+    /// The page cannot be sent yet. No budget counts it, so before a long wait it is dropped, if the view can give it again.
+    pub fn hold(&mut self, page: Rc<Page>, is_wait_long: bool) {
+        self.held = (!is_wait_long || matches!(self.state, State::Backfilling(_))).then_some(page);
     }
 
     /// Whether a page that was read for another table has no older rows than this one's client shows.

@@ -488,14 +488,17 @@ fn next_page(
         if matches!(need, Need::Barrier) || view.is_closed {
             return Err(Stop::Barrier);
         }
-        if let Err(refusal) = sender.wait_for_turn(pass, !matches!(need, Need::Nothing)) {
+        // A backfill's page had its turn when it was read. Only the socket's queue would count its memory.
+        let has_had_turn = *may_overdraw && matches!(need, Need::Send(_));
+        if let Some(Err(refusal)) = (!has_had_turn).then(|| sender.wait_for_turn(pass, !matches!(need, Need::Nothing))) {
             if let Need::Send(page) = need {
-                table.hold(page);
+                table.hold(page, true);
             }
             return Err(Stop::Refused(refusal));
         }
         match need {
             Need::Barrier | Need::Nothing => Ok(Found::Page(None)),
+            Need::Page(_) if pass.first_room == 0 && !*may_overdraw => Err(Stop::Refused(Refusal::NeedsRead)),
             Need::Read => Err(Stop::Refused(Refusal::NeedsRead)),
             Need::Send(page) => Ok(Found::Page(Some(page))),
             Need::Page(query) => {
@@ -525,9 +528,9 @@ fn next_page(
         }
     };
     let size = page.payload.size;
-    let framed_size = (size + FRAME_OVERHEAD).min(if *may_overdraw { pass.room.max(1) } else { usize::MAX });
+    let framed_size = (size + FRAME_OVERHEAD).min(if *may_overdraw { pass.room } else { usize::MAX });
     if let Err(refusal) = sender.reserve(pass, size, framed_size, true) {
-        table.hold(page);
+        table.hold(page, matches!(refusal, Refusal::NeedsRead));
         return Err(Stop::Refused(refusal));
     }
     *may_overdraw = false;

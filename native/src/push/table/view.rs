@@ -139,7 +139,7 @@ pub struct View {
     overflow_size: Option<usize>,
     /// The memory for all views.
     memory_size: usize,
-    /// Whether any record has had a key. `None` until there is a record.
+    /// Whether any record has had a key. `None` until there is a record, and after records without one were removed.
     has_keys: Option<bool>,
 }
 
@@ -347,6 +347,7 @@ impl View {
             log_starts.iter().for_each(|(partition, _)| self.note_trimmed(*partition));
         }
         for (partition, log_start) in log_starts {
+            self.has_keys = self.has_keys.filter(|has_keys| *has_keys);
             self.partitions[partition as usize].log_start = log_start;
             self.start_sweep(partition);
             self.advance_to(partition, log_start);

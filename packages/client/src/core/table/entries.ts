@@ -4,6 +4,8 @@ import type { ConsumerRecord } from '../consumer/batch.js';
 export interface Row<Value> extends Pick<ConsumerRecord, 'partition' | 'offset' | 'timestamp'> {
   /** Undefined for a tombstone. */
   readonly value: Value | undefined;
+  /** A checksum of the value's bytes. A log that was recreated or truncated can have another record at the same offset. */
+  readonly checksum: number;
 }
 
 export interface TableChange<Key, Value> {
@@ -17,6 +19,12 @@ export interface TableChange<Key, Value> {
 /** Adding partitions moves keys between partitions, whose records arrive in any order, so only timestamps can compare those. */
 const newer = <Value>(one: Row<Value>, other: Row<Value>) =>
   (one.timestamp - other.timestamp || one.partition - other.partition) > 0 ? one : other;
+
+const isSameRecord = <Value>(one: Row<Value>, other: Row<Value>) =>
+  one.offset === other.offset &&
+  one.partition === other.partition &&
+  one.timestamp === other.timestamp &&
+  one.checksum === other.checksum;
 
 /** The rows of a table. Changes are staged, and take effect together at `commit`. */
 export class Entries<Key, Value> {
@@ -60,7 +68,7 @@ export class Entries<Key, Value> {
       else this.#moved.delete(key);
       if (row?.value === undefined) {
         if (this.current.delete(key)) changes.push({ key, value: undefined, previous: old?.value });
-      } else if (old?.partition !== row.partition || old.offset !== row.offset || old.timestamp !== row.timestamp) {
+      } else if (old === undefined || !isSameRecord(old, row)) {
         this.current.set(key, row);
         changes.push({ key, value: row.value, previous: old?.value });
       }

@@ -284,7 +284,9 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       this.#report(new RecordError('limit-exceeded', record, 'the record has more than 8 MiB; read it with a consumer'));
     // A value that cannot be decoded deletes its key, as a table that starts after compaction would not have the key either.
     const { partition, offset, timestamp } = record;
-    this.#entries.put(key as Key, { value: this.#decode(record, 'value') as Value | undefined, partition, offset, timestamp });
+    const checksum = record.value === null ? 0 : this.#link.context.crc32c(record.value);
+    const value = this.#decode(record, 'value') as Value | undefined;
+    this.#entries.put(key as Key, { value, checksum, partition, offset, timestamp });
   }
 
   #decode(record: RowRecord, part: RecordPart): unknown {
