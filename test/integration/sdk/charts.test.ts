@@ -105,7 +105,7 @@ test('setFilter continues the history, and a seek or a recreated topic starts a 
 test('sampleMs must be a positive 32-bit integer, without a group', async () => {
   const { consume } = await setUp();
   for (const sampleMs of [0, -1, 1.5, 2 ** 32, Number.NaN]) expect(() => consume({ sampleMs })).toThrow('sampleMs must be');
-  expect(() => consume({ group: 'g', filter: undefined })).toThrow('sampleMs cannot be combined with group');
+  expect(() => consume({ group: 'g', filter: undefined } as object)).toThrow('sampleMs cannot be combined with group');
 });
 
 test('a stream is stale while the link delivers nothing, and until it has caught up again', async () => {

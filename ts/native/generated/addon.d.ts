@@ -274,8 +274,8 @@ export interface BindingCursors {
   takeEvents(): ReadonlyArray<CursorEvent>
   takeCounters(): CursorCounters
   /**
-   * `replicas` has a partition's number, shard and handle, over and over. The result has the number, leader epoch, log start
-   * and last stable offset of each that this node leads, in the same way.
+   * `replicas` has three numbers for each partition: its index, shard and handle. The result has four for each that this node
+   * leads: its index, leader epoch, log start and last stable offset.
    */
   leaderEnds(replicas: Uint32Array): ReadonlyArray<number>
   openView(id: number, topicId: string): boolean
