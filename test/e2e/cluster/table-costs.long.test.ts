@@ -42,12 +42,12 @@ beforeAll(async () => {
 }, 180_000);
 
 /** The calls in the gateways' modules on all nodes since the last call of this function. Metrics are published by a timer. */
-async function takeCalls(modules = /^gateway\/(?!metrics)/): Promise<number> {
+async function takeCalls(modules = /^ts\/gateway\/(?!metrics)/): Promise<number> {
   for (const nodeId of cluster.nodeIds) process.kill(cluster.node(nodeId).pid, 'SIGUSR2');
   const paths = () => readdirSync(meterDirectory).map((name) => join(meterDirectory, name));
   const reports = () => paths().map((path) => readFileSync(path, 'utf8'));
   const dataThreadsCount = 2 * cluster.nodeIds.length;
-  await expect.poll(() => reports().filter((report) => /"gateway\/.*\n/.test(report)).length, patience).toBe(dataThreadsCount);
+  await expect.poll(() => reports().filter((report) => /"ts\/gateway\/.*\n/.test(report)).length, patience).toBe(dataThreadsCount);
   const lines = reports().flatMap((report) => report.split('\n').slice(0, -1));
   for (const path of paths()) rmSync(path);
   const calls = lines.flatMap((line) => Object.entries<number>(JSON.parse(line)));
@@ -182,7 +182,7 @@ test('when every partition gets a new leader, no code runs for a table and no ro
     .poll(() => visitors.map(({ tables }) => `${tables[1]?.size} ${tables[1]?.status}`), patience)
     .toEqual(users.map(() => '11 live'));
 
-  expect(await takeCalls(/^gateway\/(tables\/table|subscriptions\/subscription)\.js/)).toBe(0);
+  expect(await takeCalls(/^ts\/gateway\/(tables\/table|subscriptions\/subscription)\.ts/)).toBe(0);
   // A table's ten rows take more than 200 bytes.
   expect(proxy.sizes.filter((size) => size > 100)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-// Tables on node 1 of three, while a partition that it has no replica of is offline, loses records or expires.
+// Tables on node 1 of five, while a partition that it has no replica of is offline, loses records or expires.
 
 import { connect, text } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
@@ -17,9 +17,9 @@ describe.each([
   ['that fits in memory', []],
   ['that does not fit in memory', ['--latest-values-memory', '1KiB']],
 ])('a table of a topic %s', (_, options) => {
-  /** Node 1 is the only voter. Nodes 1 and 3 have partition 0, and nodes 2 and 3 have partition 1. */
+  /** Nodes 1 and 3 have partition 0, and nodes 2 and 3 have partition 1. */
   async function start(configs: Readonly<Record<string, string>> = {}) {
-    const cluster = await ProcessCluster.start(await newDirectory(), { votersCount: 1, options });
+    const cluster = await ProcessCluster.start(await newDirectory(), { size: 5, options: [...options, '--shards', '1'] });
     const client = await connect(cluster.node(1).gateway, { directConnections: false });
     onTestFinished(() => client.destroy());
     await client.admin.createTopic('t', { partitions: 2, configs: { 'min.insync.replicas': '1', ...configs } });

@@ -99,5 +99,5 @@ test('decompression bombs and an absurd timestamp under other keys do not stop a
   const [all, errors] = [client.table('hostile'), [] as unknown[]];
   all.on('error', (error) => errors.push(error));
   await all.ready();
-  expect([all.has('k'), errors]).toMatchObject([true, [{ code: 'limit-exceeded', offset: 1 }]]);
+  expect([all.has('k'), errors]).toEqual([true, []]);
 });

@@ -8,7 +8,8 @@ removeDirectoriesAfterwards();
 afterAll(killAll);
 
 const [small, large] = [100_000, 10_000_000];
-const options = ['--memory', '256MiB'];
+/** The topic never fits in a view, so that each table reads the index. */
+const options = ['--latest-values-memory', '1KiB', '--memory', '256MiB'];
 
 /**
  * The first 100,000 records have one visitor's ten orders, and one key's chart. The others are ten orders each of 100,000

@@ -113,8 +113,8 @@ test('tables that fall behind together become live again without a request', asy
   );
   await Promise.all(tables.map((table) => table.ready()));
   const statuses = tables.map(statusesOf);
-  let requestsCount = 0;
-  const count = (request: unknown) => void ((request as { body: string }).body !== 'pong' && requestsCount++);
+  const requests = new Set<string>();
+  const count = (request: unknown) => void requests.add((request as { body: string }).body);
   subscribe('millrace:request.end', count);
   onTestFinished(() => void unsubscribe('millrace:request.end', count));
   link.bytesPerSecond = 0;
@@ -122,7 +122,7 @@ test('tables that fall behind together become live again without a request', asy
   await sleep(3_000);
   link.bytesPerSecond = 50_000;
   await expect.poll(() => statuses.every((each) => each.join() === 'stale,live'), patience).toBe(true);
-  expect(requestsCount).toBe(0);
+  expect([...requests].filter((body) => body !== 'pong')).toEqual([]);
 });
 
 test('2,000 tables on one connection load, and are all live again after it was lost', async () => {
@@ -142,10 +142,12 @@ test('a table is stale while its link delivers nothing, although the connection 
   const { link, reader } = await setUp('silent', 1);
   const table = reader.table('silent', { valueDeserializer });
   await table.ready();
+  const changes: unknown[] = [];
+  reader.onConnectionChange((change) => changes.push(change));
   link.bytesPerSecond = 0;
   await expect.poll(() => table.status, patience).toBe('stale');
   expect(table.lagMs).toBeGreaterThan(2_000);
   link.bytesPerSecond = Number.POSITIVE_INFINITY;
   await expect.poll(() => [table.status, table.lagMs], patience).toEqual(['live', 0]);
-  expect(link.connectionsCount).toBe(1);
+  expect(changes).toEqual([]);
 });

@@ -7,6 +7,7 @@
 // late. The delay of the last message shows how long the link and the application needed, and the next is sized to take `roundMs`.
 
 const roundMs = 250;
+const lateMs = 400;
 const growthMax = 8;
 const roundSize = { min: 4 << 10, max: 4 << 20 };
 export const firstRoundSize = 256 << 10;
@@ -20,7 +21,7 @@ export class TableCredit {
   use(size: number, delayMs: number): number {
     this.#remaining -= size;
     this.#readSize += size;
-    if (size === 0 || (this.#remaining > 0 && (delayMs <= 2 * roundMs || this.#remaining <= roundSize.min))) return 0;
+    if (size === 0 || (this.#remaining > 0 && (delayMs <= lateMs || this.#remaining <= roundSize.min))) return 0;
     const affordable = Math.floor(this.#readSize * Math.min(growthMax, roundMs / Math.max(1, delayMs)));
     // The last message may have exceeded the credit.
     const grant = Math.min(roundSize.max, Math.max(roundSize.min, affordable)) - this.#remaining;
