@@ -1,4 +1,4 @@
-// Loaded into every thread of a node with `--import`. After each SIGUSR2, every worker thread appends a line to a file, with its
+// Loaded into every thread of a node with `--import`. After each SIGUSR2, every data thread appends a line to a file, with its
 // JavaScript calls since the last one, by source file.
 
 import { appendFileSync, readFileSync } from 'node:fs';
@@ -36,6 +36,6 @@ else {
           const source = sourceAt(url, startOffset);
           calls[source] = (calls[source] ?? 0) + count;
         }
-      appendFileSync(file, `${JSON.stringify(calls)}\n`);
+      if ([...starts.keys()].some((url) => url.endsWith('/data-worker.js'))) appendFileSync(file, `${JSON.stringify(calls)}\n`);
     });
 }

@@ -47,7 +47,7 @@ async function takeCalls(modules = /^ts\/gateway\/(?!metrics)/): Promise<number>
   const paths = () => readdirSync(meterDirectory).map((name) => join(meterDirectory, name));
   const reports = () => paths().map((path) => readFileSync(path, 'utf8'));
   const dataThreadsCount = 2 * cluster.nodeIds.length;
-  await expect.poll(() => reports().filter((report) => /"ts\/gateway\/.*\n/.test(report)).length, patience).toBe(dataThreadsCount);
+  await expect.poll(() => reports().filter((report) => report.endsWith('\n')).length, patience).toBe(dataThreadsCount);
   const lines = reports().flatMap((report) => report.split('\n').slice(0, -1));
   for (const path of paths()) rmSync(path);
   const calls = lines.flatMap((line) => Object.entries<number>(JSON.parse(line)));

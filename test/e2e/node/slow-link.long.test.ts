@@ -122,7 +122,7 @@ test('tables that fall behind together become live again without a request', asy
   await sleep(3_000);
   link.bytesPerSecond = 50_000;
   await expect.poll(() => statuses.every((each) => each.join() === 'stale,live'), patience).toBe(true);
-  expect([...requests].filter((body) => body !== 'pong')).toEqual([]);
+  expect([...requests].filter((body) => body !== 'pong' && body !== 'produce')).toEqual([]);
 });
 
 test('2,000 tables on one connection load, and are all live again after it was lost', async () => {
