@@ -145,8 +145,8 @@ async function costsWith(partitions: number) {
 test('an arrival and a resume cost no more with 96 partitions than with 3', async ({ annotate }) => {
   const [few, many] = [await costsWith(3), await costsWith(96)];
   await annotate(JSON.stringify({ few, many }));
-  // One call or one byte for each partition of each table would add 186.
-  const allowed: Record<string, number> = { calls: 90, bytes: 20 };
+  // One call or one byte for each partition of each table would add 186. A row of partition 0 is two bytes shorter.
+  const allowed: Record<string, number> = { calls: 90, bytes: 60 };
   for (const [name, count] of Object.entries(few)) {
     expect(count, name).toBeGreaterThan(0);
     expect(many[name], name).toBeLessThanOrEqual(count + (allowed[name.split(': ')[1] as string] ?? 0));
