@@ -19,6 +19,8 @@ import { type Route, routes, type Traffic } from './routes.js';
 const recordsPerSecond = 1000;
 /** A route may enter JavaScript once in 200 records. That includes the thread's timers. */
 const entriesPerSecondMax = recordsPerSecond / 200;
+/** A view also has two barriers a second, however many records there are. Each takes a timer, a metadata sync and a call. */
+const entriesPerSecondMaxOf = ({ name }: Route) => entriesPerSecondMax + (name.includes('table') ? 6 : 0);
 const [warmUpSeconds, extraSecondsMax, idleMs, singlesCount] = [3, 20, 1000, 100];
 
 interface Target {
@@ -97,7 +99,7 @@ async function countRoute({ cluster, login }: Target, route: Route) {
   await send(Number(values.seconds) * recordsPerSecond);
   // Background work, such as a scrub, comes in bursts that dominate a few seconds. A longer period gives it its true share.
   let busy = busyRates();
-  for (let seconds = 0; seconds < extraSecondsMax && Math.max(...busy) > entriesPerSecondMax; seconds++)
+  for (let seconds = 0; seconds < extraSecondsMax && Math.max(...busy) > entriesPerSecondMaxOf(route); seconds++)
     busy = await send(recordsPerSecond).then(busyRates);
   const idle = await sleep(idleMs).then(startCounting(cluster));
   // These records go one at a time, so that none shares a batch.
@@ -117,9 +119,9 @@ async function startTarget(isSecured: boolean): Promise<Target> {
   return { cluster: processes, login: { ssl: adminTarget.ssl, auth: adminTarget.auth } as ConnectOptions };
 }
 
-function verdictOf(all: number): string {
+function verdictOf(route: Route, all: number): string {
   // Timers always run, so no entries at all mean that the meter is broken.
-  return all > 0 && all <= entriesPerSecondMax ? 'native' : 'FAILED';
+  return all > 0 && all <= entriesPerSecondMaxOf(route) ? 'native' : 'FAILED';
 }
 
 async function countAll(): Promise<string[][]> {
@@ -132,7 +134,7 @@ async function countAll(): Promise<string[][]> {
     for (const route of chosen) {
       console.error(`counting ${nameOf(route)}`);
       const { all, aboveIdle, sdkCalls } = await countRoute(target, route);
-      rows.push([nameOf(route), all.toFixed(1), aboveIdle.toFixed(1), sdkCalls.toFixed(0), verdictOf(all)]);
+      rows.push([nameOf(route), all.toFixed(1), aboveIdle.toFixed(1), sdkCalls.toFixed(0), verdictOf(route, all)]);
     }
     await target.cluster.kill();
   }
