@@ -38,6 +38,6 @@ export function onPage(addresses?: GatewayAddresses): GatewayAddresses {
     if (address.startsWith('/')) return `${location.protocol}//${location.host}${address}`;
     return location.protocol === 'https:' && !/:\/\/|^(127\.|localhost\b|\[::1])/.test(address) ? `https://${address}` : address;
   };
-  const list = typeof addresses === 'string' ? addresses.split(/\s*,\s*/) : (addresses ?? ['/']);
+  const list = typeof addresses === 'string' ? addresses.split(',').map((one) => one.trim()) : (addresses ?? ['/']);
   return Array.isArray(list) ? list.map(complete) : list;
 }
