@@ -49,7 +49,7 @@ export function usageNumbers<Run extends ResourceUsage>(
  * `usageNumbers`.
  */
 export function unmeteredVariants({ ours, peer }: HeadlineMetrics, numbers: Measurement['numbers']): readonly string[] {
-  if (peer === undefined || numbers[peer] === undefined) return [];
+  if (peer === undefined || numbers[peer] === undefined || peer.endsWith('_cpu_us')) return [];
   const variants = [ours, peer].map((metric) => metric.split('_')[0] ?? '').filter(isVariant);
   return variants.filter((variant) => !Object.keys(numbers).some((metric) => metric.startsWith(`${variant}_switches_per_`)));
 }
