@@ -1,6 +1,6 @@
 // The table of Kafka topic configs. Each row has the key, type, default, bounds and description, the component that uses the
 // config, and the broker setting that supplies its default. Names, types and bounds match Kafka 4.4, except that
-// key.index, record.validation and read.only exist only in Millrace, and confluent.* come from Confluent Server.
+// key.*, record.validation and read.only exist only in Millrace, and confluent.* come from Confluent Server.
 // docs/generated/topic-configs.md, the config descriptions sent to clients and the broker-level topic defaults
 // (topic-defaults.ts) are all derived from this table.
 //
@@ -181,6 +181,21 @@ export const topicConfigs = {
     default: 'auto',
     reader: 'log',
     doc: 'Whether each replica keeps an index by key, so that tables, key lookups, filters and searches by key need not scan the log. With auto, the first such read turns it on. With off, its files are deleted. Kafka does not have this config.',
+  },
+  'key.partitioner': {
+    type: 'choice',
+    choices: ['any', 'murmur2'],
+    default: 'any',
+    reader: 'produce',
+    doc: 'With murmur2, this is a state topic. It must be compacted, cannot gain partitions, and rejects a record unless it is in the partition that the default partitioner of Java clients gives its key. A lookup then reads one partition, and writes can be conditional. It cannot be turned on later for a topic with several partitions. Kafka does not have this config.',
+  },
+  'key.ttl.ms': {
+    type: 'long',
+    min: 1n,
+    other: -1n,
+    default: '-1',
+    reader: 'log',
+    doc: 'Time after its latest record at which a key has no value for tables, lookups and conditional writes. Consumers still read the record, until retention.ms deletes it, even if the topic is only compacted. It implies LogAppendTime. -1 means no limit. Kafka does not have this config.',
   },
   'leader.replication.throttled.replicas': {
     type: 'list',
@@ -505,6 +520,10 @@ export function checkTopicConfigs(requested: Readonly<Record<string, string>>): 
 
 /** Returns an error message if individually valid configs contradict each other, or `undefined` if they are consistent. */
 export function topicConfigsConflict(configs: TopicConfigs, defaults: TopicDefaults): string | undefined {
+  if (isStateTopic(configs) && !listOf(effectiveConfig(configs, 'cleanup.policy', defaults)).includes('compact'))
+    return 'a state topic (key.partitioner=murmur2) must have compact in its cleanup.policy';
+  if (keyTtlMsOf(configs) !== undefined && configs['message.timestamp.type'] === 'CreateTime')
+    return "key.ttl.ms needs message.timestamp.type=LogAppendTime, so that a producer's clock cannot decide when a key expires";
   const min = effectiveConfig(configs, 'min.compaction.lag.ms', defaults);
   const max = effectiveConfig(configs, 'max.compaction.lag.ms', defaults);
   return BigInt(min) > BigInt(max) ? `min.compaction.lag.ms (${min}) must not exceed max.compaction.lag.ms (${max})` : undefined;
@@ -550,7 +569,19 @@ export type TopicDefaults = { readonly [K in TopicConfigKey]?: TopicDefault };
 
 /** Returns the effective value: the topic's own, otherwise the broker default, otherwise the built-in default. */
 export function effectiveConfig(configs: TopicConfigs, key: TopicConfigKey, defaults: TopicDefaults): string {
+  if (key === 'message.timestamp.type' && keyTtlMsOf(configs) !== undefined) return 'LogAppendTime';
   return (Object.hasOwn(configs, key) ? configs[key] : undefined) ?? defaults[key]?.value ?? topicConfigs[key].default;
+}
+
+/** Whether each key of the topic has one partition. */
+export function isStateTopic(configs: TopicConfigs): boolean {
+  return configs['key.partitioner'] === 'murmur2';
+}
+
+/** Undefined if the topic's keys do not expire. */
+export function keyTtlMsOf(configs: TopicConfigs): number | undefined {
+  const ttlMs = Number(configs['key.ttl.ms']);
+  return ttlMs > 0 ? Math.min(ttlMs, Number.MAX_SAFE_INTEGER) : undefined;
 }
 
 /** A topic's `min.insync.replicas`, before it is capped by a partition's number of replicas. */

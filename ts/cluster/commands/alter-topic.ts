@@ -5,6 +5,7 @@ import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics'
 import {
   checkTopicConfigs,
   effectiveConfig,
+  isStateTopic,
   listOf,
   storedKey,
   type TopicConfigs,
@@ -83,6 +84,10 @@ function changeConfigs(
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
   if (areSameValues(configs, current)) return ok({ records: [], response: { topicId } });
+  if (isStateTopic(configs) && !isStateTopic(current) && topic.partitions.length > 1) {
+    const message = `topic '${topic.name}' cannot become a state topic, because its keys may be in any partition; create another topic with the kind 'state', and copy the records`;
+    return failed({ error: 'invalid-config', message });
+  }
   const unsupported =
     checkEpochsLeft({ ...topic, configs }) ??
     checkTiering(image, current, configs, node) ??
@@ -172,7 +177,11 @@ export function addPartitions(
 ): Decision<{ readonly topicId: TopicId }> {
   const topic = clientTopicOfName(image, request.name);
   if (!topic.ok) return topic;
-  const { topicId, partitions } = topic.value;
+  const { topicId, partitions, configs } = topic.value;
+  if (isStateTopic(configs)) {
+    const message = `state topic '${request.name}' cannot gain partitions, because its keys would move; create a larger one, and copy the records`;
+    return failed({ error: 'invalid-partitions', message });
+  }
   const replicationFactor = partitions[0] === undefined ? 1 : targetReplicas(partitions[0]).length;
   const placed = placePartitions(image, topic.value, { ...request, replicationFactor }, defaults);
   if (!placed.ok) return placed;

@@ -1,5 +1,6 @@
 import {
   effectiveConfig,
+  keyTtlMsOf,
   listOf,
   type TopicConfigKey,
   type TopicConfigs,
@@ -46,6 +47,8 @@ export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): Comp
   const number = (key: TopicConfigKey) => numberOf(text(key));
   // The store must not delete what has not been uploaded, so the tier service applies the retention of a tiered topic.
   const deletes = text('cleanup.policy').split(',').includes('delete') && !isTiered(configs);
+  const ttlMs = isTiered(configs) ? undefined : keyTtlMsOf(configs);
+  const retentionMs = deletes || ttlMs !== undefined ? number('retention.ms') : -1;
   return {
     // Only the journal can tell an imported gap from lost batches (durability.md rule 40).
     durability: text('flush.messages') === '1' || text('read.only') === 'true' ? 'fsync' : 'buffered',
@@ -55,7 +58,8 @@ export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): Comp
     indexInterval: number('index.interval.bytes'),
     isLogAppendTime: text('message.timestamp.type') === 'LogAppendTime',
     validatesRecords: text('record.validation') === 'full',
-    retentionMs: deletes ? number('retention.ms') : -1,
+    // Compaction never removes an expired key's last record. No record is deleted for its age before it has expired.
+    retentionMs: retentionMs < 0 ? -1 : Math.max(retentionMs, ttlMs ?? 0),
     retentionSize: deletes ? number('retention.bytes') : -1,
   };
 }
