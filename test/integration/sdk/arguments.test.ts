@@ -163,7 +163,10 @@ test('json takes the type of the value as a type argument, and null is a tombsto
   }
   const { client } = await connectToModel(new ModelServer());
   const producer = client.producer({ valueSerializer: json.serialize<Order> });
-  expectTypeOf(producer.send).parameter(0).toHaveProperty('value').toEqualTypeOf<Order | null>();
+  expectTypeOf(producer.send<string>)
+    .parameter(0)
+    .toHaveProperty('value')
+    .toEqualTypeOf<Order | null>();
   await producer.send({ ...partition, value: { sum: 3 } });
   await producer.send({ ...partition, key: 'k', value: null });
   const typed = await client.fetch({ ...partition, offset: 0, valueDeserializer: json.deserialize<Order | null> });

@@ -3,6 +3,7 @@
 import type { AdminRoute, JsonSchema } from '@millrace/protocol/admin/route';
 import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
 import type { QuotaEntity } from '@millrace/protocol/security/quotas';
+import { configsOfKind, type TopicKind } from '@millrace/protocol/topic-kinds';
 import {
   aBoolean,
   aCount,
@@ -20,6 +21,7 @@ import {
   unknownName,
 } from '../core/arguments.js';
 import { invalidArgument, type MillraceError } from '../core/errors.js';
+import { isDeclared, type Topic, withNames } from '../core/topic.js';
 import { aName } from '../core/transaction/options.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -30,6 +32,8 @@ export interface ChangeOptions {
 }
 
 export interface NewTopic extends ChangeOptions {
+  /** A preset that `configs` overrides. Without one, the topic has the cluster's defaults. */
+  readonly kind?: TopicKind | undefined;
   /** Number of partitions. Defaults to the node's `num.partitions`. */
   readonly partitions?: number;
   /** Number of replicas of each partition. Defaults to the cluster's setting, which is 3 on three or more nodes. */
@@ -39,11 +43,21 @@ export interface NewTopic extends ChangeOptions {
 }
 
 export const changeShape: Shape<ChangeOptions> = { validateOnly: aBoolean };
-export const topicShape: Shape<Omit<NewTopic, 'validateOnly'>> = {
-  partitions: aCount,
-  replicationFactor: aCount,
-  configs: objectOf(aString),
-};
+
+/** The request that creates a topic. The options override those of a declaration. */
+export function newTopicOf(topic: Topic, options: NewTopic) {
+  const declared: NewTopic = isDeclared(topic) ? topic : {};
+  const { kind = declared.kind, partitions = declared.partitions, replicationFactor = declared.replicationFactor } = options;
+  const own = { ...declared.configs, ...options.configs };
+  const configs = kind === undefined ? own : configsOfKind(kind, own);
+  // A count of 0 stands for the default.
+  return {
+    name: withNames(topic),
+    partitions: partitions || undefined,
+    replicationFactor: replicationFactor || undefined,
+    configs,
+  };
+}
 
 export interface ElectionOptions {
   /**
@@ -52,7 +66,7 @@ export interface ElectionOptions {
    */
   readonly type?: 'preferred' | 'unclean';
   /** By default, every partition that needs this type of election. */
-  readonly partitions?: readonly { readonly topic: string; readonly partition: number }[];
+  readonly partitions?: readonly { readonly topic: Topic; readonly partition: number }[];
 }
 
 export interface ElectionResult {

@@ -7,6 +7,7 @@ import type { Body } from '../core/connection/connection.js';
 import { type IsolationOption, isolationShape } from '../core/consumer/isolation.js';
 import type { Positions, StartPosition } from '../core/consumer/positions.js';
 import { type Context, withRetries } from '../core/context.js';
+import { topicShape } from '../core/declaration.js';
 import { type TopicDescription, topicOf } from '../core/descriptions.js';
 import type { MillraceError } from '../core/errors.js';
 import { type ListedOffset, listOffsets } from '../core/lookups.js';
@@ -19,9 +20,10 @@ import {
   type StoredBatches,
   storedBatchesOf,
 } from '../core/stored-batches.js';
+import { isDeclared, type Topic } from '../core/topic.js';
 import { type ConsumedOffsets, fetchStableOffsets, pendingOffsets } from '../core/transaction/offsets.js';
 import { aName } from '../core/transaction/options.js';
-import { type NewTopic, topicShape } from './arguments.js';
+import { type NewTopic, newTopicOf } from './arguments.js';
 
 /** A change may have succeeded although it seemed to fail, so it is sent again only if the node has refused to start it. */
 export const wasNotStarted = ({ code }: MillraceError) => code === 'shutting-down';
@@ -44,13 +46,16 @@ export function dataPathMethods(context: Context, timeoutMs: number) {
      * Describes a topic, first creating it if it does not exist. An existing topic is left unchanged, whatever the options.
      * Without options, this relies on auto-creation, and resolves to undefined if the node has that turned off.
      */
-    async ensureTopic(name: string, options?: Omit<NewTopic, 'validateOnly'>): Promise<TopicDescription | undefined> {
-      checkTopicName('ensureTopic', name);
+    async ensureTopic(
+      given: Topic,
+      options: Omit<NewTopic, 'validateOnly'> | undefined = isDeclared(given) ? {} : undefined,
+    ): Promise<TopicDescription | undefined> {
+      const name = checkTopicName('ensureTopic', given);
       if (options !== undefined) checkOptions('ensureTopic', options, topicShape);
       const [found] = await findTopics(context, timeoutMs, { topics: [name], createMissing: options === undefined });
       if (found !== undefined && options === undefined) recentTopics.add(name);
       if (found !== undefined || options === undefined) return found;
-      const created = await change({ createTopic: { name, ...options } }, 'createTopic').catch((error: MillraceError) => {
+      const created = await change({ createTopic: newTopicOf(given, options) }, 'createTopic').catch((error: MillraceError) => {
         // Another client may have created it after the lookup above.
         if (error.code !== 'topic-exists') throw error;
       });
@@ -61,8 +66,8 @@ export function dataPathMethods(context: Context, timeoutMs: number) {
     },
 
     /** Deletes a partition's records below `offset`. */
-    async deleteRecords(topic: string, partition: number, offset: number): Promise<void> {
-      checkTopicName('deleteRecords', topic);
+    async deleteRecords(given: Topic, partition: number, offset: number): Promise<void> {
+      const topic = checkTopicName('deleteRecords', given);
       checkArgument('deleteRecords', 'the partition', partition, aCount);
       checkArgument('deleteRecords', 'offset', offset, aCount);
       await change({ deleteRecords: { topic, partition, offset } }, 'deleteRecords');
@@ -81,14 +86,14 @@ export function dataPathMethods(context: Context, timeoutMs: number) {
     /** Reads batches exactly as they are stored, including markers and aborted batches. */
     async fetchBatches(options: FetchBatchesOptions): Promise<StoredBatches> {
       const body = { fetch: fetchBatchesRequest(options) };
-      const { topic, maxWaitMs = 0 } = options;
-      const reply = await queryTopic(topic, (ms) => connection.call(body, 'fetch', ms + maxWaitMs));
-      return storedBatchesOf(reply, options);
+      const { maxWaitMs = 0 } = options;
+      const reply = await queryTopic(body.fetch.topic, (ms) => connection.call(body, 'fetch', ms + maxWaitMs));
+      return storedBatchesOf(reply, body.fetch);
     },
 
     /** Lists a partition's transactions that have no marker yet, including imported ones. If there are very many, only some. */
-    async listOpenTransactions(topic: string, partition: number): Promise<readonly OpenTransaction[]> {
-      checkTopicName('listOpenTransactions', topic);
+    async listOpenTransactions(given: Topic, partition: number): Promise<readonly OpenTransaction[]> {
+      const topic = checkTopicName('listOpenTransactions', given);
       checkArgument('listOpenTransactions', 'the partition', partition, aCount);
       const body = { listOpenTransactions: { topic, partition } };
       const reply = await queryTopic(topic, (ms) => connection.call(body, 'listOpenTransactions', ms));
@@ -97,12 +102,12 @@ export function dataPathMethods(context: Context, timeoutMs: number) {
 
     /** Resolves `from` to an offset in each of the given partitions, or in all partitions if none are given. */
     async listOffsets(
-      topic: string,
+      given: Topic,
       from: StartPosition,
       partitions: readonly number[] = [],
       options: IsolationOption = {},
     ): Promise<readonly ListedOffset[]> {
-      checkTopicName('listOffsets', topic);
+      const topic = checkTopicName('listOffsets', given);
       checkArgument('listOffsets', 'partitions', partitions, partitionNumbers);
       checkOptions('listOffsets', options, isolationShape);
       return listOffsets(context, topic, from, partitions, options);

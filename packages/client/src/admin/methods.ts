@@ -14,6 +14,7 @@ import type { HangingTransaction, TransactionStatus } from '@millrace/protocol/a
 import type { QuotaEntity, QuotaName } from '@millrace/protocol/security/quotas';
 import type { IssuedToken } from '@millrace/protocol/security/token-limits';
 import { aBoolean, aCount, arrayOf, aString, checkArgument, checkOptions, checkTopicName } from '../core/arguments.js';
+import { topicShape } from '../core/declaration.js';
 import {
   type ClusterDescription,
   type TopicDescription,
@@ -22,6 +23,7 @@ import {
   topicWith,
 } from '../core/descriptions.js';
 import { type TokenOptions, tokenRequest } from '../core/tokens.js';
+import { type Topic, withNames } from '../core/topic.js';
 import { aName } from '../core/transaction/options.js';
 import {
   type ChangeOptions,
@@ -34,10 +36,10 @@ import {
   type Fields,
   hangingShape,
   type NewTopic,
+  newTopicOf,
   quotaEntityShape,
   quotaValues,
   requestOf,
-  topicShape,
 } from './arguments.js';
 import type { DataPathMethods } from './data-path.js';
 import { errorOf, namingTopic } from './errors.js';
@@ -46,7 +48,7 @@ import { errorOf, namingTopic } from './errors.js';
  * The admin API, from `client.admin` or `adminClient`. Requests that are safe to repeat are retried. Others are sent again only
  * if the first attempt certainly had no effect.
  */
-export interface Admin extends DeclaredMethods, ReturnType<typeof adaptedMethods>, DataPathMethods {}
+export interface Admin extends DeclaredMethods<Topic>, ReturnType<typeof adaptedMethods>, DataPathMethods {}
 
 export interface AdminTransport {
   /** Sends an operation's request, with retries, and returns the response. */
@@ -82,7 +84,7 @@ export function createAdmin(transport: AdminTransport, dataPath: DataPathMethods
   const declared = Object.entries(adminRoutes).map(([name, route]) => [
     name,
     async (...values: unknown[]) => {
-      const response = (await call(name as keyof AdminCalls, requestOf(name, route, values))) as Fields;
+      const response = (await call(name as keyof AdminCalls, requestOf(name, route, withNames(values, 5)))) as Fields;
       if (route.result === null) return undefined;
       return route.result === undefined ? response : response[route.result];
     },
@@ -113,8 +115,8 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
      * Elects partition leaders. Returns one result per partition that was named, or else per partition that needed an election.
      */
     async electLeaders(options: ElectionOptions = {}): Promise<readonly ElectionResult[]> {
-      checkOptions('electLeaders', options, electionShape);
-      const partitions = options.partitions?.map(({ topic, partition }) => ({ topic, partition }));
+      checkOptions('electLeaders', withNames(options), electionShape);
+      const partitions = options.partitions?.map(({ topic, partition }) => ({ topic: withNames(topic), partition }));
       if (partitions?.length === 0) return [];
       const { results } = await call('electLeaders', { type: options.type, partitions });
       return results.map(({ topic, partition, error }) => ({
@@ -124,8 +126,9 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
       }));
     },
 
-    /** Describes the named topics, omitting those that do not exist. Lists all topics if `names` is empty. */
-    async listTopics(names: readonly string[] = []): Promise<readonly TopicDescription[]> {
+    /** Describes the named topics, omitting those that do not exist. Lists all topics if none is named. */
+    async listTopics(only: readonly Topic[] = []): Promise<readonly TopicDescription[]> {
+      const names = withNames<readonly string[]>(only);
       checkArgument('listTopics', 'names', names, arrayOf('strings', aString));
       if (findTopics !== undefined) return findTopics(names);
       const { topics } = await call('listTopics', { includePartitions: true });
@@ -138,30 +141,28 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
      * Describes a topic's partitions, follower lag, configs and sizes. If the topic does not exist, this fails at once instead of
      * retrying.
      */
-    async describeTopic(name: string): Promise<TopicDetails> {
-      checkTopicName('describeTopic', name);
-      return topicDetailsOf(await call('describeTopic', { topic: name }));
+    async describeTopic(topic: Topic): Promise<TopicDetails> {
+      return topicDetailsOf(await call('describeTopic', { topic: checkTopicName('describeTopic', topic) }));
     },
 
-    async createTopic(name: string, topic: NewTopic = {}): Promise<TopicDescription> {
-      checkTopicName('createTopic', name);
-      checkOptions('createTopic', topic, { ...topicShape, ...changeShape });
-      // A count of 0 stands for the default.
-      const counts = { partitions: topic.partitions || undefined, replicationFactor: topic.replicationFactor || undefined };
-      return topicOf(await call('createTopic', { name, ...topic, ...counts, includePartitions: true }));
+    async createTopic(topic: Topic, options: NewTopic = {}): Promise<TopicDescription> {
+      checkTopicName('createTopic', topic);
+      checkOptions('createTopic', options, { ...topicShape, ...changeShape });
+      const { validateOnly } = options;
+      return topicOf(await call('createTopic', { ...newTopicOf(topic, options), validateOnly, includePartitions: true }));
     },
 
     /** Increases a topic's partition count. `partitions` is the new total, not the number to add. */
-    async createPartitions(name: string, partitions: number, options: ChangeOptions = {}): Promise<TopicDescription> {
-      checkTopicName('createPartitions', name);
+    async createPartitions(topic: Topic, partitions: number, options: ChangeOptions = {}): Promise<TopicDescription> {
+      const name = checkTopicName('createPartitions', topic);
       checkArgument('createPartitions', 'partitions', partitions, aCount);
       checkOptions('createPartitions', options, changeShape);
       return topicOf(await call('createPartitions', { topic: name, partitions, ...options, includePartitions: true }));
     },
 
     /** Changes topic configs, given under their Kafka names. A null value resets that config to its default. */
-    async alterTopicConfigs(name: string, configs: ConfigValues, options: ChangeOptions = {}): Promise<void> {
-      checkTopicName('alterTopicConfigs', name);
+    async alterTopicConfigs(topic: Topic, configs: ConfigValues, options: ChangeOptions = {}): Promise<void> {
+      const name = checkTopicName('alterTopicConfigs', topic);
       await call('alterTopicConfigs', { topic: name, ...configChange('alterTopicConfigs', configs, options) });
     },
 

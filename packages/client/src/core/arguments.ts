@@ -4,6 +4,7 @@
 import { nearest } from '@millrace/common/nearest';
 import { isOffset } from '@millrace/protocol/offset';
 import { invalidArgument } from './errors.js';
+import { isDeclared, type Topic } from './topic.js';
 
 /** What a value must be. `expected` completes the sentence "x must be …". */
 export interface Rule {
@@ -68,8 +69,11 @@ export function checkArgument(method: string, name: string, value: unknown, { ex
   }
 }
 
-export function checkTopicName(method: string, topic: unknown): void {
+/** Returns the topic's name, also if it was given as a declaration. */
+export function checkTopicName(method: string, topic: Topic): string {
+  if (isDeclared(topic)) return topic.name;
   checkArgument(method, 'the topic', topic, aString);
+  return topic;
 }
 
 /** Throws if `options` has a key that `shape` lacks, or a value that breaks its rule. An undefined option counts as absent. */

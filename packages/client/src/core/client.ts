@@ -34,6 +34,7 @@ import { type RangeOptions, readPartition } from './consumer/range.js';
 import { type ScanListener, type ScanOptions, StreamScan } from './consumer/stream-scan.js';
 import { Subscriptions } from './consumer/subscriptions.js';
 import type { Context } from './context.js';
+import { resolveTopics, withDeserializers } from './declaration.js';
 import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
 import { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, isMemberOption } from './group/options.js';
@@ -50,6 +51,7 @@ import type { Bytes } from './serde.js';
 import { TableLink } from './table/link.js';
 import type { TableKey, TableOptions } from './table/options.js';
 import { Table } from './table/table.js';
+import { type KeyOf, type Topic, type TypeOf, type ValueOf, withNames } from './topic.js';
 import type { Tracing } from './tracing.js';
 import type { TransactionalProducerOptions } from './transaction/options.js';
 import { TransactionalProducer } from './transaction/transactional-producer.js';
@@ -285,15 +287,17 @@ export class Client {
   }
 
   /** Joins a consumer group, whose members share the partitions of their topics and store their offsets in the cluster. */
-  consumer<Key = Uint8Array | null, Value = Uint8Array | null>(
-    options: GroupConsumerOptions<Key, Value>,
-  ): GroupConsumer<Key, Value>;
+  consumer<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic | RegExp = string>(
+    options: GroupConsumerOptions<Key, Value, T>,
+  ): GroupConsumer<KeyOf<T, Key>, ValueOf<T, Value>>;
   /** Reads topics without a group. The cluster does not store this consumer's position. */
-  consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: ConsumerOptions<Key, Value>): Consumer<Key, Value>;
-  consumer<Key, Value>(options: ConsumerOptions<Key, Value> | GroupConsumerOptions<Key, Value>) {
+  consumer<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
+    options: ConsumerOptions<Key, Value, T>,
+  ): Consumer<KeyOf<T, Key>, ValueOf<T, Value>>;
+  consumer<Key, Value>(options: ConsumerOptions<Key, Value, Topic> | GroupConsumerOptions<Key, Value, Topic | RegExp>) {
     this.#checkOpen();
     if (hasGroupOptions(options)) {
-      const member: GroupConsumer<Key, Value> = new GroupConsumer(options, this.#context, () =>
+      const member: GroupConsumer<Key, Value> = new GroupConsumer(resolveTopics(options), this.#context, () =>
         this.#groupConsumers.delete(member),
       );
       this.#groupConsumers.add(member);
@@ -307,8 +311,12 @@ export class Client {
   }
 
   /** Joins a share group, in which each record goes to one member at a time until it is acknowledged. */
-  queue<Key = Uint8Array | null, Value = Uint8Array | null>(options: QueueOptions<Key, Value>): Queue<Key, Value> {
-    const queue: Queue<Key, Value> = new Queue(this.#context, options, () => this.#groupConsumers.delete(queue));
+  queue<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
+    options: QueueOptions<Key, Value, T>,
+  ): Queue<KeyOf<T, Key>, ValueOf<T, Value>> {
+    const queue: Queue<KeyOf<T, Key>, ValueOf<T, Value>> = new Queue(this.#context, resolveTopics(options), () =>
+      this.#groupConsumers.delete(queue),
+    );
     this.#groupConsumers.add(queue);
     return queue;
   }
@@ -317,24 +325,24 @@ export class Client {
    * Sends a request to the servers of its topic, and resolves with the reply. Rejects with a `RequestFailedError` if the handler
    * threw, with a `NoServerError` if the topic has no server, and with a `TimeoutError` if no reply arrived in time.
    */
-  async request<Key = Bytes, Value = Bytes, ReplyKey = Uint8Array | null, Reply = Uint8Array | null>(
-    record: RequestRecord<NoInfer<Key>, NoInfer<Value>>,
+  async request<Key = Bytes, Value = Bytes, ReplyKey = Uint8Array | null, Reply = Uint8Array | null, T extends Topic = string>(
+    record: RequestRecord<NoInfer<Key>, NoInfer<Value>, T>,
     options: RequestOptions<Key, Value, ReplyKey, Reply> = {},
-  ): Promise<ConsumerRecord<ReplyKey, Reply>> {
+  ): Promise<ConsumerRecord<KeyOf<T, ReplyKey>, TypeOf<T, 'reply', Reply>>> {
     this.#checkOpen();
     this.#caller ??= new Caller(this.#context, (topic) => [...this.#groupConsumers].some((each) => each.topic === topic));
     this.#consumers.add(this.#caller);
-    return await this.#caller.request(record, options);
+    return await this.#caller.request(record as RequestRecord<unknown, unknown, Topic>, options);
   }
 
   /** Answers the requests of a topic with what `handler` returns, until the server or the client is closed. */
-  serve<Key = Uint8Array | null, Value = Uint8Array | null, Reply = Bytes>(
-    options: ServeOptions<Key, Value, Reply>,
-    handler: RequestHandler<NoInfer<Key>, NoInfer<Value>, NoInfer<Reply>>,
+  serve<Key = Uint8Array | null, Value = Uint8Array | null, Reply = Bytes, T extends Topic = string>(
+    options: ServeOptions<Key, Value, Reply, T>,
+    handler: NoInfer<RequestHandler<KeyOf<T, Key>, ValueOf<T, Value>, TypeOf<T, 'replyInput', Reply>>>,
   ): RequestServer {
     this.#checkOpen();
     const server: RequestServer = new RequestServer(
-      options as ServeOptions<unknown, unknown, unknown>,
+      options as ServeOptions<unknown, unknown, unknown, Topic>,
       handler as RequestHandler<unknown, unknown, unknown>,
       this.#context,
       () => this.#groupConsumers.delete(server),
@@ -345,11 +353,13 @@ export class Client {
 
   /** Opens a live view of the latest value of each key of a topic. Await its `ready()` before reading it. */
   table<Key extends TableKey = string, Value = Uint8Array>(
-    topic: string,
+    topic: Topic<Value>,
     options: TableOptions<Key, Value> = {},
   ): Table<Key, Value> {
     this.#checkOpen();
-    const table: Table<Key, Value> = new Table(topic, options, this.#tableLink, () => this.#consumers.delete(table));
+    const table: Table<Key, Value> = new Table(withNames(topic), withDeserializers(options, [topic]), this.#tableLink, () =>
+      this.#consumers.delete(table),
+    );
     this.#consumers.add(table);
     return table;
   }
@@ -361,27 +371,30 @@ export class Client {
   }
 
   /** Resolves with the latest committed record of a key, or with undefined if there is none or it is a tombstone. */
-  get<Key = Uint8Array, Value = Uint8Array>(
-    topic: string,
+  get<Key = Uint8Array, Value = Uint8Array, T extends Topic = string>(
+    topic: T,
     key: string | Uint8Array,
-    options: GetOptions<Key, Value> = {},
-  ): Promise<ConsumerRecord<Key, Value> | undefined> {
-    return getRecord(this.#context, { topic, key }, options);
+    options?: GetOptions<Key, Value>,
+  ): Promise<ConsumerRecord<T extends string ? Key : string, TypeOf<T, 'value', Value>> | undefined>;
+  get(topic: Topic, key: string | Uint8Array, options: GetOptions<unknown, unknown> = {}) {
+    return getRecord(this.#context, { topic: withNames(topic), key }, withDeserializers(options, [topic]));
   }
 
   /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
-  fetch<Key = Uint8Array | null, Value = Uint8Array | null>(options: FetchOptions<Key, Value>): Promise<FetchResult<Key, Value>> {
-    return fetchOnce(this.#context, options);
+  fetch<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
+    options: FetchOptions<Key, Value, T>,
+  ): Promise<FetchResult<KeyOf<T, Key>, ValueOf<T, Value>>> {
+    return fetchOnce(this.#context, resolveTopics(options));
   }
 
   /**
    * Iterates over a range of one partition. The iteration ends at the given end position, or by default at the current end
    * of the log.
    */
-  read<Key = Uint8Array | null, Value = Uint8Array | null>(
-    options: RangeOptions<Key, Value>,
-  ): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
-    return readPartition(this.#context, options);
+  read<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
+    options: RangeOptions<Key, Value, T>,
+  ): AsyncIterableIterator<ConsumerRecord<KeyOf<T, Key>, ValueOf<T, Value>>> {
+    return readPartition(this.#context, resolveTopics(options));
   }
 
   /**
@@ -425,7 +438,7 @@ export class Client {
 }
 
 /** Whether the options ask for a group. Kafka's `groupId` counts, so that its error can name the right option. */
-function hasGroupOptions<Key, Value>(options: object): options is GroupConsumerOptions<Key, Value> {
+function hasGroupOptions<Key, Value>(options: object): options is GroupConsumerOptions<Key, Value, Topic | RegExp> {
   return isPlainObject(options) && Object.keys(options).some((name) => name.startsWith('group') || isMemberOption(name));
 }
 

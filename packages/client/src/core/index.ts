@@ -26,6 +26,7 @@ export type { ScopeEntry } from '@millrace/protocol/security/principal';
 export type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';
 export type { IssuedToken, TopicLimit } from '@millrace/protocol/security/token-limits';
 export type { VisitorLimits } from '@millrace/protocol/security/visitor';
+export type { TopicKind } from '@millrace/protocol/topic-kinds';
 export type { ElectionOptions, ElectionResult, NewTopic } from '../admin/arguments.js';
 export type { Admin } from '../admin/methods.js';
 export type { Client, ConnectionChange, ConnectOptions, GatewayAddresses } from './client.js';
@@ -40,6 +41,7 @@ export type { GetOptions } from './consumer/get.js';
 export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
 export type { Position, Positions, StartPosition } from './consumer/positions.js';
 export type { RangeOptions } from './consumer/range.js';
+export { defineTopic, type TopicOptions } from './declaration.js';
 export type {
   ClusterDescription,
   NodeDescription,
@@ -96,6 +98,7 @@ export type { RequestHandler, ServeOptions } from './request/serve-options.js';
 export type { RequestServer } from './request/server.js';
 export {
   type Bytes,
+  bytes,
   type ConsumerHeader,
   type Deserializer,
   json,
@@ -112,6 +115,7 @@ export type { TableChange } from './table/entries.js';
 export type { TableKey, TableOptions } from './table/options.js';
 export type { Table, TableEvents, TableStatus } from './table/table.js';
 export type { TokenOptions } from './tokens.js';
+export type { DeclaredTopic, StandardSchema, Topic } from './topic.js';
 export type { ConsumedOffsets, GroupOffset } from './transaction/offsets.js';
 export type { TransactionalProducerOptions } from './transaction/options.js';
 export type { Transaction } from './transaction/transaction.js';

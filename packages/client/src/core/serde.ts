@@ -101,6 +101,12 @@ export const text: Serde<string | null> = {
   deserialize: (value) => (value === null ? null : decodeUtf8(value)),
 };
 
+/** Values as they are stored. Reading copies them, because a view would keep its whole message in memory. */
+export const bytes: Serde<Uint8Array> = {
+  serialize: (value) => value,
+  deserialize: (value) => (value && new Uint8Array(value)) as Uint8Array,
+};
+
 interface JsonSerde {
   // Without a type argument, TypeScript infers from the last signature, so a producer then accepts any value.
   readonly serialize: { <T>(value: T): Uint8Array | null; (value: unknown): Uint8Array | null };

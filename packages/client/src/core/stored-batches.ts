@@ -5,9 +5,10 @@ import type { FetchResponse } from '@millrace/protocol/proto/generated/messages'
 import { aCount, aString, checkOptions, required, rule, type Shape } from './arguments.js';
 import { wireIsolation } from './consumer/isolation.js';
 import { errorForName } from './errors.js';
+import { type Topic, withNames } from './topic.js';
 
 interface PartitionOptions {
-  readonly topic: string;
+  readonly topic: Topic;
   /** If given, the call fails with `stale-topic-id` once the topic has been recreated. */
   readonly topicId?: string | undefined;
   readonly partition: number;
@@ -65,17 +66,26 @@ const fetchShape: Shape<FetchBatchesOptions> = {
 const wireTopicId = ({ topicId }: PartitionOptions) => (topicId === undefined ? undefined : topicIdBytes(topicId as TopicId));
 
 export function importRequest(options: ImportOptions) {
-  checkOptions('importBatches', options, importShape);
-  return { ...options, topicId: wireTopicId(options) };
+  checkOptions('importBatches', withNames(options), importShape);
+  return { ...options, topic: withNames(options.topic), topicId: wireTopicId(options) };
 }
 
 export function fetchBatchesRequest(options: FetchBatchesOptions) {
-  checkOptions('fetchBatches', options, fetchShape);
+  checkOptions('fetchBatches', withNames(options), fetchShape);
   const isolation = wireIsolation({ isolation: 'read_uncommitted' });
-  return { ...options, topicId: wireTopicId(options), minBytes: options.maxWaitMs ? 1 : 0, isolation };
+  return {
+    ...options,
+    topic: withNames(options.topic),
+    topicId: wireTopicId(options),
+    minBytes: options.maxWaitMs ? 1 : 0,
+    isolation,
+  };
 }
 
-export function storedBatchesOf(reply: FetchResponse, { topic, partition, offset }: FetchBatchesOptions): StoredBatches {
+export function storedBatchesOf(
+  reply: FetchResponse,
+  { topic, partition, offset }: Omit<FetchBatchesOptions, 'topicId'>,
+): StoredBatches {
   const { batches, nextOffset, logStartOffset, highWatermark, lastStableOffset, diverged } = reply;
   if (diverged === 'recreated') throw errorForName('stale-topic-id', `topic '${topic}' was recreated`);
   if (diverged === 'offsetOutOfRange')

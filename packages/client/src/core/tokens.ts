@@ -4,6 +4,7 @@ import { parseTokenLimits, type TopicLimit } from '@millrace/protocol/security/t
 import type { VisitorLimits } from '@millrace/protocol/security/visitor';
 import { aBoolean, aCount, anArray, anObject, aString, checkOptions, checkRange, type Shape } from './arguments.js';
 import { invalidArgument } from './errors.js';
+import { type Topic, withNames } from './topic.js';
 
 /** Without `readTopics`, `writeTopics` and `scope`, the token can do everything that its issuer can. */
 export interface TokenOptions {
@@ -12,9 +13,9 @@ export interface TokenOptions {
   /** Names the visitor that gets this limited token. Each subject has its own quotas, and its tokens can be revoked. */
   readonly subject?: string;
   /** Limits the token to reading these topics, or some of their keys, and to whatever the other options add. */
-  readonly readTopics?: readonly TopicLimit[];
+  readonly readTopics?: readonly TopicLimit<Topic>[];
   /** Like `readTopics`, for writing. */
-  readonly writeTopics?: readonly TopicLimit[];
+  readonly writeTopics?: readonly TopicLimit<Topic>[];
   /** Limits the token to these operations. */
   readonly scope?: readonly ScopeEntry[];
   /** Changes the small limits that the holder of a limited token has by default. */
@@ -37,7 +38,7 @@ export function tokenRequest(options: TokenOptions): AdminRequest<'issueToken'> 
   checkOptions('issueToken', options, tokenShape);
   const { lifetimeMs, allowKafka } = options;
   if (lifetimeMs !== undefined) checkRange('lifetimeMs', lifetimeMs, 1, Number.MAX_SAFE_INTEGER);
-  const limits = parseTokenLimits(options as Readonly<Record<string, unknown>>);
+  const limits = parseTokenLimits(withNames(options));
   if (!limits.ok) throw invalidArgument(`issueToken: ${limits.error}`);
   return { lifetimeMs, allowKafka, ...limits.value };
 }

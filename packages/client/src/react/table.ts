@@ -1,5 +1,6 @@
 import { useEffect } from 'react';
 import type { Client, KeyFilter, Table, TableKey, TableOptions } from '../core/index.js';
+import { type Topic, withNames } from '../core/topic.js';
 import {
   type Source,
   type SubscriptionOptions,
@@ -46,14 +47,14 @@ const lagCheckMs = 1000;
  * The latest value of each key of a topic. When the filter changes, the rows stay and are `stale` until the new ones have loaded.
  */
 export function useTable<Key extends TableKey = string, Value = Uint8Array>(
-  topic: string,
+  topic: Topic<Value>,
   options: UseTableOptions<Key, Value> = {},
 ): TableResult<Key, Value> {
   return useTableState([], topic, options);
 }
 
 /** The latest value of one key. Each call has a subscription of its own, so use `useTable` for a list. */
-export function useKey<Value = Uint8Array>(topic: string, key: string, options: KeyOptions<Value> = {}): KeyResult<Value> {
+export function useKey<Value = Uint8Array>(topic: Topic<Value>, key: string, options: KeyOptions<Value> = {}): KeyResult<Value> {
   const initialData = options.initialData === undefined ? undefined : [[key, options.initialData] as const];
   const { data, ...state } = useTableState<string, Value>([key], topic, { ...options, initialData, filter: { keys: [key] } });
   return { ...state, value: data.get(key) };
@@ -61,11 +62,11 @@ export function useKey<Value = Uint8Array>(topic: string, key: string, options: 
 
 function useTableState<Key extends TableKey, Value>(
   identity: readonly unknown[],
-  topic: string,
+  topic: Topic<Value>,
   { enabled, initialData, ...options }: UseTableOptions<Key, Value>,
 ): TableResult<Key, Value> {
   const [{ filterJson: loadedJson, ...state }, store] = useSubscription<TableState<Key, Value>, TableSource<Key, Value>>(
-    [topic, options.intervalMs, ...identity],
+    [withNames(topic), options.intervalMs, ...identity],
     { enabled },
     loading,
     (client, onChange) => new TableSource(client, topic, options, onChange),
@@ -73,7 +74,9 @@ function useTableState<Key extends TableKey, Value>(
   const filterJson = JSON.stringify(options.filter);
   // biome-ignore lint/correctness/useExhaustiveDependencies: the filter is compared as JSON.
   useEffect(() => store.source?.setFilter(options.filter), [store, filterJson]);
-  const data = useInitialData([topic, filterJson], state.status, () => (initialData ? new Map(initialData) : undefined));
+  const data = useInitialData([withNames(topic), filterJson], state.status, () =>
+    initialData ? new Map(initialData) : undefined,
+  );
   if (data !== undefined) return { ...state, data };
   // The table learns of a new filter only after the render.
   return state.status === 'live' && loadedJson !== filterJson ? { ...state, status: 'stale' } : state;
@@ -90,7 +93,7 @@ class TableSource<Key extends TableKey, Value> implements Source<TableState<Key,
   #data: ReadonlyMap<Key, Value> | undefined;
   #readLagMs = 0;
 
-  constructor(client: Client, topic: string, options: TableOptions<Key, Value>, onChange: () => void) {
+  constructor(client: Client, topic: Topic<Value>, options: TableOptions<Key, Value>, onChange: () => void) {
     this.#open = (filter) => client.table(topic, { ...options, filter });
     this.#onChange = onChange;
     this.#lagTimer = setInterval(() => this.#lagMs !== this.#readLagMs && onChange(), lagCheckMs);

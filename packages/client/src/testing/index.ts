@@ -8,13 +8,14 @@ import { delimiter, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { aBoolean, anArray, aString, checkOptions, objectOf, rule, type Shape } from '../core/arguments.js';
 import { invalidArgument } from '../core/errors.js';
+import { isDeclared, type Topic } from '../core/topic.js';
 import { connect, type NewTopic } from '../node/index.js';
 import { prepareSecurity } from './security.js';
 import { type BrokerSettings, startTemporaryNode, type TemporaryNode } from './temporary-node.js';
 
 export interface BrokerOptions {
-  /** Topics that exist when `startBroker` resolves: names, or a name with the options of `admin.createTopic`. */
-  readonly topics?: readonly (string | (NewTopic & { readonly topic: string }))[];
+  /** Topics that exist when `startBroker` resolves: names, declarations, or either with the options of `admin.createTopic`. */
+  readonly topics?: readonly (Topic | (NewTopic & { readonly topic: Topic }))[];
   /** Requires logins and enforces ACLs, without TLS. Kafka clients use SASL_PLAINTEXT. Log in with `adminAuth` first. */
   readonly secure?: boolean;
   /** For example, `{ 'auto.create.topics.enable': false }`. */
@@ -66,7 +67,7 @@ async function createTopics({ gateway, adminAuth }: Broker, topics: NonNullable<
   const client = await connect(gateway, { auth: adminAuth });
   try {
     for (const entry of topics) {
-      const { topic, ...options } = typeof entry === 'string' ? { topic: entry } : entry;
+      const { topic, ...options } = typeof entry === 'string' || isDeclared(entry) ? { topic: entry } : entry;
       await client.admin.createTopic(topic, options);
     }
   } finally {

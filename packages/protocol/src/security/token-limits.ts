@@ -11,7 +11,7 @@ import { type VisitorLimits, visitorLimitNames } from './visitor.js';
  * A topic's name allows all of its records. An object allows those with one of `keys`, or a key that starts with one of
  * `keyPrefixes`.
  */
-export type TopicLimit = string | ({ readonly topic: string } & Pick<ScopeEntry, 'keys' | 'keyPrefixes'>);
+export type TopicLimit<Topic = string> = Topic | ({ readonly topic: Topic } & Pick<ScopeEntry, 'keys' | 'keyPrefixes'>);
 
 export type TokenLimits = Pick<Principal, 'subject' | 'scope'> & { readonly limits?: Partial<VisitorLimits> | undefined };
 

@@ -1,7 +1,10 @@
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../arguments.js';
 import type { Context } from '../context.js';
+import { resolveTopics, topicsOf, withDeserializers } from '../declaration.js';
 import { closedError, invalidArgument } from '../errors.js';
+import { deserializersOf } from '../serde.js';
+import { type Topic, withNames } from '../topic.js';
 import { type ConsumerBatch, type ConsumerRecord, deserializeRecord, RawBatch } from './batch.js';
 import { BatchSource, type GroupHooks } from './batch-source.js';
 import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
@@ -36,6 +39,7 @@ export interface ConsumerOwner {
  */
 export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #context: Context;
+  readonly #options: ConsumerOptions<Key, Value, Topic>;
   readonly #settings: ConsumerSettings;
   readonly #owner: ConsumerOwner;
   readonly #source: BatchSource;
@@ -49,7 +53,9 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #current: DecodedBatch | undefined;
   #read: () => BatchRecord | undefined = () => undefined;
 
-  constructor(context: Context, options: ConsumerOptions<Key, Value>, owner: ConsumerOwner) {
+  constructor(context: Context, given: ConsumerOptions<Key, Value, Topic>, owner: ConsumerOwner) {
+    const options = resolveTopics<ConsumerOptions<Key, Value>>(given);
+    this.#options = given;
     this.#context = context;
     this.#owner = owner;
     this.#settings = consumerSettings(options);
@@ -77,10 +83,13 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * Replaces the assigned topics. All partitions, including those already being read, start at the position given by the
    * arguments. Buffered records are discarded.
    */
-  assign(topics: readonly (string | TopicSelection)[], options: AssignOptions = {}): void {
+  assign(topics: readonly (Topic | TopicSelection<Topic>)[], options: AssignOptions = {}): void {
     checkOptions('assign', options, assignShape);
-    const selections = selectionsOf(topics, options, this.#filter);
+    const selections = selectionsOf(withNames(topics), options, this.#filter);
     if (this.#isClosed) throw closedError('the consumer');
+    // A topic that the consumer was created with keeps its declaration, even if only its name is given now.
+    const known = [...topicsOf(this.#options), ...topicsOf({ topics })];
+    Object.assign(this.#settings, deserializersOf(withDeserializers(this.#options, known)));
     this.#unsubscribe(this.#source.readers);
     this.#current = undefined;
     this.#source.select(selections);
@@ -94,12 +103,12 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * Replaces the filter of one topic, or of all. Each partition continues after the last record that was returned, so the old
    * filter applies before that position and the new one after it.
    */
-  setFilter(filter: RecordFilter | undefined, topic?: string): void {
+  setFilter(filter: RecordFilter | undefined, topic?: Topic): void {
     const encoded = encodeFilter('setFilter', filter);
     if (this.#isClosed) throw closedError('the consumer');
     if (topic === undefined) this.#filter = encoded;
-    else checkTopicName('setFilter', topic);
-    for (const reader of topic === undefined ? this.#source.readers : [this.#getReader(topic)]) reader.setFilter(encoded);
+    const readers = topic === undefined ? this.#source.readers : [this.#getReader(checkTopicName('setFilter', topic))];
+    for (const reader of readers) reader.setFilter(encoded);
   }
 
   /**
@@ -147,39 +156,39 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /** Moves a partition to a new position and discards its buffered records. */
-  seek(topic: string, partition: number, from: StartPosition | Position): void {
-    checkTopicName('seek', topic);
+  seek(topic: Topic, partition: number, from: StartPosition | Position): void {
+    const name = checkTopicName('seek', topic);
     checkArgument('seek', 'the partition', partition, aCount);
     checkPosition('seek', from);
-    this.#getReader(topic).seek(partition, from);
+    this.#getReader(name).seek(partition, from);
   }
 
   /**
    * Stops the server from pushing the given partitions. Without `partitions`, pauses the whole topic, including partitions
    * added later. Records already buffered are still returned.
    */
-  pause(topic: string, partitions?: readonly number[]): void {
+  pause(topic: Topic, partitions?: readonly number[]): void {
     this.#setPaused('pause', topic, partitions);
   }
 
-  resume(topic: string, partitions?: readonly number[]): void {
+  resume(topic: Topic, partitions?: readonly number[]): void {
     this.#setPaused('resume', topic, partitions);
   }
 
-  #setPaused(method: 'pause' | 'resume', topic: string, partitions: readonly number[] | undefined): void {
-    checkTopicName(method, topic);
+  #setPaused(method: 'pause' | 'resume', topic: Topic, partitions: readonly number[] | undefined): void {
+    const name = checkTopicName(method, topic);
     checkArgument(method, 'partitions', partitions ?? [], partitionNumbers);
-    this.#getReader(topic).setPaused(partitions, method === 'pause');
+    this.#getReader(name).setPaused(partitions, method === 'pause');
   }
 
   /**
    * The position after the last returned record. Undefined until the partition is subscribed, and while a seek is being
    * resolved.
    */
-  position(topic: string, partition: number): Position | undefined {
-    checkTopicName('position', topic);
+  position(topic: Topic, partition: number): Position | undefined {
+    const name = checkTopicName('position', topic);
     checkArgument('position', 'the partition', partition, aCount);
-    return this.#findReader(topic)?.partitions.get(partition)?.delivered;
+    return this.#findReader(name)?.partitions.get(partition)?.delivered;
   }
 
   positions(): Positions {

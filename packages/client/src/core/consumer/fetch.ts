@@ -22,8 +22,8 @@ import type { ConsumerEvent } from './events.js';
 import { type IsolationOption, isolationShape, wireIsolation } from './isolation.js';
 import { checkPosition, isPosition, type Position } from './positions.js';
 
-export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null> extends IsolationOption {
-  readonly topic: string;
+export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null, T = string> extends IsolationOption {
+  readonly topic: T;
   readonly partition: number;
   /**
    * The offset or position to fetch from. Passing the previous fetch's `next` position also detects log truncation and

@@ -23,8 +23,8 @@ import { type IsolationOption, isolationShape } from './isolation.js';
 import { decodeToken, type Position, type StartPosition, startAt } from './positions.js';
 import { Sampler } from './sampler.js';
 
-export interface TopicSelection {
-  readonly topic: string;
+export interface TopicSelection<T = string> {
+  readonly topic: T;
   /** The partitions to read. Defaults to all, including partitions added later. */
   readonly partitions?: readonly (number | { readonly partition: number; readonly from: StartPosition })[];
   /** Start position for partitions that do not set their own. */
@@ -33,8 +33,8 @@ export interface TopicSelection {
   readonly filter?: RecordFilter | undefined;
 }
 
-export interface ConsumerOptions<Key, Value> extends IsolationOption {
-  readonly topics: readonly (string | TopicSelection)[];
+export interface ConsumerOptions<Key, Value, T = string> extends IsolationOption {
+  readonly topics: readonly (T | TopicSelection<T>)[];
   /** Start position for topics that do not set their own. Default: `end` (new records only). */
   readonly from?: StartPosition;
   /** A resume token from an earlier consumer. Topics that it does not cover start at `from`. */

@@ -8,8 +8,8 @@ import type { ConsumerEvent } from './events.js';
 import { type FetchOptions, type FetchResult, fetchOnce, partitionReadShape } from './fetch.js';
 import { checkPosition, isPosition, type Position, type StartPosition } from './positions.js';
 
-export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null>
-  extends Omit<FetchOptions<Key, Value>, 'offset' | 'minBytes' | 'maxWaitMs'> {
+export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null, T = string>
+  extends Omit<FetchOptions<Key, Value, T>, 'offset' | 'minBytes' | 'maxWaitMs'> {
   /** Where the range starts. Default: `beginning`. */
   readonly from?: StartPosition | Position;
   /**

@@ -13,6 +13,7 @@ import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { Context } from '../context.js';
 import { closedError, commitFailed, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
+import { type Topic, withNames } from '../topic.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
 import { Deliveries } from './deliveries.js';
@@ -184,7 +185,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * `CommitFailedError` if the partition of the current record, or of a given offset, is no longer this consumer's, and with a
    * `ClosedError` once `close` has given up the partitions.
    */
-  async commit(offsets?: Positions | readonly GroupOffset[]): Promise<void> {
+  async commit(offsets?: Positions | readonly GroupOffset<Topic>[]): Promise<void> {
     if (this.#settings.isAtMostOnce)
       throw invalidArgument("commit: with delivery 'at-most-once', the consumer commits by itself");
     if (this.#isClosing && this.#owned.length === 0) throw closedError('nothing was committed: the consumer');
@@ -198,7 +199,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /** @internal The offsets for `Transaction.sendOffsets`. */
-  pendingOffsets(offsets?: Positions | readonly GroupOffset[]): PendingOffsets {
+  pendingOffsets(offsets?: Positions | readonly GroupOffset<Topic>[]): PendingOffsets {
     if (this.#settings.autoCommit || (this.#deliveries.concurrency ?? 1) > 1)
       throw invalidArgument('sendOffsets: the consumer needs autoCommit: false, and must process one record or batch at a time');
     if (!offsets) for (const owned of this.#abandoned.values()) if (owned.hasUncommittedRecords) throw notOwned(owned);
@@ -223,17 +224,15 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /** A signal that aborts when the consumer no longer owns the partition. Pass it to slow work, and get it before that starts. */
-  signal(topic: string, partition: number): AbortSignal {
-    checkPartition('signal', topic, partition);
-    return this.#find(topic, partition)?.signal ?? AbortSignal.abort();
+  signal(topic: Topic, partition: number): AbortSignal {
+    return this.#find(checkPartition('signal', topic, partition), partition)?.signal ?? AbortSignal.abort();
   }
 
   /**
    * The position after the last delivered record. Undefined for another member's partition, and while a seek is being resolved.
    */
-  position(topic: string, partition: number): Position | undefined {
-    checkPartition('position', topic, partition);
-    return this.#find(topic, partition)?.position;
+  position(topic: Topic, partition: number): Position | undefined {
+    return this.#find(checkPartition('position', topic, partition), partition)?.position;
   }
 
   positions(): Positions {
@@ -259,11 +258,11 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /** Moves one of this consumer's partitions, and discards its buffered records. The next automatic commit follows. */
-  seek(topic: string, partition: number, from: StartPosition | Position): void {
-    checkPartition('seek', topic, partition);
+  seek(topic: Topic, partition: number, from: StartPosition | Position): void {
+    const name = checkPartition('seek', topic, partition);
     checkPosition('seek', from);
-    const owned = this.#find(topic, partition);
-    if (owned === undefined) throw invalidArgument(`seek: ${topic}-${partition} is not assigned to this consumer`);
+    const owned = this.#find(name, partition);
+    if (owned === undefined) throw invalidArgument(`seek: ${name}-${partition} is not assigned to this consumer`);
     owned.moveTo(typeof from === 'object' && 'offset' in from && !isPosition(from) ? owned.positionAt(from.offset) : from);
     this.#followSeek(owned);
   }
@@ -283,12 +282,12 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * Stops the server from pushing the given partitions, or the whole topic, also after a rebalance. Records already buffered are
    * still returned.
    */
-  pause(topic: string, partitions?: readonly number[]): void {
-    this.#setPaused('pause', topic, partitions);
+  pause(topic: Topic, partitions?: readonly number[]): void {
+    this.#setPaused('pause', withNames(topic), partitions);
   }
 
-  resume(topic: string, partitions?: readonly number[]): void {
-    this.#setPaused('resume', topic, partitions);
+  resume(topic: Topic, partitions?: readonly number[]): void {
+    this.#setPaused('resume', withNames(topic), partitions);
   }
 
   /**
@@ -315,7 +314,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return owned && isKnown(owned) ? owned : undefined;
   }
 
-  #commitsAt(method: string, offsets: Positions | readonly GroupOffset[]): readonly Commit[] {
+  #commitsAt(method: string, offsets: Positions | readonly GroupOffset<Topic>[]): readonly Commit[] {
     return offsetList(method, offsets).map(({ offset, leaderEpoch, ...name }) => {
       const owned = this.#find(name.topic, name.partition);
       if (owned === undefined) throw notOwned(name);
@@ -414,9 +413,11 @@ const isKnown = ({ phase, checkpoint }: OwnedPartition) => phase !== 'loading' &
 
 const notOwned = (partition: TopicPartition) => commitFailed(`${partitionKey(partition)} is no longer assigned to this consumer`);
 
-function checkPartition(method: string, topic: string, partition: number): void {
-  checkTopicName(method, topic);
+/** Returns the topic's name. */
+function checkPartition(method: string, topic: Topic, partition: number): string {
+  const name = checkTopicName(method, topic);
   checkArgument(method, 'the partition', partition, aCount);
+  return name;
 }
 
 function positionsOf(partitions: readonly OwnedPartition[], read: (owned: OwnedPartition) => Position | undefined): Positions {

@@ -24,14 +24,14 @@ import { aName } from '../transaction/options.js';
 
 type RebalanceListener = (partitions: readonly TopicPartition[]) => unknown;
 
-interface GroupOptions {
+interface GroupOptions<T = string | RegExp> {
   /** The group id. */
   readonly group: string;
   /**
    * Topic names, or regular expressions that also match topics created later. The server evaluates those, in RE2 syntax. They
    * never match internal topics such as `__consumer_offsets`.
    */
-  readonly topics: readonly (string | RegExp)[];
+  readonly topics: readonly T[];
   /** The start position in a partition for which the group has no committed offset. Default: `end` (new records only). */
   readonly from?: StartPosition;
   /** Commits what has been processed: periodically, before a partition moves, and on close. Default: true. */
@@ -66,8 +66,8 @@ interface GroupOptions {
   readonly onError?: (error: MillraceError) => void;
 }
 
-export interface GroupConsumerOptions<Key, Value>
-  extends GroupOptions,
+export interface GroupConsumerOptions<Key, Value, T = string | RegExp>
+  extends GroupOptions<T>,
     Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken' | 'filter' | 'sampleMs'> {}
 
 export interface RunOptions<Key, Value> {

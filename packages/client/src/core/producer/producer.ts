@@ -20,6 +20,7 @@ import {
   toMillraceError,
 } from '../errors.js';
 import type { Bytes } from '../serde.js';
+import { type Topic, withNames } from '../topic.js';
 import type { Tracing } from '../tracing.js';
 import { ProduceDispatcher, type TransactionScope } from './dispatch.js';
 import { Linger } from './linger.js';
@@ -37,6 +38,8 @@ import {
   type ProducerRecord,
   type RecordMetadata,
   serialize,
+  serializeKey,
+  serializeValue,
   timestampOf,
 } from './record.js';
 import { type DeferredWrite, type PendingWrite, type Repartitioning, TopicQueues } from './topics.js';
@@ -51,6 +54,8 @@ const expiryChecks = 20;
 const messageOverhead = 2048;
 /** The pause before records are sent again if two nodes disagree about a topic's partition count. */
 const repartitionPauseMs = 100;
+
+type AnyRecord = ProducerRecord<unknown, unknown, Topic>;
 
 const isMisplaced = ({ error }: Settled<OpenBatch>) => error?.code === 'invalid-partitions';
 
@@ -122,8 +127,8 @@ export class Producer<Key = Bytes, Value = Bytes> {
    * time. For throughput, collect the promises or use `write`. When the buffer is full, up to 10,000 more records wait for
    * space, and further calls are rejected.
    */
-  async send(record: ProducerRecord<Key, Value>): Promise<RecordMetadata> {
-    const delivery = this.#enqueue(record, true);
+  async send<T extends Topic = string>(record: ProducerRecord<Key, Value, T>): Promise<RecordMetadata> {
+    const delivery = this.#enqueue(record as AnyRecord, true);
     return (await delivery) as RecordMetadata;
   }
 
@@ -134,8 +139,8 @@ export class Producer<Key = Bytes, Value = Bytes> {
    * Serialization errors are thrown synchronously. Later failures are reported to `onError` and by the next `flush`, so
    * the returned promise can safely be ignored.
    */
-  write(record: ProducerRecord<Key, Value>): Promise<void> | undefined {
-    const waiting = this.#enqueue(record, false);
+  write<T extends Topic = string>(record: ProducerRecord<Key, Value, T>): Promise<void> | undefined {
+    const waiting = this.#enqueue(record as AnyRecord, false);
     if (waiting !== undefined) return markHandled(waiting);
     return this.#isFull ? this.#waitForSpace() : undefined;
   }
@@ -148,7 +153,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /** Returns a topic's partition count, creating the topic if the server allows auto-creation. The result is cached. */
-  async partitionCount(name: string): Promise<number> {
+  async partitionCount(name: Topic): Promise<number> {
     checkTopicName('partitionCount', name);
     this.#throwIfClosed();
     const topic = this.#topic(name);
@@ -161,12 +166,12 @@ export class Producer<Key = Bytes, Value = Bytes> {
    * Intended for very high record rates. The return value is the same as for `write`. Call `partitionCount` first to load the
    * topic's metadata.
    */
-  writeBatch(name: string, partition: number, records: BatchWriter): Promise<void> | undefined {
+  writeBatch(name: Topic, partition: number, records: BatchWriter): Promise<void> | undefined {
     checkTopicName('writeBatch', name);
     checkArgument('writeBatch', 'records', records, aBatchWriter);
     this.#throwIfClosed();
     const topic = this.#topic(name);
-    const queue = topic.queues[checkedPartition(partition, name, topic.partitionsCount)] as PartitionQueue;
+    const queue = topic.queues[checkedPartition(partition, topic.name, topic.partitionsCount)] as PartitionQueue;
     if (records.count === 0) throw invalidArgument('cannot send an empty batch');
     this.#checkBatchSize(records.size, records.count === 1 ? 'a record' : 'a batch');
     const append = () => this.#appendBatch(topic, queue, records);
@@ -247,7 +252,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /** Accepts a record. Returns undefined if it was appended immediately and the caller does not want a delivery promise. */
-  #enqueue(record: ProducerRecord<Key, Value>, isDeliveryWanted: boolean): Promise<RecordMetadata | undefined> | undefined {
+  #enqueue(record: AnyRecord, isDeliveryWanted: boolean): Promise<RecordMetadata | undefined> | undefined {
     this.#throwIfClosed();
     checkRecord(isDeliveryWanted ? 'send' : 'write', record);
     const { tracing } = this.#context;
@@ -255,13 +260,15 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /** This is a method of its own, because its closure would cost an allocation for every record, even without tracing. */
-  #acceptTraced(tracing: Tracing, record: ProducerRecord<Key, Value>, isDeliveryWanted: boolean) {
-    return tracing.send(record, headerPairs(record.headers), (headers, observer) =>
-      this.#accept({ ...record, headers }, isDeliveryWanted, observer),
+  #acceptTraced(tracing: Tracing, record: AnyRecord, isDeliveryWanted: boolean) {
+    return tracing.send(
+      { topic: withNames(record.topic), value: record.value },
+      headerPairs(record.headers),
+      (headers, observer) => this.#accept({ ...record, headers }, isDeliveryWanted, observer),
     );
   }
 
-  #accept(record: ProducerRecord<Key, Value>, isDeliveryWanted: boolean, observer?: DeliveryObserver) {
+  #accept(record: AnyRecord, isDeliveryWanted: boolean, observer?: DeliveryObserver) {
     const topic = this.#topic(record.topic);
     if (!topic.isKnown || this.#isFull || topic.isBlocked) return this.#deferRecord(topic, record, isDeliveryWanted, observer);
     if (record.partition !== undefined && record.partition >= topic.partitionsCount) {
@@ -272,9 +279,11 @@ export class Producer<Key = Bytes, Value = Bytes> {
     return this.#append(topic, record.partition, this.#encode(record), isDeliveryWanted, observer);
   }
 
-  #encode(record: ProducerRecord<Key, Value>): EncodedRecord {
-    const key = serialize(this.#settings.key, record.key, record.topic);
-    const value = serialize(this.#settings.value, record.value, record.topic);
+  #encode(record: AnyRecord): EncodedRecord {
+    const { topic } = record;
+    const isName = typeof topic === 'string';
+    const key = isName ? serialize(this.#settings.key, record.key, topic) : serializeKey(record.key, topic.name);
+    const value = isName ? serialize(this.#settings.value, record.value, topic) : serializeValue(topic, record.value);
     const headers = headersOf(record.headers);
     const timestamp = timestampOf(record.timestamp, this.#context.clock.wallMs());
     return { key, value, headers, timestamp, size: recordSizeMax(key, value, headers) };
@@ -285,7 +294,8 @@ export class Producer<Key = Bytes, Value = Bytes> {
     if (error !== undefined) throw error;
   }
 
-  #topic(name: string): TopicQueues {
+  #topic(given: Topic): TopicQueues {
+    const name = typeof given === 'string' ? given : given.name;
     const known = this.#topics.get(name);
     if (known !== undefined) return known;
     const topic = new TopicQueues(name, this.#context, this.#settings);
@@ -311,7 +321,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
 
   #deferRecord(
     topic: TopicQueues,
-    record: ProducerRecord<Key, Value>,
+    record: AnyRecord,
     isDeliveryWanted: boolean,
     observer: DeliveryObserver | undefined,
   ): Promise<RecordMetadata | undefined> {

@@ -1,14 +1,17 @@
 import type { AckedDurability } from '@millrace/protocol/proto/enums';
 import type { RecordHeader } from '@millrace/protocol/records/iterate';
 import { aString, checkArgument, describe, isPlainObject, unknownName } from '../arguments.js';
+import { serializeDeclared } from '../declaration.js';
 import { invalidArgument } from '../errors.js';
 import { type Bytes, defaultSerializer, encodeUtf8, type Serializer } from '../serde.js';
+import { isDeclared, type Topic, type TypeOf, withNames } from '../topic.js';
 
-export interface ProducerRecord<Key = Bytes, Value = Bytes> {
-  readonly topic: string;
-  readonly key?: Key | null | undefined;
+export interface ProducerRecord<Key = Bytes, Value = Bytes, T = string> {
+  /** A declared topic does not use the producer's serializers. */
+  readonly topic: T;
+  readonly key?: (T extends string ? Key : Bytes) | null | undefined;
   /** Null is a tombstone. A null key or value is stored as null without calling the serializer. */
-  readonly value: Value | null;
+  readonly value: TypeOf<T, 'input', Value> | null;
   readonly headers?: Readonly<Record<string, Bytes>> | readonly (readonly [string, Bytes])[];
   /** A Date, or milliseconds since the Unix epoch. Defaults to the current time. */
   readonly timestamp?: number | Date;
@@ -50,22 +53,33 @@ const noHeaders: readonly RecordHeader[] = [];
 const serializeHeader = defaultSerializer('header');
 
 /** Rejects a record with an unknown field or without a value. This runs for every record, so it allocates nothing. */
-export function checkRecord(method: string, record: ProducerRecord<unknown, unknown>): void {
+export function checkRecord(method: string, record: ProducerRecord<unknown, unknown, Topic>): void {
   if (typeof record !== 'object' || record === null || Array.isArray(record))
     throw invalidArgument(`${method}: a record must be an object such as { topic, value }, not ${describe(record)}`);
   for (const name in record) {
     if (name === 'topic' || name === 'value' || name === 'key') continue;
     if (!recordFields.includes(name)) throw unknownName(method, 'field', name, recordFields);
   }
-  if (typeof record.topic !== 'string') checkArgument(method, 'topic', record.topic, aString);
+  if (typeof record.topic !== 'string' && !isDeclared(record.topic)) checkArgument(method, 'topic', record.topic, aString);
   if (record.value === undefined) throw invalidArgument(`${method}: value is required; pass value: null for a tombstone`);
 }
 
 export function serialize(serializer: Serializer<unknown>, value: unknown, topic: string): Uint8Array | null {
-  if (value === undefined || value === null) return null;
-  const bytes = serializer(value, topic);
+  return value === undefined || value === null ? null : checkSerialized(serializer(value, topic));
+}
+
+function checkSerialized(bytes: unknown): Uint8Array | null {
   if (bytes instanceof Uint8Array || bytes === null) return bytes;
   throw invalidArgument(`a serializer must return a Uint8Array or null, not ${describe(bytes)}`);
+}
+
+export const serializeKey = defaultSerializer('key');
+const serializeBytes = defaultSerializer('value');
+
+/** Serializes a value with the call's own serializer, or else as its topic is declared. */
+export function serializeValue(topic: Topic, value: unknown, own?: Serializer<never>): Uint8Array | null {
+  if (own === undefined && isDeclared(topic)) return checkSerialized(serializeDeclared(topic, value));
+  return serialize((own ?? serializeBytes) as Serializer<unknown>, value, withNames(topic));
 }
 
 export function headersOf(headers: ProducerRecord['headers']): readonly RecordHeader[] {

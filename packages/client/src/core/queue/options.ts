@@ -15,12 +15,13 @@ import { startAt } from '../consumer/positions.js';
 import { invalidArgument } from '../errors.js';
 import { checkMaxPollInterval, checkSessionTimeout } from '../group/options.js';
 import type { Deserializer } from '../serde.js';
+import type { Topic } from '../topic.js';
 import { aName } from '../transaction/options.js';
 
-export interface QueueOptions<Key, Value> {
+export interface QueueOptions<Key, Value, T = string> {
   /** The id of the share group. */
   readonly group: string;
-  readonly topics: readonly string[];
+  readonly topics: readonly T[];
   /**
    * The group's start position in a partition that it has never read. Default: its `share.auto.offset.reset`, which is the end.
    */
@@ -37,7 +38,7 @@ export interface QueueOptions<Key, Value> {
    * with `dlq.`. It is created if necessary, and stays the dead-letter topic of the whole group. Without one, such records are
    * skipped.
    */
-  readonly deadLetterTopic?: string;
+  readonly deadLetterTopic?: Topic;
   /**
    * How long a record may be renewed, and how long the queue stays in its group while the application asks for no further record.
    * `Infinity` turns both limits off. Default: 5 minutes.

@@ -87,7 +87,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   #failure: MillraceError | undefined;
 
   /** Internal. Use `Client.queue`. */
-  constructor(context: Context, options: QueueOptions<Key, Value>, onClosed: () => void) {
+  constructor(context: Context, options: QueueOptions<Key, Value> & { readonly deadLetterTopic?: string }, onClosed: () => void) {
     const { prefetch, retryDelayMs, maxPollIntervalMs, sessionTimeoutMs, start } = queueSettings(options);
     const { group: groupId, topics, signal, deadLetterTopic } = options;
     this.#context = context;

@@ -3,16 +3,18 @@ import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
 import { bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
+import { repliesOf, withDeserializers } from '../declaration.js';
 import { closedError, LimitExceededError, RequestFailedError, TimeoutError, toMillraceError } from '../errors.js';
 import { Producer } from '../producer/producer.js';
-import { checkRecord, headerPairs, type ProducerRecord, serialize } from '../producer/record.js';
-import { type Deserializer, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
+import { checkRecord, headerPairs, type ProducerRecord, serialize, serializeKey, serializeValue } from '../producer/record.js';
+import { type Deserializer, deserializersOf, type Serializer } from '../serde.js';
+import { type Topic, withNames } from '../topic.js';
 import { aName } from '../transaction/options.js';
 import { decode, defaultReplyTopic, headerNames, headerText, randomId, sendWithRetries, withPermissionHint } from './protocol.js';
 import { defaultTimeoutMs } from './serve-options.js';
 import { ServerCheck } from './server-check.js';
 
-export type RequestRecord<Key, Value> = Omit<ProducerRecord<Key, Value>, 'timestamp'>;
+export type RequestRecord<Key, Value, T = string> = Omit<ProducerRecord<Key, Value, T>, 'timestamp'>;
 
 /** The serializers apply to the request, and the deserializers to the reply. */
 export interface RequestOptions<Key, Value, ReplyKey, Reply> {
@@ -21,7 +23,7 @@ export interface RequestOptions<Key, Value, ReplyKey, Reply> {
   /** Aborting rejects the call with the signal's reason. A request that has been sent may still be handled. */
   readonly signal?: AbortSignal | undefined;
   /** Default: the request's topic followed by `.replies`. */
-  readonly replyTopic?: string;
+  readonly replyTopic?: Topic;
   /** Waits up to `timeoutMs` if the topic has no server, instead of failing with a `NoServerError`. Default: false. */
   readonly waitForServer?: boolean;
   readonly keySerializer?: Serializer<Key>;
@@ -78,24 +80,25 @@ export class Caller {
     this.#producer = new Producer(context, { lingerMs: 0 }, () => undefined);
   }
 
-  async request<Key, Value, ReplyKey, Reply>(
-    record: RequestRecord<Key, Value>,
-    options: RequestOptions<Key, Value, ReplyKey, Reply>,
+  async request<ReplyKey, Reply>(
+    record: RequestRecord<unknown, unknown, Topic>,
+    options: RequestOptions<never, never, unknown, unknown>,
   ): Promise<ConsumerRecord<ReplyKey, Reply>> {
     checkRecord('request', record);
-    checkOptions('request', options, requestShape);
-    const { topic } = record;
-    const { signal, replyTopic = defaultReplyTopic(topic) } = options;
+    checkOptions('request', withNames(options), requestShape);
+    const { signal, keySerializer = serializeKey } = options;
+    const topic = withNames(record.topic);
+    const replies = repliesOf(record.topic, options.replyTopic ?? defaultReplyTopic(topic));
+    const replyTopic = withNames(replies);
     const timeoutMs = checkRange('timeoutMs', options.timeoutMs ?? defaultTimeoutMs, 1, timerMsMax);
-    const { keySerializer = defaultSerializer('key'), valueSerializer = defaultSerializer('value') } = options;
     const key = serialize(keySerializer as Serializer<unknown>, record.key, topic);
-    const value = serialize(valueSerializer as Serializer<unknown>, record.value, topic);
+    const value = serializeValue(record.topic, record.value, options.valueSerializer);
     signal?.throwIfAborted();
     if (this.#calls.size >= callsMax) {
       const message = `${callsMax} requests are already waiting for replies`;
       throw new LimitExceededError('buffer-full', message, true, 'await some of them before sending more');
     }
-    const reply = await this.#call(Object.assign({}, record, { key, value }), replyTopic, timeoutMs, options).catch(
+    const reply = await this.#call(Object.assign({}, record, { topic, key, value }), replyTopic, timeoutMs, options).catch(
       (error: unknown) => {
         throw withPermissionHint(error, `a caller needs write on the topic '${topic}' and read on '${replyTopic}'`);
       },
@@ -104,7 +107,8 @@ export class Caller {
     const errorMessage = headerText(reply, headerNames.errorMessage);
     if (errorMessage !== undefined)
       throw new RequestFailedError(topic, headerText(reply, headerNames.errorName) ?? 'Error', errorMessage);
-    return await decode(reply, deserializersOf(options), options, (decoded) => decoded as ConsumerRecord<ReplyKey, Reply>);
+    const deserializers = deserializersOf(withDeserializers(options, [replies]));
+    return await decode(reply, deserializers, options, (decoded) => decoded as ConsumerRecord<ReplyKey, Reply>);
   }
 
   /** Rejects the calls that are waiting. */

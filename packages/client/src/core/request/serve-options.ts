@@ -16,17 +16,18 @@ import { type StartPosition, startAt } from '../consumer/positions.js';
 import type { MillraceError } from '../errors.js';
 import { checkSessionTimeout, concurrencyMax } from '../group/options.js';
 import type { Deserializer, Serializer } from '../serde.js';
+import type { Topic } from '../topic.js';
 import { aName } from '../transaction/options.js';
 
 /** The deserializers apply to requests, and the serializer to replies. */
-export interface ServeOptions<Key, Value, Reply> {
-  readonly topic: string;
+export interface ServeOptions<Key, Value, Reply, T = string> {
+  readonly topic: T;
   /** The id of a consumer group. Its servers share the topic's partitions. */
   readonly group: string;
   /** How many requests are handled at once, in no particular order. Default: 100. */
   readonly concurrency?: number;
   /** The only topics that a request may name for its reply. Default: `topic` followed by `.replies`. */
-  readonly replyTopics?: readonly string[];
+  readonly replyTopics?: readonly Topic[];
   /** The deadline of a request that has none, such as one from Spring, counted from its timestamp. Default: 30 s. */
   readonly defaultTimeoutMs?: number;
   /**

@@ -3,6 +3,7 @@ import { describe, timerMsMax } from '../arguments.js';
 import { invokeCallback, lazySignal, warn } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import type { Context } from '../context.js';
+import { repliesOf, resolveTopics } from '../declaration.js';
 import { type CloseOptions, Drain } from '../drain.js';
 import {
   handlerFailed,
@@ -14,8 +15,9 @@ import {
   toMillraceError,
 } from '../errors.js';
 import { Producer } from '../producer/producer.js';
-import { type ProducerRecord, serialize } from '../producer/record.js';
-import { type Deserializers, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
+import { type ProducerRecord, serializeValue } from '../producer/record.js';
+import { type Deserializers, deserializersOf, type Serializer } from '../serde.js';
+import { type Topic, withNames } from '../topic.js';
 import { Dispatcher, type DispatcherSettings } from './dispatcher.js';
 import type { RunningRequest } from './progress.js';
 import {
@@ -53,8 +55,9 @@ export class RequestServer {
   readonly #context: Context;
   readonly #handler: RequestHandler<unknown, unknown, unknown>;
   readonly #deserializers: Deserializers;
-  readonly #serializer: Serializer<unknown>;
-  readonly #replyTopics: readonly string[];
+  readonly #serializer: Serializer<unknown> | undefined;
+  /** By name. */
+  readonly #replyTopics: ReadonlyMap<string, Topic>;
   readonly #defaultTimeoutMs: number;
   readonly #handlerTimeoutMs: number;
   readonly #onError: ((error: MillraceError) => void) | undefined;
@@ -68,11 +71,12 @@ export class RequestServer {
 
   /** Internal. Use `Client.serve`. */
   constructor(
-    options: ServeOptions<unknown, unknown, unknown>,
+    given: ServeOptions<unknown, unknown, unknown, Topic>,
     handler: RequestHandler<unknown, unknown, unknown>,
     context: Context,
     onClosed: () => void,
   ) {
+    const options = resolveTopics<ServeOptions<unknown, unknown, unknown>>(given);
     const { from, concurrency, sessionTimeoutMs, defaultTimeoutMs, handlerTimeoutMs } = serveSettings(options, handler);
     const { topic, group, signal, onError } = options;
     this.topic = topic;
@@ -80,8 +84,9 @@ export class RequestServer {
     this.#context = context;
     this.#handler = handler;
     this.#deserializers = deserializersOf(options);
-    this.#serializer = options.valueSerializer ?? defaultSerializer('value');
-    this.#replyTopics = options.replyTopics ?? [defaultReplyTopic(topic)];
+    this.#serializer = options.valueSerializer;
+    const replyTopics = given.replyTopics ?? [defaultReplyTopic(topic)];
+    this.#replyTopics = new Map(replyTopics.map((each) => [withNames(each), repliesOf(given.topic, each)]));
     this.#defaultTimeoutMs = defaultTimeoutMs;
     this.#handlerTimeoutMs = handlerTimeoutMs;
     this.#onError = onError;
@@ -89,9 +94,9 @@ export class RequestServer {
     const close = () => this.#closing.abort();
     signal?.addEventListener('abort', close);
     if (signal?.aborted) close();
-    this.closed = this.#run({ topic, group, from, concurrency, sessionTimeoutMs })
+    this.closed = this.#run(given.topic, { topic, group, from, concurrency, sessionTimeoutMs })
       .catch((error: unknown) => {
-        const replies = this.#replyTopics.map((name) => `'${name}'`).join(', ');
+        const replies = [...this.#replyTopics.keys()].map((name) => `'${name}'`).join(', ');
         throw withPermissionHint(
           error,
           `a server needs read on the topic '${topic}' and the group '${group}', and write on ${replies}`,
@@ -123,14 +128,14 @@ export class RequestServer {
     await this.closed.catch(() => undefined);
   }
 
-  async #run(settings: DispatcherSettings): Promise<void> {
+  async #run(topic: Topic, settings: DispatcherSettings): Promise<void> {
     const { signal } = this.#closing;
     const onError = (error: unknown) => void (signal.aborted || this.#report(error));
     // This creates the topics if the node allows it. A caller with a limited token cannot.
-    const creations = this.#replyTopics.map((name) => this.#producer.partitionCount(name).catch(onError));
+    const creations = [...this.#replyTopics.values()].map((each) => this.#producer.partitionCount(each).catch(onError));
     const failed = deferred<unknown>();
     try {
-      await unlessAborted(this.#producer.partitionCount(settings.topic), signal);
+      await unlessAborted(this.#producer.partitionCount(topic), signal);
       this.#dispatcher = new Dispatcher(settings, this.#context, {
         serve: this.#context.tracing?.processing(this.#serve, settings.group) ?? this.#serve,
         onStarted: () => void Promise.all(creations).then(() => this.#started.resolve()),
@@ -167,7 +172,8 @@ export class RequestServer {
     try {
       const value = await this.#handle(request, controller, running);
       isHandled = true;
-      await this.#reply(request, address, serialize(this.#serializer, value, address.topic), [], isWanted);
+      const reply = serializeValue(this.#replyTopics.get(address.topic) as Topic, value, this.#serializer);
+      await this.#reply(request, address, reply, [], isWanted);
     } catch (cause) {
       if (running.abandonedFor) return void (connection.isClosed || this.#report(leftToAnother(request, running.abandonedFor)));
       this.#report(isHandled ? replyFailed(request, cause) : handlingFailed(request, cause));
@@ -220,7 +226,7 @@ export class RequestServer {
         `it lacks the header ${headerNames.correlationId} or ${headerNames.replyTopic}`,
         'send it with client.request',
       );
-    if (!this.#replyTopics.includes(topic))
+    if (!this.#replyTopics.has(topic))
       return skipped(`its reply topic ${describe(topic)} is not allowed`, 'to allow it, add it to the option replyTopics');
     const partitionBytes = headerBytes(request, headerNames.replyPartition);
     const deadline = Number(headerText(request, headerNames.deadline) ?? request.timestamp + this.#defaultTimeoutMs);

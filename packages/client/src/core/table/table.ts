@@ -4,7 +4,7 @@ import { invokeCallback, throwUncaught, warn } from '../callbacks.js';
 import type { EncodedFilter, KeyFilter } from '../consumer/filter.js';
 import { retryDelayMs } from '../context.js';
 import { closedError, invalidArgument, MillraceError, RecordError, UnknownTopicError } from '../errors.js';
-import { type Deserializer, type Deserializers, deserializePart, type RecordPart, text } from '../serde.js';
+import { bytes, type Deserializers, deserializePart, type RecordPart, text } from '../serde.js';
 import { Entries, type TableChange } from './entries.js';
 import type { TableLink } from './link.js';
 import { encodeKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
@@ -31,9 +31,6 @@ export interface TableEvents<Key, Value> {
 const unreadMsMax = 2000;
 /** After a handover, a table stays live for this long without a message from its new node. */
 const handoverMs = 1000;
-
-/** A view on a message would keep the whole message in memory. */
-const copyBytes: Deserializer<unknown> = (bytes) => bytes && new Uint8Array(bytes);
 
 /** The latest committed value of each key of a topic, kept up to date. Read it like a Map. */
 export class Table<Key extends TableKey = string, Value = Uint8Array> {
@@ -73,7 +70,10 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     checkOptions('table', options, tableShape);
     this.topic = topic;
     this.#link = link;
-    this.#deserializers = { key: options.keyDeserializer ?? text.deserialize, value: options.valueDeserializer ?? copyBytes };
+    this.#deserializers = {
+      key: options.keyDeserializer ?? text.deserialize,
+      value: options.valueDeserializer ?? bytes.deserialize,
+    };
     this.#filter = encodeKeyFilter('table', options.filter);
     // The node enforces a lower limit.
     this.#intervalMs = Math.ceil(checkRange('intervalMs', options.intervalMs ?? 0, 0, timerMsMax));

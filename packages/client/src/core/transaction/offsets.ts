@@ -4,11 +4,12 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { aCount, aString, checkArgument, checkOptions, required, rule } from '../arguments.js';
 import { type Position, type Positions, positionShape } from '../consumer/positions.js';
 import { type Context, withRetries } from '../context.js';
+import { type Topic, withNames } from '../topic.js';
 import { aName } from './options.js';
 
 /** A consumer group's position in a partition. `offset` is the next offset to read: that of the last processed record plus 1. */
-export interface GroupOffset extends Partial<Position> {
-  readonly topic: string;
+export interface GroupOffset<T = string> extends Partial<Position> {
+  readonly topic: T;
   readonly partition: number;
   readonly offset: number;
 }
@@ -17,7 +18,7 @@ export interface GroupOffset extends Partial<Position> {
 export interface ConsumedOffsets {
   readonly groupId: string;
   /** The result of `consumer.positions()`, or a list. */
-  readonly offsets: Positions | readonly GroupOffset[];
+  readonly offsets: Positions | readonly GroupOffset<Topic>[];
 }
 
 /** Offsets that a transaction will send to one group. */
@@ -49,7 +50,7 @@ export function offsetList(method: string, offsets: ConsumedOffsets['offsets']):
   const list: readonly GroupOffset[] =
     'size' in offsets
       ? [...offsets].flatMap(([topic, partitions]) => [...partitions].map(([partition, at]) => ({ topic, partition, ...at })))
-      : offsets;
+      : withNames(offsets);
   const shape = { ...positionShape, topicId: rule('a topic id', positionShape.topicId.test) };
   for (const each of list) checkOptions(method, each, { ...shape, topic: required(aString), partition: required(aCount) });
   return list;

@@ -4,6 +4,7 @@ import { GroupConsumer } from '../group/group-consumer.js';
 import type { Producer } from '../producer/producer.js';
 import type { ProducerRecord, RecordMetadata } from '../producer/record.js';
 import type { Bytes } from '../serde.js';
+import type { Topic } from '../topic.js';
 import type { CoordinatorSession } from './coordinator-session.js';
 import { transactionAborted } from './errors.js';
 import { type ConsumedOffsets, type PendingOffsets, pendingOffsets } from './offsets.js';
@@ -24,9 +25,9 @@ export interface Transaction<Key = Bytes, Value = Bytes> {
    * Sends a record and resolves when it is stored, though not yet committed. It need not be awaited: the commit waits for all
    * records. If any fails, the transaction aborts, even if the error is caught.
    */
-  send(record: ProducerRecord<Key, Value>): Promise<RecordMetadata>;
+  send<T extends Topic = string>(record: ProducerRecord<Key, Value, T>): Promise<RecordMetadata>;
   /** Like `Producer.write`: creates no promise per record, and returns one to await only if the buffer is full. */
-  write(record: ProducerRecord<Key, Value>): Promise<void> | undefined;
+  write<T extends Topic = string>(record: ProducerRecord<Key, Value, T>): Promise<void> | undefined;
   /**
    * Commits a consumer group's offsets with the transaction. A later call overrides the offsets of the same partitions.
    *

@@ -803,8 +803,8 @@ export interface GroupStatus {
   readonly deadLetterTopic?: string | undefined;
 }
 
-export interface PartitionSelection {
-  readonly topic: string;
+export interface PartitionSelection<Topic = string> {
+  readonly topic: Topic;
   /** The partition numbers. By default, all partitions of the topic. */
   readonly partitions?: ReadonlyArray<number> | undefined;
 }
@@ -1299,7 +1299,7 @@ export interface Identity {
 }
 
 /** The request and response of each operation, as they are sent. */
-export interface AdminCalls {
+export interface AdminCalls<Topic = string> {
   /** Describe the cluster: its nodes, controller, metadata quorum and unhealthy partitions. */
   describeCluster(request?: {
     /** Adds the topics and their partitions to the response. */
@@ -1334,7 +1334,7 @@ export interface AdminCalls {
     readonly type?: 'preferred' | 'unclean' | undefined;
     /** The partitions that get an election. By default, all that need this type of election. */
     readonly partitions?: ReadonlyArray<{
-      readonly topic: string;
+      readonly topic: Topic;
       readonly partition: number;
     }> | undefined;
   }): Promise<PartitionResults>;
@@ -1407,7 +1407,7 @@ export interface AdminCalls {
   /** Get a topic's rate of appends for a period of the last day. */
   describeTopicHistory(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
     /** The end of the period, in milliseconds since 1970. The default is now. */
     readonly toMs?: number | undefined;
     /** The length of the period. The default is one hour. */
@@ -1445,12 +1445,12 @@ export interface AdminCalls {
   /** List the reassignments in progress, of the topics that the client may describe. */
   listReassignments(request?: {
     /** Limits the operation to the partitions of this topic. */
-    readonly topic?: string | undefined;
+    readonly topic?: Topic | undefined;
   }): Promise<ReassignmentList>;
   /** Start reassignments, or give those in progress another target. */
   startReassignments(request: {
     readonly partitions: ReadonlyArray<{
-      readonly topic: string;
+      readonly topic: Topic;
       readonly partition: number;
       /** The preferred leader comes first. */
       readonly replicas: ReadonlyArray<number>;
@@ -1462,23 +1462,23 @@ export interface AdminCalls {
   cancelReassignments(request?: {
     /** The partitions whose reassignment is cancelled. By default, all that are being reassigned. */
     readonly partitions?: ReadonlyArray<{
-      readonly topic: string;
+      readonly topic: Topic;
       readonly partition: number;
     }> | undefined;
     /** Limits the operation to the partitions of this topic. */
-    readonly topic?: string | undefined;
+    readonly topic?: Topic | undefined;
   }): Promise<PartitionResults>;
   /** Change the throttle of the reassignments in progress. */
   throttleReassignments(request?: {
     /** Bytes per second that a node sends, or receives, for new replicas. 0 or absent means unlimited. */
     readonly throttle?: number | undefined;
     /** Limits the operation to the partitions of this topic. */
-    readonly topic?: string | undefined;
+    readonly topic?: Topic | undefined;
   }): Promise<PartitionResults>;
   /** Start the reassignments that change a topic's replication factor. */
   changeReplicationFactor(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
   } & {
     readonly replicationFactor: number;
     /** Bytes per second that a node sends, or receives, for new replicas. 0 or absent means unlimited. */
@@ -1508,7 +1508,7 @@ export interface AdminCalls {
   /** Get the shard that the metadata gives each of a topic's replicas. */
   describeShards(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
   }): Promise<{
     readonly replicas: ReadonlyArray<ReplicaShard>;
   }>;
@@ -1580,12 +1580,12 @@ export interface AdminCalls {
   /** Describe a topic: its configs, and the leaders, replicas, offsets and sizes of its partitions. */
   describeTopic(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
   }): Promise<TopicReport>;
   /** Change the configs of a topic and add partitions, in one request. */
   alterTopic(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
   } & {
     /** Configs, by their Kafka names. */
     readonly set?: Readonly<Record<string, string | boolean | number>> | null | undefined;
@@ -1599,7 +1599,7 @@ export interface AdminCalls {
   /** Change the configs of a topic. */
   alterTopicConfigs(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
   } & {
     /** Configs, by their Kafka names. */
     readonly set?: Readonly<Record<string, string | boolean | number>> | null | undefined;
@@ -1611,7 +1611,7 @@ export interface AdminCalls {
   /** Add partitions to a topic. */
   createPartitions(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
     /** Adds the leader, replicas and health of each partition to the response. */
     readonly includePartitions?: boolean | undefined;
   } & {
@@ -1623,7 +1623,7 @@ export interface AdminCalls {
   /** Delete the oldest records of a topic's partitions, permanently. */
   trimTopic(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
   } & {
     /** The first record to keep in each partition. A time selects the first record with that timestamp or a later one. */
     readonly before: 'end' | {
@@ -1642,14 +1642,14 @@ export interface AdminCalls {
   /** Delete a topic and all of its records. */
   deleteTopic(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
   }): Promise<{
     readonly topicId: string;
   }>;
   /** Search a topic's records, or list them, with the partitions merged by time. */
   searchRecords(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
   } & {
     /** Terms such as key=ann, header.trace=abc, value.total>100 or a word. By default every record matches. */
     readonly query?: string | undefined;
@@ -1678,7 +1678,7 @@ export interface AdminCalls {
   /** Count a topic's records in equal intervals, from its oldest record until now. */
   describeTopicVolume(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
     /** By default, all. */
     readonly partition?: number | undefined;
   }): Promise<TopicVolume>;
@@ -1729,7 +1729,7 @@ export interface AdminCalls {
   /** Find the offset of the first record at or after an offset, and the outcome of that record's transaction. */
   locateRecord(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
     /** Partition number. */
     readonly partition: number;
     /** An offset. */
@@ -1740,7 +1740,7 @@ export interface AdminCalls {
   /** List the groups that have offsets in a topic or subscribe to it, with their lag. */
   listTopicGroups(request: {
     /** Name of the topic. */
-    readonly topic: string;
+    readonly topic: Topic;
     /** Reports the offset and lag in this partition only. */
     readonly partition?: number | undefined;
   }): Promise<TopicGroups>;
@@ -1749,7 +1749,7 @@ export interface AdminCalls {
     /** Group id. */
     readonly group: string;
   } & {
-    readonly topic: string;
+    readonly topic: Topic;
     readonly partition: number;
     /** The committed offset that the group must still have. */
     readonly committedOffset: number;
@@ -1994,13 +1994,13 @@ export interface AdminCalls {
     readonly subject?: string | undefined;
     /** Limits the token to these topics, or to some of their keys. */
     readonly readTopics?: ReadonlyArray<string | {
-      readonly topic: string;
+      readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
     }> | undefined;
     /** Limits the token to these topics, or to some of their keys. */
     readonly writeTopics?: ReadonlyArray<string | {
-      readonly topic: string;
+      readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
     }> | undefined;
@@ -2235,9 +2235,9 @@ export type AdminRequest<Name extends keyof AdminCalls> = NonNullable<Parameters
 export type AdminResponse<Name extends keyof AdminCalls> = Awaited<ReturnType<AdminCalls[Name]>>;
 
 /** The methods of `Admin` that follow from the declarations alone. */
-export interface DeclaredMethods extends Omit<AdminCalls, 'describeCluster' | 'electLeaders' | 'listTopics' | 'createTopic' | 'describeTopic' | 'alterTopicConfigs' | 'createPartitions' | 'deleteTopic' | 'listGroups' | 'describeGroup' | 'deleteGroup' | 'resetGroupOffsets' | 'describeGroupConfigs' | 'alterGroupConfigs' | 'listTransactions' | 'describeTransaction' | 'abortTransaction' | 'issueToken' | 'revokeSubject' | 'revokeIssuer' | 'listUsers' | 'createUser' | 'setUserPassword' | 'deleteUser' | 'listAcls' | 'createAcls' | 'deleteAcls' | 'explainAccess' | 'listQuotas' | 'setQuotas'> {
+export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describeCluster' | 'electLeaders' | 'listTopics' | 'createTopic' | 'describeTopic' | 'alterTopicConfigs' | 'createPartitions' | 'deleteTopic' | 'listGroups' | 'describeGroup' | 'deleteGroup' | 'resetGroupOffsets' | 'describeGroupConfigs' | 'alterGroupConfigs' | 'listTransactions' | 'describeTransaction' | 'abortTransaction' | 'issueToken' | 'revokeSubject' | 'revokeIssuer' | 'listUsers' | 'createUser' | 'setUserPassword' | 'deleteUser' | 'listAcls' | 'createAcls' | 'deleteAcls' | 'explainAccess' | 'listQuotas' | 'setQuotas'> {
   /** Delete a topic and all of its records. */
-  deleteTopic(topic: string): Promise<void>;
+  deleteTopic(topic: Topic): Promise<void>;
   /** List the cluster's groups. */
   listGroups(): Promise<ReadonlyArray<GroupSummary>>;
   /** Describe a group's members, assignments, offsets and lag. */
@@ -2257,7 +2257,7 @@ export interface DeclaredMethods extends Omit<AdminCalls, 'describeCluster' | 'e
       readonly shift: number;
     };
     /** The topics and partitions to change. By default, every partition in which the group has an offset. */
-    readonly topics?: ReadonlyArray<PartitionSelection> | undefined;
+    readonly topics?: ReadonlyArray<PartitionSelection<Topic>> | undefined;
     /** Reports the changes without making them. */
     readonly dryRun?: boolean | undefined;
   }): Promise<ReadonlyArray<OffsetChange>>;
