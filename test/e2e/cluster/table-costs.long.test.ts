@@ -110,30 +110,32 @@ async function arrive(address: string, token: string, partitions: number) {
   return { client, tables, ready };
 }
 
-/** The least of each count among 15 visitors, one at a time. The others include the work of some timer. */
+/** The least of each count among 30 visitors, one at a time. The others include the work of some timer. */
 async function costsWith(partitions: number) {
   const proxy = await startCountingProxy();
   const costs: Record<string, number> = {};
-  const count = async <T>(name: string, work: () => Promise<T>): Promise<T> => {
-    const requestsBefore = await metric('proxy_requests_total');
-    await takeCalls();
+  // Each meter is slow enough to let a timer into the other's window, so they take turns.
+  const count = async <T>(name: string, user: number, work: () => Promise<T>): Promise<T> => {
+    const requestsBefore = user % 2 === 0 ? await metric('proxy_requests_total') : undefined;
+    if (requestsBefore === undefined) await takeCalls();
     proxy.sizes.length = 0;
     const result = await work();
     const counts = {
       frames: proxy.sizes.length,
       bytes: sum(proxy.sizes),
-      calls: await takeCalls(),
-      'requests to other nodes': (await metric('proxy_requests_total')) - requestsBefore,
+      ...(requestsBefore === undefined
+        ? { calls: await takeCalls() }
+        : { 'requests to other nodes': (await metric('proxy_requests_total')) - requestsBefore }),
       cursors: await metric('subscriptions'),
     };
     for (const [kind, value] of Object.entries(counts))
       costs[`${name}: ${kind}`] = Math.min(value, costs[`${name}: ${kind}`] ?? value);
     return result;
   };
-  for (let user = 100; user < 115; user++) {
+  for (let user = 100; user < 130; user++) {
     const token = await tokenOf(user, partitions);
-    const visitor = await count('arrival', () => arrive(proxy.address, token, partitions));
-    await count('resume', () => {
+    const visitor = await count('arrival', user, () => arrive(proxy.address, token, partitions));
+    await count('resume', user, () => {
       proxy.dropConnections();
       return visitor.ready();
     });
