@@ -10,10 +10,10 @@ import type { StaticViewInfo } from '../cluster/view.js';
 import { coordinatorMetrics } from '../coordinator/groups/metrics.js';
 import { Gateway } from '../gateway/gateway.js';
 import type { Operations } from '../gateway/operations/operations.js';
+import type { ShardHost } from '../gateway/partitions/remote-calls.js';
 import type { GatewaySettings } from '../gateway/settings.js';
 import type { SkippedTotal } from '../gateway/share/queue-events.js';
 import type { GroupCoordinator } from '../model/groups/group-ports.js';
-import type { ShareHost } from '../model/groups/share-records.js';
 import type { ClusterWatch, ConnectionUsage, NodeSetting, NodeView, SystemClock } from '../model/ports.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { recordWork } from '../native/codec.js';
@@ -150,7 +150,7 @@ export class GatewaySubsystem {
         ({ memory, transactions }) =>
           options.localTransactions(memory.shard) ?? new ThreadChannel<TransactionCoordinator>(transactions).send,
       ),
-      shareHosts: wiring.links.map(({ shares }) => new ThreadChannel<ShareHost>(shares).send),
+      shardHosts: wiring.links.map(({ host }) => new ThreadChannel<ShardHost>(host).send),
       commands,
       nodeCommands: commands,
       services: this.services,
@@ -194,8 +194,9 @@ export class GatewaySubsystem {
     return this.#gateway.operations;
   }
 
-  get sharePartitions(): ShareHost {
-    return this.#gateway.sharePartitions;
+  get shardHost(): ShardHost {
+    const { sharePartitions, operations } = this.#gateway;
+    return { send: (call, done) => sharePartitions.send(call, done), turn: (call, done) => operations.turns.turn(call, done) };
   }
 
   get skippedRecords(): readonly SkippedTotal[] {

@@ -89,6 +89,8 @@ export interface TopicRoute {
   readonly isTiered?: true;
   /** Present if the topic is compacted. */
   readonly deleteRetentionMs?: number;
+  readonly compactionLagMs?: number;
+  readonly keyTtlMs?: number;
   /** See `keyIndexOf`. */
   readonly keyIndex?: KeyIndexSetting;
   /** `min.insync.replicas`, before it is capped by a partition's number of replicas. */
@@ -275,8 +277,10 @@ export interface RecordProcessor {
     partitionsCount: number,
     nowMs: number,
   ): Result<Uint8Array, VisitorRefusal>;
-  /** Lists the records that break a rule. This search and the next two stop once they have more than `countMax` results. */
+  /** Lists the records that break a rule. This search and those for schema IDs stop once they have more than `countMax` results. */
   findInvalid(batch: Uint8Array, rules: ProduceRules, nowMs: number, countMax: number): FoundRecords<InvalidRecord>;
+  /** Returns the index of the first record whose key belongs to another partition. */
+  findMisplaced(batch: Uint8Array, partition: number, partitionsCount: number): number | null;
   /** Lists the first use of each schema ID, skipping null keys and values. */
   findSchemaUses(batch: Uint8Array, rule: SchemaIdRule, countMax: number): FoundRecords<SchemaUse>;
   /** Lists each record that has the same schema ID as one of `wanted`, once. */
@@ -463,12 +467,16 @@ export interface TransactionContext {
   readonly transactionVersion: TransactionVersion;
 }
 
-/** Makes an append an import: several batches that keep their offsets, stored only if the log ends at `expectedEnd`. */
-export interface ImportContext {
-  readonly expectedEnd: Offset;
+/**
+ * An import is several batches that keep their offsets, and is stored only if the log ends at `offset`. Any other batch with a
+ * condition is stored only if its key has no record from `offset` on.
+ */
+export interface AppendCondition {
+  readonly offset: Offset;
+  readonly isImport: boolean;
 }
 
-export type AppendContext = TransactionContext | ImportContext;
+export type AppendContext = TransactionContext | AppendCondition;
 
 /** One gateway's interface to one shard. Calls of the same kind for the same partition start in call order. */
 export interface ShardPort {

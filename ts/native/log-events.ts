@@ -58,6 +58,7 @@ export const rejectionCodes = [
   'not-leader',
   'not-follower',
   'unexpected-end',
+  'key-may-have-changed',
   'not-enough-replicas',
   'not-enough-replicas-after-append',
   'leader-changed',

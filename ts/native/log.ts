@@ -3,7 +3,7 @@ import { assert } from '@millrace/common/assert';
 import { expiryTimeOf } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { CompactionSettings, TopicSettings } from '../model/config/topic-settings.js';
-import type { Acks } from '../model/ports.js';
+import type { Acks, AppendCondition } from '../model/ports.js';
 import { StoreCleaning } from './cleaning.js';
 import { type Failure, resultOf } from './failure.js';
 import type {
@@ -315,9 +315,9 @@ export class LogStore {
     requestId: number,
     batch: Uint8Array,
     acks: Acks = 'all',
-    expectedEnd?: number,
+    condition?: AppendCondition,
   ): Failure | undefined {
-    return this.#native.append(partition, exact(requestId), false, acks === 'all', batch, expectedEnd) ?? undefined;
+    return this.#native.append(partition, exact(requestId), false, acks === 'all', batch, condition) ?? undefined;
   }
 
   /** Like `appendLarge`, for a coordinator on this shard, which may write batches that clients may not. */

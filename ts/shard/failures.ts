@@ -53,6 +53,7 @@ const rejectionErrors: Readonly<Record<Rejection['code'], ErrorName>> = {
   'not-leader': 'not-leader',
   'not-follower': 'internal',
   'unexpected-end': 'offset-conflict',
+  'key-may-have-changed': 'offset-conflict',
   'read-only': 'read-only-topic',
   'not-enough-replicas': 'not-enough-replicas',
   'not-enough-replicas-after-append': 'not-enough-replicas-after-append',

@@ -364,8 +364,8 @@ export class Shard implements LogEvents {
     gateway.respond(partition.handle, requestId, [logStart, highWatermark, lastStable]);
   }
 
-  #appendLarge(gateway: ShardEnd, { handle, requestId, batch, acks, expectedEnd }: LargeAppend): void {
-    const failure = this.#ports.store.appendLarge(handle, requestId, batch, acks, expectedEnd);
+  #appendLarge(gateway: ShardEnd, { handle, requestId, batch, acks, condition }: LargeAppend): void {
+    const failure = this.#ports.store.appendLarge(handle, requestId, batch, acks, condition);
     if (failure !== undefined) gateway.failed(handle, requestId, { error: 'internal', message: failure.message });
   }
 

@@ -7,12 +7,13 @@ use crate::protocol::records::batch::{BatchError, BatchHeader};
 use crate::protocol::records::compression::{decompress, Compression, Decompressor};
 use crate::protocol::records::decode::{split_payload, RecordError};
 use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
+use crate::protocol::records::placement::Placement;
 use crate::protocol::records::prefilter::Prefilter;
 use crate::protocol::records::recompress::recompress;
 use crate::protocol::records::rules::{TopicRules, Violation};
 use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX};
 use crate::protocol::records::schema_ids::{records_with_ids, schema_uses, SchemaId, SchemaUse};
-use crate::protocol::records::visitor::{Placement, Refusal, VisitorRules};
+use crate::protocol::records::visitor::{Refusal, VisitorRules};
 use napi::bindgen_prelude::{AsyncTask, Either, Uint8Array};
 use napi::{Env, Task};
 use napi_derive::napi;
@@ -183,6 +184,7 @@ fn name_of(violation: Violation) -> &'static str {
 #[napi(object, js_name = "TopicRules")]
 pub struct BindingTopicRules {
     pub needs_keys: bool,
+    pub is_state_topic: bool,
     pub timestamp_before_max_ms: f64,
     pub timestamp_after_max_ms: f64,
 }
@@ -192,6 +194,7 @@ impl From<BindingTopicRules> for TopicRules {
         // The casts saturate, so infinity becomes `i64::MAX`.
         Self {
             needs_keys: rules.needs_keys,
+            is_state_topic: rules.is_state_topic,
             timestamp_before_max_ms: rules.timestamp_before_max_ms as i64,
             timestamp_after_max_ms: rules.timestamp_after_max_ms as i64,
         }
@@ -256,6 +259,12 @@ pub fn find_invalid_records(
             Err(error) => Either::B(unreadable(error)),
         }
     })
+}
+
+/// Returns the index of the first record whose key belongs to another partition. The batch must be known to be readable.
+#[napi]
+pub fn find_misplaced_record(batch: &[u8], partition: u32, partitions_count: u32) -> Option<i32> {
+    guarded(|| Placement { partition, partitions_count }.find_misplaced(batch, DECOMPRESSED_SIZE_MAX).ok()?)
 }
 
 /// Returns the batch to store in place of a visitor's.

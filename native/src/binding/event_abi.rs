@@ -39,7 +39,7 @@ pub const HEADER_WORDS: usize = 4;
 pub const EVENT_WORDS: usize = 10;
 
 /// Reasons for rejecting an append. Events carry an index into this list.
-pub const REJECTION_CODES: [&str; 53] = [
+pub const REJECTION_CODES: [&str; 54] = [
     "too-short",
     "unsupported-magic",
     "invalid-length",
@@ -86,6 +86,7 @@ pub const REJECTION_CODES: [&str; 53] = [
     "not-leader",
     "not-follower",
     "unexpected-end",
+    "key-may-have-changed",
     "not-enough-replicas",
     "not-enough-replicas-after-append",
     "leader-changed",
@@ -246,6 +247,7 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         AppendError::NotFollower => ("not-follower", [0.0; 3]),
         AppendError::ReadOnly => ("read-only", [0.0; 3]),
         AppendError::UnexpectedEnd { end, expected } => ("unexpected-end", pair(end.0 as f64, expected.0 as f64)),
+        AppendError::KeyMayHaveChanged => ("key-may-have-changed", [0.0; 3]),
         AppendError::NotEnoughReplicas => ("not-enough-replicas", [0.0; 3]),
         AppendError::NotEnoughReplicasAfterAppend => ("not-enough-replicas-after-append", [0.0; 3]),
         AppendError::LeaderChanged => ("leader-changed", [0.0; 3]),

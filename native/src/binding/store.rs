@@ -38,6 +38,13 @@ use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
+/// See `AppendCondition` in ts/model/ports.ts.
+#[napi(object)]
+pub struct AppendCondition {
+    pub offset: f64,
+    pub is_import: bool,
+}
+
 /// Numbers per producer.
 const PRODUCER_WORDS: usize = 6;
 
@@ -221,7 +228,7 @@ impl BindingStore {
     }
 
     /// Appends a batch that is too large for a ring, copying it into its own aligned buffer (durability.md rule 19).
-    /// `is_coordinator` allows the batches that only a coordinator may write. With `expected_end`, it is an import.
+    /// `is_coordinator` allows the batches that only a coordinator may write.
     #[napi]
     pub fn append(
         &mut self,
@@ -230,12 +237,13 @@ impl BindingStore {
         is_coordinator: bool,
         waits_for_all: bool,
         batch: &[u8],
-        expected_end: Option<f64>,
+        condition: Option<AppendCondition>,
     ) -> Option<BindingFailure> {
         guarded(|| {
             let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
-            let origin = match expected_end {
-                Some(end) => AppendOrigin::Import { expected_end: Offset(end as u64) },
+            let origin = match condition {
+                Some(AppendCondition { offset, is_import: true }) => AppendOrigin::Import { expected_end: Offset(offset as u64) },
+                Some(AppendCondition { offset, .. }) => AppendOrigin::Conditional { unchanged_from: Offset(offset as u64) },
                 None if is_coordinator => AppendOrigin::Coordinator,
                 None => AppendOrigin::Leader,
             };

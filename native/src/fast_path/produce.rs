@@ -16,8 +16,8 @@ use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_produce_response, ProducePartitionResult, ProduceRequest};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::masked::Masked;
+use crate::protocol::records::placement::Placement;
 use crate::protocol::records::rules::TopicRules;
-use crate::protocol::records::visitor::Placement;
 use crate::replication::frame::Append;
 use crate::ring::Claim;
 use crate::storage::log::partition::Ack;
@@ -95,8 +95,11 @@ impl Entry {
         BatchHeader::parse(batch)
             .ok()
             .filter(|header| !header.has_producer() || grant.producer_ids.contains(&header.producer_id))?;
-        let placement = Placement { partition: self.partition, partitions_count: self.policy.partitions_count };
-        grant.rules.rebuild(batch, placement, now.wall_ms).ok()
+        grant.rules.rebuild(batch, self.placement(), now.wall_ms).ok()
+    }
+
+    fn placement(&self) -> Placement {
+        Placement { partition: self.partition, partitions_count: self.policy.partitions_count }
     }
 
     /// Records the batch's append result. Returns false if the batch had already timed out.
@@ -168,7 +171,9 @@ impl Environment {
         };
         let batches = batches.enumerate().map(|(index, batch)| rebuilt.get(index).map_or(batch, |bytes| Masked::unmasked(bytes)));
         for (batch, entry) in batches.clone().zip(entries).filter(|(_, entry)| entry.must_read_records()) {
-            self.record_checks.accepts(&batch.to_bytes(), entry.policy.rules, self.now.wall_ms).then_some(())?;
+            self.record_checks
+                .accepts(&batch.to_bytes(), entry.policy.rules, entry.placement(), self.now.wall_ms)
+                .then_some(())?;
         }
         let sizes = entries.iter().zip(batches.clone().map(Masked::size));
         self.fit_in_windows(sizes.clone()).then_some(())?;

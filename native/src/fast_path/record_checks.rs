@@ -5,6 +5,7 @@
 
 use crate::protocol::records::compression::{check_java_compatible, Compression};
 use crate::protocol::records::decode::split_payload;
+use crate::protocol::records::placement::Placement;
 use crate::protocol::records::rules::TopicRules;
 use crate::protocol::records::scan::{RecordScanner, FREE_RATIO, INLINE_SIZE_MAX};
 
@@ -24,7 +25,7 @@ impl RecordChecks {
     }
 
     /// Whether all records are known to be well-formed and allowed. The store checks the header and the CRC.
-    pub fn accepts(&mut self, batch: &[u8], rules: TopicRules, now_ms: i64) -> bool {
+    pub fn accepts(&mut self, batch: &[u8], rules: TopicRules, placement: Placement, now_ms: i64) -> bool {
         let Ok((_, compression, payload)) = split_payload(batch) else { return false };
         let scanner = match compression {
             Compression::None => RecordScanner::new(batch, 0),
@@ -37,6 +38,6 @@ impl RecordChecks {
         if compression != Compression::None {
             self.cost += batch.len() + scanner.cost();
         }
-        invalid == Ok(None)
+        invalid == Ok(None) && (!rules.is_state_topic || placement.find_misplaced(batch, INLINE_SIZE_MAX) == Ok(None))
     }
 }

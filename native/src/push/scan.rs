@@ -136,6 +136,9 @@ impl Latest {
         let (Self { selection, reach, by_key, size, size_max }, mut has_replaced) = (self, false);
         let step = reach.step(walk, input, budget, hub, |record| {
             let Some(key) = record.row_key().filter(|key| selection.filter.matches_key(Some(key))) else { return Some(0) };
+            if !selection.filter.headers.is_empty() && !selection.filter.matches(&Candidate::new(record)) {
+                return Some(1 + record.body.len() / BYTES_PER_COST);
+            }
             let size_of = |record: &Selected| RECORD_OVERHEAD_MAX + record.size().max(key.len());
             let (selected, replaced) = (Selected::of(record), by_key.get(key).map(size_of));
             let others_size = *size - replaced.unwrap_or(0);

@@ -59,10 +59,12 @@ const FLAG_COORDINATOR: u32 = 1;
 const FLAG_STRICT_MARKER: u32 = 3;
 /// The slot flag for `Acks::Leader`. Without it, an append waits for all in-sync replicas.
 pub const FLAG_ACKS_LEADER: u32 = 4;
-/// The slot flag of an import. See `import::split_payload`.
+/// The slot flag of an import. Its payload starts with the expected log end, as a little-endian u64.
 pub const FLAG_IMPORT: u32 = 8;
 /// The slot flag for `PendingAppend::has_valid_records`.
 pub const FLAG_VALID_RECORDS: u32 = 16;
+/// The slot flag of a conditional write, whose payload also starts with an offset.
+const FLAG_CONDITIONAL: u32 = 32;
 
 enum Decision {
     Appended,
@@ -197,10 +199,11 @@ impl AppendPath {
         while group.len() < count_max {
             let Some(slot) = ring.reader.next() else { break };
             let memory = BatchMemory::Ring { ring: index, slot: ring.add(&slot, slot.target) };
-            let (origin, slice) = match slot.flags & (3 | FLAG_IMPORT) {
+            let (origin, slice) = match slot.flags & (3 | FLAG_IMPORT | FLAG_CONDITIONAL) {
                 FLAG_COORDINATOR => (AppendOrigin::Coordinator, slot.payload),
                 FLAG_STRICT_MARKER => (AppendOrigin::StrictMarker, slot.payload),
-                FLAG_IMPORT => import::split_payload(&slot.payload),
+                FLAG_IMPORT => split_offset(&slot.payload, |expected_end| AppendOrigin::Import { expected_end }),
+                FLAG_CONDITIONAL => split_offset(&slot.payload, |unchanged_from| AppendOrigin::Conditional { unchanged_from }),
                 _ => (AppendOrigin::Leader, slot.payload),
             };
             let acks = if slot.flags & FLAG_ACKS_LEADER == 0 { Acks::All } else { Acks::Leader };
@@ -230,8 +233,8 @@ impl AppendPath {
         // Checking here is enough, because a change of role rejects the appends that wait.
         let has_role = match append.origin {
             // The gateway's view and this role disagree for a moment. The gateway decides again when the client retries.
-            AppendOrigin::Leader if state.is_read_only() => false,
-            AppendOrigin::Leader | AppendOrigin::Coordinator | AppendOrigin::StrictMarker => state.replica().is_leader(),
+            AppendOrigin::Leader | AppendOrigin::Conditional { .. } => state.replica().is_leader() && !state.is_read_only(),
+            AppendOrigin::Coordinator | AppendOrigin::StrictMarker => state.replica().is_leader(),
             AppendOrigin::Follower { leader_epoch, .. } => state.replica().is_following_in(leader_epoch),
             AppendOrigin::Import { .. } => state.replica().is_leader() && state.is_read_only(),
         };
@@ -314,6 +317,11 @@ impl AppendPath {
             Ok(plan) => plan,
             Err(decision) => return decision,
         };
+        if let AppendOrigin::Conditional { unchanged_from } = append.origin {
+            if !state.are_keys_unchanged(append.slice.bytes(), unchanged_from, now.monotonic_ms) {
+                return Decision::Rejected(AppendError::KeyMayHaveChanged);
+            }
+        }
         let size = u64::from(plan.header.size);
         let next = plan.base + plan.header.last_offset_delta as u64 + 1;
         let awaits_cleaner = cx.env.is_disk_full
@@ -434,6 +442,11 @@ impl AppendPath {
     }
 }
 
+fn split_offset(payload: &SharedSlice, origin_of: impl FnOnce(Offset) -> AppendOrigin) -> (AppendOrigin, SharedSlice) {
+    let (offset, batches) = payload.bytes().split_first_chunk().expect("the slot starts with an offset");
+    (origin_of(Offset(u64::from_le_bytes(*offset))), payload.sub_slice(offset.len(), batches.len()))
+}
+
 /// With thousands of partitions, their state does not stay in the CPU caches, and each append takes about ten dependent
 /// cache misses. Prefetching a whole group, one pointer level at a time, overlaps those misses.
 fn prefetch_for(cx: &Context<'_>, group: &[(u32, PendingAppend)]) {
@@ -458,7 +471,9 @@ fn plan(
     // The store's size limit applies regardless of topic settings and origin, because recovery searches only that far past
     // the journal's end.
     let rules = match append.origin {
-        AppendOrigin::Leader => BatchRules::client(state.config().batch_size_max.min(batch_size_max)),
+        AppendOrigin::Leader | AppendOrigin::Conditional { .. } => {
+            BatchRules::client(state.config().batch_size_max.min(batch_size_max))
+        }
         AppendOrigin::Coordinator | AppendOrigin::StrictMarker => {
             BatchRules::coordinator(state.config().batch_size_max.max(MARKER_SIZE_MAX).min(batch_size_max))
         }
@@ -483,7 +498,7 @@ fn plan(
         Err(error) => return rejected(AppendError::Batch(error)),
     };
     // As in Kafka, this precedes the sequence check, so an invalid batch is never acknowledged as a duplicate.
-    if append.origin == AppendOrigin::Leader && state.config().validates_records && !append.has_valid_records {
+    if append.origin.is_from_client() && state.config().validates_records && !append.has_valid_records {
         match validate_records(&header, append.slice.bytes()) {
             Verdict::Valid => {}
             Verdict::Invalid(error) => return rejected(AppendError::Records(error)),
@@ -513,7 +528,7 @@ fn plan(
     let marker = Marker::of(&header, append.slice.bytes());
     if !append.origin.is_copy() && header.has_producer() {
         // Coordinators do not number their markers, nor the records that they write in a producer's transaction.
-        let has_sequence = append.origin == AppendOrigin::Leader || !header.attributes.is_transactional();
+        let has_sequence = append.origin.is_from_client() || !header.attributes.is_transactional();
         let sequence = if has_sequence { state.check_sequence(&header) } else { SequenceCheck::Accept };
         if matches!(sequence, SequenceCheck::Accept | SequenceCheck::OutOfOrderSequence { .. }) {
             transaction_rules::check(state, &header, marker, append.origin).map_err(Decision::Rejected)?;

@@ -145,6 +145,8 @@ pub enum AppendError {
         end: Offset,
         expected: Offset,
     },
+    /// The writer of a conditional batch must read its key again.
+    KeyMayHaveChanged,
     /// There are fewer in-sync replicas than the topic requires.
     NotEnoughReplicas,
     /// The batch was appended, and then the in-sync replicas became too few. It may still be committed.

@@ -132,6 +132,7 @@ export const errors = {
     text: 'the log does not end at the expected offset; nothing was imported',
   },
   'read-only-topic': { code: 54, kafka: 44, retry: 'never', text: 'the topic is read-only (read.only=true)' },
+  conflict: { code: 55, kafka: 42, retry: 'never', text: 'the key has changed; nothing was written' },
 
   'storage-failed': {
     code: 60,

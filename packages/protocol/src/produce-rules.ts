@@ -1,4 +1,11 @@
-import { effectiveConfig, listOf, type TopicConfigKey, type TopicConfigs, type TopicDefaults } from './topic-config.js';
+import {
+  effectiveConfig,
+  isStateTopic,
+  listOf,
+  type TopicConfigKey,
+  type TopicConfigs,
+  type TopicDefaults,
+} from './topic-config.js';
 
 /** A topic's validation rules for produced batches. The gateway enforces them, and the log is unaware of them. */
 export interface ProduceRules {
@@ -13,6 +20,8 @@ export interface ProduceRules {
    * identified or removed.
    */
   readonly needsKeys: boolean;
+  /** Whether each key must be in the partition that Kafka's default partitioner gives it. */
+  readonly isStateTopic: boolean;
   /** Absent if neither keys nor values must carry a registered schema ID. */
   readonly schemaIds?: SchemaIdRule;
   /** If absent, batches keep the producer's compression. */
@@ -38,6 +47,7 @@ export const compressionNames = ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'
 export const recordLimitConfigs: readonly string[] = [
   'max.message.bytes',
   'cleanup.policy',
+  'key.partitioner',
   'message.timestamp.type',
   'message.timestamp.before.max.ms',
   'message.timestamp.after.max.ms',
@@ -52,7 +62,8 @@ export function produceRulesOf(configs: TopicConfigs, defaults: TopicDefaults): 
   return {
     timestampBeforeMaxMs: limit('message.timestamp.before.max.ms'),
     timestampAfterMaxMs: limit('message.timestamp.after.max.ms'),
-    needsKeys: listOf(text('cleanup.policy')).includes('compact'),
+    needsKeys: listOf(text('cleanup.policy')).includes('compact') || isStateTopic(configs),
+    isStateTopic: isStateTopic(configs),
     ...compressionOf(text),
     ...schemaIdsOf(text),
   };

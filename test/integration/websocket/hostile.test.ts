@@ -9,6 +9,7 @@ import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
+import { KeyTurns } from '../../../ts/gateway/operations/key-turns.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import { RequestServers } from '../../../ts/gateway/operations/request-servers.js';
 import { Shares } from '../../../ts/gateway/operations/shares.js';
@@ -153,6 +154,7 @@ class Harness implements Socket {
         nodeCommands,
         missing,
         produce,
+        turns: new KeyTurns(leaders, [], 0),
         fetch: this.fetch,
         groups,
         groupRouting,

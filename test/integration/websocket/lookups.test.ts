@@ -9,7 +9,7 @@ import { FilterHarness } from './filter-harness.js';
 
 function lookUp(harness: FilterHarness, changes: Partial<LookupRequest> = {}) {
   const access = { checkFiltered: (_, filter) => ok(filter) } as Access;
-  const request = { topic: 't', key: 'k', access, flow: new RequestFlow(), ...changes };
+  const request = { topic: 't', key: Buffer.from('k'), access, flow: new RequestFlow(), ...changes };
   return new Promise((resolve) => lookUpKey(harness.tables.reads, request, resolve));
 }
 
@@ -23,7 +23,7 @@ test('a lookup finds a record whose tail has not arrived yet, and leaves nothing
   await harness.settle();
   harness.shard.pending.push(...tails);
   await harness.settle();
-  expect(await found).toMatchObject({ value: { partition: 0 } });
+  expect(await found).toMatchObject({ value: { record: { partition: 0 } } });
   expect(harness.sendBudget.used).toBe(0);
 });
 
@@ -33,7 +33,7 @@ test('a lookup finds a key whose record is replaced and compacted away while it 
   harness.replaceBeforeRead(1, 'k', async () => undefined);
   const found = lookUp(harness);
   await harness.settle();
-  expect(await found).toMatchObject({ value: { partition: 0 } });
+  expect(await found).toMatchObject({ value: { record: { partition: 0 } } });
 });
 
 /** Writes a large value, and then as many other batches as one catch-up reads. */
@@ -53,7 +53,7 @@ test('a lookup that reads the history of its key reserves memory for one record,
   });
   const found = new Promise((resolve) => queue.run(() => resolve(lookUp(harness, { flow }))));
   await harness.settle();
-  expect(await found).toMatchObject({ value: { partition: 0 } });
+  expect(await found).toMatchObject({ value: { record: { partition: 0 } } });
   expect(reserved).toEqual({ count: 0, countMax: 1 });
   expect(flow.scannedSize).toBeGreaterThan(50_000);
 });
@@ -69,7 +69,7 @@ test('a lookup that finds no memory for its value can be retried', async () => {
 
 test.each([
   ['its own, finds no value', 'k', { ok: true, value: undefined }],
-  ['that of another key, finds its value', 'other', { value: { partition: 0 } }],
+  ['that of another key, finds its value', 'other', { value: { record: { partition: 0 } } }],
 ])('a lookup during which compaction removes a tombstone, %s', async (_, deleted, expected) => {
   const harness = new FilterHarness({ readSizeMax: 1 });
   for (const key of ['k', ...Array.from({ length: 40 }, (_, index) => `filler ${index}`)]) harness.write([{ key }]);

@@ -25,7 +25,14 @@ function errorOf(
   batchSizeMax = 1 << 20,
 ) {
   const ports = { clock: { rawWallMs: () => now }, recordWork: work };
-  return validateRecords(batch, { ...routedTopic(0).topic, rules, batchSizeMax }, ports, budget, new RecordErrorBudget(0));
+  const routed = routedTopic(0);
+  return validateRecords(
+    batch,
+    { ...routed, topic: { ...routed.topic, rules, batchSizeMax } },
+    ports,
+    budget,
+    new RecordErrorBudget(0),
+  );
 }
 
 const batchOf = (...keys: readonly (Uint8Array | null)[]) => batchWith(keys.map((each) => ({ timestamp: 1, key: each })));
@@ -119,6 +126,7 @@ test('does not read records for topics that need no validation', () => {
     checkHeader: recordWork.checkHeader,
     scanCost: mustNotBeCalled,
     rebuildForVisitor: mustNotBeCalled,
+    findMisplaced: mustNotBeCalled,
     findInvalid: mustNotBeCalled,
     findWithSchemaIds: mustNotBeCalled,
     findSchemaUses: mustNotBeCalled,

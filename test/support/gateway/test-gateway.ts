@@ -124,7 +124,7 @@ export class TestGateway {
       shards: partitions === 'scripted' ? [this.shard] : this.thread.openLinks(kafka.fastPath.native),
       coordinators: [],
       transactionCoordinators: [],
-      shareHosts: [],
+      shardHosts: [],
       commands: this.cluster.commands,
       nodeCommands: {
         listConnections: async () => ok([]),

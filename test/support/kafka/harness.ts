@@ -27,6 +27,7 @@ import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
+import { KeyTurns } from '../../../ts/gateway/operations/key-turns.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { RequestServers } from '../../../ts/gateway/operations/request-servers.js';
@@ -201,6 +202,7 @@ export class KafkaHarness implements Peer {
       },
       ...quietLoginOperations(watch, commands, clock),
       missing,
+      turns: new KeyTurns(leaders, [], 0),
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
       groups,
       groupRouting,

@@ -65,6 +65,8 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ openTable: { subscriptionId: 4, topic, keys: { keys: [key] } } }, read),
     needing({ syncTable: { subscriptionId: 3 } }),
     needing({ getRecord: { topic, key } }, read),
+    needing({ getRecord: { topic, key, turnMs: 1 } }, write, read),
+    needing({ writeRecord: { topic, key } }, write, read),
     needing({ unsubscribe: { subscriptionId: 1 } }),
     needing({ fetch: { topic } }, read),
     needing({ listOffsets: { topic } }, describe),

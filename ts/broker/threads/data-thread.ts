@@ -121,8 +121,8 @@ export class DataThread {
     };
     this.gateways = wiring.gateways.map((each) => new GatewaySubsystem(each, common));
     if (wiring.shards.length > 0) this.#catalog.follow(this.#gateway.operations.authorizer);
-    for (const { shares } of wiring.shards.flatMap(({ links }) => links))
-      new ThreadChannel(shares).serve(this.#gateway.sharePartitions, acquiredBuffers);
+    for (const { host } of wiring.shards.flatMap(({ links }) => links))
+      new ThreadChannel(host).serve(this.#gateway.shardHost, acquiredBuffers);
     this.#reportUsage(clock);
   }
 

@@ -81,6 +81,6 @@ export class DataThreadHost extends ThreadChannel<DataThread> {
 /** The message ports to transfer along with a thread's wiring. */
 export function portsOf({ shards, gateways }: ThreadWiring): readonly MessagePort[] {
   return [...shards, ...gateways].flatMap(({ links }) =>
-    links.flatMap(({ port, groups, transactions, shares }) => [port, groups, transactions, shares]),
+    links.flatMap(({ port, groups, transactions, host }) => [port, groups, transactions, host]),
   );
 }

@@ -36,8 +36,8 @@ export interface LinkEndWiring {
   readonly groups: MessagePort;
   /** The same for calls to transaction coordinators. */
   readonly transactions: MessagePort;
-  /** The same for calls to share partitions. */
-  readonly shares: MessagePort;
+  /** The same for calls to share partitions, and for the turns of keys. */
+  readonly host: MessagePort;
   /** Doorbell of the thread at the other end. */
   readonly doorbell: number;
 }
@@ -166,13 +166,13 @@ function createLink(gateway: number, shard: number, batches: RingMemory, memory:
   const large = new MessageChannel();
   const groups = new MessageChannel();
   const transactions = new MessageChannel();
-  const shares = new MessageChannel();
+  const host = new MessageChannel();
   const end = (side: 'port1' | 'port2') => ({
     memory: link,
     port: large[side],
     groups: groups[side],
     transactions: transactions[side],
-    shares: shares[side],
+    host: host[side],
   });
   return { memory: link, gatewayEnd: end('port1'), shardEnd: end('port2') };
 }

@@ -3,7 +3,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { isCoordinatorTopic } from '@millrace/protocol/internal-topics';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
-import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
+import { keyTtlMsOf, minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import type { HostResult } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
 import type { GroupConfigChanges } from '../../model/config/group-config.js';
@@ -81,10 +81,12 @@ export class ViewPublisher {
     const minInSyncReplicas = minInSyncReplicasOf(configs, topicDefaults);
     const keyIndex = keyIndexOf(topic);
     const compaction = compactionOf(configs, topicDefaults);
+    const keyTtlMs = keyTtlMsOf(configs);
     const storage = {
       ...(isTiered(configs) && { isTiered: true as const }),
       ...(keyIndex && { keyIndex }),
-      ...(compaction && { deleteRetentionMs: compaction.deleteRetentionMs }),
+      ...(compaction && { deleteRetentionMs: compaction.deleteRetentionMs, compactionLagMs: compaction.lagMinMs }),
+      ...(keyTtlMs && { keyTtlMs }),
     };
     return { topicId, name, ...storage, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas, partitions };
   }

@@ -4,7 +4,6 @@ import type { MetricsRegistry } from '@millrace/common/metrics/registry';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { GroupCoordinator } from '../../model/groups/group-ports.js';
-import type { ShareHost } from '../../model/groups/share-records.js';
 import type {
   ClusterWatch,
   ConnectionLimiter,
@@ -24,6 +23,7 @@ import type { HttpLibrary } from '../http/uws-server.js';
 import type { KafkaSockets } from '../kafka/server.js';
 import { gatewayMetricDefinitions } from '../metrics/definitions.js';
 import { GatewayMetrics } from '../metrics/metrics.js';
+import type { ShardHost } from '../partitions/remote-calls.js';
 import type { ProxyClientPorts } from '../proxy/client.js';
 import { Deadlines } from '../requests/deadlines.js';
 import type { SchedulerPorts } from '../requests/scheduler.js';
@@ -39,7 +39,7 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   /** Indexed by shard number. */
   readonly transactionCoordinators: readonly TransactionCoordinator[];
   /** The share partitions of other threads, indexed by shard number. This thread's own entry is ignored. */
-  readonly shareHosts: readonly ShareHost[];
+  readonly shardHosts: readonly ShardHost[];
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly services?: ServiceCaller;

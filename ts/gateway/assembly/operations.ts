@@ -9,6 +9,7 @@ import { Fetch } from '../operations/fetch.js';
 import { GroupOffsets } from '../operations/group-offsets.js';
 import { GroupRouting } from '../operations/group-routing.js';
 import { Groups } from '../operations/groups.js';
+import { KeyTurns } from '../operations/key-turns.js';
 import { loginOperations } from '../operations/login.js';
 import { MissingTopics } from '../operations/missing-topics.js';
 import type { Operations } from '../operations/operations.js';
@@ -56,7 +57,7 @@ export function createOperations(
   const produce = new Produce({ ...common, leaders, verifications, schemas, missing, node, batchSizeMax, count });
   const groups = new Groups({ routing, commands, coordinators });
   const groupRouting = new GroupRouting(leaders, groups);
-  const hosts = [...ports.shareHosts];
+  const hosts: ShareHost[] = [...ports.shardHosts];
   hosts[ports.gateway] = localHost;
   const { cluster, log, gateway } = ports;
   let auditWriter: AuditWriter | undefined;
@@ -83,6 +84,7 @@ export function createOperations(
     services,
     missing,
     produce,
+    turns: new KeyTurns(leaders, ports.shardHosts, gateway),
     fetch,
     groups,
     groupRouting,

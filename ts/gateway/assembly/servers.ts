@@ -88,6 +88,7 @@ export function createProxyServer(context: ServerContext, ends: EndLookups): Pro
     groupRouting: operations.groupRouting,
     groupOffsets: operations.groupOffsets,
     shares: operations.localShares,
+    turns: operations.turns,
     ends,
     tails,
   });

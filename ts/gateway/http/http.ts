@@ -142,7 +142,8 @@ export class HttpHandler {
   #corsHeaders({ header, transport }: Pick<HttpRequest, 'header' | 'transport'>): HttpResponse['headers'] {
     const origin = header('origin');
     if (!this.#admission.allowsCrossOrigin(origin, transport)) return {};
-    return { 'access-control-allow-origin': origin, 'cross-origin-resource-policy': 'cross-origin', vary: 'origin' };
+    const readable = { 'access-control-allow-origin': origin, 'access-control-expose-headers': 'etag' };
+    return { ...readable, 'cross-origin-resource-policy': 'cross-origin', vary: 'origin' };
   }
 
   #route(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
@@ -225,7 +226,7 @@ const preflight: HttpResponse = {
   status: 204,
   headers: {
     'access-control-allow-methods': 'GET, POST, PUT, PATCH, DELETE',
-    'access-control-allow-headers': 'authorization, content-type',
+    'access-control-allow-headers': 'authorization, content-type, if-match, if-none-match',
   },
   body: '',
 };

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { concatBytes } from '@millrace/common/bytes';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { recordFields } from '@millrace/protocol/admin/operations/records';
@@ -14,7 +15,8 @@ import { type Fetched, fetchPartition } from '../operations/partition-fetch.js';
 import type { ProduceResult } from '../operations/produce.js';
 import { offsetsOf } from '../partitions/isolation.js';
 import type { Start } from '../partitions/start.js';
-import { type FoundRecord, lookUpKey, RequestFlow } from '../tables/lookup.js';
+import { findUpdatable, type Written, writeIfUnchanged } from '../tables/conditional-write.js';
+import { type KeyState, lookUpKey, RequestFlow } from '../tables/lookup.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { assignPartitions, type ParsedRecord, parseRecord } from './new-records.js';
@@ -49,6 +51,18 @@ export const produceRecords: Route = {
     { name: 'partition', in: 'query', description: 'Partition for records that do not specify one', type: 'integer' },
     { name: 'key', in: 'query', description: 'Record key, when the body is the value of a single record', type: 'string' },
     { name: 'acks', in: 'query', description: 'all (default), leader or none', type: 'string' },
+    {
+      name: 'If-Match',
+      in: 'header',
+      description: "On a state topic, stores the only record if its key's latest record has this ETag",
+      type: 'string',
+    },
+    {
+      name: 'If-None-Match',
+      in: 'header',
+      description: 'With *, stores the only record if its key has no value',
+      type: 'string',
+    },
   ],
   body: {
     'application/json': {
@@ -64,12 +78,15 @@ export const produceRecords: Route = {
       schema: { type: 'object', properties: { results: { type: 'array', items: { type: 'object' } } } },
     },
     404: { description: 'The topic does not exist and cannot be created automatically' },
+    412: { description: 'The condition is not met, and nothing was stored' },
   },
   handle: async (context, request, { topic = '' }) => {
     const acks = acksNames.find((name) => name === (request.query.get('acks') ?? 'all'));
     if (acks === undefined) return badRequest(`acks must be one of ${acksNames.join(', ')}`);
     const records = parseRecords(context, request);
     if (!records.ok) return badRequest(records.error);
+    if (request.header('if-match') + request.header('if-none-match') !== '')
+      return storeIf(context, request, topic, records.value);
     const denial = checkRecordKeys(context.access, topic, records.value);
     if (denial !== undefined) return failure(denial);
     const partitions = await partitionCountOf(context, topic);
@@ -150,7 +167,34 @@ async function store(context: RouteContext, { topic, acks, records, partitions }
   return isOneFailure ? failure(first.error) : json(200, { results: recordResults });
 }
 
-function resultOf(partition: number, delta: number, result: ProduceResult): object {
+const withEtag = (response: HttpResponse, offset: number) => ({
+  ...response,
+  headers: { ...response.headers, etag: `"${offset}"` },
+});
+
+async function storeIf(context: RouteContext, request: HttpRequest, name: string, records: readonly ParsedRecord[]) {
+  const { operations, tables, access, requests } = context;
+  const [match, noneMatch] = [request.header('if-match').trim(), request.header('if-none-match').trim()];
+  // A proxy that compresses a response makes its ETag weak.
+  const offset = /^(?:W\/)?"?(\d{1,15})"?$/.exec(match)?.[1];
+  if (noneMatch === '' ? offset === undefined : noneMatch !== '*' || match !== '')
+    return badRequest('give either If-Match with one ETag, as in "7", or If-None-Match: *');
+  const { record, partition } = records[0] as ParsedRecord;
+  const { key } = record;
+  if (records.length > 1 || key === null || partition !== undefined)
+    return badRequest('a conditional write must have one record, with a key and without a partition');
+  const topic = findUpdatable(operations, access, name, key);
+  if (!topic.ok) return failure(topic.error);
+  const write = { topic: topic.value, record: { ...record, key }, ifOffset: offset === undefined ? null : Number(offset) };
+  const client = { access, requests, flow: new RequestFlow(), isAbandoned: request.isAbandoned };
+  const written = await new Promise<Result<Written, Failure>>((resolve) =>
+    writeIfUnchanged(operations, tables.reads, { ...write, ...client, writeId: randomBytes(12).toString('base64url') }, resolve),
+  );
+  if (!written.ok) return failure(written.error);
+  return withEtag(json(200, { results: [resultOf(written.value.partition, 0, written)] }), written.value.base);
+}
+
+function resultOf(partition: number, delta: number, result: ProduceResult | Result<Written, Failure>): object {
   if (!result.ok) return { partition, error: { name: result.error.error, message: result.error.message } };
   if (result.value === undefined) return { partition };
   const { base, leaderEpoch, timestampMs, durability, isLogAppendTime } = result.value;
@@ -379,34 +423,36 @@ export const getLatestRecord: Route = {
   path: '/api/v1/topics/{topic}/latest',
   isForApplications: true,
   quota: 'consumer_byte_rate',
-  summary: 'Look up the latest committed record of a key, in all partitions',
+  summary: 'Look up the latest committed record of a key',
   access: 'per-resource',
   parameters: [topicParameter, { name: 'key', in: 'query', description: 'The key. Required', type: 'string' }, encodingParameter],
   replies: {
     200: {
-      description: 'The record and its partition',
+      description: 'The record and its partition. On a state topic, the ETag header is its offset',
       schema: { ...recordViewSchema, properties: { partition: { type: 'integer' }, ...recordViewSchema.properties } },
     },
     404: { description: 'The topic does not exist (unknown-topic), or the key has no record or was deleted (unknown-key)' },
   },
-  handle: async ({ tables, access, records, sizeMax }, request, { topic = '' }) => {
+  handle: async ({ operations, tables, access, records, sizeMax }, request, { topic = '' }) => {
     const [key, ...others] = request.query.getAll('key');
     if (key === undefined || others.length > 0) return badRequest('give exactly one key, as in ?key=my-key');
     const decoder = decoderOf(request);
     if (!decoder.ok) return failure(decoder.error);
     const flow = new RequestFlow();
-    const found = await new Promise<Result<FoundRecord | undefined, Failure>>((resolve) =>
+    const found = await new Promise<Result<KeyState, Failure>>((resolve) =>
       lookUpKey(tables.reads, { topic, key: decoder.value(key), access, flow, isAbandoned: request.isAbandoned }, resolve),
     );
     const { scannedSize } = flow;
-    if (!found.ok || found.value === undefined)
+    const record = found.ok ? found.value.record : undefined;
+    if (record?.batch === undefined || record.isTombstone)
       return { ...failure(found.ok ? { error: 'unknown-key' } : found.error), scannedSize };
-    const { partition, batch } = found.value;
+    const { partition, offset, batch } = record;
     const decoded = await records.decode(new Uint8Array(batch), 0 as Offset, { countMax: 1, sizeMax });
     if (!decoded.ok) return failure(decoded.error);
     // The JSON is an array of one object. The partition replaces its opening `[{`.
     const fields = decoded.value.json.subarray(2, -1);
     const body = Buffer.concat([Buffer.from(`{"partition":${partition},`), fields, Buffer.from('\n')]);
-    return { ...encodedJson(200, body), scannedSize };
+    const response = { ...encodedJson(200, body), scannedSize };
+    return operations.routing.topic(topic)?.rules.isStateTopic ? withEtag(response, offset) : response;
   },
 };

@@ -57,6 +57,7 @@ const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
   'topic-exists': 409,
   'non-empty-group': 409,
   'offset-conflict': 409,
+  conflict: 412,
   'producer-fenced': 409,
   'limit-exceeded': 413,
   'batch-too-large': 413,

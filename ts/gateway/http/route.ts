@@ -44,7 +44,7 @@ export interface RouteContext extends RoutePorts {
 
 export interface Parameter {
   readonly name: string;
-  readonly in: 'path' | 'query';
+  readonly in: 'path' | 'query' | 'header';
   readonly description: string;
   readonly type: 'string' | 'integer' | 'boolean';
   /** A parameter in the path always is. */

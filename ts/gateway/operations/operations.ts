@@ -17,6 +17,7 @@ import type { Fetch } from './fetch.js';
 import type { GroupOffsets } from './group-offsets.js';
 import type { GroupRouting } from './group-routing.js';
 import type { Groups } from './groups.js';
+import type { KeyTurns } from './key-turns.js';
 import type { MissingTopics } from './missing-topics.js';
 import type { Produce } from './produce.js';
 import type { Quotas } from './quotas.js';
@@ -43,6 +44,7 @@ export interface Operations {
   readonly services: ServiceCaller;
   readonly missing: MissingTopics;
   readonly produce: Produce;
+  readonly turns: KeyTurns;
   readonly fetch: Fetch;
   readonly groups: Groups;
   readonly groupRouting: GroupRouting;

@@ -2,6 +2,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import { runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
+import type { Offset } from '@millrace/protocol/offset';
 import type { TopicCompression } from '@millrace/protocol/produce-rules';
 import { attributeBits, isTransactionalBatch, layout } from '@millrace/protocol/records/header';
 import type { Durability } from '../../model/config/topic-settings.js';
@@ -68,6 +69,8 @@ export interface ProduceRequest {
   readonly isFromNode?: boolean;
   /** Makes the only entry an import. Its `batch` then holds several batches, to which the topic's rules do not apply. */
   readonly asImport?: ImportTerms | undefined;
+  /** The only entry is stored only if its key has no record from this offset on. Otherwise it fails with `offset-conflict`. */
+  readonly unchangedFrom?: Offset | undefined;
   /** How many invalid records the results may name in total, besides the first of each batch. The default is 0. */
   readonly furtherRecordsMax?: number;
   readonly entries: readonly ProduceEntry[];
@@ -380,7 +383,7 @@ class PendingProduce implements Deadline {
     if (rejection !== undefined) return failed(rejection);
     const stored = visitorCheck?.(batch, routed.topic, routed.route.partition) ?? ok(batch);
     if (!stored.ok || asImport !== undefined) return stored;
-    const invalid = validateRecords(stored.value, routed.topic, this.#operation, this.#expansion, this.#recordErrors);
+    const invalid = validateRecords(stored.value, routed, this.#operation, this.#expansion, this.#recordErrors);
     return invalid === undefined ? stored : failed(invalid);
   }
 
@@ -400,14 +403,16 @@ class PendingProduce implements Deadline {
   }
 
   #send(index: number, { topic, route, calls }: RoutedPartition, batch: Uint8Array): void {
-    const { acks, minDurability, entries, forwards, transaction, asImport, visitorCheck } = this.#request;
+    const { acks, minDurability, entries, forwards, transaction, asImport, unchangedFrom, visitorCheck } = this.#request;
+    const offset = asImport?.expectedEnd ?? unchangedFrom;
+    const context = offset === undefined ? transaction : { offset, isImport: asImport !== undefined };
     const hasNodeTime = topic.isLogAppendTime || visitorCheck !== undefined;
     const done = (result: Result<Appended, Failure>) => {
       if (acks === 'none') this.#onAcksNoneResult(index, result);
       else this.#complete(index, resultOf(minDurability === 'fsync' ? requireSynced(result) : result, hasNodeTime));
     };
     const storeAcks = acks === 'all' || forwards === true || transaction !== undefined ? 'all' : 'leader';
-    const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks, asImport ?? transaction);
+    const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks, context);
     if (submitted === 'overloaded') {
       this.#complete(index, failed({ error: 'overloaded' }));
       return;
@@ -433,7 +438,7 @@ class PendingProduce implements Deadline {
 
   /** Records a rejection immediately, because later batches may start before the rest of this request completes. */
   #onRejected(index: number, failure: Failure): void {
-    // Importers that compete expect conflicts.
+    // Importers and conditional writers that compete expect conflicts.
     if (failure.error !== 'offset-conflict') this.#operation.count.rejected(failure.error);
     this.#request.entries[index]?.sequenceCheck?.onRejected(failure);
   }

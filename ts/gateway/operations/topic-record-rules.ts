@@ -1,15 +1,17 @@
 import type { Failure, RecordError } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
 import type { ProduceRules } from '@millrace/protocol/produce-rules';
 import { compressionIdOf } from '@millrace/protocol/records/header';
-import type { ImportContext, InvalidRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
+import type { InvalidRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import { isIntact } from './intact-batch.js';
 
 // Decides whether a partition takes producers' batches or imports. The store enforces the same, but cannot explain it.
 
-export interface ImportTerms extends ImportContext {
+export interface ImportTerms {
+  readonly expectedEnd: Offset;
   readonly topicId?: TopicId | undefined;
 }
 
@@ -99,12 +101,12 @@ interface ValidationPorts {
 }
 
 /**
- * Returns an error if a record has no key on a compacted topic, if a timestamp is out of range, or if the batch is too expensive
- * for a rule that has to read it.
+ * Returns an error if a record has no key on a compacted topic or is misplaced on a state topic, if a timestamp is out of range, or
+ * if the batch is too expensive for a rule that has to read it.
  */
 export function validateRecords(
   batch: Uint8Array,
-  topic: TopicRoute,
+  { topic, route }: RoutedPartition,
   { clock, recordWork }: ValidationPorts,
   expansion: ExpansionBudget,
   recordErrors: RecordErrorBudget,
@@ -123,7 +125,12 @@ export function validateRecords(
   if (!searches && schemaIds === undefined && !recompresses) return undefined;
   const tooExpensive = expansion.admit(batch, topic, recordWork);
   if (tooExpensive !== undefined || !searches) return headerFailure ?? tooExpensive;
-  return searchRecords(batch, rules, nowMs, recordWork, recordErrors) ?? headerFailure;
+  const failure = searchRecords(batch, rules, nowMs, recordWork, recordErrors) ?? headerFailure;
+  if (failure !== undefined || !rules.isStateTopic || !isIntact(batch)) return failure;
+  const recordIndex = recordWork.findMisplaced(batch, route.partition, topic.partitions.length);
+  if (recordIndex === null) return undefined;
+  const message = `the key of record ${recordIndex} does not belong in partition ${route.partition} of state topic '${topic.name}'; name no partition, and use the default partitioner of Java clients (in librdkafka and kcat: partitioner=murmur2_random)`;
+  return { error: 'invalid-batch', message, recordIndex };
 }
 
 function searchRecords(

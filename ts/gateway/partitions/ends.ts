@@ -1,19 +1,32 @@
-// Looks up the ends of all partitions of a topic, with one call to each leading node. Those that answer read the offsets that their
+// Looks up the ends of a topic's partitions, with one call to each leading node. Those that answer read the offsets that their
 // shards have published. The work for each partition is done in plain loops, because every new table and lookup needs it.
+//
+// This is also where keys expire (decision 0192). With `key.ttl.ms`, timestamps rise with the offsets, so a leader reports the
+// first record that is still young enough as the log start. Views and lookups then drop the older ones as they do after retention.
 
 import { appendTo } from '@millrace/common/collections';
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { TopicRoute } from '../../model/ports.js';
+import type { FoundOffset, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { NativeCursors } from '../../native/cursors.js';
 import type { Leaders } from './leaders.js';
 import { callRemote } from './remote-calls.js';
 
 export interface TopicEnds {
   readonly topic: TopicRoute;
+  /** The first partition in `offsets`. It is 0 unless a single partition was asked for. */
+  readonly first: number;
   /** The log start and the last stable offset of each partition. Both are -1 if its leader has not reported them. */
   readonly offsets: Float64Array;
+}
+
+export interface EndsQuery {
+  readonly topicId: TopicId;
+  /** If absent, the query is for all partitions that the node leads. */
+  readonly partition?: number | undefined;
+  /** The asking node gives it, because the two may learn of a change at different times. */
+  readonly keyTtlMs?: number | undefined;
 }
 
 /** Four numbers for each partition: its index, leader epoch, log start and last stable offset. */
@@ -27,15 +40,26 @@ interface Leadership {
 }
 
 interface Lookup extends TopicEnds {
-  readonly callbacks: readonly ((ends: TopicEnds) => void)[];
+  readonly query: EndsQuery;
+  readonly callbacks: ((ends: TopicEnds) => void)[];
   unansweredCount: number;
 }
+
+/** The first record whose timestamp is at least `fromMs`. Without such a record, it is the end of the log and has no time. */
+interface Unexpired extends Pick<FoundOffset, 'timestampMs'> {
+  readonly offset: number;
+  readonly fromMs: number;
+}
+
+/** Keys expire at multiples of this time, which bounds the searches of a busy partition. */
+const expiryStepMs = 100;
 
 export class EndLookups {
   readonly #leaders: Leaders;
   readonly #native: Pick<NativeCursors, 'leaderEnds'>;
-  readonly #leaderships = new WeakMap<TopicRoute, Leadership>();
-  #unsent = new Map<TopicRoute, ((ends: TopicEnds) => void)[]>();
+  readonly #leaderships = new WeakMap<TopicRoute | PartitionRoute, Leadership>();
+  readonly #unexpired = new WeakMap<PartitionRoute, Unexpired>();
+  #unsent = new Map<TopicRoute | PartitionRoute, Lookup>();
 
   constructor(leaders: Leaders, native: Pick<NativeCursors, 'leaderEnds'>) {
     this.#leaders = leaders;
@@ -46,30 +70,34 @@ export class EndLookups {
    * The ends include every acknowledged write if this is called within `Leaders.readCurrent`. Lookups that start together share
    * their calls.
    */
-  lookUp(topic: TopicRoute, done: (ends: TopicEnds) => void): void {
+  lookUp(topic: TopicRoute, done: (ends: TopicEnds) => void, partition?: number): void {
     if (this.#unsent.size === 0) queueMicrotask(() => this.#send());
-    appendTo(this.#unsent, topic, done);
+    const scope = scopeOf(topic, partition);
+    const known = this.#unsent.get(scope);
+    if (known !== undefined) return void known.callbacks.push(done);
+    const offsets = new Float64Array(partition === undefined ? 2 * topic.partitions.length : 2).fill(-1);
+    const query = { topicId: topic.topicId, partition, keyTtlMs: topic.keyTtlMs };
+    this.#unsent.set(scope, { topic, first: partition ?? 0, offsets, query, callbacks: [done], unansweredCount: 1 });
   }
 
   /** Answers another node, with the ends of the partitions that this one leads. */
-  serve(topicIds: readonly TopicId[]): readonly LeaderEnds[] {
-    return topicIds.map((topicId) => {
-      const topic = this.#leaders.routing.view.topicById(topicId);
-      return topic === undefined ? [] : this.#native.leaderEnds(this.#leadershipOf(topic).own);
-    });
+  serve(queries: readonly EndsQuery[], done: (ends: readonly LeaderEnds[]) => void): void {
+    const { view } = this.#leaders.routing;
+    void Promise.all(queries.map((query) => this.#ownEnds(view.topicById(query.topicId), query))).then(done);
   }
 
-  #leadershipOf(topic: TopicRoute): Leadership {
-    const known = this.#leaderships.get(topic);
+  #leadershipOf(topic: TopicRoute, only: number | undefined): Leadership {
+    const scope = scopeOf(topic, only);
+    const known = this.#leaderships.get(scope);
     if (known !== undefined) return known;
     const own = [];
     const others = new Map<number, number>();
-    for (const { partition, leader, shard, handle } of topic.partitions) {
+    for (const { partition, leader, shard, handle } of 'partitions' in scope ? scope.partitions : [scope]) {
       if (leader !== this.#leaders.routing.view.nodeId) others.set(leader, partition);
       else if (handle >= 0) own.push(partition, shard, handle);
     }
     const leadership = { own: Uint32Array.from(own), others };
-    this.#leaderships.set(topic, leadership);
+    this.#leaderships.set(scope, leadership);
     return leadership;
   }
 
@@ -77,32 +105,70 @@ export class EndLookups {
     const unsent = this.#unsent;
     const byNode = new Map<number, Lookup[]>();
     this.#unsent = new Map();
-    for (const [topic, callbacks] of unsent) {
-      const { own, others } = this.#leadershipOf(topic);
-      const offsets = new Float64Array(2 * topic.partitions.length).fill(-1);
-      const lookup = { topic, offsets, callbacks, unansweredCount: 1 + others.size };
+    for (const lookup of unsent.values()) {
+      const { topic, query } = lookup;
+      const { others } = this.#leadershipOf(topic, query.partition);
+      lookup.unansweredCount += others.size;
       for (const nodeId of others.keys()) appendTo(byNode, nodeId, lookup);
-      addAnswer(lookup, this.#leaders.routing.view.nodeId, this.#native.leaderEnds(own));
+      void this.#ownEnds(topic, query).then((ends) => addAnswer(lookup, this.#leaders.routing.view.nodeId, ends));
     }
     for (const [nodeId, lookups] of byNode) {
       const done = (result: Result<readonly LeaderEnds[], Failure>) => {
         for (const [index, lookup] of lookups.entries()) addAnswer(lookup, nodeId, (result.ok && result.value[index]) || []);
       };
-      const { topic } = lookups[0] as Lookup;
-      const found = this.#leaders.find(topic.name, this.#leadershipOf(topic).others.get(nodeId) ?? 0);
-      const call = { method: 'ends', topicIds: lookups.map((lookup) => lookup.topic.topicId) } as const;
+      const { topic, query } = lookups[0] as Lookup;
+      const found = this.#leaders.find(topic.name, this.#leadershipOf(topic, query.partition).others.get(nodeId) ?? 0);
+      const call = { method: 'ends', queries: lookups.map((lookup) => lookup.query) } as const;
       if (found.ok && found.value.leaderShard !== undefined) callRemote(found.value, call, done);
       else done({ ok: true, value: [] });
     }
   }
+
+  async #ownEnds(topic: TopicRoute | undefined, { partition, keyTtlMs }: EndsQuery): Promise<LeaderEnds> {
+    if (topic === undefined) return [];
+    const ends = this.#native.leaderEnds(this.#leadershipOf(topic, partition).own);
+    if (keyTtlMs === undefined) return ends;
+    const fromMs = Math.max(0, Math.floor((this.#leaders.clock.wallMs() - keyTtlMs) / expiryStepMs) * expiryStepMs);
+    const rows = Array.from({ length: ends.length / 4 }, async (_, index) => {
+      const [partition = 0, leaderEpoch = 0, logStart = 0, end = 0] = ends.slice(4 * index, 4 * index + 4);
+      const start = await this.#findUnexpired(topic, partition, fromMs, end);
+      return start === undefined ? [] : [partition, leaderEpoch, Math.max(logStart, Math.min(start, end)), end];
+    });
+    return (await Promise.all(rows)).flat();
+  }
+
+  /** Searches the log only if the record that it found last has expired. Returns `undefined` if the search fails. */
+  async #findUnexpired(topic: TopicRoute, partition: number, fromMs: number, end: number): Promise<number | undefined> {
+    const found = this.#leaders.routing.findInTopic(topic, partition);
+    if (!found.ok) return undefined;
+    const { route, calls } = found.value;
+    const known = this.#unexpired.get(route);
+    if (known !== undefined && known.fromMs <= fromMs && (fromMs <= known.timestampMs || known.offset === end))
+      return known.offset;
+    const result = await new Promise<Result<FoundOffset | undefined, Failure>>((done) =>
+      calls.share(
+        `unexpired ${route.handle} ${fromMs}`,
+        (port, respond) => port.find(route.handle, fromMs, respond, 'read_committed'),
+        done,
+      ),
+    );
+    if (!result.ok) return undefined;
+    const { offset = end, timestampMs = -1 } = result.value ?? {};
+    this.#unexpired.set(route, { offset, timestampMs, fromMs });
+    return offset;
+  }
+}
+
+function scopeOf(topic: TopicRoute, partition: number | undefined): TopicRoute | PartitionRoute {
+  return (partition !== undefined && topic.partitions[partition]) || topic;
 }
 
 function addAnswer(lookup: Lookup, nodeId: number, ends: LeaderEnds): void {
   for (let at = 0; at < ends.length; at += 4) {
     const route = lookup.topic.partitions[ends[at] as number];
     if (route?.leader !== nodeId || route.leaderEpoch !== ends[at + 1]) continue;
-    lookup.offsets[2 * route.partition] = ends[at + 2] as number;
-    lookup.offsets[2 * route.partition + 1] = ends[at + 3] as number;
+    lookup.offsets[2 * (route.partition - lookup.first)] = ends[at + 2] as number;
+    lookup.offsets[2 * (route.partition - lookup.first) + 1] = ends[at + 3] as number;
   }
   if (--lookup.unansweredCount === 0) for (const done of lookup.callbacks) done(lookup);
 }

@@ -1,12 +1,26 @@
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import type { GroupCall } from '../../model/groups/group-calls.js';
-import type { ShareCall } from '../../model/groups/share-records.js';
+import type { ShareCall, ShareHost } from '../../model/groups/share-records.js';
 import type { ShardPort, SubmitStatus } from '../../model/ports.js';
 import type { TransactionCall } from '../../model/transactions.js';
+import type { EndsQuery } from './ends.js';
 import type { RoutedPartition } from './routing.js';
+
+/** Waits for a thread's turn to update a key. A `holdMs` of 0 ends that turn. See ../operations/key-turns.ts. */
+export interface TurnCall {
+  readonly key: string;
+  readonly holder: string;
+  readonly holdMs: number;
+}
+
+export interface TurnHost {
+  turn(call: TurnCall, done: (result: Result<unknown, Failure>) => void): void;
+}
+
+/** What the gateway on a shard's thread does for the node's other gateways. */
+export type ShardHost = ShareHost & TurnHost;
 
 /** The calls for groups, share partitions and transactions that a gateway forwards to the node that leads a partition. */
 export type ForwardedCall =
@@ -16,7 +30,8 @@ export type ForwardedCall =
   /** For the coordinator of a partition of `__transaction_state`. */
   | { readonly method: 'coordinate'; readonly call: TransactionCall }
   /** See `EndLookups.serve`. */
-  | { readonly method: 'ends'; readonly topicIds: readonly TopicId[] }
+  | { readonly method: 'ends'; readonly queries: readonly EndsQuery[] }
+  | ({ readonly method: 'turn' } & TurnCall)
   /** Lists the open transactions of the whole node. */
   | { readonly method: 'openTransactions' };
 

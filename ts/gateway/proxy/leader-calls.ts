@@ -60,15 +60,15 @@ function findTarget(routing: Routing, { topicId, partition, leaderEpoch }: Targe
 export function appendForwarded(
   produce: Produce,
   { topic, route }: RoutedPartition,
-  { transaction, expectedEnd }: AppendFields,
+  { transaction, condition }: AppendFields,
   batch: Uint8Array,
   done: (result: Result<Appended, Failure>) => void,
 ): void {
   const entries = [{ topic: topic.name, partition: route.partition, batch }];
   const request = { acks: 'all', timeoutMs: appendTimeoutMs, minDurability: undefined, createsTopics: false, entries } as const;
-  const asImport = expectedEnd === undefined ? undefined : { expectedEnd };
+  const terms = condition?.isImport ? { asImport: { expectedEnd: condition.offset } } : { unchangedFrom: condition?.offset };
   // The other node has already rejected its clients' writes to internal topics. Only acks=none gives a result without a value.
-  produce.start({ ...request, isFromNode: true, transaction, asImport }, ([result]) => done(result as Result<Appended, Failure>));
+  produce.start({ ...request, isFromNode: true, transaction, ...terms }, ([result]) => done(result as Result<Appended, Failure>));
 }
 
 /** `shutting-down` would tell the client to leave the other gateway, which is not the one that is stopping. */

@@ -72,7 +72,7 @@ export class LeaderLink {
     const { native, wake } = this.#ports;
     this.connect(window);
     if (this.#link === undefined) return 'full';
-    const context = (fields.transaction ?? fields.expectedEnd) === undefined ? '' : JSON.stringify(fields);
+    const context = (fields.transaction ?? fields.condition) === undefined ? '' : JSON.stringify(fields);
     if (!native.forward(this.#link, ++lastRequestId, target, context, batch)) return 'full';
     this.#pending.set(lastRequestId, done);
     wake();

@@ -43,6 +43,7 @@ import {
   union,
 } from '../../rpc/schema.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
+import type { EndsQuery } from '../partitions/ends.js';
 import type { ForwardedCall } from '../partitions/remote-calls.js';
 import { groupCalls, groupOperationCalls } from './group-calls.js';
 import { fetchedSize, shareCalls } from './share-calls.js';
@@ -132,12 +133,13 @@ const keyReadHeader = object({
   durationMs: number,
 });
 export type KeyReadHeader = TypeOf<typeof keyReadHeader>;
+const endsQuery = typed<EndsQuery>({ topicId: partitionName.topicId, partition: optional(count), keyTtlMs: optional(count) });
 const noArguments = object({});
 
-/** The transaction or the import that an append belongs to, if any. */
+/** The transaction or the condition of an append, if it has one. */
 export const appendContext = refine(
-  object({ transaction: optional(transactionContext), expectedEnd: optional(offset) }),
-  ({ transaction, expectedEnd }) => transaction === undefined || expectedEnd === undefined,
+  object({ transaction: optional(transactionContext), condition: optional(object({ offset, isImport: boolean })) }),
+  ({ transaction, condition }) => transaction === undefined || condition === undefined,
 );
 export type AppendFields = TypeOf<typeof appendContext>;
 
@@ -173,7 +175,8 @@ const calls = {
   ...groupCalls,
   writeMarker: { request: object({ marker }), response: anything },
   // Checking each number would cost a call for each partition. One that is not a number leaves its partition unavailable.
-  ends: { request: object({ topicIds: array(partitionName.topicId) }), response: array(refine(anything, Array.isArray)) },
+  ends: { request: object({ queries: array(endsQuery) }), response: array(refine(anything, Array.isArray)) },
+  turn: { request: object({ key: text, holder: text, holdMs: count }), response: anything },
   openTransactions: { request: noArguments, response: array(openTransaction) },
 } satisfies Record<Exclude<Method['method'], keyof typeof operationCalls>, CallSchemas<unknown, unknown>>;
 

@@ -163,8 +163,7 @@ export class RemoteShard implements RemoteShardPort {
   }
 
   append(handle: number, batch: Uint8Array, done: Done<Appended>, _acks?: Acks, context?: AppendContext): SubmitStatus {
-    const fields =
-      context !== undefined && 'expectedEnd' in context ? { expectedEnd: context.expectedEnd } : { transaction: context };
+    const fields = context !== undefined && 'isImport' in context ? { condition: context } : { transaction: context };
     const window = this.#connection?.window;
     const target = this.#targets.get(handle);
     if (target === undefined || window === undefined) return reject(done, target === undefined ? moved : disconnected);
@@ -317,6 +316,7 @@ function resultOf(call: Method, value: unknown, batches: Uint8Array): unknown {
 
 function isLongPoll(call: Method): boolean {
   if (call.method === 'share') return call.call.operation === 'wait';
+  if (call.method === 'turn') return call.holdMs > 0;
   return call.method === 'groupOperation' && call.operation === 'awaitChange';
 }
 

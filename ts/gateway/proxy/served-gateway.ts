@@ -5,6 +5,7 @@ import type { KeyRead, ReadResult, ShardPort, SubmitStatus } from '../../model/p
 import type { PeerSocket } from '../../rpc/peer/transport.js';
 import type { GroupOffsets } from '../operations/group-offsets.js';
 import type { GroupRouting } from '../operations/group-routing.js';
+import type { KeyTurns } from '../operations/key-turns.js';
 import { listOpenHere, writeMarker } from '../operations/partition-transactions.js';
 import type { TransactionRouting } from '../operations/transaction-routing.js';
 import type { EndLookups } from '../partitions/ends.js';
@@ -21,6 +22,7 @@ export interface ServedGatewayPorts extends ChannelPorts, LeaderPorts {
   readonly groupRouting: GroupRouting;
   readonly groupOffsets: GroupOffsets;
   readonly shares: { hostOf(routed: RoutedPartition): ShareHost };
+  readonly turns: Pick<KeyTurns, 'hostOf'>;
   readonly tails: Tails;
   readonly ends: Pick<EndLookups, 'serve'>;
   onException(fields: Readonly<Record<string, unknown>>, error: unknown): void;
@@ -107,7 +109,7 @@ export class ServedGateway {
     this.#ports.count.request('served');
     // This call concerns every partition that the node leads, so it must not wait for its target.
     if (call.method === 'ends') {
-      this.#respond(call, ok(this.#ports.ends.serve(call.topicIds)));
+      this.#ports.ends.serve(call.queries, (ends) => this.#respond(call, ok(ends)));
       return true;
     }
     whenLeading(this.#ports, this.#name, call.target, noBatch, (found) => {
@@ -131,6 +133,7 @@ export class ServedGateway {
     else if (call.method === 'coordinate')
       this.#ports.coordinators.send(call.call, call.call.operation === 'list' ? respondIfSendable : respond);
     else if (call.method === 'share') this.#share(call, call.call, routed);
+    else if (call.method === 'turn') this.#ports.turns.hostOf(routed).turn(call, respond);
     else if (call.method === 'openTransactions') listOpenHere(this.#ports.routing, respond);
     else if (call.method === 'groupOperation' || call.method === 'listGroups')
       this.#ports.groupRouting.serve(call, respondIfSendable);

@@ -47,6 +47,8 @@ export class PartitionPass {
 export interface LatestQuery {
   readonly topic: string;
   readonly keys: KeySet | undefined;
+  /** Set if the scan may want a record that is not its key's latest. */
+  readonly needsHistory?: boolean;
   readonly pass: PartitionPass;
   readonly sizeMax: number;
   isWanted(): boolean;
@@ -105,7 +107,11 @@ export class LatestReads {
     return found.ok ? { error: 'not-leader' } : found.error;
   }
 
-  *#runAt(routed: RoutedPartition, scan: NativeScan, { keys, pass, sizeMax, isWanted }: LatestQuery): Steps<ScanEnd> {
+  *#runAt(
+    routed: RoutedPartition,
+    scan: NativeScan,
+    { keys, needsHistory, pass, sizeMax, isWanted }: LatestQuery,
+  ): Steps<ScanEnd> {
     const { scanner, keyReads } = this.all.feedPorts;
     let lastFrom = 0 as Offset;
     const source: ScanSource = {
@@ -113,7 +119,7 @@ export class LatestReads {
       isolation,
       select({ from, until }) {
         lastFrom = from;
-        const query = { keys, isolation, isLatest: true, from, until, sizeMax } as const;
+        const query = { keys, isolation, isLatest: needsHistory !== true, from, until, sizeMax } as const;
         return waitFor<Result<KeyRead | undefined, Failure>>((done) => keyReads.step(routed, query, done));
       },
       accepts: (from, purgedBelow) => pass.accepts(routed, from, purgedBelow, this.all.leaders.clock.monotonicMs()),

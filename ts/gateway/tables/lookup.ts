@@ -1,8 +1,12 @@
-// Looks up the latest record of one key. It finds the ends of the partitions as a barrier does, and reads each up to there.
+// Looks up the latest record of one key. It finds the ends of the partitions as a barrier does, and reads each up to there. On a
+// state topic, only the key's own partition takes part.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import { filterLimits, parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
+import { partitionOfKey } from '@millrace/protocol/records/murmur2';
+import type { TopicRoute } from '../../model/ports.js';
 import type { LatestRecord } from '../../native/cursors.js';
 import type { Access } from '../authorization/access.js';
 import type { TopicEnds } from '../partitions/ends.js';
@@ -12,23 +16,41 @@ import { filterSize, nativeSelection, type Selection, selectionOf } from '../sub
 import { runSteps, type Steps, waitFor } from '../subscriptions/steps.js';
 import { isTemporary, type LatestEnd, type LatestReads, PartitionPass } from './latest-reads.js';
 
-export interface FoundRecord {
+interface PartitionRecord extends LatestRecord {
   readonly partition: number;
-  /** An uncompressed batch with only that record. */
-  readonly batch: Uint8Array;
+}
+
+export interface KeyState {
+  readonly topicId: TopicId;
+  /** The key's latest record, which may be a tombstone. Its batch is uncompressed, and has only that record. */
+  readonly record: PartitionRecord | undefined;
+  /** On a state topic: the start of the key's partition, and the offsets from which and up to which it was read. */
+  readonly logStart: number;
+  readonly from: number;
+  readonly position: number;
 }
 
 export interface LookupRequest {
   readonly topic: string;
-  readonly key: Uint8Array | string;
+  readonly key: Uint8Array;
   readonly access: Access;
   /** The connection that the reads are charged to, or a `RequestFlow`. */
   readonly flow: Flow;
   /** Whether the client has stopped waiting for the result. */
   readonly isAbandoned?: (() => boolean) | undefined;
+  /** On a state topic, the records below this offset may be left out. */
+  readonly from?: number | undefined;
+  /** Looks only for the record of this conditional write. */
+  readonly writeId?: string | undefined;
+  /** Set if the record's batch will not be sent. */
+  readonly skipsValue?: boolean;
+  /** Delays the first read. It is called after the metadata sync, so that the sync does not lengthen a turn. */
+  readonly awaitTurn?: ((start: () => void) => void) | undefined;
 }
 
-type Done = (result: Result<FoundRecord | undefined, Failure>) => void;
+type Done = (result: Result<KeyState, Failure>) => void;
+
+export const writeIdHeader = 'write-id';
 
 /** Below the 30 s after which the SDK gives up. The key index is built meanwhile, so a retry has less to scan. */
 const timeoutMs = 25_000;
@@ -46,20 +68,28 @@ const tooManyValues: Failure = {
 };
 const noLeader: Failure = { error: 'leader-not-available' };
 
-/** The result is `undefined` if the key has no record, or its latest record is a tombstone. */
+/** Returns the filter for a key that the client may read. */
+export function checkReadable(access: Access, topic: string, key: Uint8Array, writeId?: string): Result<RecordFilter, Failure> {
+  const headers = writeId === undefined ? [] : [{ name: writeIdHeader, value: writeId }];
+  const requested = parseFilter({ keys: { keys: [key], prefixes: [] }, headers });
+  return requested.ok ? access.checkFiltered(topic, requested.value) : requested;
+}
+
 export function lookUpKey(reads: LatestReads, request: LookupRequest, done: Done): void {
-  const { topic, key, access } = request;
-  const requested = parseFilter({ keys: { keys: [key], prefixes: [] }, headers: [] });
-  const filter = requested.ok ? access.checkFiltered(topic, requested.value) : requested;
-  if (!filter.ok) done(filter);
-  else {
-    // The ACLs may change while it runs.
-    const recheck: Done = (result) => {
-      const allowed = access.checkFiltered(topic, filter.value);
-      done(allowed.ok ? result : allowed);
-    };
-    new Lookup(reads, request, filter.value, recheck).start();
-  }
+  const { topic, key, access, writeId } = request;
+  const filter = checkReadable(access, topic, key, writeId);
+  if (!filter.ok) return void done(filter);
+  // The ACLs may change while it runs.
+  const recheck: Done = (result) => {
+    const allowed = access.checkFiltered(topic, filter.value);
+    done(allowed.ok ? result : allowed);
+  };
+  new Lookup(reads, request, filter.value, recheck).start();
+}
+
+/** Whether compaction may remove a key's record, during a lookup, in favor of one that was written after the ends were found. */
+function mayCompactSoon({ compactionLagMs = Number.POSITIVE_INFINITY, isLogAppendTime, rules }: TopicRoute): boolean {
+  return rules.needsKeys && !(isLogAppendTime && compactionLagMs > 2 * timeoutMs);
 }
 
 const nothing = () => undefined;
@@ -85,10 +115,6 @@ export class RequestFlow extends Flow {
   }
 }
 
-interface PartitionRecord extends LatestRecord {
-  readonly partition: number;
-}
-
 class Lookup {
   readonly #reads: LatestReads;
   readonly #request: LookupRequest;
@@ -103,12 +129,16 @@ class Lookup {
   #reservedSize = countedSizeMin;
   #pass = new PartitionPass(-1, 0);
   #next = 0;
+  #from: number;
+  #awaitTurn: LookupRequest['awaitTurn'];
 
   constructor(reads: LatestReads, request: LookupRequest, filter: RecordFilter, done: Done) {
     this.#reads = reads;
     this.#request = request;
     this.#selection = selectionOf(filter) as Selection;
     this.#done = done;
+    this.#from = request.from ?? 0;
+    this.#awaitTurn = request.awaitTurn;
   }
 
   start(): void {
@@ -124,22 +154,22 @@ class Lookup {
   };
 
   *#run(): Steps {
-    const { flow } = this.#request;
+    const { flow, skipsValue } = this.#request;
     let ends = yield* this.#readToEnds(undefined);
-    // Compaction may have removed the key's record in favor of one that was written after the ends were found.
-    if (ends.ok && this.#newest === undefined && ends.value.topic.rules.needsKeys) ends = yield* this.#readToEnds(ends.value);
+    if (ends.ok && this.#newest === undefined && mayCompactSoon(ends.value.topic)) ends = yield* this.#readToEnds(ends.value);
     if (!ends.ok) return this.#finish(ends);
-    const { topic } = ends.value;
+    const { topic, offsets } = ends.value;
     const record = this.#newest;
+    const state = { topicId: topic.topicId, record, logStart: this.#pass.logStart, from: this.#from, position: offsets[1] ?? 0 };
     const current = this.#reads.all.leaders.routing.topic(topic.name);
     if (current?.topicId !== topic.topicId) this.#finish(failed({ error: current ? 'stale-topic-id' : 'unknown-topic' }));
-    else if (record === undefined || record.isTombstone) this.#finish(ok(undefined));
+    else if (record === undefined || record.isTombstone || skipsValue === true) this.#finish(ok(state));
     else if (record.batch === undefined) {
       const message = `the record at offset ${record.offset} has more than ${filterLimits.recordSizeMax} bytes; read it with a consumer`;
       this.#finish(failed({ error: 'limit-exceeded', message }));
     } else {
       flow.quota?.chargeSent(record.batch.length, 0);
-      this.#finish(ok({ partition: record.partition, batch: record.batch }));
+      this.#finish(ok(state));
     }
   }
 
@@ -147,28 +177,37 @@ class Lookup {
   *#readToEnds(earlier: TopicEnds | undefined): Steps<Result<TopicEnds, Failure>> {
     const ends = yield* this.#findEnds();
     if (!ends.ok) return ends;
-    const { topic, offsets } = ends.value;
+    const { topic, first, offsets } = ends.value;
     if (earlier !== undefined && earlier.topic.topicId !== topic.topicId) return ok(earlier);
-    this.#pass = new PartitionPass(-1, 0);
-    while (this.#pass.partition < topic.partitions.length && this.#isWanted()) {
-      const read = () => this.#readSome(offsets, earlier?.offsets);
-      const end = yield* this.#reads.all.readScheduler.inTurn(this.#request.flow, readSize, this.#isWanted, read);
+    const startPass = (index: number) => {
+      this.#last = undefined;
+      this.#pass = new PartitionPass(first + index, offsets[2 * index] ?? 0);
+      this.#next = Math.max(this.#pass.logStart, this.#from, earlier?.offsets[2 * index + 1] ?? 0);
+    };
+    startPass(0);
+    for (let end: LatestEnd | 'all-read' | undefined; this.#isWanted(); ) {
+      const read = () => this.#readSome(ends.value, startPass);
+      end = yield* this.#reads.all.readScheduler.inTurn(this.#request.flow, readSize, this.#isWanted, read);
+      if (end === 'all-read') return ends;
       if (typeof end === 'object' && !isTemporary(end)) return failed(end);
       yield* this.#reads.pauseAfter(end);
     }
-    return ends;
+    return failed(timedOut);
   }
 
   *#findEnds(): Steps<Result<TopicEnds, Failure>> {
     const { all, ends } = this.#reads;
     const lookUp = (done: (result: Result<TopicEnds, Failure>) => void) => {
       const topic = all.leaders.routing.topic(this.#request.topic);
-      if (topic === undefined) done(failed({ error: 'unknown-topic' }));
-      else ends.lookUp(topic, (found) => done(ok(found)));
+      if (topic === undefined) return done(failed({ error: 'unknown-topic' }));
+      const partition = topic.rules.isStateTopic ? partitionOfKey(this.#request.key, topic.partitions.length) : undefined;
+      ends.lookUp(topic, (found) => done(ok(found)), partition);
     };
     while (this.#isWanted()) {
+      const awaitTurn = this.#awaitTurn ?? ((start) => start());
+      this.#awaitTurn = undefined;
       const found = yield* waitFor<Result<TopicEnds, Failure>>((done) =>
-        all.leaders.readCurrent(() => lookUp(done), done, filterSize(this.#selection.filter)),
+        all.leaders.readCurrent(() => awaitTurn(() => lookUp(done)), done, filterSize(this.#selection.filter)),
       );
       if (!found.ok || !found.value.offsets.includes(-1)) return found;
       if (all.leaders.isDraining) return failed(noLeader);
@@ -178,18 +217,17 @@ class Lookup {
   }
 
   /** Reads on until a partition needs more than one scan, or the turn is over. */
-  *#readSome(offsets: Float64Array, earlier: Float64Array | undefined): Steps<LatestEnd> {
-    for (let count = 0; count < partitionsPerTurn && 2 * this.#pass.partition < offsets.length && this.#isWanted(); count++) {
-      const until = offsets[2 * this.#pass.partition + 1] ?? 0;
+  *#readSome({ first, offsets }: TopicEnds, startPass: (index: number) => void): Steps<LatestEnd | 'all-read'> {
+    for (let count = 0; count < partitionsPerTurn && this.#isWanted(); count++) {
+      const index = this.#pass.partition - first;
+      const until = offsets[2 * index + 1] ?? 0;
       const end = this.#next < until ? yield* this.#scan(until) : 'done';
       if (end !== 'done' || this.#next < until) return end;
       // Adding partitions moves keys, and only timestamps can compare the records of different partitions.
       if (this.#last !== undefined && this.#last.timestamp >= (this.#newest?.timestamp ?? Number.NEGATIVE_INFINITY))
         this.#newest = this.#last;
-      const partition = this.#pass.partition + 1;
-      this.#last = undefined;
-      this.#pass = new PartitionPass(partition, offsets[2 * partition] ?? 0);
-      this.#next = Math.max(this.#pass.logStart, earlier?.[2 * partition + 1] ?? 0);
+      if (2 * (index + 1) === offsets.length) return 'all-read';
+      startPass(index + 1);
     }
     return 'done';
   }
@@ -199,12 +237,14 @@ class Lookup {
     const pass = this.#pass;
     const scan = this.#reads.all.cursors.native.scanForLatest(nativeSelection(this.#selection), this.#next, until, readSize);
     try {
-      const query = { topic, keys: this.#selection.filter.keys, pass, sizeMax: readSize, isWanted: this.#isWanted };
+      const { keys, headers } = this.#selection.filter;
+      const query = { topic, keys, needsHistory: headers.length > 0, pass, sizeMax: readSize, isWanted: this.#isWanted };
       const end = yield* this.#reads.run(scan, query);
       const { next, scannedSize } = scan.progress();
       const found = scan.found();
       flow.quota?.chargeSent(0, scannedSize);
       this.#next = end === 'missed-tombstones' ? pass.logStart : next;
+      if (end === 'missed-tombstones') this.#from = 0;
       if (found !== null) this.#keep({ ...found, partition: pass.partition });
       if (end === 'missed-tombstones' || (this.#last?.offset ?? 0) < pass.logStart) this.#last = undefined;
       return end;

@@ -60,6 +60,7 @@ export class TopicView implements CursorEventTarget {
   readonly readSlots = new Semaphore(readsMax);
   /** The partitions that cannot be read at present. */
   readonly failing = new Set<number>();
+  readonly #keyTtlMs: number | undefined;
   readonly #partitions: Partition[] = [];
   /** The route that `#partitions` were last compared with, and the name of its logs. */
   #logs: { readonly topic: TopicRoute; readonly name: string } | undefined;
@@ -69,11 +70,12 @@ export class TopicView implements CursorEventTarget {
   #incompleteSinceMs: number | undefined;
   #isClosed = false;
 
-  constructor({ name, topicId }: TopicRoute, ports: ViewPorts) {
+  constructor({ name, topicId, keyTtlMs }: TopicRoute, ports: ViewPorts) {
     const { cursors, leaders } = ports.reads.all;
     this.id = cursors.newId(this);
     this.name = name;
     this.topicId = topicId;
+    this.#keyTtlMs = keyTtlMs;
     this.isHost = cursors.native.openView(this.id, topicId);
     this.ports = ports;
     this.#usedAtMs = leaders.clock.monotonicMs();
@@ -107,7 +109,8 @@ export class TopicView implements CursorEventTarget {
   onTopicChanged(): void {
     const topic = this.#all.leaders.routing.topic(this.name);
     if (topic === undefined) this.close({ error: 'unknown-topic', message: `topic '${this.name}' was deleted` });
-    else if (topic.topicId !== this.topicId) this.close();
+    // A longer TTL brings back rows that the view has dropped.
+    else if (topic.topicId !== this.topicId || topic.keyTtlMs !== this.#keyTtlMs) this.close();
     else if (this.isHost) {
       this.#checkLogs(topic);
       if (topic.partitions.length > this.#partitions.length) this.#wantBarrier();
@@ -142,7 +145,7 @@ export class TopicView implements CursorEventTarget {
     const { leaders } = this.#all;
     const nowMs = leaders.clock.monotonicMs();
     // The next line changes the array, which other lookups share.
-    const ends = found && { topic: found.topic, offsets: found.offsets.slice() };
+    const ends = found && { ...found, offsets: found.offsets.slice() };
     for (const partition of this.failing) ends?.offsets.fill(-1, 2 * partition, 2 * partition + 2);
     this.#outageSinceMs = ends?.offsets.includes(-1) ? (this.#outageSinceMs ?? nowMs) : undefined;
     if (nowMs < (this.#outageSinceMs ?? Number.NEGATIVE_INFINITY) + outage.msMin)
@@ -222,7 +225,7 @@ export class TopicView implements CursorEventTarget {
 
 /** Identifies the logs of a topic, so that a checkpoint is not used after one has lost records. */
 function nameOfLogs(topic: TopicRoute, known?: { readonly topic: TopicRoute; readonly name: string }): string {
-  return topic === known?.topic ? known.name : `${topic.topicId} ${topic.partitions.map(logEpochOf)}`;
+  return topic === known?.topic ? known.name : `${topic.topicId} ${topic.keyTtlMs} ${topic.partitions.map(logEpochOf)}`;
 }
 
 /** A feed whose batches go to a view. It has no readers. */

@@ -35,6 +35,7 @@ const visitorPushMs = 125;
 
 const byteQuotas: Readonly<Partial<Record<RequestName, ByteQuota>>> = {
   produce: 'producer_byte_rate',
+  writeRecord: 'producer_byte_rate',
   fetch: 'consumer_byte_rate',
   acquire: 'consumer_byte_rate',
 };
@@ -88,7 +89,8 @@ export class MessageThrottle implements PushQuota {
     const mustWait = throttle !== undefined || this.#lanes.has(byteQuota);
     const release = mustWait ? this.#reserve(bytes.length + messageOverhead, throttle, byteQuota) : undefined;
     if (typeof release === 'object') return release;
-    if (request === 'produce' || request === 'importBatches') this.quota.charge('producer_byte_rate', bytes.length);
+    if (request === 'produce' || request === 'writeRecord' || request === 'importBatches')
+      this.quota.charge('producer_byte_rate', bytes.length);
     if (release === undefined) return 'start';
     if (throttle !== undefined) this.#ports.count.throttled(throttle.quota, throttle.delayMs);
     const lane = this.#lanes.get(byteQuota) ?? { messages: [], cancel: undefined };

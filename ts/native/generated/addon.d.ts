@@ -65,6 +65,8 @@ export interface Addon {
   endProcess(code: number): void
   /** Lists the records that break a rule of the topic. Stops once it has more than `count_max`. */
   findInvalidRecords(batch: Uint8Array, rules: TopicRules, nowMs: number, countMax: number): ReadonlyArray<InvalidRecord> | Failure
+  /** Returns the index of the first record whose key belongs to another partition. The batch must be known to be readable. */
+  findMisplacedRecord(batch: Uint8Array, partition: number, partitionsCount: number): number | null
   /** Lists each record that has the same schema ID as one of `wanted`, once. Stops once it has more than `count_max`. */
   findRecordsWithSchemaIds(batch: Uint8Array, wanted: ReadonlyArray<SchemaUse>, countMax: number): ReadonlyArray<SchemaUse> | Failure
   /** Lists the distinct schema IDs in a batch. Stops once it has more than `count_max`. */
@@ -140,6 +142,12 @@ export interface Addon {
   watchDoorbell(doorbell: BindingDoorbell, callback: () => void): BindingWakeup | string
   /** Resets the eventfd and calls back whenever it is readable. Used for the completion descriptor of an `Io`. */
   watchEvent(descriptor: number, callback: () => void): BindingWakeup | string
+}
+
+/** See `AppendCondition` in ts/model/ports.ts. */
+export interface AppendCondition {
+  readonly offset: number
+  readonly isImport: boolean
 }
 
 /** A partition in one leader epoch. */
@@ -800,9 +808,9 @@ export interface BindingStore {
   createPartitions(requestId: number, partitions: ReadonlyArray<NewPartition>): ReadonlyArray<number> | Failure
   /**
    * Appends a batch that is too large for a ring, copying it into its own aligned buffer (durability.md rule 19).
-   * `is_coordinator` allows the batches that only a coordinator may write. With `expected_end`, it is an import.
+   * `is_coordinator` allows the batches that only a coordinator may write.
    */
-  append(partition: number, requestId: number, isCoordinator: boolean, waitsForAll: boolean, batch: Uint8Array, expectedEnd?: number | undefined | null): Failure | null
+  append(partition: number, requestId: number, isCoordinator: boolean, waitsForAll: boolean, batch: Uint8Array, condition?: AppendCondition | undefined | null): Failure | null
   /**
    * Starts a partition operation: a truncation, log start change or reset to the offset `to`, a change of durability, or
    * the deletion.
@@ -1794,6 +1802,7 @@ export interface TopicPolicy {
 /** Infinity means no limit. */
 export interface TopicRules {
   readonly needsKeys: boolean
+  readonly isStateTopic: boolean
   readonly timestampBeforeMaxMs: number
   readonly timestampAfterMaxMs: number
 }

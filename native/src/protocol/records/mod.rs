@@ -11,6 +11,7 @@ mod golden;
 pub mod key_set;
 pub mod marker;
 pub mod masked;
+pub mod placement;
 pub mod prefilter;
 pub mod recompress;
 pub mod rewrite;

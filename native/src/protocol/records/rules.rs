@@ -20,13 +20,16 @@ pub enum Violation {
 pub struct TopicRules {
     /// The topic is compacted.
     pub needs_keys: bool,
+    /// Each key must be in its own partition. Such a topic also needs keys.
+    pub is_state_topic: bool,
     /// `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`. `i64::MAX` means no limit.
     pub timestamp_before_max_ms: i64,
     pub timestamp_after_max_ms: i64,
 }
 
 impl TopicRules {
-    pub const NONE: Self = Self { needs_keys: false, timestamp_before_max_ms: i64::MAX, timestamp_after_max_ms: i64::MAX };
+    pub const NONE: Self =
+        Self { needs_keys: false, is_state_topic: false, timestamp_before_max_ms: i64::MAX, timestamp_after_max_ms: i64::MAX };
 
     /// Whether a batch that passes `accepts_header` can still break a rule.
     #[must_use]

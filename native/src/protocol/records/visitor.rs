@@ -8,6 +8,7 @@ use super::batch::{validate, Attributes, BatchRules};
 use super::build::{BatchBuilder, NewRecord};
 use super::decode::{Record, RecordError, Records};
 use super::key_set::KeySet;
+use super::placement::Placement;
 use super::rules::Violation;
 
 /// What a visitor may write to one topic.
@@ -19,13 +20,6 @@ pub struct VisitorRules {
     pub record_size_max: usize,
     /// Applies to each record.
     pub headers_max: usize,
-}
-
-/// The partition that a batch was sent to, and how many its topic has.
-#[derive(Clone, Copy, Debug)]
-pub struct Placement {
-    pub partition: u32,
-    pub partitions_count: u32,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -79,36 +73,13 @@ impl VisitorRules {
         if headers.len() > self.headers_max || headers.iter().any(|header| std::str::from_utf8(header.name).is_err()) {
             return Some(Violation::InvalidHeaders);
         }
-        let expected = (murmur2((*key)?) & 0x7fff_ffff).checked_rem(placement.partitions_count);
-        (expected != Some(placement.partition)).then_some(Violation::WrongPartition)
+        (!placement.allows(*key)).then_some(Violation::WrongPartition)
     }
-}
-
-/// The hash of Kafka's default partitioner, as in packages/protocol/src/records/murmur2.ts.
-fn murmur2(bytes: &[u8]) -> u32 {
-    let mix = |value: u32| value.wrapping_mul(0x5bd1_e995);
-    let (words, rest) = bytes.as_chunks();
-    let mut hash = 0x9747_b28c ^ bytes.len() as u32;
-    for word in words {
-        let word = mix(u32::from_le_bytes(*word));
-        hash = mix(hash) ^ mix(word ^ (word >> 24));
-    }
-    if !rest.is_empty() {
-        hash = mix(hash ^ rest.iter().rfold(0, |word, byte| (word << 8) | u32::from(*byte)));
-    }
-    hash = mix(hash ^ (hash >> 13));
-    hash ^ (hash >> 15)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn murmur2_matches_the_vectors_of_kafka() {
-        let hashes = ["21", "foobar", "a-little-bit-long-string", "abc"].map(|key| murmur2(key.as_bytes()) as i32);
-        assert_eq!(hashes, [-973_932_308, -790_332_482, -985_981_536, 479_470_107]);
-    }
 
     #[test]
     fn rebuilt_batch_keeps_its_content_and_producer_but_no_timestamp_or_unknown_attribute() {

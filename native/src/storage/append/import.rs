@@ -6,15 +6,9 @@
 use crate::io::{AlignedBuffer, SharedSlice};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::BatchBuilder;
-use crate::storage::log::partition::{AppendOrigin, BatchMemory, Partition, PendingAppend};
+use crate::storage::log::partition::{BatchMemory, Partition, PendingAppend};
 use crate::storage::types::{Acks, BatchOffsets, Offset};
 use crate::storage::NO_REQUEST_ID;
-
-/// Parses an import's ring slot: the expected log end as a little-endian u64, and then the batches.
-pub fn split_payload(payload: &SharedSlice) -> (AppendOrigin, SharedSlice) {
-    let (end, batches) = payload.bytes().split_first_chunk().expect("an import starts with its expected log end");
-    (AppendOrigin::Import { expected_end: Offset(u64::from_le_bytes(*end)) }, payload.sub_slice(end.len(), batches.len()))
-}
 
 /// The batch to append next, and what is left of the import after it. Returns `None` if the import is down to its last batch,
 /// or to malformed bytes, which validation rejects.

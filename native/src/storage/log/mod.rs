@@ -10,6 +10,7 @@ pub mod open_files;
 pub mod partition;
 pub mod producer_state;
 pub mod read_ahead;
+pub mod recent_keys;
 pub mod rejected_batches;
 pub mod retention;
 pub mod segment;

@@ -20,6 +20,7 @@ use super::config::LogConfig;
 use super::inherited_batches::InheritedBatches;
 use super::leader_epochs::{is_read_only_epoch, EpochEnd};
 use super::producer_state::{ProducerState, SequenceCheck};
+use super::recent_keys::RecentKeys;
 use super::rejected_batches::RejectedBatches;
 use super::segment::Segment;
 use super::transactions::verifications::Verifications;
@@ -27,7 +28,7 @@ use crate::io::prefetch;
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::replica::{AckResult, LogEnds, LogOffsets, NodeId, Replica, RoleAssignment};
 pub use crate::storage::types::Ack;
-use crate::storage::types::{Offset, PartitionId, Sequence};
+use crate::storage::types::{BatchOffsets, Offset, PartitionId, Sequence};
 use std::collections::VecDeque;
 use std::ops::Deref;
 
@@ -42,6 +43,8 @@ pub struct Partition {
     rejected_batches: RejectedBatches,
     inherited_batches: InheritedBatches,
     verifications: Verifications,
+    /// Present while this replica leads and gets conditional writes.
+    recent_keys: Option<Box<RecentKeys>>,
     /// Appends waiting for a segment roll, a preallocation or a partition operation, in arrival order.
     waiting: VecDeque<PendingAppend>,
     /// Acknowledgements for duplicates whose original batch is not durable yet.
@@ -97,6 +100,7 @@ impl Partition {
             rejected_batches: RejectedBatches::default(),
             inherited_batches: InheritedBatches::default(),
             verifications: Verifications::default(),
+            recent_keys: None,
             waiting: VecDeque::new(),
             duplicates: Vec::new(),
             readers: Readers::default(),
@@ -307,7 +311,16 @@ impl Partition {
         assert!(is_own || origin.keeps_leader_epoch(), "only the leader of an epoch writes new batches in it (rule 15)");
         self.inherited_batches.before_append(leader_epoch, self.log.producers(), self.log.epochs(), batch.now_ms);
         self.rejected_batches.on_stored(batch.header);
+        if let Some(keys) = &mut self.recent_keys {
+            keys.add(batch.append.slice.bytes(), batch.header.next());
+        }
         self.log.append(batch)
+    }
+
+    /// See `RecentKeys::are_unchanged`.
+    pub fn are_keys_unchanged(&mut self, batch: &[u8], from: Offset, now_ms: u64) -> bool {
+        let end = self.end();
+        self.recent_keys.get_or_insert_with(|| Box::new(RecentKeys::new(end))).are_unchanged(batch, from, now_ms) && from <= end
     }
 
     /// Holds the acknowledgement of a duplicate until `take_duplicates` returns it (rule 14).
@@ -332,6 +345,7 @@ impl Partition {
         self.rejected_batches.expire(now_ms);
         self.inherited_batches.expire(now_ms);
         self.verifications.expire(now_ms);
+        self.recent_keys.take_if(|keys| keys.is_idle(now_ms));
     }
 
     // Roles.
@@ -343,6 +357,7 @@ impl Partition {
             assert!(is_unused || assignment.leader != node, "a leader epoch is used only once (rule 15)");
             // Another leader may end the transactions, and its markers would not void these.
             self.verifications.clear();
+            self.recent_keys = None;
         }
         self.replica.assign(node, assignment, self.log_ends(), now_ms, release);
         if !self.replica.is_replicated() {

@@ -28,7 +28,6 @@ import type { Dial, MessageCodec } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
 import { Consumer } from './consumer/consumer.js';
 import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
-import { type GetOptions, getRecord } from './consumer/get.js';
 import type { ConsumerOptions } from './consumer/options.js';
 import { type RangeOptions, readPartition } from './consumer/range.js';
 import { type ScanListener, type ScanOptions, StreamScan } from './consumer/stream-scan.js';
@@ -48,6 +47,8 @@ import { Caller, type RequestOptions, type RequestRecord } from './request/calle
 import type { RequestHandler, ServeOptions } from './request/serve-options.js';
 import { RequestServer } from './request/server.js';
 import type { Bytes } from './serde.js';
+import { type GetOptions, getRecord } from './state/get.js';
+import { type UpdateOptions, type Updater, Updates } from './state/update.js';
 import { TableLink } from './table/link.js';
 import type { TableKey, TableOptions } from './table/options.js';
 import { Table } from './table/table.js';
@@ -164,6 +165,7 @@ export class Client {
   readonly #consumers = new Set<{ close(): Promise<void> }>();
   /** Only the request servers among them have a `topic`. */
   readonly #groupConsumers = new Set<{ readonly topic?: string; close(): Promise<void> }>();
+  readonly #updates: Updates;
   #caller: Caller | undefined;
   #isClosed = false;
 
@@ -212,6 +214,7 @@ export class Client {
     this.tracing = tracing;
     this.admin = connectedAdmin(this.#context, options.requestTimeoutMs);
     this.#tableLink = new TableLink(this.#context, runtime.messages);
+    this.#updates = new Updates(this.#context);
     this.#removeWakeListener = runtime.onWake(() => connection.wake());
   }
 
@@ -380,6 +383,26 @@ export class Client {
     return getRecord(this.#context, { topic: withNames(topic), key }, withDeserializers(options, [topic]));
   }
 
+  /**
+   * Reads a key of a state topic, and writes what `change` returns unless the key has changed meanwhile. In that case it starts
+   * again, so `change` should have no side effects. If it throws, nothing is written. Resolves with the key's record, as `get` does.
+   */
+  update<Key = Uint8Array, Value = Uint8Array, Next = Bytes, T extends Topic = string>(
+    topic: T,
+    key: string | Uint8Array,
+    change: Updater<TypeOf<T, 'value', NoInfer<Value>>, TypeOf<T, 'input', NoInfer<Next>>>,
+    options?: UpdateOptions<Key, Value, Next>,
+  ): Promise<ConsumerRecord<T extends string ? Key : string, TypeOf<T, 'value', Value>> | undefined>;
+  async update(
+    topic: Topic,
+    key: string | Uint8Array,
+    change: Updater<never, unknown>,
+    options: UpdateOptions<unknown, unknown, never> = {},
+  ) {
+    this.#checkOpen();
+    return this.#updates.update(topic, key, change, options);
+  }
+
   /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
   fetch<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
     options: FetchOptions<Key, Value, T>,
@@ -410,7 +433,7 @@ export class Client {
     // Group members go first, because the handlers that they wait for may still produce.
     if (this.#groupConsumers.size > 0) await Promise.all([...this.#groupConsumers].map((member) => member.close()));
     // They share the connection, so wait for all of them even if one fails.
-    const results = await Promise.allSettled([...this.#consumers, ...this.#producers].map((one) => one.close()));
+    const results = await Promise.allSettled([this.#updates, ...this.#consumers, ...this.#producers].map((one) => one.close()));
     this.#disconnect();
     let failure: MillraceError | undefined;
     for (const result of results) if (result.status === 'rejected') failure = moreSevere(failure, toMillraceError(result.reason));

@@ -98,6 +98,11 @@ export class BatchRejectedError extends MillraceError {
   recordIndex: number | undefined;
 }
 
+/** A conditional write was not stored, and never will be, because its key has changed. */
+export class ConflictError extends MillraceError {
+  override readonly name = 'ConflictError';
+}
+
 /** The server has lost this producer's state, or another producer has fenced it. */
 export class ProducerStateError extends MillraceError {
   override readonly name: string = 'ProducerStateError';
@@ -296,6 +301,7 @@ const nodeErrors: ErrorTable = {
   'transaction-coordinator-fenced': [52, 'never', UnavailableError],
   'offset-conflict': [53, 'never', BatchRejectedError],
   'read-only-topic': [54, 'never', BatchRejectedError],
+  conflict: [55, 'never', ConflictError, 'read the key again, or use client.update'],
   'storage-failed': [
     60,
     'never',

@@ -37,7 +37,6 @@ export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent, Skip } from './consumer/events.js';
 export type { FetchOptions, FetchResult } from './consumer/fetch.js';
 export type { KeyFilter, RecordFilter } from './consumer/filter.js';
-export type { GetOptions } from './consumer/get.js';
 export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
 export type { Position, Positions, StartPosition } from './consumer/positions.js';
 export type { RangeOptions } from './consumer/range.js';
@@ -59,6 +58,7 @@ export {
   ClosedError,
   ClusterChangedError,
   CommitFailedError,
+  ConflictError,
   ConnectionError,
   CorruptDataError,
   DeliveryUncertainError,
@@ -110,6 +110,8 @@ export {
   schemaIdHeaders,
   text,
 } from './serde.js';
+export type { GetOptions } from './state/get.js';
+export type { UpdateOptions, Updater } from './state/update.js';
 export type { FetchBatchesOptions, ImportOptions, OpenTransaction, StoredBatches } from './stored-batches.js';
 export type { TableChange } from './table/entries.js';
 export type { TableKey, TableOptions } from './table/options.js';

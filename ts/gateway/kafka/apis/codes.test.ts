@@ -48,6 +48,7 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'no-reassignment-in-progress': 'NO_REASSIGNMENT_IN_PROGRESS',
   'not-enough-replicas-after-append': 'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
   'transaction-coordinator-fenced': 'TRANSACTION_COORDINATOR_FENCED',
+  conflict: 'INVALID_REQUEST',
   'offset-conflict': 'INVALID_REQUEST',
   'read-only-topic': 'POLICY_VIOLATION',
   'storage-failed': 'KAFKA_STORAGE_ERROR',

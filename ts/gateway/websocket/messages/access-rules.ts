@@ -60,6 +60,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   syncTable: 'own-state',
   fetch: ({ topic }) => [actions.consume(topic)],
   getRecord: 'per-resource',
+  writeRecord: 'per-resource',
   listOffsets: ({ topic }) => [actions.describeTopic(topic)],
   deleteRecords: ({ topic }) => [actions.deleteRecords(topic)],
 
@@ -94,7 +95,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
  * They create and trim their own topics.
  */
 export const applicationRequests: ReadonlySet<RequestName> = new Set<RequestName>([
-  ...(['ping', 'refreshLogin', 'openTable', 'syncTable'] as const),
+  ...(['ping', 'refreshLogin', 'openTable', 'syncTable', 'writeRecord'] as const),
   ...(['produce', 'allocateProducer', 'subscribe', 'unsubscribe', 'credit', 'fetch', 'getRecord', 'listOffsets'] as const),
   ...(['admin', 'metadata', 'describeTopic', 'createTopic', 'deleteRecords'] as const),
   ...(['initTransactions', 'sendOffsets', 'endTransaction'] as const),

@@ -6,7 +6,6 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { actions } from '@millrace/protocol/security/actions';
 import { listOffsets as listOffsetsOperation } from '../../operations/list-offsets.js';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
-import { lookUpKey } from '../../tables/lookup.js';
 import { type MessageHandler, wireError } from './handler.js';
 import { isolationOf, startOf } from './starts.js';
 
@@ -68,19 +67,6 @@ function replyTo(
   if (divergence.kind === 'truncated') return { ...reply, truncated: lost };
   return { ...reply, recreated: { newTopicId: topicId, offset: divergence.offset } };
 }
-
-export const getRecord: MessageHandler<'getRecord'> = (context, requestId, { topic, key }, access) => {
-  lookUpKey(context.tables.reads, { topic, key, access, flow: context.subscriptions.flow }, (result) => {
-    if (!result.ok) context.fail(requestId, result.error);
-    else if (context.canSend(result.value?.batch.length ?? 0))
-      context.respondImmediately(requestId, { getRecord: result.value ?? {} });
-    else
-      context.fail(requestId, {
-        error: 'overloaded',
-        message: 'too much unread data is buffered; read earlier responses and retry',
-      });
-  });
-};
 
 export const listOffsets: MessageHandler<'listOffsets'> = (context, requestId, { topic, partitions, at, isolation }) => {
   const start = startOf(at);

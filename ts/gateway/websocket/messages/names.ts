@@ -17,6 +17,7 @@ const names: { readonly [Name in RequestName]: Name } = {
   syncTable: 'syncTable',
   fetch: 'fetch',
   getRecord: 'getRecord',
+  writeRecord: 'writeRecord',
   listOffsets: 'listOffsets',
   deleteRecords: 'deleteRecords',
   admin: 'admin',

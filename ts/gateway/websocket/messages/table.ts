@@ -3,7 +3,7 @@ import type { Access } from '../../authorization/access.js';
 import { type AccessRule, accessRules, applicationRequests } from './access-rules.js';
 import { admin } from './admin.js';
 import { metadata, ping, refreshLogin } from './cluster.js';
-import { fetch, getRecord, listOffsets } from './fetch.js';
+import { fetch, listOffsets } from './fetch.js';
 import { groupHeartbeat, joinGroup, leaveGroup } from './group-members.js';
 import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
@@ -11,6 +11,7 @@ import type { RequestName } from './names.js';
 import { allocateProducer, importBatches, listOpenTransactions, produce } from './produce.js';
 import { acknowledge, acquire, joinQueue, leaveQueue, queueHeartbeat } from './queues.js';
 import { commitProgress, findServer } from './requests.js';
+import { getRecord, writeRecord } from './state.js';
 import { credit, openTable, subscribe, syncTable, unsubscribe } from './subscribe.js';
 import { createTopic, deleteRecords, describeTopic } from './topic-admin.js';
 import { endTransaction, initTransactions } from './transactions.js';
@@ -29,6 +30,7 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   syncTable,
   fetch,
   getRecord,
+  writeRecord,
   listOffsets,
   deleteRecords,
   admin,

@@ -2,9 +2,9 @@ import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { offset as offsetOf } from '@millrace/protocol/offset';
-import type { Acks, Appended, AppendSubmitStatus } from '../../../model/ports.js';
+import type { Acks, AppendCondition, Appended, AppendSubmitStatus } from '../../../model/ports.js';
 import type { LargeBatches } from './large-batches.js';
-import { acksLeaderFlag, appendedFlag, appendedWords, importFlag, wordSize } from './layout.js';
+import { acksLeaderFlag, appendedFlag, appendedWords, conditionFlag, wordSize } from './layout.js';
 import type { ReplySlot } from './read-reply.js';
 
 type Done = (result: Result<Appended, Failure>) => void;
@@ -51,17 +51,24 @@ export class Appends {
     return this.#submit(handle, batch, done, acks, originFlags | (acks === 'leader' ? acksLeaderFlag : 0));
   }
 
-  /** All the batches share one slot and one acknowledgement. */
-  import(handle: number, batches: Uint8Array, done: Done, expectedEnd: number): AppendSubmitStatus {
-    return this.#submit(handle, batches, done, 'all', importFlag, expectedEnd);
+  /** All the batches of an import share one slot and one acknowledgement. */
+  appendIf(handle: number, batches: Uint8Array, done: Done, condition: AppendCondition): AppendSubmitStatus {
+    return this.#submit(handle, batches, done, 'all', condition.isImport ? conditionFlag.import : conditionFlag.key, condition);
   }
 
-  #submit(handle: number, batch: Uint8Array, done: Done, acks: Acks, flags: number, expectedEnd?: number): AppendSubmitStatus {
+  #submit(
+    handle: number,
+    batch: Uint8Array,
+    done: Done,
+    acks: Acks,
+    flags: number,
+    condition?: AppendCondition,
+  ): AppendSubmitStatus {
     if (this.#channels.large.isInFlight(handle)) return 'blocked';
     if (this.#waiting.size >= this.#countMax) return 'full';
     const requestId = this.#nextRequestId();
-    const error = this.#channels.ring.put(handle, flags, requestId, batch, expectedEnd);
-    if (error === 'too-large') return this.#appendLarge(handle, batch, done, acks, expectedEnd);
+    const error = this.#channels.ring.put(handle, flags, requestId, batch, condition?.offset);
+    if (error === 'too-large') return this.#appendLarge(handle, batch, done, acks, condition);
     if (error === 'closed') return error;
     if (error === 'would-block') {
       this.#isWaitingForRing = true;
@@ -82,10 +89,10 @@ export class Appends {
   }
 
   /** An oversize batch goes by message port, where it could overtake earlier batches, so it waits for those. */
-  #appendLarge(handle: number, batch: Uint8Array, done: Done, acks: Acks, expectedEnd?: number): AppendSubmitStatus {
+  #appendLarge(handle: number, batch: Uint8Array, done: Done, acks: Acks, condition?: AppendCondition): AppendSubmitStatus {
     const { large } = this.#channels;
     if ((this.#counts.get(handle) ?? 0) > 0 || !large.hasCapacity(batch.length)) return 'blocked';
-    large.send(handle, this.#expect(handle, done), batch, acks, expectedEnd);
+    large.send(handle, this.#expect(handle, done), batch, acks, condition);
     return 'unordered';
   }
 

@@ -157,7 +157,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
     context?: AppendContext,
   ): AppendSubmitStatus {
     if (this.#isClosed) return 'closed';
-    if (context !== undefined && 'expectedEnd' in context) return this.#appends.import(handle, batch, done, context.expectedEnd);
+    if (context !== undefined && 'isImport' in context) return this.#appends.appendIf(handle, batch, done, context);
     return this.#appends.append(handle, batch, done, acks);
   }
 

@@ -1,4 +1,4 @@
-import type { AbortedTransaction, Acks } from '../../../model/ports.js';
+import type { AbortedTransaction, Acks, AppendCondition } from '../../../model/ports.js';
 
 /** The part of a message channel that the link needs: Node's `MessagePort`, or two queues in a test. */
 export interface LinkPort<Out, In> {
@@ -15,8 +15,7 @@ export interface LargeAppend {
   readonly requestId: number;
   readonly batch: Uint8Array;
   readonly acks: Acks;
-  /** Set for an import. */
-  readonly expectedEnd?: number | undefined;
+  readonly condition?: AppendCondition | undefined;
 }
 
 /** A reply sent by message port, because it is too large for the reply ring or lists aborted transactions. */
@@ -63,12 +62,12 @@ export class LargeBatches {
   }
 
   /** Sends a copy of the batch, so the caller may reuse its memory. */
-  send(handle: number, requestId: number, batch: Uint8Array, acks: Acks = 'all', expectedEnd?: number): void {
+  send(handle: number, requestId: number, batch: Uint8Array, acks: Acks = 'all', condition?: AppendCondition): void {
     const copy = new Uint8Array(batch);
     if (this.#sizes.size === 0) this.#setPaused(true);
     this.#sizes.set(handle, copy.length);
     this.#size += copy.length;
-    this.#port.send({ handle, requestId, batch: copy, acks, expectedEnd }, [copy.buffer]);
+    this.#port.send({ handle, requestId, batch: copy, acks, condition }, [copy.buffer]);
   }
 
   completed(handle: number): void {

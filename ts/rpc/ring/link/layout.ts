@@ -80,8 +80,8 @@ export const wordSize = 8;
 export const acksLeaderFlag = 4;
 /** The slot flags of a transaction marker. A strict one has transaction version 2 or later. */
 export const markerFlag = { classic: 1, strict: 3 } as const;
-/** The slot flag of an import, whose payload is the expected log end as a little-endian u64, and then the batches. */
-export const importFlag = 8;
+/** The slot flags of an `AppendCondition`. The payload is its offset as a little-endian u64, and then the batches. */
+export const conditionFlag = { import: 8, key: 32 } as const;
 
 /**
  * A description: log start offset, high watermark, last stable offset, leader epoch, size, segment count, log end, and flags. The

@@ -55,6 +55,8 @@ pub struct PendingAppend {
 pub enum AppendOrigin {
     /// This node assigns the offsets and the leader epoch.
     Leader,
+    /// Same as `Leader`, if the log has no record with the batch's key at or after `unchanged_from`.
+    Conditional { unchanged_from: Offset },
     /// A coordinator on this node. Same as `Leader`, but control batches are allowed.
     Coordinator,
     /// Same as `Coordinator`, for a marker of transaction version 2, which ends only a transaction of an older producer epoch.
@@ -66,6 +68,11 @@ pub enum AppendOrigin {
 }
 
 impl AppendOrigin {
+    #[must_use]
+    pub fn is_from_client(self) -> bool {
+        matches!(self, Self::Leader | Self::Conditional { .. })
+    }
+
     /// Whether the batch comes from another log, and so already has its offsets and timestamps.
     #[must_use]
     pub fn is_copy(self) -> bool {

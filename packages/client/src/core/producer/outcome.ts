@@ -62,6 +62,7 @@ type NotStored =
   | 'no-reassignment-in-progress'
   | 'transaction-coordinator-fenced'
   | 'offset-conflict'
+  | 'conflict'
   | 'read-only-topic'
   | 'storage-failed'
   | 'disk-full'

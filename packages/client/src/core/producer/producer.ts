@@ -3,7 +3,7 @@ import { durabilityNameOf } from '@millrace/protocol/proto/enums';
 import type { ProduceResult } from '@millrace/protocol/proto/generated/messages';
 import { type BatchWriter, recordSizeMax } from '@millrace/protocol/records/batch-writer';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
-import { checkArgument, checkTopicName, rule } from '../arguments.js';
+import { checkArgument, checkTopicName, describe, rule } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import type { Context } from '../context.js';
@@ -20,6 +20,7 @@ import {
   toMillraceError,
 } from '../errors.js';
 import type { Bytes } from '../serde.js';
+import { sendIf } from '../state/write.js';
 import { type Topic, withNames } from '../topic.js';
 import type { Tracing } from '../tracing.js';
 import { ProduceDispatcher, type TransactionScope } from './dispatch.js';
@@ -77,6 +78,8 @@ export class Producer<Key = Bytes, Value = Bytes> {
   readonly #stopListening: () => void;
   readonly #spaceWaiters: (() => void)[] = [];
   readonly #unsettled = new UnsettledBatches<OpenBatch>();
+  readonly #conditional = new Set<Promise<unknown>>();
+  readonly #isTransactional: boolean;
   #isVisitor: boolean;
   #repartitionsCount = 0;
   #flushesCount = 0;
@@ -94,6 +97,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
     this.#onClosed = onClosed;
     this.#settings = producerSettings(options);
     this.#callbacks = options;
+    this.#isTransactional = transaction !== undefined;
     this.#stickyPartitioner = new StickyPartitioner(context.random);
     this.#linger = new Linger(this.#settings.lingerMs, context.clock, (queue) => this.#closeBatch(queue));
     this.#dispatch = new ProduceDispatcher(
@@ -201,6 +205,13 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   async #runFlush(): Promise<MillraceError | undefined> {
+    await Promise.all([this.#awaitBatches(), ...this.#conditional]);
+    const failure = this.#failure;
+    this.#failure = undefined;
+    return failure;
+  }
+
+  async #awaitBatches(): Promise<void> {
     this.#flushesCount++;
     this.#linger.closeAll();
     await Promise.allSettled(Array.from(this.#topics.values(), ({ lastWaiting }) => lastWaiting));
@@ -210,9 +221,6 @@ export class Producer<Key = Bytes, Value = Bytes> {
       await this.#unsettled.all();
     }
     this.#flushesCount--;
-    const failure = this.#failure;
-    this.#failure = undefined;
-    return failure;
   }
 
   /**
@@ -269,6 +277,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   #accept(record: AnyRecord, isDeliveryWanted: boolean, observer?: DeliveryObserver) {
+    if ('ifOffset' in record) return this.#sendIf(record, isDeliveryWanted, observer);
     const topic = this.#topic(record.topic);
     if (!topic.isKnown || this.#isFull || topic.isBlocked) return this.#deferRecord(topic, record, isDeliveryWanted, observer);
     if (record.partition !== undefined && record.partition >= topic.partitionsCount) {
@@ -277,6 +286,27 @@ export class Producer<Key = Bytes, Value = Bytes> {
       return this.#deferRecord(topic, record, isDeliveryWanted, observer);
     }
     return this.#append(topic, record.partition, this.#encode(record), isDeliveryWanted, observer);
+  }
+
+  /** A conditional record follows the producer's earlier ones, but later ones do not wait for it. */
+  #sendIf(record: AnyRecord, isDeliveryWanted: boolean, observer: DeliveryObserver | undefined): Promise<RecordMetadata> {
+    const { key, ...encoded } = this.#encode(record);
+    if (this.#isTransactional || !isDeliveryWanted || key === null || record.partition !== undefined)
+      throw invalidArgument(
+        'a record with ifOffset needs a key and no partition, and must be passed to send outside of a transaction',
+      );
+    const ifOffset = record.ifOffset ?? null;
+    if (ifOffset !== null && !(Number.isSafeInteger(ifOffset) && ifOffset >= 0))
+      throw invalidArgument(`ifOffset must be an offset or null, not ${describe(ifOffset)}`);
+    this.#checkBatchSize(encoded.size, 'a record');
+    const { minDurability, deliveryTimeoutMs } = this.#settings;
+    const write = { ...encoded, topic: withNames(record.topic), key, minDurability };
+    const sent = this.#awaitBatches().then(() => sendIf(this.#context, write, ifOffset, deliveryTimeoutMs));
+    const ended: Promise<unknown> = sent
+      .then(observer?.resolve, (error) => observer?.reject(error))
+      .then(() => this.#conditional.delete(ended));
+    this.#conditional.add(ended);
+    return sent;
   }
 
   #encode(record: AnyRecord): EncodedRecord {

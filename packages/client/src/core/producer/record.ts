@@ -16,6 +16,11 @@ export interface ProducerRecord<Key = Bytes, Value = Bytes, T = string> {
   /** A Date, or milliseconds since the Unix epoch. Defaults to the current time. */
   readonly timestamp?: number | Date;
   readonly partition?: number;
+  /**
+   * On a state topic, `send` stores the record only if this is the offset of its key's latest record, and otherwise rejects with a
+   * `ConflictError`. With null, the key must have no value. So does an explicit undefined, as in `ifOffset: old?.offset`.
+   */
+  readonly ifOffset?: number | null | undefined;
 }
 
 /** A serialized record, ready to be appended to a batch. */
@@ -48,7 +53,7 @@ export interface DeliveryObserver {
   reject(error: Error): void;
 }
 
-const recordFields: readonly string[] = ['topic', 'key', 'value', 'headers', 'timestamp', 'partition'];
+const recordFields: readonly string[] = ['topic', 'key', 'value', 'headers', 'timestamp', 'partition', 'ifOffset'];
 const noHeaders: readonly RecordHeader[] = [];
 const serializeHeader = defaultSerializer('header');
 

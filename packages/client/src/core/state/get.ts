@@ -1,14 +1,15 @@
 import { unlessAborted } from '@millrace/common/async';
+import type { GetRecordResponse } from '@millrace/protocol/proto/generated/messages';
 import { aFunction, aSignal, checkArgument, checkOptions, checkTopicName, type Shape } from '../arguments.js';
+import { type ConsumerRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from '../consumer/batch.js';
+import type { FetchOptions } from '../consumer/fetch.js';
+import { aKey, bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
 import { deserializersOf } from '../serde.js';
-import { type ConsumerRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
-import type { FetchOptions } from './fetch.js';
-import { aKey, bytesOf } from './filter.js';
 
 export type GetOptions<Key, Value> = Pick<FetchOptions<Key, Value>, 'keyDeserializer' | 'valueDeserializer' | 'signal'>;
 
-const getShape: Shape<GetOptions<unknown, unknown>> = {
+export const getShape: Shape<GetOptions<unknown, unknown>> = {
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
   signal: aSignal,
@@ -23,13 +24,30 @@ export async function getRecord<Key, Value>(
   checkTopicName('get', topic);
   checkArgument('get', 'the key', key, aKey);
   checkOptions('get', options, getShape);
-  const { signal } = options;
-  const body = { getRecord: { topic, key: bytesOf(key) } };
-  const reply = withRetries(context, context.requestTimeoutMs, (ms) => {
+  const reply = readKey(context, { topic, key: bytesOf(key) }, context.requestTimeoutMs, options.signal);
+  return recordOf(context, topic, await unlessAborted(reply, options.signal), options);
+}
+
+export function readKey(
+  context: Context,
+  { topic, key, turnMs }: { readonly topic: string; readonly key: Uint8Array; readonly turnMs?: number },
+  timeoutMs: number,
+  signal?: AbortSignal,
+): Promise<GetRecordResponse> {
+  const { connection, recentTopics, requestTimeoutMs } = context;
+  return withRetries(context, timeoutMs, (ms) => {
     signal?.throwIfAborted();
-    return context.recentTopics.request(topic, () => context.connection.call(body, 'getRecord', ms));
+    const body = { getRecord: { topic, key, turnMs } };
+    return recentTopics.request(topic, () => connection.call(body, 'getRecord', Math.min(ms, requestTimeoutMs)));
   });
-  const { partition, batch } = await unlessAborted(reply, signal);
+}
+
+export async function recordOf<Key, Value>(
+  context: Context,
+  topic: string,
+  { partition, batch }: GetRecordResponse,
+  options: GetOptions<Key, Value>,
+): Promise<ConsumerRecord<Key, Value> | undefined> {
   if (batch.length === 0) return undefined;
   const source = { topic, partition };
   const header = parseBatchHeader(batch, source);
@@ -37,7 +55,7 @@ export async function getRecord<Key, Value>(
   const bytes = await decompressRecords(batch, header, source, context);
   const records = new StoredRecords(header, bytes, 0, Number.POSITIVE_INFINITY, source);
   const deserializers = deserializersOf(options);
-  await records.prepare(deserializers, signal);
+  await records.prepare(deserializers, options.signal);
   const [record] = records.deserialized(deserializers);
   return record as ConsumerRecord<Key, Value> | undefined;
 }

@@ -1,0 +1,131 @@
+import { unlessAborted } from '@millrace/common/async';
+import {
+  aFunction,
+  aNumber,
+  checkArgument,
+  checkedLater,
+  checkOptions,
+  checkRange,
+  checkTopicName,
+  type Shape,
+  timerMsMax,
+} from '../arguments.js';
+import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
+import type { ConsumerRecord } from '../consumer/batch.js';
+import { aKey, bytesOf } from '../consumer/filter.js';
+import type { Context } from '../context.js';
+import { withDeserializers } from '../declaration.js';
+import { ConflictError } from '../errors.js';
+import { headersOf, type ProducerRecord, serializeValue } from '../producer/record.js';
+import { deserializePart, deserializersOf, headerDecoder, type Serializer } from '../serde.js';
+import { type Topic, withNames } from '../topic.js';
+import { type GetOptions, getShape, readKey, recordOf } from './get.js';
+import { writeIf } from './write.js';
+
+/** Returns the key's next value, `null` to delete the key, or `undefined` to leave it as it is. It may be called several times. */
+export type Updater<Old, Next> = (old: Old | undefined) => Next | null | undefined | PromiseLike<Next | null | undefined>;
+
+export interface UpdateOptions<Key, Value, Next> extends GetOptions<Key, Value>, Pick<ProducerRecord, 'headers'> {
+  readonly valueSerializer?: Serializer<Next>;
+  /** How long to keep trying, not counting the wait for this client's earlier updates of the key. Default: 2 minutes. */
+  readonly timeoutMs?: number;
+}
+
+type Options = UpdateOptions<unknown, unknown, never>;
+type AnyRecord = ConsumerRecord<unknown, unknown>;
+
+const updateShape: Shape<Options> = { ...getShape, valueSerializer: aFunction, headers: checkedLater, timeoutMs: aNumber };
+
+/** How long other clients wait for this one. It doubles with each conflict, so a slow function gets through too. */
+const turnMs = { initial: 1000, max: 8000 };
+
+/** Runs a client's updates. Those of one key run one after the other, because all but one would fail. */
+export class Updates {
+  readonly #context: Context;
+  /** Resolves when the last update of each key has ended. */
+  readonly #last = new Map<string, Promise<void>>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  async update(topic: Topic, key: string | Uint8Array, change: Updater<never, unknown>, options: Options) {
+    checkTopicName('update', topic);
+    checkArgument('update', 'the key', key, aKey);
+    checkArgument('update', 'the function', change, aFunction);
+    checkOptions('update', options, updateShape);
+    const timeoutMs = checkRange('timeoutMs', options.timeoutMs ?? 120_000, 1, timerMsMax);
+    const bytes = new Uint8Array(bytesOf(key));
+    const name = `${withNames(topic)} ${bytes}`;
+    const previous = this.#last.get(name);
+    let end = (): void => undefined;
+    const ended = new Promise<void>((resolve) => {
+      end = resolve;
+    });
+    this.#last.set(name, ended);
+    void ended.then(() => this.#last.get(name) === ended && this.#last.delete(name));
+    const run = async () => {
+      await previous;
+      // A function that never returns must not block the key forever.
+      const cancel = this.#context.clock.after(turnMs.max, end);
+      return this.#run(topic, bytes, change, options, timeoutMs).finally(cancel);
+    };
+    return unlessAborted(run().finally(end), options.signal);
+  }
+
+  /** Waits for the updates that have been started, unless the connection stays lost. */
+  async close(): Promise<void> {
+    const { connection, clock, closeTimeoutMs } = this.#context;
+    if (this.#last.size === 0) return;
+    await new Promise<void>((resolve) => {
+      const cancel = whenDisconnectedFor(connection, clock, closeTimeoutMs, resolve);
+      void Promise.all(this.#last.values()).then(cancel).then(resolve);
+    });
+  }
+
+  async #run(given: Topic, key: Uint8Array, change: Updater<never, unknown>, options: Options, timeoutMs: number) {
+    const context = this.#context;
+    const { clock, connection } = context;
+    const { signal, valueSerializer } = options;
+    const readOptions = withDeserializers(options, [given]);
+    const topic: string = withNames(given);
+    const headers = headersOf(options.headers);
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const remainingMs = () => Math.max(1, deadlineMs - clock.monotonicMs());
+    for (let attempt = 0; ; attempt++) {
+      const request = { topic, key, turnMs: Math.min(turnMs.initial * 2 ** attempt, turnMs.max) };
+      const read = await readKey(context, request, remainingMs(), signal);
+      let old: AnyRecord | undefined;
+      let value: Uint8Array | null | undefined;
+      try {
+        old = await recordOf(context, topic, read, readOptions);
+        const next = await change(old?.value as never);
+        signal?.throwIfAborted();
+        if (next === undefined || (next === null && old === undefined)) return old;
+        value = serializeValue(given, next, valueSerializer);
+      } finally {
+        if (value === undefined) connection.request({ writeRecord: { topic, key } }, 'writeRecord').catch(() => undefined);
+      }
+      try {
+        const write = { topic, key, value, headers, timestamp: clock.wallMs() };
+        const { partition, offset, timestamp } = await writeIf(
+          context,
+          write,
+          { ifOffset: old?.offset, position: read.position },
+          remainingMs(),
+        );
+        if (value === null) return undefined;
+        const named = headers.map((header) => ({ name: headerDecoder.decode(header.name), value: header.value }));
+        return await deserialized({ topic, partition, offset, timestamp, key, value, headers: named }, readOptions);
+      } catch (error) {
+        if (!(error instanceof ConflictError) || remainingMs() === 1) throw error;
+      }
+    }
+  }
+}
+
+async function deserialized(record: ConsumerRecord, options: Options): Promise<AnyRecord> {
+  const { key, value } = deserializersOf(options);
+  await value.prepare?.([record], 'value', options.signal);
+  return { ...record, key: deserializePart(record, 'key', key), value: deserializePart(record, 'value', value) };
+}

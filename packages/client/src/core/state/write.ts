@@ -1,0 +1,72 @@
+// Conditional writes. They bypass a producer's batches and sequence numbers, so a conflict fails no other record.
+//
+// Sending a write again is safe, because its condition lets only one attempt through. The node then tells by the write's ID
+// whether a change of the key was this write's own (ts/gateway/tables/conditional-write.ts).
+
+import { type AckedDurability, durabilities, durabilityNameOf } from '@millrace/protocol/proto/enums';
+import type { ReadPosition } from '@millrace/protocol/proto/generated/messages';
+import { type Context, withRetries } from '../context.js';
+import { ConflictError, deliveryUncertain, errorForName, isErrorName, type MillraceError } from '../errors.js';
+import type { EncodedRecord, RecordMetadata } from '../producer/record.js';
+import { randomId } from '../request/protocol.js';
+import { readKey } from './get.js';
+
+export interface KeyWrite extends Omit<EncodedRecord, 'size'> {
+  readonly topic: string;
+  readonly key: Uint8Array;
+  readonly minDurability?: AckedDurability;
+}
+
+export interface Condition {
+  readonly ifOffset: number | undefined;
+  readonly position?: ReadPosition | null;
+}
+
+const leavesDoubt = ({ code }: MillraceError) => !isErrorName(code) || code === 'timed-out' || code === 'internal';
+
+export async function writeIf(
+  context: Context,
+  { topic, key, value, headers, timestamp, minDurability = 'none' }: KeyWrite,
+  condition: Condition,
+  timeoutMs: number,
+): Promise<RecordMetadata & { readonly offset: number }> {
+  const { connection, clock, recentTopics, requestTimeoutMs } = context;
+  const startMs = clock.monotonicMs();
+  const terms = { ...condition, writeId: randomId(), minDurability: durabilities[minDurability] };
+  let mayBeStored = false;
+  const attempt = async (remainingMs: number) => {
+    await connection.opened(remainingMs);
+    const resentAfterMs = mayBeStored ? Math.ceil(clock.monotonicMs() - startMs) : undefined;
+    const body = { writeRecord: { topic, key, change: { ...terms, value, headers, timestampMs: timestamp, resentAfterMs } } };
+    return connection.request(body, 'writeRecord', Math.min(remainingMs, requestTimeoutMs)).catch((error: MillraceError) => {
+      mayBeStored ||= leavesDoubt(error) || connection.isClosed;
+      throw error;
+    });
+  };
+  try {
+    const { partition, result } = await withRetries(context, timeoutMs, (ms) => recentTopics.request(topic, () => attempt(ms)));
+    const { baseOffset: offset, appendTimeMs, durability, isDuplicate } = result as NonNullable<typeof result>;
+    const acked = durabilityNameOf(durability) ?? 'none';
+    return { topic, partition, offset, timestamp: appendTimeMs ?? timestamp, durability: acked, isDuplicate };
+  } catch (error) {
+    throw mayBeStored && !(error instanceof ConflictError) ? deliveryUncertain(error as MillraceError) : error;
+  }
+}
+
+/** Sends a record with `ifOffset`. */
+export async function sendIf(context: Context, write: KeyWrite, ifOffset: number | null, timeoutMs: number) {
+  if (ifOffset !== null) return writeIf(context, write, { ifOffset }, timeoutMs);
+  const deadlineMs = context.clock.monotonicMs() + timeoutMs;
+  const remainingMs = () => Math.max(1, deadlineMs - context.clock.monotonicMs());
+  // "No value" can become true again, so the write is tied to one moment at which it was.
+  for (;;) {
+    const { batch, position } = await readKey(context, write, remainingMs());
+    if (position !== null && batch.length > 0)
+      throw errorForName('conflict', 'the write expected its key to have no value, but it has one');
+    try {
+      return await writeIf(context, write, { ifOffset: undefined, position }, remainingMs());
+    } catch (error) {
+      if (!(error instanceof ConflictError) || remainingMs() === 1) throw error;
+    }
+  }
+}

@@ -1,0 +1,265 @@
+// State topics on four secured nodes, so that one node has no replica of each partition.
+
+import { once } from 'node:events';
+import { type AddressInfo, createConnection, createServer } from 'node:net';
+import { type Client, ConflictError, connect, defineTopic, partitionForKey, text } from '@millrace/client';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll } from '../../support/node-process.mjs';
+import { password, securityOptions } from '../../support/security/secured-node.js';
+import { userAuth } from '../../support/security/web-clients.js';
+import { smallInternalTopics } from '../../support/transactions.js';
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+const patience = { timeout: 30_000, interval: 20 };
+const stock = defineTopic<number>('stock', { kind: 'state', partitions: 6 });
+const partitionOf = (key: string) => partitionForKey(Buffer.from(key), 6);
+
+let cluster: ProcessCluster;
+let clients: Client[];
+let admin: Client;
+
+beforeAll(async () => {
+  const options = [...(await securityOptions()), ...smallInternalTopics];
+  cluster = await ProcessCluster.start(await newDirectory(), { size: 4, votersCount: 3, options });
+  clients = await Promise.all(cluster.gateways.map((address) => connect(address, { auth: userAuth('admin') })));
+  admin = clients[0] as Client;
+  await create(stock);
+  return () => Promise.all(clients.map((client) => client.destroy()));
+}, 60_000);
+
+async function create(topic: ReturnType<typeof defineTopic>): Promise<void> {
+  await admin.admin.ensureTopic(topic);
+  await Promise.all(clients.map((client) => client.admin.describeTopic(topic)));
+}
+
+const stockOf = async (key: string, topic = stock) => (await admin.get(topic, key))?.value;
+const codeOf = (promise: Promise<unknown>) => promise.then(() => 'stored').catch(({ code }) => code);
+
+describe('a state topic', () => {
+  test('rejects a key in the wrong partition, in a plain or compressed batch, through any node', async () => {
+    const partition = (partitionOf('placed') + 1) % 6;
+    for (const [index, client] of clients.entries()) {
+      const producer = client.producer({ compression: index % 2 === 0 ? 'none' : 'gzip' });
+      await producer.send({ topic: stock, key: 'placed', value: index });
+      const misplaced = producer.send({ topic: 'stock', key: 'placed', value: '9'.repeat(2000), partition });
+      await expect(misplaced).rejects.toThrow(/does not belong in partition .* partitioner=murmur2_random/);
+    }
+    expect(await stockOf('placed')).toBe(3);
+  });
+
+  test('cannot gain partitions or lose compaction, and no other topic of several partitions can become one', async () => {
+    await expect(admin.admin.createPartitions('stock', 12)).rejects.toThrow(/its keys would move/);
+    await expect(admin.admin.alterTopicConfigs('stock', { 'cleanup.policy': 'delete' })).rejects.toThrow(/must have compact/);
+    await admin.admin.createTopic('compacted', { partitions: 2, configs: { 'cleanup.policy': 'compact' } });
+    await expect(admin.admin.alterTopicConfigs('compacted', { 'key.partitioner': 'murmur2' })).rejects.toThrow(/cannot become/);
+    await expect(admin.update('compacted', 'k', () => 'v')).rejects.toThrow(/is not a state topic/);
+    await admin.producer().send({ topic: 'compacted', key: 'k', value: 'v' });
+    for (const ifOffset of [null, 0])
+      await expect(admin.producer().send({ topic: 'compacted', key: 'k', value: 'w', ifOffset })).rejects.toThrow(/not a state/);
+  });
+});
+
+describe('a conditional write', () => {
+  test('is stored only if its key has that offset or no value, through any node', async () => {
+    for (const [index, client] of clients.entries()) {
+      const send = (value: number | null, ifOffset: number | null | undefined) =>
+        client.producer().send({ topic: stock, key: `cas ${index}`, value, ifOffset });
+      expect(await codeOf(send(1, 0))).toBe('conflict');
+      const { offset: first = -1 } = await send(1, null);
+      for (const wrong of [null, undefined, first + 1, first + 1000]) await expect(send(2, wrong)).rejects.toThrow(ConflictError);
+      const { offset: second = -1 } = await send(2, first);
+      expect(await codeOf(send(3, first))).toBe('conflict');
+      await send(null, second);
+      expect(await codeOf(send(3, second))).toBe('conflict');
+      await send(4, null);
+      expect(await stockOf(`cas ${index}`)).toBe(4);
+    }
+  });
+
+  test('lets exactly one of many racing writers claim a name, and fails none of their other records', async () => {
+    const sends = clients.flatMap((client, index) => {
+      const producer = client.producer();
+      return [0, 1, 2].flatMap(() => [
+        codeOf(producer.send({ topic: stock, key: 'name', value: index, ifOffset: null })),
+        producer.send({ topic: stock, key: 'neighbor', value: index }).then(() => 'neighbor'),
+      ]);
+    });
+    const outcomes = (await Promise.all(sends)).filter((outcome) => outcome !== 'neighbor').sort();
+    expect(outcomes).toEqual([...Array(11).fill('conflict'), 'stored']);
+  });
+
+  test('waits for an open transaction that has written its key, and counts that write only if it commits', async () => {
+    const producer = admin.producer({ transactionalId: 'writer' });
+    for (const commits of [false, true]) {
+      const { offset = -1 } = await admin.producer().send({ topic: stock, key: 'held', value: 1 });
+      let outcome: Promise<unknown> | undefined;
+      const transaction = producer.transaction(async (tx) => {
+        await tx.send({ topic: stock, key: 'held', value: 2 });
+        outcome = codeOf(admin.producer().send({ topic: stock, key: 'held', value: 3, ifOffset: offset }));
+        await stockOf('held');
+        if (!commits) throw new Error('abort');
+      });
+      await transaction.catch(() => undefined);
+      expect([await outcome, await stockOf('held')]).toEqual(commits ? ['conflict', 2] : ['stored', 3]);
+    }
+    const inside = producer.transaction((tx) => tx.send({ topic: stock, key: 'held', value: 4, ifOffset: null }));
+    await expect(inside).rejects.toThrow(/outside of a transaction/);
+  });
+
+  test('works over REST with ETag, If-Match and If-None-Match', async () => {
+    const url = `${cluster.node(4).url}/api/v1/topics/stock`;
+    const common = { authorization: `Basic ${btoa(`admin:${password}`)}`, 'content-type': 'application/json' };
+    const post = async (condition: Record<string, string>, ...values: number[]) => {
+      const body = JSON.stringify({ records: values.map((value) => ({ key: 'rest', value })) });
+      const response = await fetch(`${url}/records`, { method: 'POST', headers: { ...common, ...condition }, body });
+      return { status: response.status, etag: response.headers.get('etag') ?? '' };
+    };
+    const { status, etag } = await post({ 'if-none-match': '*' }, 1);
+    expect([status, (await fetch(`${url}/latest?key=rest`, { headers: common })).headers.get('etag')]).toEqual([200, etag]);
+    const statuses = [];
+    for (const [condition, ...values] of [
+      [{ 'if-none-match': '*' }, 2],
+      [{ 'if-match': etag }, 2, 3],
+      [{ 'if-match': 'x' }, 2],
+      [{ 'if-match': etag }, 4],
+      [{ 'if-match': etag }, 5],
+    ] as const)
+      statuses.push((await post(condition, ...values)).status);
+    expect([statuses, await stockOf('rest')]).toEqual([[412, 400, 400, 200, 412], 4]);
+  });
+});
+
+describe('update', () => {
+  test('sells 10 lamps to 50 buyers, and calls each function about once', async () => {
+    await admin.update(stock, 'lamp', () => 10);
+    let callsCount = 0;
+    const buy = (client: Client) =>
+      client.update(stock, 'lamp', (left = 0) => {
+        callsCount++;
+        if (left === 0) throw Object.assign(new Error('sold out'), { code: 'sold out' });
+        return left - 1;
+      });
+    const outcomes = await Promise.all(Array.from({ length: 50 }, (_, index) => codeOf(buy(clients[index % 4] as Client))));
+    expect([outcomes.filter((outcome) => outcome === 'stored').length, await stockOf('lamp')]).toEqual([10, 0]);
+    expect(new Set(outcomes)).toEqual(new Set(['stored', 'sold out']));
+    expect(callsCount).toBeLessThan(75);
+  });
+
+  test('starts again after a plain write, deletes with null, and changes nothing with undefined', async () => {
+    const seen: unknown[] = [];
+    const updated = await admin.update(stock, 'plain', async (old) => {
+      if (seen.push(old) === 1) await admin.producer({ compression: 'lz4' }).send({ topic: stock, key: 'plain', value: 7 });
+      return (old ?? 0) + 1;
+    });
+    expect([seen, updated?.value]).toEqual([[undefined, 7], 8]);
+    expect(await admin.update(stock, 'plain', () => undefined)).toMatchObject({ value: 8, offset: updated?.offset });
+    expect([await admin.update(stock, 'plain', () => null), await stockOf('plain')]).toEqual([undefined, undefined]);
+  });
+
+  test('writes a value that is too large for a ring', async () => {
+    const blobs = defineTopic<string>('blobs', { kind: 'state', partitions: 1, configs: { 'max.message.bytes': '8000000' } });
+    await create(blobs);
+    for (const client of clients) await client.update(blobs, 'k', (old = 'x'.repeat(900_000)) => `${old}y`);
+    expect((await admin.get(blobs, 'k'))?.value.slice(-5)).toBe('xyyyy');
+  });
+
+  test.each([
+    ['its own record is the latest', () => undefined, 1],
+    ['another client has changed the key since', (key: string) => admin.update(stock, key, (old = 0) => old + 10), 11],
+    ['another client has deleted the key since', (key: string) => admin.update(stock, key, () => null), undefined],
+  ])('applies once if its acknowledgement is lost and %s', async (key, meanwhile, expected) => {
+    const link = await startLossyLink(cluster.node(2).gateway);
+    const client = await connect(link.address, { auth: userAuth('admin'), directConnections: false });
+    onTestFinished(() => client.destroy());
+    let callsCount = 0;
+    const updating = client.update(stock, key, (old = 0) => {
+      link.dropsResponses = ++callsCount === 1;
+      return old + 1;
+    });
+    await expect.poll(() => stockOf(key), patience).toBe(1);
+    await meanwhile(key);
+    link.reset();
+    expect([(await updating)?.value, callsCount, await stockOf(key)]).toEqual([1, 1, expected]);
+  });
+
+  test("works for a visitor within the keys that it may both read and write, and reveals nothing about others'", async () => {
+    const { token } = await admin.admin.issueToken({
+      subject: 'ann',
+      readTopics: [{ topic: stock, keyPrefixes: ['ann/', 'shown/'] }],
+      writeTopics: [{ topic: stock, keyPrefixes: ['ann/', 'hidden/'] }],
+    });
+    const page = await connect(cluster.node(3).gateway, { auth: { token } });
+    onTestFinished(() => page.destroy());
+    await Promise.all([1, 2, 3].map(() => page.update(stock, 'ann/cart', (old = 0) => old + 1)));
+    expect(await stockOf('ann/cart')).toBe(3);
+    for (const key of ['shown/1', 'hidden/1', 'bob/cart']) {
+      const sends = [null, 0].map((ifOffset) => page.producer().send({ topic: stock, key, value: 1, ifOffset }));
+      const outcomes = await Promise.all([page.update(stock, key, () => 1), ...sends].map(codeOf));
+      expect(outcomes).toEqual(Array(3).fill('topic-authorization-failed'));
+    }
+  });
+});
+
+test('keys expire together for open tables, new tables, get and conditions, and return if the TTL is raised', async () => {
+  const online = defineTopic<number>('online', { kind: 'state', partitions: 6, configs: { 'key.ttl.ms': '3600000' } });
+  await create(online);
+  const producer = admin.producer();
+  const { offset = -1 } = await producer.send({ topic: online, key: 'gone', value: 1, timestamp: Date.now() + 60_000 });
+  const tables = clients.map((client) => client.table(online));
+  await Promise.all(tables.map((table) => table.ready()));
+  const deleted: string[] = [];
+  tables[0]?.on('change', ({ key, value }) => value === undefined && deleted.push(key));
+  const keysOf = () => tables.map((table) => [...table.keys()].sort().join());
+  const setTtl = (ms: number) => admin.admin.alterTopicConfigs('online', { 'key.ttl.ms': `${ms}` });
+  await setTtl(1500);
+  await producer.send({ topic: online, key: 'left', value: 1 });
+  const beat = () => producer.send({ topic: online, key: 'here', value: 1 });
+  await expect.poll(() => beat().then(keysOf), patience).toEqual(Array(4).fill('here'));
+  expect(deleted).toEqual(expect.arrayContaining(['gone', 'left']));
+  for (const client of clients) {
+    const table = client.table(online, { filter: { keys: ['gone', 'left'] } });
+    await table.ready();
+    expect([table.size, await client.get(online, 'left')]).toEqual([0, undefined]);
+    await table.close();
+  }
+  expect(await codeOf(producer.send({ topic: online, key: 'gone', value: 2, ifOffset: offset }))).toBe('conflict');
+  await producer.send({ topic: online, key: 'left', value: 2, ifOffset: null });
+  const logged = await admin.fetch({
+    topic: 'online',
+    partition: partitionOf('gone'),
+    offset,
+    keyDeserializer: text.deserialize,
+  });
+  expect([...logged.records][0]?.key).toBe('gone');
+  await setTtl(3_600_000);
+  await expect.poll(keysOf, patience).toEqual(Array(4).fill('gone,here,left'));
+});
+
+/** A TCP proxy that can drop what the node sends. */
+async function startLossyLink(gateway: string) {
+  const [host = '', port] = gateway.split(':');
+  const sockets = new Set<{ destroy(): void }>();
+  const server = createServer((client) => {
+    const node = createConnection(Number(port), host);
+    for (const socket of [client, node]) sockets.add(socket.on('error', () => undefined));
+    client.pipe(node).on('data', (bytes) => link.dropsResponses || client.write(bytes));
+  }).listen(0, host);
+  await once(server, 'listening');
+  const link = {
+    address: `${host}:${(server.address() as AddressInfo).port}`,
+    dropsResponses: false,
+    reset() {
+      link.dropsResponses = false;
+      for (const socket of sockets) socket.destroy();
+    },
+  };
+  onTestFinished(() => {
+    server.close();
+    link.reset();
+  });
+  return link;
+}

@@ -1,0 +1,239 @@
+// Writes a record to a state topic if its key is still as the client saw it (decision 0192).
+//
+// 1. Read the key's partition up to some position, and check the client's condition. A client that has just read the key gives
+//    that position itself, which skips this step.
+// 2. Append the record with the condition "this key has no record from that position on". The leader's store decides that
+//    (native/src/storage/log/recent_keys.rs).
+// 3. If the store is not sure, read on from the position, and repeat.
+//
+// Invariants:
+//
+// 1. Only a read of committed records reports a conflict, so it is never a guess.
+// 2. An attempt can be stored only while the key is unchanged. So at most one is stored, however late a lost one arrives, and none
+//    is stored after a conflict.
+// 3. If an attempt may have been stored, a change of the key is a conflict only if it lacks the write's ID.
+
+import { backoffMs } from '@millrace/common/async';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import { batchOf, type NewRecord } from '@millrace/protocol/records/build';
+import { partitionOfKey } from '@millrace/protocol/records/murmur2';
+import { actions } from '@millrace/protocol/security/actions';
+import type { Durability } from '../../model/config/topic-settings.js';
+import type { PartitionDescription, StoredBatch, TopicRoute } from '../../model/ports.js';
+import type { Access } from '../authorization/access.js';
+import { checkRecordKeys, visitorCheckOf } from '../authorization/visitor-writes.js';
+import type { Operations } from '../operations/operations.js';
+import type { ProduceResult } from '../operations/produce.js';
+import type { RequestQueue } from '../requests/queue.js';
+import { runSteps, type Steps, waitFor, waitMs } from '../subscriptions/steps.js';
+import { isTemporary, type LatestReads } from './latest-reads.js';
+import { checkReadable, type KeyState, type LookupRequest, lookUpKey, writeIdHeader } from './lookup.js';
+
+export interface ConditionalWriteRequest extends Pick<LookupRequest, 'access' | 'flow' | 'isAbandoned'> {
+  readonly topic: TopicRoute;
+  readonly record: NewRecord & { readonly key: Uint8Array };
+  /** The offset of the key's latest record, or `null` if the key must have no value. */
+  readonly ifOffset: number | null;
+  /** The end of the client's own read of the key, and the topic that it read. */
+  readonly position?: number | undefined;
+  readonly topicId?: TopicId | undefined;
+  readonly writeId: string;
+  /** Set if an earlier request for this write may have been stored: the time since the first one. */
+  readonly resentAfterMs?: number | undefined;
+  readonly minDurability?: Durability | undefined;
+  readonly requests: RequestQueue;
+}
+
+export type Written = Omit<StoredBatch, 'next'> & { readonly partition: number };
+type Outcome = Result<Written, Failure>;
+
+/** Below the 30 s after which the SDK gives up. */
+const timeoutMs = 20_000;
+const backoff = { initialMs: 1, maxMs: 100 };
+const inDoubt: readonly ErrorName[] = [
+  'timed-out',
+  'leader-changed',
+  'not-enough-replicas-after-append',
+  'unconfirmed',
+  'internal',
+];
+const isBusy: Failure = {
+  error: 'overloaded',
+  message: "the record was not stored, because a transaction is open in the key's partition, or its replicas lag; retry later",
+};
+const isForgotten: Failure = {
+  error: 'timed-out',
+  retry: 'never',
+  message:
+    'the key has changed, and compaction or retention may have removed the record of this write; raise min.compaction.lag.ms',
+};
+
+/** Returns the topic if the client may update this key in it. A condition reveals the key's state, so it must also be readable. */
+export function findUpdatable(
+  { routing }: Operations,
+  access: Access,
+  name: string,
+  key: Uint8Array,
+): Result<TopicRoute, Failure> {
+  const denial =
+    access.check({ ...actions.produceKeys(name), isNamedByClient: true }) ?? checkRecordKeys(access, name, [{ record: { key } }]);
+  const readable = denial === undefined ? checkReadable(access, name, key) : failed(denial);
+  if (!readable.ok) return readable;
+  const topic = routing.topic(name);
+  if (topic === undefined) return failed({ error: 'unknown-topic' });
+  if (topic.rules.isStateTopic) return ok(topic);
+  const message = `topic '${name}' is not a state topic, so it has no conditional writes; create it with the kind 'state'`;
+  return failed({ error: 'invalid-request', message });
+}
+
+/** The request must have passed `findUpdatable`. */
+export function writeIfUnchanged(
+  operations: Operations,
+  reads: LatestReads,
+  request: ConditionalWriteRequest,
+  done: (outcome: Outcome) => void,
+): void {
+  const write = new ConditionalWrite(operations, reads, request);
+  runSteps(request.requests, write.run(done), () => done(failed({ error: 'internal' })));
+}
+
+class ConditionalWrite {
+  readonly #operations: Operations;
+  readonly #reads: LatestReads;
+  readonly #request: ConditionalWriteRequest;
+  readonly #partition: number;
+  readonly #startMs: number;
+  /** The key is known to meet the condition up to here. */
+  #position: number | undefined;
+  /** Set once an attempt may have been stored: the lowest offset that it can have. */
+  #storedFrom: number | undefined;
+
+  constructor(operations: Operations, reads: LatestReads, request: ConditionalWriteRequest) {
+    const { topic, record, position, ifOffset, resentAfterMs } = request;
+    this.#operations = operations;
+    this.#reads = reads;
+    this.#request = request;
+    this.#partition = partitionOfKey(record.key, topic.partitions.length);
+    this.#startMs = operations.clock.monotonicMs();
+    this.#position = position;
+    if (resentAfterMs !== undefined) this.#storedFrom = position ?? (ifOffset ?? -1) + 1;
+  }
+
+  get #elapsedMs(): number {
+    return this.#operations.clock.monotonicMs() - this.#startMs;
+  }
+
+  *run(done: (outcome: Outcome) => void): Steps {
+    const { clock, leaders } = this.#operations;
+    const { topic, topicId = topic.topicId, requests, isAbandoned } = this.#request;
+    if (topicId !== topic.topicId) return done(failed(this.#storedFrom === undefined ? { error: 'conflict' } : isForgotten));
+    // The store knows nothing of expiry.
+    const mustRead = this.#position === undefined || this.#storedFrom !== undefined || topic.keyTtlMs !== undefined;
+    let outcome = mustRead ? yield* this.#readAndAppend() : yield* this.#append();
+    for (let attempt = 0; !outcome.ok && isTemporary(outcome.error); attempt++) {
+      if (this.#elapsedMs >= timeoutMs || leaders.isDraining || requests.isClosed || isAbandoned?.() === true) break;
+      if (attempt > 0)
+        yield* waitMs(
+          clock,
+          backoffMs(backoff, attempt, () => 1),
+        );
+      if (leaders.routing.topic(topic.name)?.topicId !== topicId) break;
+      outcome = yield* this.#readAndAppend();
+    }
+    if (outcome.ok || outcome.error.error === 'conflict' || this.#storedFrom === undefined) return done(outcome);
+    const { error, message = error } = outcome.error;
+    const retry = isTemporary(outcome.error) ? 'later' : 'never';
+    done(failed({ error: 'timed-out', retry, message: `the record may or may not have been stored: ${message}` }));
+  }
+
+  *#readAndAppend(): Steps<Outcome> {
+    const { ifOffset } = this.#request;
+    const state = yield* this.#lookUp({ from: this.#position });
+    if (!state.ok) return state;
+    if (this.#isMet(state.value)) {
+      this.#position = state.value.position;
+      return yield* this.#append();
+    }
+    // The client may know of a record that an open transaction hides from this read.
+    if (ifOffset !== null && ifOffset >= state.value.position) {
+      const log = yield* this.#describe();
+      if (!log.ok || ifOffset < log.value.highWatermark) return failed(isBusy);
+    }
+    return this.#storedFrom === undefined
+      ? failed(this.#conflict(state.value))
+      : yield* this.#findOwn(this.#storedFrom, state.value);
+  }
+
+  #isMet({ record, from, logStart, position }: KeyState): boolean {
+    const { ifOffset } = this.#request;
+    const known = this.#position;
+    if (known !== undefined && (known > position || (record?.offset ?? -1) >= known)) return false;
+    // Below the log start, the key may have been created and have expired since.
+    if (ifOffset === null) return (record?.isTombstone ?? true) && (known ?? logStart) >= logStart;
+    return record === undefined ? from > logStart && ifOffset >= logStart : record.offset === ifOffset;
+  }
+
+  #conflict({ record }: KeyState): Failure {
+    const expected = this.#request.ifOffset === null ? 'no value' : `offset ${this.#request.ifOffset}`;
+    const actual = record === undefined || record.isTombstone ? 'no value' : `offset ${record.offset}`;
+    return { error: 'conflict', message: `the write expected its key to have ${expected}, but it has ${actual}` };
+  }
+
+  *#findOwn(from: number, state: KeyState): Steps<Outcome> {
+    const { topic, writeId, resentAfterMs = 0 } = this.#request;
+    const found = yield* this.#lookUp({ from, writeId });
+    if (!found.ok) return found;
+    const { record, logStart } = found.value;
+    if (record === undefined) {
+      const mayBeRemoved = from < logStart || resentAfterMs + this.#elapsedMs >= (topic.compactionLagMs ?? 0);
+      return failed(mayBeRemoved ? isForgotten : this.#conflict(state));
+    }
+    const offsets = { partition: this.#partition, base: record.offset as Offset, logStart: logStart as Offset, leaderEpoch: 0 };
+    return ok({
+      ...offsets,
+      timestampMs: record.timestamp,
+      durability: topic.durability,
+      isDuplicate: true,
+      isLogAppendTime: true,
+    });
+  }
+
+  #lookUp(query: Pick<LookupRequest, 'from' | 'writeId'>): Steps<Result<KeyState, Failure>> {
+    const { topic, record, access, flow, isAbandoned } = this.#request;
+    const request = { topic: topic.name, key: record.key, access, flow, isAbandoned, skipsValue: true, ...query };
+    return waitFor((done) => lookUpKey(this.#reads, request, done));
+  }
+
+  #describe(): Steps<Result<PartitionDescription, Failure>> {
+    const found = this.#operations.leaders.find(this.#request.topic.name, this.#partition);
+    return waitFor((done) => (found.ok ? found.value.calls.describe(found.value.route.handle, done) : done(found)));
+  }
+
+  *#append(): Steps<Outcome> {
+    const { topic, record, writeId, access, minDurability } = this.#request;
+    const partition = this.#partition;
+    const position = this.#position as Offset;
+    // The ID comes first, because a filter sees only so many headers.
+    const headers = [{ name: Buffer.from(writeIdHeader), value: Buffer.from(writeId) }, ...(record.headers ?? [])];
+    const entries = [{ topic: topic.name, partition, batch: batchOf([{ ...record, headers }]) }];
+    const visitorCheck = visitorCheckOf(this.#operations, access, 'rest');
+    const request = {
+      acks: 'all',
+      timeoutMs,
+      minDurability,
+      createsTopics: false,
+      forwards: true,
+      entries,
+      visitorCheck,
+    } as const;
+    const result = yield* waitFor<ProduceResult>((done) =>
+      this.#operations.produce.start({ ...request, unchangedFrom: position }, ([first]) => done(first as ProduceResult)),
+    );
+    if (result.ok) return ok({ ...(result.value as StoredBatch), partition });
+    if (inDoubt.includes(result.error.error)) this.#storedFrom ??= position;
+    return result.error.error === 'offset-conflict' ? failed(isBusy) : result;
+  }
+}

@@ -1,0 +1,66 @@
+import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
+import { durabilityNameOf } from '@millrace/protocol/proto/enums';
+import { turnMsMax } from '../../operations/key-turns.js';
+import { type RequestQueue, runningQueue } from '../../requests/queue.js';
+import { findUpdatable, writeIfUnchanged } from '../../tables/conditional-write.js';
+import { lookUpKey } from '../../tables/lookup.js';
+import { type MessageHandler, tooMuchUnread } from './handler.js';
+import { wireResult } from './produce.js';
+
+const writeIdLengthMax = 64;
+
+// Both handlers copy the bytes that they keep, because a message is valid only until its handler returns.
+
+export const getRecord: MessageHandler<'getRecord'> = (context, requestId, body, access) => {
+  const { operations, tables, subscriptions } = context;
+  const { topic, turnMs } = body;
+  const key = new Uint8Array(body.key);
+  const connection = runningQueue() as RequestQueue;
+  const updated = turnMs === 0 ? undefined : findUpdatable(operations, access, topic, key);
+  if (updated?.ok === false) return context.fail(requestId, updated.error);
+  const awaitTurn =
+    updated && ((start: () => void) => operations.turns.take(updated.value, key, connection, Math.min(turnMs, turnMsMax), start));
+  lookUpKey(tables.reads, { topic, key, access, flow: subscriptions.flow, awaitTurn }, (result) => {
+    const { partition, batch } = (result.ok && result.value.record?.isTombstone === false && result.value.record) || {};
+    if (!result.ok || !context.canSend(batch?.length ?? 0)) {
+      if (updated !== undefined) operations.turns.end(updated.value, key, connection);
+      return context.fail(requestId, result.ok ? tooMuchUnread : result.error);
+    }
+    const { topicId, position: offset } = result.value;
+    const position = operations.routing.topic(topic)?.rules.isStateTopic ? { topicId: topicIdBytes(topicId), offset } : undefined;
+    context.respondImmediately(requestId, { getRecord: { partition, batch, position } });
+  });
+};
+
+export const writeRecord: MessageHandler<'writeRecord'> = (context, requestId, body, access) => {
+  const { operations, tables, subscriptions } = context;
+  const { change } = body;
+  const key = new Uint8Array(body.key);
+  const requests = runningQueue() as RequestQueue;
+  const topic = findUpdatable(operations, access, body.topic, key);
+  if (!topic.ok) return context.fail(requestId, topic.error);
+  if (change === null) {
+    operations.turns.end(topic.value, key, requests);
+    return context.respond(requestId, { writeRecord: {} });
+  }
+  const { ifOffset, position, writeId, timestampMs: timestamp } = change;
+  const durability = durabilityNameOf(change.minDurability);
+  if (writeId === '' || writeId.length > writeIdLengthMax || (ifOffset ?? position) === null || durability === undefined) {
+    const message = `a change needs a write_id of at most ${writeIdLengthMax} characters, an if_offset or a position, and a known min_durability`;
+    return context.fail(requestId, { error: 'invalid-request', message });
+  }
+  const copy = (bytes: Uint8Array | null) => bytes && new Uint8Array(bytes);
+  const headers = change.headers.map(({ name, value }) => ({ name: new Uint8Array(name), value: copy(value) }));
+  const request = {
+    ...{ topic: topic.value, record: { key, value: copy(change.value), headers, timestamp }, ifOffset, writeId },
+    ...(position && { position: position.offset, topicId: topicIdOf(position.topicId) }),
+    resentAfterMs: change.resentAfterMs ?? undefined,
+    minDurability: durability === 'none' ? undefined : durability,
+  };
+  writeIfUnchanged(operations, tables.reads, { ...request, access, flow: subscriptions.flow, requests }, (outcome) => {
+    operations.turns.end(topic.value, key, requests);
+    if (outcome.ok)
+      context.respond(requestId, { writeRecord: { partition: outcome.value.partition, result: wireResult(outcome) } });
+    else context.fail(requestId, outcome.error);
+  });
+};
