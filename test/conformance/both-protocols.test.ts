@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { connect } from '@millrace/client';
+import { ConflictError, connect, defineTopic } from '@millrace/client';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { decodeClientMessage } from '@millrace/protocol/proto/messages';
@@ -70,6 +70,22 @@ describe('records', () => {
       ...(headers.length > 0 && { headers: headers.flat() }),
     }));
     expect(await kcatRead(node.kafka, topic)).toMatchObject(expected);
+  });
+
+  test("a state topic rejects kcat's default partitioner, accepts murmur2_random, and counts its writes as changes", async () => {
+    const client = await connect(node.gateway);
+    const stock = defineTopic<number>('stock', { kind: 'state', partitions: 6 });
+    await client.admin.ensureTopic(stock);
+    const keys = [...'abcdefghijkl'];
+    const write = (value: number, ...options: string[]) =>
+      kcat(node.kafka, ['-P', '-t', 'stock', '-K', ':', ...options], keys.map((key) => `${key}:${value}\n`).join(''));
+    await expect(write(1)).rejects.toThrow(/validate record/);
+    await vi.waitFor(() => expect(node.log.join()).toContain('partitioner=murmur2_random'));
+    const { offset } = await client.producer().send({ topic: stock, key: 'a', value: 2 });
+    await write(3, '-X', 'partitioner=murmur2_random', '-z', 'snappy');
+    await expect(client.producer().send({ topic: stock, key: 'a', value: 4, ifOffset: offset })).rejects.toThrow(ConflictError);
+    for (const key of keys) expect((await client.get(stock, key))?.value).toBe(3);
+    await client.close();
   });
 
   // client-suite.ts already reads every client's records with the SDK, in all its codecs. This test adds repeated header names.

@@ -520,7 +520,9 @@ export function checkTopicConfigs(requested: Readonly<Record<string, string>>): 
 
 /** Returns an error message if individually valid configs contradict each other, or `undefined` if they are consistent. */
 export function topicConfigsConflict(configs: TopicConfigs, defaults: TopicDefaults): string | undefined {
-  if (isStateTopic(configs) && !listOf(effectiveConfig(configs, 'cleanup.policy', defaults)).includes('compact'))
+  const isCompacted = listOf(effectiveConfig(configs, 'cleanup.policy', defaults)).includes('compact');
+  // A restore turns compaction off until it has finished.
+  if (isStateTopic(configs) && !isCompacted && configs['read.only'] !== 'true')
     return 'a state topic (key.partitioner=murmur2) must have compact in its cleanup.policy';
   if (keyTtlMsOf(configs) !== undefined && configs['message.timestamp.type'] === 'CreateTime')
     return "key.ttl.ms needs message.timestamp.type=LogAppendTime, so that a producer's clock cannot decide when a key expires";

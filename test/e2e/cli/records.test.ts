@@ -1,4 +1,4 @@
-import { type Client, connect } from '@millrace/client';
+import { type Client, connect, defineTopic } from '@millrace/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, jsonLinesOf, linesOf } from '../../support/cli/command.js';
 import { runInProcess } from '../../support/cli/in-process.js';
@@ -37,6 +37,20 @@ test('consume returns the produced lines in order, and produce reports the durab
     /^millrace: 20002 records written to topic 'lines' and acknowledged in [\d.]+ s, durability fsync: on stable media\n$/,
   );
   expect(await piped.out(['consume', 'lines', '--from', 'beginning', '--max', '20002'])).toBe(`${input}\n`);
+});
+
+test('set writes a key only if its condition is met', async () => {
+  await client.admin.ensureTopic(defineTopic('settings', { kind: 'state' }));
+  const set = (...rest: string[]) => cli.run(['set', 'settings', 'color', ...rest]);
+  const offset = (await set('red', '--if-absent')).stdout.trim();
+  expect(await set('green', '--if-absent')).toMatchObject({ stdout: '', stderr: expect.stringContaining('to have no value') });
+  const statuses = [(await set('blue', '--if-offset', offset)).status, (await set('pink', '--if-offset', offset)).status];
+  expect([statuses.map((status) => status === 0), await cli.out(['get', 'settings', 'color'])]).toEqual([
+    [true, false],
+    'blue\n',
+  ]);
+  await set('--delete');
+  expect(await client.get('settings', 'color')).toBeUndefined();
 });
 
 test('the summary reflects a weaker durability or acks setting', async () => {

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
+import { defineTopic } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
 import { deferred } from '@millrace/common/async';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
@@ -37,6 +38,22 @@ import {
 
 removeDirectoriesAfterwards();
 shareNode();
+
+test('a restored state topic keeps its rules, its TTL and the offsets of its keys', async () => {
+  const stock = defineTopic<number>('stock', { kind: 'state', partitions: 3, configs: { 'key.ttl.ms': '3600000' } });
+  await client.admin.ensureTopic(stock);
+  const { offset, partition } = await client.producer().send({ topic: stock, key: 'lamp', value: 10 });
+  await backUp();
+  await deleteAndRestore();
+  await client.admin.ensureTopic(stock);
+  const producer = client.producer();
+  await expect(producer.send({ topic: stock, key: 'lamp', value: 0, partition: (partition + 1) % 3 })).rejects.toThrow(/belong/);
+  await producer.send({ topic: stock, key: 'lamp', value: 9, ifOffset: offset });
+  expect((await client.update(stock, 'lamp', (left = 0) => left - 1))?.value).toBe(8);
+  expect((await client.admin.describeTopic(stock)).configs).toContainEqual(
+    expect.objectContaining({ name: 'key.ttl.ms', value: '3600000' }),
+  );
+});
 
 describe('transactions', () => {
   let teller: Teller;

@@ -68,7 +68,7 @@ test('a lookup that finds no memory for its value can be retried', async () => {
 });
 
 test.each([
-  ['its own, finds no value', 'k', { ok: true, value: undefined }],
+  ['its own, finds no value', 'k', { ok: true, value: { record: undefined } }],
   ['that of another key, finds its value', 'other', { value: { record: { partition: 0 } } }],
 ])('a lookup during which compaction removes a tombstone, %s', async (_, deleted, expected) => {
   const harness = new FilterHarness({ readSizeMax: 1 });

@@ -24,7 +24,7 @@ function errorOf(
   budget = new ExpansionBudget(),
   batchSizeMax = 1 << 20,
 ) {
-  const ports = { clock: { rawWallMs: () => now }, recordWork: work };
+  const ports = { clock: { rawWallMs: () => now }, recordWork: work, log: { debug: () => undefined, info: () => undefined } };
   const routed = routedTopic(0);
   return validateRecords(
     batch,

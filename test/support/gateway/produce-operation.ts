@@ -7,7 +7,7 @@ import { noServices } from '../../../ts/model/services.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { localLeaders } from './local-leaders.js';
 
-type Options = Omit<ProduceOptions, 'leaders' | 'verifications' | 'schemas' | 'batchSizeMax' | 'recordWork' | 'count'> & {
+type Options = Omit<ProduceOptions, 'leaders' | 'verifications' | 'schemas' | 'batchSizeMax' | 'recordWork' | 'count' | 'log'> & {
   readonly routing: Routing;
 };
 
@@ -23,6 +23,7 @@ export function newProduce(options: Options, batchSizeMax = 1000): Produce {
     schemas: new SchemaValidator({ ...options, services: noServices, recordWork, count: () => undefined }, 1 << 20),
     batchSizeMax,
     recordWork,
+    log: { debug: () => undefined, info: () => undefined },
     count: { recordLatency: () => undefined, rejected: () => undefined },
   });
 }

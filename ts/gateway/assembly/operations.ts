@@ -54,7 +54,7 @@ export function createOperations(
   const common = { deadlines, clock, recordWork };
   const schemaPorts = { ...common, services, count: metrics.schemaValidated };
   const schemas = new SchemaValidator(schemaPorts, settings.waitingSizeMax);
-  const produce = new Produce({ ...common, leaders, verifications, schemas, missing, node, batchSizeMax, count });
+  const produce = new Produce({ ...common, leaders, verifications, schemas, missing, node, batchSizeMax, count, log: ports.log });
   const groups = new Groups({ routing, commands, coordinators });
   const groupRouting = new GroupRouting(leaders, groups);
   const hosts: ShareHost[] = [...ports.shardHosts];

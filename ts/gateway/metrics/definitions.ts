@@ -43,6 +43,7 @@ export const rejectionErrors = [
   'unknown-partition',
   'invalid-topic',
   'read-only-topic',
+  'conflict',
   'topic-authorization-failed',
   'transactional-id-authorization-failed',
   'stale-topic-id',

@@ -6,7 +6,15 @@ import type { Offset } from '@millrace/protocol/offset';
 import type { TopicCompression } from '@millrace/protocol/produce-rules';
 import { attributeBits, isTransactionalBatch, layout } from '@millrace/protocol/records/header';
 import type { Durability } from '../../model/config/topic-settings.js';
-import type { Appended, NodeView, RecordProcessor, StoredBatch, SystemClock, TransactionContext } from '../../model/ports.js';
+import type {
+  Appended,
+  DebugLog,
+  NodeView,
+  RecordProcessor,
+  StoredBatch,
+  SystemClock,
+  TransactionContext,
+} from '../../model/ports.js';
 import type { VisitorCheck } from '../authorization/visitor-writes.js';
 import type { CancelHandle } from '../partitions/call-queue.js';
 import { leaderWaitMs } from '../partitions/leader-waits.js';
@@ -90,6 +98,7 @@ export interface ProduceOptions {
   readonly clock: SystemClock;
   readonly recordWork: RecordProcessor;
   readonly count: ProduceCounts;
+  readonly log: DebugLog;
 }
 
 export interface ProduceCounts {
@@ -115,6 +124,7 @@ export class Produce {
   readonly recordWork: RecordProcessor;
   readonly recompressor: Recompressor;
   readonly count: ProduceCounts;
+  readonly log: DebugLog;
 
   constructor(options: ProduceOptions) {
     this.leaders = options.leaders;
@@ -128,6 +138,7 @@ export class Produce {
     this.recordWork = options.recordWork;
     this.recompressor = new Recompressor(options.recordWork);
     this.count = options.count;
+    this.log = options.log;
   }
 
   /** Starts a request. `done` may be called before this returns. */

@@ -3,7 +3,7 @@ import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import type { ProduceRules } from '@millrace/protocol/produce-rules';
 import { compressionIdOf } from '@millrace/protocol/records/header';
-import type { InvalidRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
+import type { DebugLog, InvalidRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import { isIntact } from './intact-batch.js';
@@ -98,6 +98,7 @@ export class RecordErrorBudget {
 interface ValidationPorts {
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
   readonly recordWork: RecordProcessor;
+  readonly log: DebugLog;
 }
 
 /**
@@ -107,7 +108,7 @@ interface ValidationPorts {
 export function validateRecords(
   batch: Uint8Array,
   { topic, route }: RoutedPartition,
-  { clock, recordWork }: ValidationPorts,
+  { clock, recordWork, log }: ValidationPorts,
   expansion: ExpansionBudget,
   recordErrors: RecordErrorBudget,
 ): Failure | undefined {
@@ -130,6 +131,8 @@ export function validateRecords(
   const recordIndex = recordWork.findMisplaced(batch, route.partition, topic.partitions.length);
   if (recordIndex === null) return undefined;
   const message = `the key of record ${recordIndex} does not belong in partition ${route.partition} of state topic '${topic.name}'; name no partition, and use the default partitioner of Java clients (in librdkafka and kcat: partitioner=murmur2_random)`;
+  // Many clients show only the error's code.
+  log.info({ topic: topic.name }, `a batch was rejected: ${message}`, `misplaced keys of ${topic.name}`);
   return { error: 'invalid-batch', message, recordIndex };
 }
 

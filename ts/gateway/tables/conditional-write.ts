@@ -143,7 +143,9 @@ class ConditionalWrite {
       if (leaders.routing.topic(topic.name)?.topicId !== topicId) break;
       outcome = yield* this.#readAndAppend();
     }
-    if (outcome.ok || outcome.error.error === 'conflict' || this.#storedFrom === undefined) return done(outcome);
+    const isConflict = !outcome.ok && outcome.error.error === 'conflict';
+    if (isConflict) this.#operations.produce.count.rejected('conflict');
+    if (outcome.ok || isConflict || this.#storedFrom === undefined) return done(outcome);
     const { error, message = error } = outcome.error;
     const retry = isTemporary(outcome.error) ? 'later' : 'never';
     done(failed({ error: 'timed-out', retry, message: `the record may or may not have been stored: ${message}` }));

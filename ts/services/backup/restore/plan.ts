@@ -4,7 +4,7 @@ import { suggestion } from '@millrace/common/nearest';
 import type { BackupBucket } from '@millrace/protocol/admin/backup';
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
 import { auditTopic, isInternalTopic, offsetsTopic } from '@millrace/protocol/internal-topics';
-import type { TopicConfigs } from '@millrace/protocol/topic-config';
+import { isStateTopic, type TopicConfigs } from '@millrace/protocol/topic-config';
 import { schemasTopic } from '../../../model/schema-registry.js';
 import type { RunObject } from '../bucket/layout.js';
 import { findManifests, isUnreadable, type Manifest, readManifest, type TopicBackup } from '../bucket/manifest.js';
@@ -119,6 +119,9 @@ export function planRestore(manifest: Manifest, options: RestoreOptions, targetD
   const topics = all.filter((topic) => topic !== schemas);
   const internal = topics.find(({ name }) => isInternalTopic(name));
   if (internal !== undefined) throw new BackupError(`${internal.name} is an internal topic; choose another name with --as`);
+  const unplaced = topics.find(({ configs, source }) => isStateTopic(configs) && !isStateTopic(source.configs));
+  if (unplaced !== undefined)
+    throw new BackupError(`${unplaced.name} was not a state topic, so its keys may be in any partition`);
   const groupOffsets = newName === undefined ? findTopic(manifest, offsetsTopic) : undefined;
   for (const source of [...topics.map((topic) => topic.source), groupOffsets]) checkPointInTime(source, options);
   return { topics, schemas: schemas?.source, groupOffsets, isWholeCluster };

@@ -34,6 +34,8 @@ export const copiedConfigs: Readonly<Record<MirrorMode, readonly TopicConfigKey[
     'compression.gzip.level',
     'compression.lz4.level',
     'compression.zstd.level',
+    'key.partitioner',
+    'key.ttl.ms',
     'message.timestamp.before.max.ms',
     'message.timestamp.type',
   ],
