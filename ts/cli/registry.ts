@@ -107,6 +107,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'drive move', load: async () => (await import('./commands/drive.js')).driveMove },
   { commandName: 'drive rebalance', load: async () => (await import('./commands/drive.js')).driveRebalance },
   { commandName: 'drive abandon', load: async () => (await import('./commands/drive.js')).driveAbandon },
+  { commandName: 'set', load: async () => (await import('./commands/set.js')).command },
   { commandName: 'doctor', load: async () => (await import('./commands/doctor.js')).command },
   { commandName: 'tune', load: async () => (await import('./commands/tune.js')).command },
   { commandName: 'qualify', load: async () => (await import('./commands/qualify.js')).command },

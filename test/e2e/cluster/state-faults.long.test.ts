@@ -38,7 +38,7 @@ test.each([
   ['that fits in memory', []],
   ['that does not fit in memory', ['--latest-values-memory', '1KiB']],
 ])('tables and get of a topic %s agree after expiry, retention, DeleteRecords and a failover', async (_, options) => {
-  const site = await Site.start(5, [...options, '--shards', '1', '--log-retention-check-interval-ms', '200']);
+  const site = await Site.start(5, [...options, '--shards', '1']);
   const expiring = stateTopic('expiring', { 'key.ttl.ms': '4000' });
   const trimmed = stateTopic('trimmed', { 'cleanup.policy': 'compact,delete', 'segment.ms': '100' });
   for (const topic of [expiring, trimmed]) await site.admin.ensureTopic(topic);
