@@ -2,7 +2,8 @@
 //
 // Usage: node at-most-once.mjs, then stop it with Ctrl-C or kill -9 and run it again.
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { connect, json } from '@millrace/client';
+import { connect } from '@millrace/client';
+import { shopOrders } from './topics.mjs';
 
 const file = 'at-most-once.token';
 
@@ -15,14 +16,13 @@ function save(token) {
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
 const stop = new AbortController();
 process.once('SIGINT', () => stop.abort());
-await client.admin.ensureTopic('shop-orders');
+await client.admin.ensureTopic(shopOrders);
 
 const producer = client.producer();
 const consumer = client.consumer({
-  topics: ['shop-orders'],
+  topics: [shopOrders],
   from: 'beginning',
   ...(existsSync(file) && { resumeToken: readFileSync(file, 'utf8') }),
-  valueDeserializer: /** @type {typeof json.deserialize<{ number: number }>} */ (json.deserialize),
   signal: stop.signal,
 });
 

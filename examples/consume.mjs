@@ -1,7 +1,8 @@
 // Prints the existing orders, then new ones as they arrive, until Ctrl-C.
 //
 // Usage: node consume.mjs
-import { connect, json, text } from '@millrace/client';
+import { connect } from '@millrace/client';
+import { shopOrders } from './topics.mjs';
 
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
 
@@ -10,11 +11,9 @@ const stop = new AbortController();
 process.once('SIGINT', () => stop.abort());
 
 const consumer = client.consumer({
-  topics: ['shop-orders'],
+  topics: [shopOrders],
   // Other options: 'end' (new records only), { offset } or { time }.
   from: 'beginning',
-  keyDeserializer: text.deserialize,
-  valueDeserializer: json.deserialize,
   signal: stop.signal,
   // Events arrive in order with the records, for example when retention has removed the next records to read.
   onEvent: (event) => console.error('event:', event),

@@ -1,21 +1,21 @@
 // Writes exactly one invoice for each order, however often this program or a node crashes.
 //
 // Usage: node exactly-once.mjs, then stop it with Ctrl-C or kill -9 and run it again.
-import { connect, json } from '@millrace/client';
+import { connect } from '@millrace/client';
+import { shopInvoices, shopOrders } from './topics.mjs';
 
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
 const stop = new AbortController();
 process.once('SIGINT', () => stop.abort());
-await client.admin.ensureTopic('shop-orders');
+await client.admin.ensureTopic(shopOrders);
 
 const groupId = 'billing';
-const producer = client.producer({ transactionalId: 'billing', valueSerializer: json.serialize });
+const producer = client.producer({ transactionalId: 'billing' });
 const consumer = client.consumer({
-  topics: ['shop-orders'],
+  topics: [shopOrders],
   from: 'beginning',
   // This stops the previous run if it is still alive, aborts its open transaction, and returns where its last commit ended.
   resumeToken: await producer.resumeToken(groupId),
-  valueDeserializer: /** @type {typeof json.deserialize<{ number: number, sum: number }>} */ (json.deserialize),
   signal: stop.signal,
 });
 
@@ -23,7 +23,7 @@ const consumer = client.consumer({
 for await (const { records } of consumer.batches()) {
   const orders = Array.from(records, ({ value }) => value);
   await producer.transaction(async (tx) => {
-    for (const { number, sum } of orders) await tx.write({ topic: 'shop-invoices', value: { order: number, due: sum } });
+    for (const { number, sum } of orders) await tx.write({ topic: shopInvoices, value: { order: number, due: sum } });
     // The invoices and the position after their orders are committed together, or not at all.
     tx.sendOffsets({ groupId, offsets: consumer.positions() });
   });

@@ -2,19 +2,19 @@
 //
 // Usage: node group.mjs. Stop a copy with Ctrl-C or kill -9, and the others take over its partitions.
 import { setTimeout } from 'node:timers/promises';
-import { connect, json } from '@millrace/client';
+import { connect } from '@millrace/client';
+import { shopOrders } from './topics.mjs';
 
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
-await client.admin.ensureTopic('shop-orders');
+await client.admin.ensureTopic(shopOrders);
 
 /** @param {readonly import('@millrace/client').TopicPartition[]} partitions */
 const list = (partitions) => partitions.map(({ partition }) => partition).join(', ');
 
 const consumer = client.consumer({
   group: 'packing',
-  topics: ['shop-orders'],
+  topics: [shopOrders],
   from: 'beginning', // only until the group has committed an offset
-  valueDeserializer: /** @type {typeof json.deserialize<{ number: number }>} */ (json.deserialize),
   onPartitionsAssigned: (partitions) => console.log(`took over partitions ${list(partitions)}`),
   onPartitionsRevoked: (partitions) => console.log(`gave up partitions ${list(partitions)}`),
 });

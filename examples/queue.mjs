@@ -2,16 +2,16 @@
 //
 // Usage: node queue.mjs. Stop a copy with Ctrl-C or kill -9, and the others get the orders that it had not finished.
 import { setTimeout } from 'node:timers/promises';
-import { connect, json } from '@millrace/client';
+import { connect } from '@millrace/client';
+import { shopOrders } from './topics.mjs';
 
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
-await client.admin.ensureTopic('shop-orders');
+await client.admin.ensureTopic(shopOrders);
 
 const orders = client.queue({
   group: 'labels',
-  topics: ['shop-orders'],
+  topics: [shopOrders],
   from: 'beginning', // only for a partition that the group has never read
-  valueDeserializer: /** @type {typeof json.deserialize<{ number: number }>} */ (json.deserialize),
   // With onError, the queue continues after a failed order. Without it, run() rejects.
   onError: (error) => console.log(String(error)),
   retryDelayMs: 100,

@@ -4,23 +4,24 @@
 // node replay.mjs 2026-01-31T08:00:00Z
 // node replay.mjs 15        the last 15 minutes
 // ```
-import { connect, text } from '@millrace/client';
+import { connect } from '@millrace/client';
+import { shopOrders } from './topics.mjs';
 
 const [argument = '15'] = process.argv.slice(2);
 const since = /^\d+$/.test(argument) ? new Date(Date.now() - Number(argument) * 60_000) : new Date(argument);
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
 
 // For each partition, find the first offset at or after that time, and the current end offset.
-const first = await client.admin.listOffsets('shop-orders', { time: since });
-const ends = await client.admin.listOffsets('shop-orders', 'end');
+const first = await client.admin.listOffsets(shopOrders, { time: since });
+const ends = await client.admin.listOffsets(shopOrders, 'end');
 const remainingEnds = new Map(ends.map(({ partition, offset }) => [partition, offset]));
 for (const { partition, offset } of first) if (offset >= (remainingEnds.get(partition) ?? 0)) remainingEnds.delete(partition);
 
-const topics = [{ topic: 'shop-orders', partitions: first.map(({ partition, offset }) => ({ partition, from: { offset } })) }];
-const consumer = client.consumer({ topics, keyDeserializer: text.deserialize, valueDeserializer: text.deserialize });
+const topics = [{ topic: shopOrders, partitions: first.map(({ partition, offset }) => ({ partition, from: { offset } })) }];
+const consumer = client.consumer({ topics });
 if (remainingEnds.size > 0) {
   for await (const { partition, offset, timestamp, key, value } of consumer) {
-    console.log(new Date(timestamp).toISOString(), key, value);
+    console.log(new Date(timestamp).toISOString(), key, JSON.stringify(value));
     if (offset + 1 >= (remainingEnds.get(partition) ?? 0)) remainingEnds.delete(partition);
     if (remainingEnds.size === 0) break;
   }

@@ -2,7 +2,8 @@
 //
 // Usage: node resume.mjs [FILE], then stop it with Ctrl-C or kill -9 and run it again.
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { connect, json } from '@millrace/client';
+import { connect } from '@millrace/client';
+import { shopOrders } from './topics.mjs';
 
 const [file = 'sum.json'] = process.argv.slice(2);
 /** @type {{ sum: number, token?: string }} */
@@ -14,15 +15,14 @@ process.once('SIGINT', () => stop.abort());
 
 // A token resumes right after the record at which it was taken. It works on any node, in any process and at any later time.
 const consumer = client.consumer({
-  topics: ['shop-orders'],
+  topics: [shopOrders],
   from: 'beginning',
   ...(state.token === undefined ? {} : { resumeToken: state.token }),
-  valueDeserializer: json.deserialize,
   signal: stop.signal,
 });
 
 for await (const { value } of consumer) {
-  state.sum += /** @type {{ sum: number }} */ (value).sum;
+  state.sum += value.sum;
   state.token = consumer.resumeToken();
   // Save the sum and the position atomically, so that a crash leaves both at their previous values.
   writeFileSync(`${file}.new`, JSON.stringify(state));

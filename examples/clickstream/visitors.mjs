@@ -1,6 +1,6 @@
 // Simulates the visitors of a shop, who click from page to page and then leave.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, json } from '@millrace/client';
+import { connect, defineTopic } from '@millrace/client';
 
 /** The pages that a visitor may open next. @type {Record<string, string[]>} */
 const links = {
@@ -15,7 +15,8 @@ const links = {
 };
 
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
-const producer = client.producer({ valueSerializer: json.serialize });
+const producer = client.producer();
+const clicks = defineTopic('clicks');
 
 /** @param {string} visitor */
 async function browse(visitor) {
@@ -23,7 +24,7 @@ async function browse(visitor) {
     await sleep(Math.random() * 15_000);
     let page = Math.random() < 0.7 ? '/' : '/sale';
     do {
-      await producer.write({ topic: 'clicks', key: visitor, value: { page } });
+      await producer.write({ topic: clicks, key: visitor, value: { page } });
       await sleep(200 + Math.random() * 1500);
       const next = links[page] ?? [];
       page = next[Math.floor(Math.random() * next.length)] ?? '/';

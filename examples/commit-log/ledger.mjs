@@ -3,11 +3,12 @@
 //
 // Usage: node ledger.mjs deposit TO AMOUNT | transfer FROM TO AMOUNT | show [ENTRIES]
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { connect, json } from '@millrace/client';
+import { connect, defineTopic } from '@millrace/client';
 
 /** @typedef {{ from: string | undefined, to: string, amount: number }} Entry */
 
-const topic = 'ledger';
+/** One partition gives the entries one order, and they never expire. @type {import('@millrace/client').DeclaredTopic<Entry>} */
+const topic = defineTopic('ledger', { partitions: 1, configs: { 'retention.ms': '-1' } });
 const snapshotFile = 'ledger.json';
 
 class Ledger {
@@ -43,8 +44,7 @@ class Ledger {
 
 const [command = 'show', ...args] = process.argv.slice(2);
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
-// One partition gives the entries one order, and they never expire.
-await client.admin.ensureTopic(topic, { partitions: 1, configs: { 'retention.ms': '-1' } });
+await client.admin.ensureTopic(topic);
 
 const ledger = new Ledger();
 const isHistory = command === 'show' && args.length > 0;
@@ -52,9 +52,8 @@ if (!isHistory) ledger.load();
 
 /** Appends the command, and returns the offset after it. */
 async function append() {
-  const [from, to, amount] = command === 'deposit' ? [undefined, ...args] : args;
-  const producer = client.producer({ valueSerializer: json.serialize });
-  const { offset } = await producer.send({ topic, value: { from, to, amount: Number(amount) } });
+  const [from, to = '', amount] = command === 'deposit' ? [undefined, ...args] : args;
+  const { offset } = await client.producer().send({ topic, value: { from, to, amount: Number(amount) } });
   return Number(offset) + 1;
 }
 
@@ -63,8 +62,7 @@ if (command !== 'show') end = { endOffset: await append() };
 else if (isHistory) end = { endOffset: Number(args[0]) };
 
 const startOffset = ledger.nextOffset;
-const valueDeserializer = /** @type {typeof json.deserialize<Entry>} */ (json.deserialize);
-const entries = client.read({ topic, partition: 0, from: { offset: startOffset }, ...end, valueDeserializer });
+const entries = client.read({ topic, partition: 0, from: { offset: startOffset }, ...end });
 for await (const { value, offset } of entries) ledger.apply(value, offset);
 if (!isHistory) ledger.save();
 await client.close();

@@ -1,11 +1,13 @@
 // A service that sends email. A caller gets a reply as soon as its message is stored, and a queue then delivers the message.
 // service.test.mjs runs it against a real node.
-import { json } from '@millrace/client';
+import { defineTopic } from '@millrace/client';
 
 /** @typedef {{ to: string, text: string }} Message */
 
-/** @type {import('@millrace/client').Deserializer<Message>} */
-const valueDeserializer = json.deserialize;
+/** @type {import('@millrace/client').DeclaredTopic<Message>} */
+export const sendMail = defineTopic('send-mail');
+/** @type {import('@millrace/client').DeclaredTopic<Message>} */
+export const outbox = defineTopic('outbox', { kind: 'jobs' });
 
 /**
  * `deliver` hands a message to a mail server, and resolves with its verdict. Await `ready` before the first call, and close the
@@ -16,25 +18,17 @@ const valueDeserializer = json.deserialize;
  * @param {(error: unknown) => void} onError
  */
 export function startMailer(client, deliver, onError = console.error) {
-  const producer = client.producer({ valueSerializer: json.serialize });
-  const options = { group: 'mail-api', valueDeserializer, valueSerializer: json.serialize, onError };
-  const server = client.serve({ topic: 'send-mail', ...options }, async ({ value }) => {
+  const producer = client.producer();
+  const server = client.serve({ topic: sendMail, group: 'mail-api', onError }, async ({ value }) => {
     // The caller gets this error.
     if (!value?.to?.includes('@')) throw new TypeError('the message needs an address in "to"');
-    const { partition, offset } = await producer.send({ topic: 'outbox', value });
+    const { partition, offset } = await producer.send({ topic: outbox, value });
     return { ticket: `${partition}/${offset}` };
   });
 
   // A message that is refused, is not JSON, or has failed five times goes to dlq.outbox.
-  const outbox = client.queue({
-    group: 'mailers',
-    topics: ['outbox'],
-    from: 'beginning',
-    deadLetterTopic: 'dlq.outbox',
-    valueDeserializer,
-    onError,
-  });
-  const delivering = outbox.run({
+  const jobs = client.queue({ group: 'mailers', topics: [outbox], from: 'beginning', deadLetterTopic: 'dlq.outbox', onError });
+  const delivering = jobs.run({
     concurrency: 8,
     eachMessage: async (job) => {
       const { isRefused, retryAfterMs } = await deliver(job.value);
@@ -44,5 +38,5 @@ export function startMailer(client, deliver, onError = console.error) {
     },
   });
 
-  return { ready: Promise.all([server.ready(), outbox.ready()]), stopped: Promise.all([server.closed, delivering]) };
+  return { ready: Promise.all([server.ready(), jobs.ready()]), stopped: Promise.all([server.closed, delivering]) };
 }

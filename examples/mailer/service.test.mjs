@@ -1,8 +1,8 @@
 // Run `npx vitest run examples/mailer` in the repository.
-import { connect, json, text } from '@millrace/client';
+import { connect, text } from '@millrace/client';
 import { startBroker } from '@millrace/client/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { startMailer } from './service.mjs';
+import { outbox, sendMail, startMailer } from './service.mjs';
 
 const patience = { timeout: 20_000 };
 /** @type {string[]} */
@@ -26,7 +26,7 @@ async function deliver({ to }) {
 }
 
 beforeAll(async () => {
-  broker = await startBroker({ topics: ['outbox'] });
+  broker = await startBroker({ topics: [outbox] });
   client = await connect(broker.gateway);
   mailer = startMailer(client, deliver, () => undefined);
   await mailer.ready;
@@ -39,11 +39,7 @@ afterAll(async () => {
 });
 
 /** @param {string} to */
-const send = (to) =>
-  client.request(
-    { topic: 'send-mail', value: { to, text: 'Hello' } },
-    { valueSerializer: json.serialize, valueDeserializer: json.deserialize },
-  );
+const send = (to) => client.request({ topic: sendMail, value: { to, text: 'Hello' } });
 
 test('a message gets a ticket and is delivered', async () => {
   expect((await send('ann@example.com')).value).toEqual({ ticket: '0/0' });

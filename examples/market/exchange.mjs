@@ -1,16 +1,12 @@
 // Simulates an exchange: it publishes 2,000 prices a second, and fills every order at the current price.
 import { setInterval as every } from 'node:timers/promises';
 import { connect, json, MillraceError } from '@millrace/client';
-import { allSymbols } from './model.mjs';
+import { allSymbols, topics } from './model.mjs';
 
 const { GATEWAY: gateways = '', MILLRACE_USER: username = '', MILLRACE_PASSWORD: password = '' } = process.env;
 const client = await connect(gateways, { auth: { username, password } });
-const producer = client.producer({ valueSerializer: json.serialize });
-
-// Small segments let compaction keep the disk space bounded. It spares the last five minutes, which the chart shows.
-const configs = { 'cleanup.policy': 'compact', 'segment.bytes': String(16 << 20), 'min.compaction.lag.ms': '300000' };
-for (const topic of ['prices', 'orders', 'nodes']) await client.admin.ensureTopic(topic, { partitions: 1, configs });
-await client.admin.ensureTopic('order-requests', { partitions: 1 });
+const producer = client.producer();
+for (const topic of Object.values(topics)) await client.admin.ensureTopic(topic);
 
 const quotes = new Map(
   allSymbols.map((symbol) => {
@@ -24,20 +20,20 @@ async function publishPrices() {
     for (const [symbol, quote] of quotes) {
       if (Math.random() < 0.5) continue;
       quote.price = Math.round(quote.price * (1 + (Math.random() - 0.5) / 200) * 100) / 100;
-      await producer.write({ topic: 'prices', key: symbol, value: { ...quote, time: Date.now() } });
+      await producer.write({ topic: topics.prices, key: symbol, value: { ...quote, time: Date.now() } });
     }
     await producer.flush();
   }
 }
 
 async function fillOrders() {
-  for await (const { key, value } of client.consumer({ topics: ['order-requests'], from: 'beginning' })) {
-    // The token guarantees that the key starts with the visitor's name. The value could be anything.
+  for await (const { key, value } of client.consumer({ topics: [topics.requests.name], from: 'beginning' })) {
+    // The token guarantees that the key starts with the visitor's name. The value could be anything, so it is read as bytes.
     try {
       const { symbol, side } = /** @type {import('./model.mjs').OrderRequest} */ (json.deserialize(value));
       const price = quotes.get(symbol)?.price;
       if (price === undefined || !['buy', 'sell'].includes(side)) throw new Error('unknown symbol or side');
-      await producer.send({ topic: 'orders', key, value: { symbol, side, price, time: Date.now() } });
+      await producer.send({ topic: topics.orders, key, value: { symbol, side, price, time: Date.now() } });
     } catch (error) {
       console.error(`an order was not filled: ${error}`);
     }
@@ -49,7 +45,7 @@ async function publishNodes() {
   for await (const _ of every(1000)) {
     try {
       for (const { nodeId, state } of (await client.admin.describeCluster()).nodes)
-        await producer.write({ topic: 'nodes', key: String(nodeId), value: state });
+        await producer.write({ topic: topics.nodes, key: String(nodeId), value: state });
     } catch (error) {
       // The request fails if its node has just been killed.
       if (!(error instanceof MillraceError && error.retriable)) throw error;

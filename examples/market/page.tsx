@@ -1,10 +1,10 @@
 /** @jsxImportSource react */
 // The market page. This file has everything that concerns Millrace, and views.tsx only draws.
-import { connect, json } from '@millrace/client';
+import { connect } from '@millrace/client';
 import { MillraceProvider, useClient, useConnectionStatus, useStream, useTable } from '@millrace/client/react';
 import { StrictMode, useMemo, useState } from 'react';
 import { createRoot } from 'react-dom/client';
-import type { Order, OrderRequest, Price } from './model.mjs';
+import { type OrderRequest, topics } from './model.mjs';
 import { Chart, Cluster, Orders, Watchlist } from './views.js';
 
 const query = new URLSearchParams(location.search);
@@ -23,14 +23,14 @@ const logIn = async () =>
 function Market() {
   const [symbols, setSymbols] = useState(firstSymbols);
   // The node sends only these keys, and only the latest value of each.
-  const prices = useTable('prices', { filter: { keys: symbols }, intervalMs: 250, valueDeserializer: json.deserialize<Price> });
+  const prices = useTable(topics.prices, { filter: { keys: symbols }, intervalMs: 250 });
   // The token limits this table to the visitor's own orders.
-  const orders = useTable('orders', { valueDeserializer: json.deserialize<Order> });
+  const orders = useTable(topics.orders);
 
   const client = useClient();
-  const producer = useMemo(() => client?.producer({ valueSerializer: json.serialize<OrderRequest> }), [client]);
+  const producer = useMemo(() => client?.producer(), [client]);
   const order = (value: OrderRequest) =>
-    producer?.send({ topic: 'order-requests', key: `${visitor}/${crypto.randomUUID()}`, value });
+    producer?.send({ topic: topics.requests, key: `${visitor}/${crypto.randomUUID()}`, value });
 
   return (
     <main>
@@ -45,17 +45,12 @@ function History({ symbols }: { symbols: string[] }) {
   const [chosen, setChosen] = useState('');
   const symbol = symbols.includes(chosen) ? chosen : (symbols[0] ?? '');
   // One price a second for the last five minutes, from the same topic as the table.
-  const history = useStream('prices', {
-    filter: { keys: [symbol] },
-    windowMs: 300_000,
-    sampleMs: 1000,
-    valueDeserializer: json.deserialize<Price>,
-  });
+  const history = useStream(topics.prices, { filter: { keys: [symbol] }, windowMs: 300_000, sampleMs: 1000 });
   return <Chart symbols={symbols} symbol={symbol} history={history} onChoose={setChosen} />;
 }
 
 function Header() {
-  const nodes = useTable('nodes', { valueDeserializer: json.deserialize<string> });
+  const nodes = useTable(topics.nodes);
   return <Cluster nodes={nodes.data} connection={useConnectionStatus()} />;
 }
 

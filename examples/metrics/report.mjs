@@ -1,15 +1,12 @@
 // Prints each summary. An alerting job or a database could read the same topic at its own pace.
-import { connect, json, text } from '@millrace/client';
+import { connect, defineTopic } from '@millrace/client';
 
 /** @typedef {{ start: number, count: number, sum: number, min: number, max: number }} Summary */
+/** @type {import('@millrace/client').DeclaredTopic<Summary>} */
+const topic = defineTopic('summaries');
 
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
-const summaries = client.consumer({
-  topics: ['summaries'],
-  from: 'beginning',
-  keyDeserializer: text.deserialize,
-  valueDeserializer: /** @type {typeof json.deserialize<Summary>} */ (json.deserialize),
-});
+const summaries = client.consumer({ topics: [topic], from: 'beginning' });
 console.log('waiting for the first window to close');
 
 for await (const { key, value } of summaries) {

@@ -13,6 +13,7 @@ import type { ProduceRules, SchemaIdRule, SchemaUse, TopicCompression } from '@m
 import type { KeySet } from '@millrace/protocol/record-filter';
 import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
 import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
+import type { DescribedKind } from '@millrace/protocol/topic-kinds';
 import type { ClusterNode } from './cluster.js';
 import type { GroupConfig, GroupConfigTable } from './config/group-config.js';
 import type { LogLevel } from './config/log-level.js';
@@ -85,6 +86,10 @@ export interface TopicRoute {
   readonly batchSizeMax: number;
   readonly isLogAppendTime: boolean;
   readonly rules: ProduceRules;
+  /** Absent for `events`. */
+  readonly kind?: DescribedKind;
+  /** See `losesRows`. */
+  readonly losesRows?: true;
   /** Present if the topic has tiered storage. */
   readonly isTiered?: true;
   /** Present if the topic is compacted. */

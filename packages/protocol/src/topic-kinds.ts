@@ -26,18 +26,23 @@ const presets = {
   },
   // Neither a producer's clock nor the cluster's default size limit may remove a waiting job.
   jobs: { 'cleanup.policy': 'delete', 'message.timestamp.type': 'LogAppendTime', 'retention.bytes': '-1' },
-} as const satisfies Record<TopicKind, Configs>;
+  compacted: { 'cleanup.policy': 'compact' },
+} as const satisfies Record<DescribedKind, Configs>;
 
 /** The configs of a new topic of this kind. The user's own configs override the preset. */
-export function configsOfKind(kind: TopicKind, own: Configs = {}): Configs {
+export function configsOfKind(kind: DescribedKind, own: Configs = {}): Configs {
   const lagMsMax = Number(own['max.compaction.lag.ms']);
   const isLagLowered = kind === 'state' && lagMsMax < Number(presets.state['min.compaction.lag.ms']);
   return { ...presets[kind], ...(isLagLowered && { 'min.compaction.lag.ms': String(lagMsMax) }), ...own };
 }
 
-/** `own` has only the configs that the topic sets itself. Its cleanup policy may instead be the cluster's default. */
-export function kindOfConfigs(own: Configs, cleanupPolicy = own['cleanup.policy']): DescribedKind {
+/** `own` has only the configs that the topic sets itself. It may also be compacted by the cluster's default. */
+export function kindOfConfigs(own: Configs, isCompacted = own['cleanup.policy']?.includes('compact')): DescribedKind {
   if (own['key.partitioner'] === 'murmur2') return 'state';
-  if (cleanupPolicy?.includes('compact')) return 'compacted';
+  if (isCompacted) return 'compacted';
   return Object.keys(presets.jobs).every((name) => name in own) ? 'jobs' : 'events';
 }
+
+/** Why a compacted topic gains partitions only when forced. */
+export const growthRisk =
+  'most keys would move to another partition, so a deleted key can come back with its old value after delete.retention.ms';

@@ -146,6 +146,25 @@ test("a queue's dead letters are sent again with their headers, and its configs 
   await page.getByRole('status', { name: 'Last action' }).waitFor({ state: 'hidden' });
 });
 
+test('a state topic is created with its kind, and a compacted topic gains partitions only after a confirmation', async () => {
+  await client.admin.createTopic('rows', { partitions: 1, configs: { 'cleanup.policy': 'compact' } });
+  const page = await open('#/topics');
+  await page.getByRole('button', { name: 'Create topic' }).first().click();
+  await page.getByRole('dialog').getByLabel('Name').fill('stock');
+  await page.getByLabel('Kind').selectOption('state');
+  await submit('Create');
+  await page.getByRole('heading', { name: 'stock', level: 1 }).waitFor();
+  await page.getByText('state', { exact: true }).waitFor();
+
+  await page.evaluate("location.hash = '#/topics/rows/partitions'");
+  await click('Add partitions');
+  await page.getByLabel('New total').fill('2');
+  expect(await page.getByRole('dialog').getByRole('button', { name: 'Add' }).isDisabled()).toBe(true);
+  await page.getByLabel('a deleted key can come back').check();
+  await submit('Add');
+  await cells('Partitions', 'Log start').toEqual(['0', '0']);
+});
+
 test('partitions are added, and a trim deletes only the records of its preview', async () => {
   const producer = client.producer();
   const write = () => producer.send({ topic: 'logs', partition: 0, value: 'line' });

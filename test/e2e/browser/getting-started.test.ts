@@ -47,7 +47,8 @@ test('the page and the service of Getting started work, keep visitors apart, and
   const cluster = await openTerminal(clone, block('Start a cluster'), 'the cluster is ready');
   expect(cluster.output).toContain(`Kafka ${host}:9094, console http://${host}:9082/`);
   await type('set -e; export npm_config_audit=false', block('Start a cluster', 'sh', 1));
-  writeFileSync(join(project, 'backend.mjs'), block('A live page', 'js'));
+  writeFileSync(join(project, 'topics.mjs'), block('A live page', 'js'));
+  writeFileSync(join(project, 'backend.mjs'), block('A live page', 'js', 1));
   writeFileSync(join(project, 'index.html'), block('A live page', 'html'));
   const backend = await openTerminal(project, block('A live page'), 'open http');
   const browser = await launch();

@@ -23,8 +23,8 @@ test('creates, lists, describes, alters and deletes a topic', async () => {
   expect(created).toBe('created orders: 3 partitions, replication factor 1, durability fsync\n');
 
   const rows = linesOf(await cli.out(['topic', 'list']));
-  expect(rows[0]).toMatch(/^topic +partitions +replicas +durability +health$/);
-  expect(rows.slice(1).map((row) => row.split(/ +/))).toEqual([['orders', '3', '1', 'fsync', 'healthy']]);
+  expect(rows[0]).toMatch(/^topic +partitions +replicas +durability +health +kind$/);
+  expect(rows.slice(1).map((row) => row.split(/ +/))).toEqual([['orders', '3', '1', 'fsync', 'healthy', 'events']]);
 
   const topic = await describeTopic('orders');
   expect(topic).toMatchObject({ name: 'orders', durability: 'fsync' });
@@ -58,9 +58,18 @@ test('creates, lists, describes, alters and deletes a topic', async () => {
   expect(JSON.parse(await cli.out(['topic', 'list', '--json']))).toEqual([]);
 });
 
+test('creates a topic of a kind, and adds partitions to a compacted one only with --force', async () => {
+  expect(await cli.out(['topic', 'create', 'stock', '--kind', 'state'])).toMatch(/, kind state\n$/);
+  expect(await cli.out(['topic', 'describe', 'stock'])).toMatch(/, kind state\n.*key\.partitioner +murmur2/s);
+  await cli.out(['topic', 'create', 'rows', '-p', '1', '-c', 'cleanup.policy=compact']);
+  expect((await cli.run(['topic', 'alter', 'rows', '-p', '2'])).stderr).toMatch(/deleted key can come back.*--force/);
+  expect(await cli.out(['topic', 'alter', 'rows', '-p', '2', '--force'])).toBe('altered rows: 2 partitions\n');
+  for (const name of ['stock', 'rows']) await cli.out(['topic', 'delete', name]);
+});
+
 test('--tsv prints tab-separated rows without a header, with sizes in bytes', async () => {
   await cli.out(['topic', 'create', 'plain', '--partitions', '2']);
-  expect(linesOf(await cli.out(['topic', 'list', '--tsv']))).toEqual(['plain\t2\t1\tfsync\thealthy']);
+  expect(linesOf(await cli.out(['topic', 'list', '--tsv']))).toEqual(['plain\t2\t1\tfsync\thealthy\tevents']);
   const rows = linesOf(await cli.out(['topic', 'describe', 'plain', '--tsv'])).map((line) => line.split('\t'));
   expect(rows.map((row) => [row[0], row.length, row.at(-1)])).toEqual([
     ['0', 10, '0'],

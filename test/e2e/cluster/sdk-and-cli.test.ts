@@ -60,7 +60,7 @@ test('with the first address dead, the commands and the metrics show the fenced 
   expect(status).toMatch(new RegExp(`\\n +1 +down +voter +\\d+ +0 +3 +r1 +\\S+ +${cluster.gateways[0]} `));
   expect(status.match(/\nt +\d +under-replicated +[23] /g)).toHaveLength(3);
   expect(topic.match(/ (2,3|3,2) .* (1:\S+,[23]:0|[23]:0,1:\S+) +under-replicated\n/g)).toHaveLength(3);
-  expect(list).toBe('t\t3\t3\tfsync\tunder-replicated\n');
+  expect(list).toBe('t\t3\t3\tfsync\tunder-replicated\tevents\n');
   expect(level).toMatchObject({ status: 0, stdout: 'info\n', stderr: expect.stringContaining('using the node at') });
   const pages = await Promise.all([2, 3].map((nodeId) => metricsOf(cluster.node(nodeId).url)));
   const sum = (name: string) => pages.reduce((total, page) => total + totalOf(name, page), 0);

@@ -1,6 +1,7 @@
-import { type Client, connect, defineTopic, RecordError } from '@millrace/client';
+import { AuthorizationError, type Client, connect, defineTopic, RecordError } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { startBroker } from '@millrace/client/testing';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
@@ -101,4 +102,114 @@ test.each(['WebSocket', 'REST'])('the admin API takes declarations over %s', asy
   expect(await admin.fetchBatches({ topic, partition: 0, offset: 0 })).toMatchObject({ nextOffset: 0 });
   await admin.deleteTopic(topic);
   expect(await admin.listTopics([topic])).toEqual([]);
+});
+
+function watchWarnings(): () => readonly string[] {
+  const spy = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mock.calls.map(String).filter((line) => /declared|expire/.test(line));
+}
+
+test('a topic is described with the kind that it was created with', async () => {
+  const { admin } = client;
+  for (const kind of ['events', 'state', 'jobs'] as const) {
+    expect(await admin.ensureTopic(defineTopic(`kind-${kind}`, { kind }))).toMatchObject({ kind });
+    expect(await admin.describeTopic(`kind-${kind}`)).toMatchObject({ kind });
+  }
+  await admin.createTopic('short-lag', { kind: 'state', configs: { 'max.compaction.lag.ms': '100' } });
+  const { configs } = await admin.describeTopic('short-lag');
+  expect(configs.find(({ name }) => name === 'min.compaction.lag.ms')?.value).toBe('100');
+});
+
+test('ensureTopic rejects a topic that contradicts its declaration, and accepts one that was tuned', async () => {
+  const { admin } = client;
+  const asState = (name: string, more = {}) => admin.ensureTopic(defineTopic(name, { kind: 'state', ...more }));
+  await admin.ensureTopic('automatic');
+  const { message } = await asState('automatic').catch((error) => error);
+  expect(message).toContain('has key.partitioner=any, but is declared with key.partitioner=murmur2');
+  // The command in the message repairs the topic.
+  const flags = [...message.matchAll(/--config ([\w.]+)=(\w+)/g)].map(([, name, value]) => [name, value]);
+  await admin.alterTopicConfigs('automatic', Object.fromEntries(flags));
+  await admin.alterTopicConfigs('automatic', { 'min.compaction.lag.ms': '5', 'key.index': 'auto' });
+  expect(await asState('automatic')).toMatchObject({ kind: 'state' });
+
+  await expect(asState('automatic', { partitions: 2 })).rejects.toThrow(/partitions=1.* use another name/);
+  await expect(asState('automatic', { configs: { 'key.ttl.ms': '1000' } })).rejects.toThrow('has key.ttl.ms=-1');
+  await expect(admin.ensureTopic(defineTopic('automatic', { kind: 'jobs' }))).rejects.toThrow('has cleanup.policy=compact');
+  await admin.alterTopicConfigs('automatic', { 'cleanup.policy': 'compact,delete' });
+  await expect(asState('automatic')).rejects.toMatchObject({ code: 'invalid-config' });
+  await admin.createTopic('wide', { partitions: 2 });
+  await expect(asState('wide')).rejects.toThrow('use another name');
+  expect(await admin.ensureTopic(defineTopic('wide', { kind: 'jobs', partitions: 1 }))).toMatchObject({ kind: 'events' });
+});
+
+test('a producer creates a missing topic as it is declared, and warns of one that differs', async () => {
+  const warnings = watchWarnings();
+  const topic = defineTopic('unborn', { kind: 'state', partitions: 3 });
+  await Promise.all([1, 2, 3].map((value) => client.producer().send({ topic, key: 'k', value })));
+  expect(await client.admin.describeTopic(topic)).toMatchObject({ kind: 'state', partitions: { length: 3 } });
+  await client.admin.createTopic('ordinary');
+  await client.producer().send({ topic: defineTopic('ordinary', { kind: 'state' }), key: 'k', value: 1 });
+  expect(warnings()).toEqual([expect.stringContaining("topic 'ordinary' (kind events) has key.partitioner=any")]);
+});
+
+test('a producer creates no declared topic on a node without auto-creation', async () => {
+  const node = await startNode(await newDirectory(), ['--shards', '1', '--auto-create-topics-enable', 'false']);
+  const other = await connect(node.gateway);
+  onTestFinished(() => other.close());
+  const sent = other
+    .producer({ deliveryTimeoutMs: 1000 })
+    .send({ topic: defineTopic('t', { kind: 'state' }), key: 'k', value: 1 });
+  await expect(sent).rejects.toMatchObject({ code: expect.stringMatching(/unknown-topic|timed-out/) });
+  expect(await other.admin.listTopics(['t'])).toEqual([]);
+});
+
+test('a compacted topic gains partitions only when forced', async () => {
+  const { admin } = client;
+  await admin.createTopic('compacted', { partitions: 1, configs: { 'cleanup.policy': 'compact' } });
+  await expect(admin.createPartitions('compacted', 2)).rejects.toThrow('a deleted key can come back');
+  await expect(admin.alterTopic({ topic: 'compacted', partitions: 2 })).rejects.toThrow('force');
+  expect(await admin.createPartitions('compacted', 2, { force: true })).toMatchObject({
+    kind: 'compacted',
+    partitions: { length: 2 },
+  });
+  await admin.createTopic('fixed', { kind: 'state' });
+  await expect(admin.createPartitions('fixed', 9, { force: true })).rejects.toThrow('cannot gain partitions');
+});
+
+test('a table warns once if retention will remove its rows', async () => {
+  const warnings = watchWarnings();
+  const topics = {
+    aging: {},
+    capped: { configs: { 'cleanup.policy': 'compact,delete', 'retention.ms': '-1', 'retention.bytes': '1000000' } },
+    endless: { configs: { 'retention.ms': '-1' } },
+    intended: { configs: { 'key.ttl.ms': '1000' } },
+    kept: { kind: 'state' },
+  } as const;
+  for (const [name, options] of Object.entries(topics)) {
+    await client.admin.createTopic(name, options);
+    await Promise.all([client.table(name).ready(), client.table(name).ready()]);
+  }
+  expect(warnings()).toEqual(
+    ['aging', 'capped'].map((name) => expect.stringContaining(`millrace topic alter ${name} --config cleanup.policy=compact`)),
+  );
+});
+
+test("a visitor's token is issued for declarations, and its table warns too", async () => {
+  const warnings = watchWarnings();
+  const [carts, news] = [defineTopic('carts', { kind: 'state', schema }), defineTopic('news')];
+  const broker = await startBroker({ secure: true, topics: [{ topic: carts, partitions: 2 }, news] });
+  onTestFinished(() => broker.stop());
+  const backend = await connect(broker.gateway, { auth: broker.adminAuth });
+  const own = { topic: carts, keyPrefixes: ['ann/'] };
+  const { token } = await backend.admin.issueToken({ subject: 'ann', readTopics: [own, news], writeTopics: [own] });
+  const ann = await connect(broker.gateway, { auth: { token } });
+  await ann.producer().send({ topic: carts, key: 'ann/1', value: { count: 1 } });
+  await expect(ann.producer().send({ topic: carts, key: 'ben/1', value: { count: 1 } })).rejects.toThrow(AuthorizationError);
+  // A visitor may not see the configs, so only the topic's kind is compared.
+  expect(await ann.admin.ensureTopic(carts)).toMatchObject({ kind: 'state' });
+  await expect(ann.admin.ensureTopic(news, { kind: 'state' })).rejects.toThrow('key.partitioner=any');
+  await Promise.all([ann.table(carts).ready(), ann.table(news).ready()]);
+  expect(warnings()).toEqual([expect.stringContaining("the rows of topic 'news' expire")]);
+  await Promise.all([ann.close(), backend.close()]);
 });

@@ -60,13 +60,14 @@ function readmeProgram(): string {
   const imports = new Set(blocks.flatMap((code) => code.match(/^import .*$/gm) ?? []));
   const names = [...imports].flatMap((line) => /\{ (.*) \} from '@millrace\/client'/.exec(line)?.[1]?.split(', ') ?? []);
   const others = [...imports].filter((line) => !line.includes('@millrace/client'));
-  const given = 'client: Client, producer: Producer, consumer: Consumer, lines: readonly string[]';
+  const given =
+    'client: Client, producer: Producer, consumer: Consumer, lines: string[], stock: DeclaredTopic<{ count: number }>';
   const functions = blocks.map((code, index) => {
     const body = code.replace(/^import .*$/gm, '');
     const own = given.split(', ').filter((one) => !body.includes(`const ${one.split(':')[0]} =`));
     return `export async function block${index}(${own.join(', ')}) {\n${body}}\n`;
   });
-  const types = 'type Client, type Consumer, type Producer';
+  const types = 'type Client, type Consumer, type DeclaredTopic, type Producer';
   return [`import { ${types}, ${names.join(', ')} } from '@millrace/client';`, ...others, ...functions].join('\n');
 }
 
@@ -124,7 +125,7 @@ test('the packed SDK is small, contains only JavaScript and types, and imports a
   mkdirSync(installed, { recursive: true });
   run('tar', ['-xzf', join(folder, packed.filename), '-C', installed, '--strip-components=1'], folder);
   const { dependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
-  for (const name of [...Object.keys(dependencies), 'long']) {
+  for (const name of [...Object.keys(dependencies), 'long', 'zod']) {
     if (name.startsWith('@millrace/')) continue;
     mkdirSync(dirname(join(project, 'node_modules', name)), { recursive: true });
     symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name));

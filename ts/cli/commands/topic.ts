@@ -9,6 +9,7 @@ import {
   type TopicDetails,
 } from '@millrace/client';
 import type { AdminRequest, AdminResponse } from '@millrace/client/admin';
+import { topicKinds } from '@millrace/protocol/topic-kinds';
 import { adminAt } from '../client/admin.js';
 import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
 import { withClient, withClientOf, withGateway } from '../client/client-session.js';
@@ -25,6 +26,11 @@ export const topicCreate = defineCommand({
   example: 'millrace topic create orders --partitions 4 --config retention.ms=86400000',
   positionals: [{ name: 'NAME', help: 'topic name: 1 to 249 letters, digits, dots, dashes or underscores' }],
   options: {
+    kind: {
+      kind: 'choice',
+      choices: topicKinds,
+      help: 'a preset of configs: events keeps a history, state the latest value of each key, and jobs work for a queue',
+    },
     partitions: {
       kind: 'count',
       short: 'p',
@@ -56,6 +62,7 @@ export const topicCreate = defineCommand({
     const newTopic = {
       ...(partitions !== undefined && { partitions }),
       ...(replicationFactor !== undefined && { replicationFactor }),
+      kind: options.kind,
       configs,
     };
     return withClient(options, terminal, async (client) => {
@@ -66,22 +73,23 @@ export const topicCreate = defineCommand({
   },
 });
 
-function summarize({ name, partitions, replicationFactor, durability }: TopicDescription): string {
-  return `${name}: ${counted(partitions.length, 'partition')}, replication factor ${replicationFactor}, durability ${durability}`;
+function summarize({ name, kind, partitions, replicationFactor, durability }: TopicDescription): string {
+  const layout = `${counted(partitions.length, 'partition')}, replication factor ${replicationFactor}`;
+  return `${name}: ${layout}, durability ${durability}${kind === 'events' ? '' : `, kind ${kind}`}`;
 }
 
 export const topicList = defineCommand({
-  summary: 'List all topics with their replication factor and health',
+  summary: 'List all topics with their replication factor, health and kind',
   example: 'millrace topic list --json',
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
     checkTableOptions(options);
     return withClient(options, terminal, async (client) => {
       const topics = [...(await client.admin.listTopics())].sort((a, b) => (a.name < b.name ? -1 : 1));
-      const rows = topics.map(({ name, partitions, replicationFactor, durability, health }) => {
-        return [name, partitions.length, replicationFactor, durability, health];
+      const rows = topics.map(({ name, partitions, replicationFactor, durability, health, kind }) => {
+        return [name, partitions.length, replicationFactor, durability, health, kind];
       });
-      const heading = ['topic', 'partitions', 'replicas', 'durability', 'health'];
+      const heading = ['topic', 'partitions', 'replicas', 'durability', 'health', 'kind'];
       const table = () => (options.tsv ? plainRows(rows) : columns(heading, rows));
       terminal.out(options.json ? `${JSON.stringify(topics)}\n` : table());
       return 'done';
@@ -124,7 +132,7 @@ function formatTopic(topic: TopicDetails, isAll: boolean): string {
   const rows = shown.map(({ name: config, value, source = '' }) => [config, value, source]);
   const replication =
     replicationFactor > 1 ? `, replication factor ${replicationFactor}, min.insync.replicas ${minInSyncReplicas}` : '';
-  const head = `topic ${name}, id ${topicId}, durability ${durability}${replication}\n`;
+  const head = `topic ${name}, id ${topicId}, durability ${durability}${replication}, kind ${topic.kind}\n`;
   const settings = rows.length === 0 ? '' : `\n${columns(['config', 'value', 'source'], rows)}`;
   return `${head}\n${partitionTable(topic)}${settings}`;
 }
@@ -231,13 +239,14 @@ export const topicAlter = defineCommand({
       max: 100_000,
       help: 'new total number of partitions; it can only increase, and doing so changes which partition a key maps to',
     },
+    force: { kind: 'flag', help: 'add partitions even to a compacted topic, whose deleted keys can then come back' },
     'replication-factor': { kind: 'count', value: 'N', min: 1, max: 32_767, help: 'new number of replicas of each partition' },
     ...startOptions,
     ...jsonOption,
     ...clientOptions,
   },
   run({ options, positionals: [name = ''] }, terminal) {
-    const { partitions, 'replication-factor': replicationFactor, throttle } = options;
+    const { partitions, 'replication-factor': replicationFactor, throttle, force } = options;
     const changes = parseConfigChanges(withPlainUnits(options.config), options['delete-config']);
     const changed = Object.keys(changes);
     if (changed.length === 0 && (partitions ?? replicationFactor) === undefined) {
@@ -249,9 +258,9 @@ export const topicAlter = defineCommand({
 
     const alter = async (client: Client) => {
       // Validate the partition count first, so that an invalid request changes nothing.
-      if (partitions !== undefined) await client.admin.createPartitions(name, partitions, { validateOnly: true });
+      if (partitions !== undefined) await client.admin.createPartitions(name, partitions, { force, validateOnly: true });
       if (changed.length > 0) await client.admin.alterTopicConfigs(name, changes);
-      if (partitions !== undefined) await client.admin.createPartitions(name, partitions);
+      if (partitions !== undefined) await client.admin.createPartitions(name, partitions, { force: true });
       return [...changed, ...(partitions === undefined ? [] : [`${partitions} partitions`])].join(', ');
     };
     const replicate = async (client: Client, addresses: Addresses, replicationFactor: number) => {

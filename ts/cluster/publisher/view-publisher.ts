@@ -4,10 +4,18 @@ import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { isCoordinatorTopic } from '@millrace/protocol/internal-topics';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import { keyTtlMsOf, minInSyncReplicasOf } from '@millrace/protocol/topic-config';
+import { kindOfConfigs } from '@millrace/protocol/topic-kinds';
 import type { HostResult } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
 import type { GroupConfigChanges } from '../../model/config/group-config.js';
-import { areSameSettings, type CompleteSettings, compactionOf, isTiered, keyIndexOf } from '../../model/config/topic-settings.js';
+import {
+  areSameSettings,
+  type CompleteSettings,
+  compactionOf,
+  isTiered,
+  keyIndexOf,
+  losesRows,
+} from '../../model/config/topic-settings.js';
 import { describeDrive, driveOfReplica } from '../../model/drives.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { securityChanges } from '../../model/security/tables.js';
@@ -82,7 +90,10 @@ export class ViewPublisher {
     const keyIndex = keyIndexOf(topic);
     const compaction = compactionOf(configs, topicDefaults);
     const keyTtlMs = keyTtlMsOf(configs);
+    const kind = kindOfConfigs(configs, compaction !== undefined);
     const storage = {
+      ...(kind !== 'events' && { kind }),
+      ...(losesRows(configs, topicDefaults) && { losesRows: true as const }),
       ...(isTiered(configs) && { isTiered: true as const }),
       ...(keyIndex && { keyIndex }),
       ...(compaction && { deleteRetentionMs: compaction.deleteRetentionMs, compactionLagMs: compaction.lagMinMs }),

@@ -86,6 +86,13 @@ export function compactionOf(configs: TopicConfigs, defaults: TopicDefaults): Co
   };
 }
 
+/** Whether retention deletes the latest record of a key, although the topic does not ask for its keys to expire. */
+export function losesRows(configs: TopicConfigs, defaults: TopicDefaults): boolean {
+  const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
+  const isLimited = [text('retention.ms'), text('retention.bytes')].map(Number).some((limit) => limit >= 0 && limit < 2 ** 53);
+  return isLimited && listOf(text('cleanup.policy')).includes('delete') && keyTtlMsOf(configs) === undefined;
+}
+
 export type KeyIndexSetting = 'on' | 'off';
 
 /** Undefined if `key.index` is `auto` and the topic has not been read by key. */

@@ -3,7 +3,6 @@
 import type { AdminRoute, JsonSchema } from '@millrace/protocol/admin/route';
 import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
 import type { QuotaEntity } from '@millrace/protocol/security/quotas';
-import { configsOfKind, type TopicKind } from '@millrace/protocol/topic-kinds';
 import {
   aBoolean,
   aCount,
@@ -21,7 +20,7 @@ import {
   unknownName,
 } from '../core/arguments.js';
 import { invalidArgument, type MillraceError } from '../core/errors.js';
-import { isDeclared, type Topic, withNames } from '../core/topic.js';
+import type { Topic, TopicSettings } from '../core/topic.js';
 import { aName } from '../core/transaction/options.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -31,33 +30,14 @@ export interface ChangeOptions {
   readonly validateOnly?: boolean;
 }
 
-export interface NewTopic extends ChangeOptions {
-  /** A preset that `configs` overrides. Without one, the topic has the cluster's defaults. */
-  readonly kind?: TopicKind | undefined;
-  /** Number of partitions. Defaults to the node's `num.partitions`. */
-  readonly partitions?: number;
-  /** Number of replicas of each partition. Defaults to the cluster's setting, which is 3 on three or more nodes. */
-  readonly replicationFactor?: number;
-  /** Topic configs under their Kafka names, plus Millrace's `durability`. */
-  readonly configs?: Readonly<Record<string, string>>;
+export interface NewTopic extends TopicSettings, ChangeOptions {}
+
+export interface GrowthOptions extends ChangeOptions {
+  /** Adds partitions even to a compacted topic, whose deleted keys can then come back. A state topic never gains any. */
+  readonly force?: boolean;
 }
 
 export const changeShape: Shape<ChangeOptions> = { validateOnly: aBoolean };
-
-/** The request that creates a topic. The options override those of a declaration. */
-export function newTopicOf(topic: Topic, options: NewTopic) {
-  const declared: NewTopic = isDeclared(topic) ? topic : {};
-  const { kind = declared.kind, partitions = declared.partitions, replicationFactor = declared.replicationFactor } = options;
-  const own = { ...declared.configs, ...options.configs };
-  const configs = kind === undefined ? own : configsOfKind(kind, own);
-  // A count of 0 stands for the default.
-  return {
-    name: withNames(topic),
-    partitions: partitions || undefined,
-    replicationFactor: replicationFactor || undefined,
-    configs,
-  };
-}
 
 export interface ElectionOptions {
   /**

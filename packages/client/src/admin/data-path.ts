@@ -20,10 +20,10 @@ import {
   type StoredBatches,
   storedBatchesOf,
 } from '../core/stored-batches.js';
-import { isDeclared, type Topic } from '../core/topic.js';
+import { isDeclared, type Topic, type TopicSettings } from '../core/topic.js';
+import { contradiction, newTopicOf } from '../core/topic-creation.js';
 import { type ConsumedOffsets, fetchStableOffsets, pendingOffsets } from '../core/transaction/offsets.js';
 import { aName } from '../core/transaction/options.js';
-import { type NewTopic, newTopicOf } from './arguments.js';
 
 /** A change may have succeeded although it seemed to fail, so it is sent again only if the node has refused to start it. */
 export const wasNotStarted = ({ code }: MillraceError) => code === 'shutting-down';
@@ -43,26 +43,32 @@ export function dataPathMethods(context: Context, timeoutMs: number) {
     withRetries(context, timeoutMs, (ms) => recentTopics.request(topic, () => request(ms)));
   return {
     /**
-     * Describes a topic, first creating it if it does not exist. An existing topic is left unchanged, whatever the options.
-     * Without options, this relies on auto-creation, and resolves to undefined if the node has that turned off.
+     * Describes a topic, first creating it if it does not exist. An existing topic is left unchanged. Given a declaration or a
+     * `kind`, this rejects if the topic has fewer partitions, or would keep other records. Given only a name, it relies on
+     * auto-creation, and resolves to undefined if the node has that turned off.
      */
-    async ensureTopic(
-      given: Topic,
-      options: Omit<NewTopic, 'validateOnly'> | undefined = isDeclared(given) ? {} : undefined,
-    ): Promise<TopicDescription | undefined> {
-      const name = checkTopicName('ensureTopic', given);
+    async ensureTopic(topic: Topic, options?: TopicSettings): Promise<TopicDescription | undefined> {
+      const name = checkTopicName('ensureTopic', topic);
       if (options !== undefined) checkOptions('ensureTopic', options, topicShape);
-      const [found] = await findTopics(context, timeoutMs, { topics: [name], createMissing: options === undefined });
-      if (found !== undefined && options === undefined) recentTopics.add(name);
-      if (found !== undefined || options === undefined) return found;
-      const created = await change({ createTopic: newTopicOf(given, options) }, 'createTopic').catch((error: MillraceError) => {
-        // Another client may have created it after the lookup above.
-        if (error.code !== 'topic-exists') throw error;
-      });
-      recentTopics.add(name);
-      const { topic } =
-        created ?? (await queryTopic(name, (ms) => connection.call({ describeTopic: { name } }, 'describeTopic', ms)));
-      return topicOf(topic);
+      const hasKind = isDeclared(topic) || options?.kind !== undefined;
+      const isAutomatic = !hasKind && options === undefined;
+      const [found] = await findTopics(context, timeoutMs, { topics: [name], createMissing: isAutomatic });
+      if (found !== undefined && isAutomatic) recentTopics.add(name);
+      if (isAutomatic || (found !== undefined && !hasKind)) return found;
+      const wanted = newTopicOf(topic, options);
+      if (found === undefined) {
+        const created = await change({ createTopic: wanted }, 'createTopic').catch((error: MillraceError) => {
+          // Another client may have created it after the lookup above.
+          if (error.code !== 'topic-exists') throw error;
+        });
+        recentTopics.add(name);
+        if (created !== undefined) return topicOf(created.topic);
+      }
+      const existing = await queryTopic(name, (ms) => connection.call({ describeTopic: { name } }, 'describeTopic', ms));
+      const description = topicOf(existing.topic);
+      const error = hasKind && contradiction(wanted, description, existing.configs);
+      if (error) throw error;
+      return description;
     },
 
     /** Deletes a partition's records below `offset`. */

@@ -24,6 +24,7 @@ import {
 } from '../core/descriptions.js';
 import { type TokenOptions, tokenRequest } from '../core/tokens.js';
 import { type Topic, withNames } from '../core/topic.js';
+import { newTopicOf } from '../core/topic-creation.js';
 import { aName } from '../core/transaction/options.js';
 import {
   type ChangeOptions,
@@ -34,9 +35,9 @@ import {
   type ElectionResult,
   electionShape,
   type Fields,
+  type GrowthOptions,
   hangingShape,
   type NewTopic,
-  newTopicOf,
   quotaEntityShape,
   quotaValues,
   requestOf,
@@ -153,10 +154,10 @@ function adaptedMethods(call: Call, { findTopics }: AdminTransport) {
     },
 
     /** Increases a topic's partition count. `partitions` is the new total, not the number to add. */
-    async createPartitions(topic: Topic, partitions: number, options: ChangeOptions = {}): Promise<TopicDescription> {
+    async createPartitions(topic: Topic, partitions: number, options: GrowthOptions = {}): Promise<TopicDescription> {
       const name = checkTopicName('createPartitions', topic);
       checkArgument('createPartitions', 'partitions', partitions, aCount);
-      checkOptions('createPartitions', options, changeShape);
+      checkOptions('createPartitions', options, { ...changeShape, force: aBoolean });
       return topicOf(await call('createPartitions', { topic: name, partitions, ...options, includePartitions: true }));
     },
 

@@ -3,16 +3,21 @@
 // A topic stores the value that was sent, and readers get the schema's output for it. A transform therefore runs once for each
 // reader, and never on its own result. A writer validates the JSON that readers will parse, so it cannot store what they reject.
 
-import { type TopicKind, topicKinds } from '@millrace/protocol/topic-kinds';
+import { topicKinds } from '@millrace/protocol/topic-kinds';
 import { aCount, aFunction, aString, checkArgument, checkOptions, isPlainObject, objectOf, oneOf, rule } from './arguments.js';
 import { invalidArgument } from './errors.js';
 import { type Deserializer, encodeUtf8, json, type Prepare, type RecordPart, type Serializer, text } from './serde.js';
-import { type DeclaredTopic, isDeclared, type SchemaIssue, type StandardSchema, type Topic, withNames } from './topic.js';
+import {
+  type DeclaredTopic,
+  isDeclared,
+  type SchemaIssue,
+  type StandardSchema,
+  type Topic,
+  type TopicSettings,
+  withNames,
+} from './topic.js';
 
-export interface TopicOptions<Input = unknown, ReplyInput = unknown, Value = Input, Reply = ReplyInput>
-  extends Pick<DeclaredTopic, 'partitions' | 'replicationFactor' | 'configs'> {
-  /** The preset that `configs` overrides. Default: `events`. */
-  readonly kind?: TopicKind | undefined;
+export interface TopicOptions<Input = unknown, ReplyInput = unknown, Value = Input, Reply = ReplyInput> extends TopicSettings {
   /** Validates each value that is written or read. It must be synchronous. */
   readonly schema?: StandardSchema<Input, Value> | undefined;
   /** Like `schema`, for the replies of `request` and `serve`. */

@@ -9,6 +9,7 @@ import type { NodeReport, TopicReport } from '@millrace/protocol/admin/generated
 import { topicIdOf } from '@millrace/protocol/ids';
 import { type AckedDurability, durabilityNameOf, partitionHealthOf } from '@millrace/protocol/proto/enums';
 import type * as wire from '@millrace/protocol/proto/generated/messages';
+import type { DescribedKind } from '@millrace/protocol/topic-kinds';
 import { ProtocolError } from './errors.js';
 
 export type PartitionDescription = PartitionStatus;
@@ -17,6 +18,8 @@ export interface TopicDescription {
   readonly name: string;
   /** 32 hexadecimal digits. A topic that is deleted and recreated gets a new id. */
   readonly topicId: string;
+  /** It follows from the configs. A `compacted` topic is one that is not a state topic. */
+  readonly kind: DescribedKind;
   readonly durability: AckedDurability;
   readonly replicationFactor: number;
   /** The topic's `min.insync.replicas`. For each partition, it is capped by the number of replicas. */
@@ -83,16 +86,16 @@ export function topicOf(topic: wire.TopicDescription | null): TopicDescription {
   const facts = { name, topicId: topicIdOf(topic.topicId) ?? '', durability: durabilityNameOf(topic.durability) ?? 'none' };
   // A value from a newer node can only name another kind of trouble.
   const partitions = topic.partitions.map((each) => partitionOf(each, partitionHealthOf(each.health) ?? 'under-replicated'));
-  return topicWith({ ...facts, minInSyncReplicas }, partitions);
+  return topicWith({ ...facts, kind: topic.kind as DescribedKind, minInSyncReplicas }, partitions);
 }
 
 export function topicWith(
-  { name, topicId, durability, minInSyncReplicas }: Omit<TopicDescription, 'replicationFactor' | 'health' | 'partitions'>,
+  { name, topicId, kind, durability, minInSyncReplicas }: Omit<TopicDescription, 'replicationFactor' | 'health' | 'partitions'>,
   statuses: readonly PartitionStatus[],
 ): TopicDescription {
   const partitions = statuses.map((each) => partitionOf(each, each.health));
   const replicationFactor = partitions[0]?.replicas.length ?? 1;
-  return { name, topicId, durability, replicationFactor, minInSyncReplicas, health: worstHealth(partitions), partitions };
+  return { name, topicId, kind, durability, replicationFactor, minInSyncReplicas, health: worstHealth(partitions), partitions };
 }
 
 function partitionOf(description: Omit<PartitionStatus, 'health'>, health: PartitionHealth): PartitionDescription {

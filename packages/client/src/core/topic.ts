@@ -21,8 +21,20 @@ export interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
+/** How a topic is created. */
+export interface TopicSettings {
+  /** A preset that `configs` overrides. A declaration's default is `events`. Otherwise the cluster's defaults apply. */
+  readonly kind?: TopicKind | undefined;
+  /** Number of partitions. Defaults to the node's `num.partitions`. */
+  readonly partitions?: number;
+  /** Number of replicas of each partition. Defaults to the cluster's setting, which is 3 on three or more nodes. */
+  readonly replicationFactor?: number;
+  /** Topic configs under their Kafka names, plus Millrace's `durability`. */
+  readonly configs?: Readonly<Record<string, string>>;
+}
+
 /** Writers pass an `Input`, and readers get a `Value`. The two differ if the schema has defaults or transforms. */
-export interface DeclaredTopic<Value = unknown, Input = Value, Reply = unknown, ReplyInput = Reply> {
+export interface DeclaredTopic<Value = unknown, Input = Value, Reply = unknown, ReplyInput = Reply> extends TopicSettings {
   readonly isDeclaredTopic: true;
   readonly name: string;
   readonly kind: TopicKind;
@@ -30,9 +42,6 @@ export interface DeclaredTopic<Value = unknown, Input = Value, Reply = unknown, 
   readonly reply?: StandardSchema | undefined;
   readonly valueSerializer?: Serializer<never> | undefined;
   readonly valueDeserializer?: Deserializer<unknown> | undefined;
-  readonly partitions?: number;
-  readonly replicationFactor?: number;
-  readonly configs?: Readonly<Record<string, string>>;
   /** Exists only for the type checker. */
   readonly types?: { readonly value: Value; readonly input: Input; readonly reply: Reply; readonly replyInput: ReplyInput };
 }

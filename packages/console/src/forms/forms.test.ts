@@ -3,14 +3,21 @@ import { parseRecordForm } from './new-record.js';
 import { parseTopicForm } from './new-topic.js';
 import { throttleField } from './throttle.js';
 
-const topic = { name: 'orders', partitions: '3', replicationFactor: '', durability: 'fsync', settings: '' } as const;
+const topic = {
+  name: 'orders',
+  kind: 'state',
+  partitions: '3',
+  replicationFactor: '',
+  durability: 'fsync',
+  settings: '',
+} as const;
 const record = { key: '', value: 'hello', encoding: 'text', hasNoValue: false, partition: '', headers: [] } as const;
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 test('parses a valid topic form', () => {
   expect(parseTopicForm({ ...topic, name: ' orders ' })).toEqual({
     isValid: true,
-    request: { name: 'orders', partitions: 3, configs: {} },
+    request: { name: 'orders', kind: 'state', partitions: 3, configs: {} },
   });
   expect(parseTopicForm({ ...topic, replicationFactor: ' 2' })).toMatchObject({ request: { replicationFactor: 2 } });
   expect(parseTopicForm({ ...topic, durability: 'buffered', settings: 'retention.ms = 1000\n\na=b=c' })).toMatchObject({

@@ -1,8 +1,10 @@
 import { settingValue } from '@millrace/common/quantities';
+import type { TopicKind } from '@millrace/protocol/topic-kinds';
 
 /** The raw contents of the create-topic form. */
 export interface TopicForm {
   readonly name: string;
+  readonly kind: TopicKind;
   readonly partitions: string;
   /** Empty for the cluster's default. */
   readonly replicationFactor: string;
@@ -13,6 +15,7 @@ export interface TopicForm {
 
 export interface TopicRequest {
   readonly name: string;
+  readonly kind: TopicKind;
   readonly partitions: number;
   readonly replicationFactor?: number;
   readonly configs: Readonly<Record<string, string>>;
@@ -31,7 +34,7 @@ export type TopicResult =
 const invalid = (field: keyof TopicForm, why: string): TopicResult => ({ isValid: false, problem: { field, why } });
 
 /** Validates what can be checked without the server, which reports any other errors. */
-export function parseTopicForm({ name, partitions, replicationFactor, durability, settings }: TopicForm): TopicResult {
+export function parseTopicForm({ name, kind, partitions, replicationFactor, durability, settings }: TopicForm): TopicResult {
   const topicName = name.trim();
   if (!/^[\w.-]{1,249}$/.test(topicName) || topicName === '.' || topicName === '..') {
     return invalid('name', 'A name must be 1 to 249 letters, digits, dots, dashes or underscores.');
@@ -52,5 +55,5 @@ export function parseTopicForm({ name, partitions, replicationFactor, durability
   // Omit the default, so that the node reports it as a default rather than an override.
   if (durability === 'buffered') configs['durability'] = durability;
   const replication = replicas === '' ? {} : { replicationFactor: Number(replicas) };
-  return { isValid: true, request: { name: topicName, partitions: number, ...replication, configs } };
+  return { isValid: true, request: { name: topicName, kind, partitions: number, ...replication, configs } };
 }

@@ -2,6 +2,7 @@
 
 import type { AdminRequest, TrimmedPartition } from '@millrace/client/admin';
 import { parseCount, parseTimestamp } from '@millrace/common/quantities';
+import { growthRisk } from '@millrace/protocol/topic-kinds';
 import { useSignal } from '@preact/signals';
 import { count, counted } from '../format/numbers.js';
 import { admin } from '../live/http.js';
@@ -16,18 +17,25 @@ interface PartitionsProps {
   readonly partitionsCount: number;
 }
 
-export function AddPartitions({ watch, partitionsCount }: PartitionsProps) {
+export function AddPartitions({ watch, partitionsCount, isCompacted }: PartitionsProps & { readonly isCompacted: boolean }) {
   const app = useConsole();
+  const isForced = useSignal(false);
   const add = async (field: (name: string) => string) => {
     const partitions = parseCount(field('partitions').trim());
     if (partitions === undefined || partitions <= partitionsCount) throw new Error(`Enter a total above ${partitionsCount}.`);
-    await admin().alterTopic({ topic: watch.name, partitions });
+    await admin().alterTopic({ topic: watch.name, partitions, force: isForced.value });
     app.close();
     app.notify(`Topic ${watch.name} now has ${count(partitions)} partitions.`);
     void watch.refresh();
   };
   return (
-    <ActionDialog title={`Add partitions to ${watch.name}`} action="Add" busyAction="Adding…" onSubmit={add}>
+    <ActionDialog
+      title={`Add partitions to ${watch.name}`}
+      action="Add"
+      busyAction="Adding…"
+      isDisabled={isCompacted && !isForced.value}
+      onSubmit={add}
+    >
       <Field label="New total" hint={`The topic has ${counted(partitionsCount, 'partition')}. Partitions cannot be removed.`}>
         <input type="text" name="partitions" inputMode="numeric" autocomplete="off" />
       </Field>
@@ -35,6 +43,12 @@ export function AddPartitions({ watch, partitionsCount }: PartitionsProps) {
         <b>Most keys then go to another partition</b>, while their existing records stay where they are. A consumer can therefore
         get a key's new records before its old ones, and a Streams application that reads the topic no longer finds its state.
       </p>
+      {isCompacted && (
+        <label>
+          <input type="checkbox" onChange={(event) => (isForced.value = event.currentTarget.checked)} /> Add them, although this
+          topic is compacted and {growthRisk}
+        </label>
+      )}
     </ActionDialog>
   );
 }

@@ -1,12 +1,26 @@
+import { type TopicKind, topicKinds } from '@millrace/protocol/topic-kinds';
 import { useSignal } from '@preact/signals';
 import { parseTopicForm, type TopicForm } from '../forms/new-topic.js';
 import { Field, TextInput } from '../parts/field.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 
+const kindHints: Readonly<Record<TopicKind, string>> = {
+  events: 'A history. Records are kept until their retention ends.',
+  state: 'The latest value of each key, kept until the key is deleted. Use it for tables.',
+  jobs: 'Work for a queue. Only its age can remove a waiting job.',
+};
+
 export function CreateTopic() {
   const app = useConsole();
-  const form = useSignal<TopicForm>({ name: '', partitions: '1', replicationFactor: '', durability: 'fsync', settings: '' });
+  const form = useSignal<TopicForm>({
+    name: '',
+    kind: 'events',
+    partitions: '1',
+    replicationFactor: '',
+    durability: 'fsync',
+    settings: '',
+  });
   const problem = useSignal<{ readonly field: keyof TopicForm; readonly why: string } | undefined>(undefined);
   const nodesCount = app.cluster.nodesCount.value;
   const set = (change: Partial<TopicForm>) => {
@@ -14,6 +28,8 @@ export function CreateTopic() {
     problem.value = undefined;
   };
   const errorFor = (field: keyof TopicForm) => (problem.value?.field === field ? problem.value.why : undefined);
+  const partitionsHint =
+    form.value.kind === 'state' ? 'This number cannot be changed later.' : 'Partitions can be added later, but not removed.';
 
   const create = async () => {
     const result = parseTopicForm(form.value);
@@ -35,7 +51,14 @@ export function CreateTopic() {
       <Field label="Name" problem={errorFor('name')} hint="Letters, digits, dots, dashes and underscores.">
         <TextInput value={form.value.name} onText={(input) => set({ name: input })} />
       </Field>
-      <Field label="Partitions" problem={errorFor('partitions')} hint="Partitions can be added later, but not removed.">
+      <Field label="Kind" hint={kindHints[form.value.kind]}>
+        <select value={form.value.kind} onChange={(event) => set({ kind: event.currentTarget.value as TopicKind })}>
+          {topicKinds.map((kind) => (
+            <option key={kind}>{kind}</option>
+          ))}
+        </select>
+      </Field>
+      <Field label="Partitions" problem={errorFor('partitions')} hint={partitionsHint}>
         <TextInput inputMode="numeric" value={form.value.partitions} onText={(input) => set({ partitions: input })} />
       </Field>
       <Field

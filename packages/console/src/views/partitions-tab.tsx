@@ -24,7 +24,7 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
       </LoadStatus>
     );
   if (details.is === 'loading' || usage === undefined) return <Loading what="partitions" />;
-  const { partitions, replicationFactor, minInSyncReplicas, durability, topicId, health } = details.value;
+  const { partitions, replicationFactor, minInSyncReplicas, durability, topicId, health, kind } = details.value;
   const showsReplication = cluster.nodesCount.value > 1 || health !== 'healthy';
   const rows = new Map(usage.partitions.map((row) => [row.partition, row]));
   const followers = new Map(details.value.usage.map((row) => [row.partition, row.followers]));
@@ -47,15 +47,19 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
       </dl>
       {!isInternalTopic(watch.name) && (
         <div class="bar">
-          <button type="button" onClick={() => app.open('add')}>
-            Add partitions
-          </button>
+          {kind !== 'state' && (
+            <button type="button" onClick={() => app.open('add')}>
+              Add partitions
+            </button>
+          )}
           <button type="button" onClick={() => app.open('trim')}>
             Trim records
           </button>
         </div>
       )}
-      {app.dialog.value === 'add' && <AddPartitions watch={watch} partitionsCount={partitions.length} />}
+      {app.dialog.value === 'add' && (
+        <AddPartitions watch={watch} partitionsCount={partitions.length} isCompacted={kind === 'compacted'} />
+      )}
       {app.dialog.value === 'trim' && <TrimTopic watch={watch} partitionsCount={partitions.length} />}
       <TopicChart topic={watch.name} />
       <Table

@@ -61,6 +61,7 @@ export function TopicView({ topic, tab }: { readonly topic: string; readonly tab
     <section class={`topic ${tab}`} aria-labelledby="topic-title">
       <div class="bar">
         <h1 id="topic-title">{topic}</h1>
+        {details?.is === 'ready' && <span class="tag">{details.value.kind}</span>}
         {!isMissing && (
           <nav class="tabs" aria-label="Topic">
             {tabs.map((each) => (

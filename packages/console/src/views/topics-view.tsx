@@ -119,11 +119,12 @@ interface TopicRowProps {
 }
 
 function TopicRow({ topic, usage, isCluster }: TopicRowProps) {
+  const tag = isInternalTopic(topic.name) ? 'internal' : topic.kind;
   return (
     <tr>
       <th scope="row">
         <a href={hashOf({ view: 'topic', topic: topic.name, tab: 'records' })}>{topic.name}</a>
-        {isInternalTopic(topic.name) && <span class="tag">internal</span>}
+        {tag !== 'events' && <span class="tag">{tag}</span>}
       </th>
       <td class="number">{count(topic.partitions.length)}</td>
       <td class="number">{count(usage?.records ?? Number.NaN)}</td>

@@ -4,6 +4,7 @@ import type { AdminRequest, TopicSummary } from '@millrace/protocol/admin/genera
 import { replicationFactorOf } from '@millrace/protocol/admin/reassignment';
 import { offset } from '@millrace/protocol/offset';
 import { actions } from '@millrace/protocol/security/actions';
+import { growthRisk } from '@millrace/protocol/topic-kinds';
 import { partitionStatus } from '../../../model/cluster-health.js';
 import type { TopicRoute } from '../../../model/ports.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
@@ -19,6 +20,7 @@ function summaryOf(topic: TopicRoute, includePartitions = false): TopicSummary {
   return {
     name: topic.name,
     topicId: topic.topicId,
+    kind: topic.kind ?? 'events',
     durability: topic.durability,
     partitions: topic.partitions.length,
     replicationFactor: topic.partitions[0] && replicationFactorOf(topic.partitions[0]),
@@ -37,6 +39,13 @@ function toStart(before: AdminRequest<'trimTopic'>['before']): Start {
   return 'offset' in before
     ? { at: 'offset', offset: offset(before.offset) }
     : { at: 'timestamp', timestampMs: before.timestamp };
+}
+
+/** Kafka's CreatePartitions has no way to force, so this rule is the admin API's and not the controller's. */
+function refuseGrowth(topic: TopicRoute | undefined, { partitions = 0, force }: Omit<AdminRequest<'alterTopic'>, 'topic'>) {
+  if (topic?.kind !== 'compacted' || partitions <= topic.partitions.length || force) return undefined;
+  const message = `topic '${topic.name}' is compacted, and ${growthRisk}; to add partitions anyway, pass --force or force: true`;
+  return failed({ error: 'invalid-partitions', message } as const);
 }
 
 export const topicHandlers = {
@@ -65,7 +74,7 @@ export const topicHandlers = {
         resolve(ok({ ...summaryOf(result.value.topic), partitions, configs: visibleConfigs(access, operations.node, topic) }));
       });
     }),
-  async alterTopic({ topic, partitions, validateOnly = false, ...configs }, { operations, access }) {
+  async alterTopic({ topic, partitions, force, validateOnly = false, ...configs }, { operations, access }) {
     const change = toConfigChange(configs);
     const changesConfigs = Object.keys(change.set).length > 0 || change.reset.length > 0;
     const denial = access.checkAll([
@@ -77,7 +86,9 @@ export const topicHandlers = {
     const commands = auditedCommands(operations.commands, access);
     if (partitions !== undefined) {
       // Validate the partition count first, so that a rejected request changes nothing.
-      const validated = await commands.addPartitions(topic, partitions, true);
+      const validated =
+        refuseGrowth(operations.routing.topic(topic), { partitions, force }) ??
+        (await commands.addPartitions(topic, partitions, true));
       if (!validated.ok) return validated;
     }
     if (changesConfigs) {
@@ -93,7 +104,8 @@ export const topicHandlers = {
   },
   alterTopicConfigs: ({ topic, validateOnly = false, ...configs }, { operations, access }) =>
     auditedCommands(operations.commands, access).alterTopic(topic, toConfigChange(configs), validateOnly),
-  createPartitions: ({ topic, partitions, validateOnly = false, includePartitions }, { operations, access }) =>
+  createPartitions: ({ topic, partitions, force, validateOnly = false, includePartitions }, { operations, access }) =>
+    refuseGrowth(operations.routing.topic(topic), { partitions, force }) ??
     mapped(auditedCommands(operations.commands, access).addPartitions(topic, partitions, validateOnly), (grown) =>
       summaryOf(grown, includePartitions),
     ),

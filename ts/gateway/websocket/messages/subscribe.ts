@@ -87,7 +87,9 @@ export const openTable: MessageHandler<'openTable'> = (context, requestId, body,
     );
   };
   const respond = (failure: Failure | undefined) =>
-    failure === undefined ? context.respond(requestId, { openTable: {} }) : context.fail(requestId, failure);
+    failure === undefined
+      ? context.respond(requestId, { openTable: { losesRows: operations.routing.topic(body.topic)?.losesRows } })
+      : context.fail(requestId, failure);
   const failure = open();
   if (failure?.error !== 'unknown-topic') return respond(failure);
   // A table that gets this error ends for good, so the node first makes sure that its metadata is current.

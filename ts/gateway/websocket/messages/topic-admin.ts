@@ -9,6 +9,8 @@ import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
 export const createTopic: MessageHandler<'createTopic'> = async (context, requestId, body, access) => {
+  if (body.isAutomatic && !context.operations.routing.view.autoCreateTopics)
+    return context.fail(requestId, { error: 'unknown-topic' });
   const commands = auditedCommands(context.operations.commands, access);
   const topic = {
     name: body.name,

@@ -9,6 +9,7 @@ import type { TopicRoute } from '../../../model/ports.js';
 export function wireTopic(topic: TopicRoute): Draft<TopicDescription> {
   return {
     name: topic.name,
+    kind: topic.kind ?? 'events',
     topicId: topicIdBytes(topic.topicId),
     durability: durabilities[topic.durability],
     minInSyncReplicas: topic.minInSyncReplicas,

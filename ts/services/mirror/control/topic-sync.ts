@@ -68,7 +68,8 @@ export class TopicSync {
     const copy = isContinued ? stored : await this.#newCopy(local, found, metadata);
     // The partitions of a recreated topic stop by themselves. Its configs must not apply to the old records.
     if ((copy.sourceTopicId ?? found.topicId) !== found.topicId) return this.#save(stored, copy);
-    if (local.partitions.length < found.partitionsCount) await client.admin.createPartitions(topic, found.partitionsCount);
+    if (local.partitions.length < found.partitionsCount)
+      await client.admin.createPartitions(topic, found.partitionsCount, { force: true });
     const length = Math.max(found.partitionsCount, copy.startOffsets.length);
     await this.#save(stored, { ...copy, startOffsets: Array.from({ length }, (_, index) => copy.startOffsets[index] ?? 0) });
     if (mirror.mode !== 'link') return;

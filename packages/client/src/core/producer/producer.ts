@@ -328,7 +328,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
     const name = typeof given === 'string' ? given : given.name;
     const known = this.#topics.get(name);
     if (known !== undefined) return known;
-    const topic = new TopicQueues(name, this.#context, this.#settings);
+    const topic = new TopicQueues(given, this.#context, this.#settings);
     this.#topics.set(name, topic);
     this.#loadMetadata(topic);
     return topic;

@@ -1,7 +1,11 @@
 import type { TopicDescription } from '@millrace/protocol/proto/generated/messages';
+import { warn } from '../callbacks.js';
 import { type Context, withRetries } from '../context.js';
+import { topicOf } from '../descriptions.js';
 import { errorForName, type MillraceError, TimeoutError, UnknownTopicError } from '../errors.js';
 import { topicNotFound } from '../recent-topics.js';
+import { isDeclared, type Topic, withNames } from '../topic.js';
+import { contradiction, newTopicOf } from '../topic-creation.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { PartitionQueue } from './partition-queue.js';
@@ -56,11 +60,15 @@ export class TopicQueues {
   repartitioning: Repartitioning | undefined;
   #refreshing: Promise<void> | undefined;
   #refreshedAt = Number.NEGATIVE_INFINITY;
+  /** The id of the topic that was last compared with the declaration. */
+  #checkedId: string | undefined;
+  readonly #topic: Topic;
   readonly #context: Context;
   readonly #settings: ProducerSettings;
 
-  constructor(name: string, context: Context, settings: ProducerSettings) {
-    this.name = name;
+  constructor(topic: Topic, context: Context, settings: ProducerSettings) {
+    this.name = withNames(topic);
+    this.#topic = topic;
     this.#context = context;
     this.#settings = settings;
   }
@@ -90,9 +98,9 @@ export class TopicQueues {
   async #fetchMetadata(): Promise<void> {
     this.#refreshedAt = this.#context.clock.monotonicMs();
     let missing: { readonly sinceMs: number; readonly error: UnknownTopicError } | undefined;
-    const { partitions } = await withRetries(this.#context, this.#settings.deliveryTimeoutMs, async (remainingMs) => {
+    const found = await withRetries(this.#context, this.#settings.deliveryTimeoutMs, async (remainingMs) => {
       try {
-        return await describeTopic(this.#context, this.name, remainingMs);
+        return await describeTopic(this.#context, this.#topic, remainingMs);
       } catch (error) {
         // The last metadata request may start just before the deadline and time out. Report the missing topic, not that timeout.
         if (error instanceof TimeoutError && missing !== undefined) throw missing.error;
@@ -104,19 +112,35 @@ export class TopicQueues {
         throw topicNotFound(this.name);
       }
     });
+    const { partitions } = found;
     for (let partition = this.queues.length; partition < partitions.length; partition++) {
       this.queues.push(new PartitionQueue(this.name, partition, this.#context, this.#settings));
     }
     this.partitionsCount = partitions.length;
+    if (!isDeclared(this.#topic) || this.#checkedId === String(found.topicId)) return;
+    this.#checkedId = String(found.topicId);
+    const error = contradiction(newTopicOf(this.#topic), topicOf(found));
+    if (error !== undefined) warn(error);
   }
 }
 
 const refreshAfterMs = 60_000;
 const unknownTopicTimeoutMs = 15_000;
 
-async function describeTopic(context: Context, name: string, timeoutMs: number): Promise<TopicDescription> {
-  const { topics } = await context.connection.call({ metadata: { topics: [name], createMissing: true } }, 'metadata', timeoutMs);
-  const topic = topics.find((one) => one.name === name);
+/** A declared topic is created as it is declared, because the node's defaults would let its rows expire. */
+async function describeTopic({ connection }: Context, wanted: Topic, timeoutMs: number): Promise<TopicDescription> {
+  const name = withNames(wanted);
+  const createMissing = !isDeclared(wanted);
+  const { topics } = await connection.call({ metadata: { topics: [name], createMissing } }, 'metadata', timeoutMs);
+  let topic = topics.find((one) => one.name === name);
+  if (topic === undefined && !createMissing) {
+    const createTopic = { ...newTopicOf(wanted), isAutomatic: true };
+    const created = await connection.call({ createTopic }, 'createTopic', timeoutMs).catch((error: MillraceError) => {
+      // Another client was faster, and the next attempt finds its topic.
+      if (error.code !== 'topic-exists') throw error;
+    });
+    topic = created?.topic ?? undefined;
+  }
   if (topic === undefined || topic.partitions.length === 0) throw errorForName('unknown-topic', `topic '${name}' does not exist`);
   return topic;
 }

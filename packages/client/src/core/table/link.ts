@@ -1,4 +1,5 @@
 import type { Heartbeat, Rows } from '@millrace/protocol/proto/generated/messages';
+import { warn } from '../callbacks.js';
 import type { MessageCodec } from '../connection/transport.js';
 import type { Context } from '../context.js';
 
@@ -32,6 +33,7 @@ export class TableLink {
   #cancelTimer: (() => void) | undefined;
   /** The tables that wait for the connection. */
   readonly #waiting = new Set<() => void>();
+  readonly #warnedTopics = new Set<string>();
 
   constructor(context: Context, messages: MessageCodec) {
     this.context = context;
@@ -50,6 +52,15 @@ export class TableLink {
         this.isLate = true;
       },
     });
+  }
+
+  /** Tells the developer, once for each topic, that retention will remove rows. */
+  warnOfLostRows(topic: string): void {
+    if (this.#warnedTopics.has(topic)) return;
+    this.#warnedTopics.add(topic);
+    const problem = `the rows of topic '${topic}' expire, because its retention deletes each one that is not written again`;
+    const remedy = `run: millrace topic alter ${topic} --config cleanup.policy=compact`;
+    warn(new Error(`${problem}; create a table's topic with the kind state, or ${remedy}`));
   }
 
   /** How far the link keeps the tables behind the node. */

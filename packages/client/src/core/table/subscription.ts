@@ -68,7 +68,8 @@ export class TableSubscription {
       signal.throwIfAborted();
       session = connection.session;
       this.#listener.onOpening();
-      await connection.request({ openTable: { subscriptionId: id, credit: firstRoundSize, ...request } }, 'openTable');
+      const openTable = { subscriptionId: id, credit: firstRoundSize, ...request };
+      if ((await connection.request({ openTable }, 'openTable')).losesRows) this.#link.warnOfLostRows(request.topic);
     };
     this.#id = id;
     this.#link.tables.set(id, this.#linked());

@@ -55,6 +55,8 @@ export interface QuorumStatus {
 export interface TopicSummary {
   readonly name: string;
   readonly topicId: string;
+  /** It follows from the configs. A compacted topic is one that is not a state topic. */
+  readonly kind: 'events' | 'state' | 'jobs' | 'compacted';
   readonly durability: 'fsync' | 'buffered';
   readonly partitions: number;
   readonly replicationFactor?: number | undefined;
@@ -667,6 +669,8 @@ export interface PartitionReport {
 export interface TopicReport {
   readonly name: string;
   readonly topicId: string;
+  /** It follows from the configs. A compacted topic is one that is not a state topic. */
+  readonly kind: 'events' | 'state' | 'jobs' | 'compacted';
   readonly durability: 'fsync' | 'buffered';
   readonly partitions: ReadonlyArray<PartitionReport>;
   readonly replicationFactor?: number | undefined;
@@ -1595,6 +1599,8 @@ export interface AdminCalls<Topic = string> {
     readonly validateOnly?: boolean | undefined;
     /** The new total number of partitions. */
     readonly partitions?: number | undefined;
+    /** Adds partitions even to a compacted topic, whose deleted keys can then come back. */
+    readonly force?: boolean | undefined;
   }): Promise<TopicSummary>;
   /** Change the configs of a topic. */
   alterTopicConfigs(request: {
@@ -1617,6 +1623,8 @@ export interface AdminCalls<Topic = string> {
   } & {
     /** The new total number of partitions. */
     readonly partitions: number;
+    /** Adds partitions even to a compacted topic, whose deleted keys can then come back. */
+    readonly force?: boolean | undefined;
     /** Checks the request and changes nothing. */
     readonly validateOnly?: boolean | undefined;
   }): Promise<TopicSummary>;

@@ -1,4 +1,5 @@
 import { actions } from '../../security/actions.js';
+import { describedKinds } from '../../topic-kinds.js';
 import { partitionHealths } from '../cluster-status.js';
 import * as is from './schema.js';
 
@@ -15,6 +16,7 @@ export const partitionStatus = {
 const topicFields = {
   name: is.string(),
   topicId: is.string(),
+  kind: is.oneOf(describedKinds, 'It follows from the configs. A compacted topic is one that is not a state topic'),
   durability: is.oneOf(['fsync', 'buffered']),
   partitions: is.integer(),
   replicationFactor: is.optional(is.integer()),
@@ -28,6 +30,8 @@ export const topicSummary = is.named('TopicSummary', {
 });
 
 const includePartitions = is.optional(is.boolean('Adds the leader, replicas and health of each partition to the response'));
+
+const force = is.optional(is.boolean('Adds partitions even to a compacted topic, whose deleted keys can then come back'));
 
 const partitionReport = is.named(
   'PartitionReport',
@@ -106,7 +110,7 @@ export const topicOperations: is.AdminOperations = {
     route: 'PATCH /api/v1/topics/{topic}',
     summary: 'Change the configs of a topic and add partitions, in one request',
     access: 'per-resource',
-    body: is.object({ ...is.configChange, partitions: is.optional(is.count('The new total number of partitions')) }),
+    body: is.object({ ...is.configChange, partitions: is.optional(is.count('The new total number of partitions')), force }),
     response: topicSummary,
   },
   alterTopicConfigs: {
@@ -123,7 +127,7 @@ export const topicOperations: is.AdminOperations = {
     summary: 'Add partitions to a topic',
     access: ({ topic = '' }) => [actions.addPartitions(topic)],
     parameters: { ...ofTopic.parameters, includePartitions },
-    body: is.object({ partitions: is.count('The new total number of partitions'), validateOnly: is.validateOnly }),
+    body: is.object({ partitions: is.count('The new total number of partitions'), force, validateOnly: is.validateOnly }),
     response: topicSummary,
     isForApplications: 'websocket',
     signature: 'adapted',
