@@ -55,6 +55,22 @@ test('every reader decodes what a producer and a transaction have written', asyn
   expect([table.topic, ...table]).toEqual(['stock', ['desk', { count: 2 }]]);
 });
 
+test('conditional writes validate their values, and create a missing topic as it is declared', async () => {
+  const seats = defineTopic('seats', { kind: 'state', schema });
+  const producer = client.producer();
+  await producer.send({ topic: seats, key: 'a', value: { count: 1 }, ifOffset: null });
+  expect(await client.update(seats, 'a', (old) => ({ count: (old?.count ?? 0) + 1 }))).toMatchObject({
+    key: 'a',
+    value: { count: 2 },
+  });
+  const hits = defineTopic<number>('hits', { kind: 'state' });
+  await Promise.all(['a', 'b', 'a'].map((key) => client.update(hits, key, (old = 0) => old + 1)));
+  expect(await client.get(hits, 'a')).toMatchObject({ value: 2 });
+  const value = { count: Number.NaN };
+  await expect(client.update(seats, 'a', () => value)).rejects.toThrow('does not match the schema');
+  await expect(producer.send({ topic: seats, key: 'b', value, ifOffset: null })).rejects.toThrow('does not match the schema');
+});
+
 test('an invalid value is not sent, and one from another producer is a RecordError', async () => {
   const counts = defineTopic('counts', { schema });
   const producer = client.producer();

@@ -98,6 +98,12 @@ test('every call infers the types of a declaration', () => {
     expectTypeOf(await client.get(stock, 'lamp')).toEqualTypeOf<ConsumerRecord<string, Stock> | undefined>();
     expectTypeOf(await client.get('name', 'lamp')).toEqualTypeOf<ConsumerRecord<Uint8Array, Uint8Array> | undefined>();
     expectTypeOf(client.table(stock)).toEqualTypeOf<Table<string, Stock>>();
+    expectTypeOf(await client.update(stock, 'lamp', (old) => ({ count: (old?.count ?? 0) + 1 }))).toEqualTypeOf<
+      ConsumerRecord<string, Stock> | undefined
+    >();
+    // @ts-expect-error
+    await client.update(stock, 'lamp', () => ({ count: '1' }));
+    await producer.send({ topic: stock, key: 'lamp', value: { count: 1 }, ifOffset: null });
     expectTypeOf(client.table(files)).toEqualTypeOf<Table<string, Uint8Array>>();
     expectTypeOf(client.table('name')).toEqualTypeOf<Table<string, Uint8Array>>();
     expectTypeOf(useTable(stock).data).toEqualTypeOf<ReadonlyMap<string, Stock>>();

@@ -301,7 +301,10 @@ export class Producer<Key = Bytes, Value = Bytes> {
     this.#checkBatchSize(encoded.size, 'a record');
     const { minDurability, deliveryTimeoutMs } = this.#settings;
     const write = { ...encoded, topic: withNames(record.topic), key, minDurability };
-    const sent = this.#awaitBatches().then(() => sendIf(this.#context, write, ifOffset, deliveryTimeoutMs));
+    const created = typeof record.topic === 'string' ? undefined : this.partitionCount(record.topic);
+    const sent = Promise.all([this.#awaitBatches(), created]).then(() =>
+      sendIf(this.#context, write, ifOffset, deliveryTimeoutMs),
+    );
     const ended: Promise<unknown> = sent
       .then(observer?.resolve, (error) => observer?.reject(error))
       .then(() => this.#conditional.delete(ended));

@@ -100,7 +100,7 @@ export class TopicQueues {
     let missing: { readonly sinceMs: number; readonly error: UnknownTopicError } | undefined;
     const found = await withRetries(this.#context, this.#settings.deliveryTimeoutMs, async (remainingMs) => {
       try {
-        return await describeTopic(this.#context, this.#topic, remainingMs);
+        return await findOrCreate(this.#context, this.#topic, remainingMs);
       } catch (error) {
         // The last metadata request may start just before the deadline and time out. Report the missing topic, not that timeout.
         if (error instanceof TimeoutError && missing !== undefined) throw missing.error;
@@ -128,7 +128,11 @@ const refreshAfterMs = 60_000;
 const unknownTopicTimeoutMs = 15_000;
 
 /** A declared topic is created as it is declared, because the node's defaults would let its rows expire. */
-async function describeTopic({ connection }: Context, wanted: Topic, timeoutMs: number): Promise<TopicDescription> {
+export async function findOrCreate(
+  { connection, recentTopics }: Context,
+  wanted: Topic,
+  timeoutMs: number,
+): Promise<TopicDescription> {
   const name = withNames(wanted);
   const createMissing = !isDeclared(wanted);
   const { topics } = await connection.call({ metadata: { topics: [name], createMissing } }, 'metadata', timeoutMs);
@@ -139,6 +143,7 @@ async function describeTopic({ connection }: Context, wanted: Topic, timeoutMs: 
       // Another client was faster, and the next attempt finds its topic.
       if (error.code !== 'topic-exists') throw error;
     });
+    recentTopics.add(name);
     topic = created?.topic ?? undefined;
   }
   if (topic === undefined || topic.partitions.length === 0) throw errorForName('unknown-topic', `topic '${name}' does not exist`);

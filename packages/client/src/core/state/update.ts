@@ -13,10 +13,12 @@ import {
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { aKey, bytesOf } from '../consumer/filter.js';
-import type { Context } from '../context.js';
+import { type Context, withRetries } from '../context.js';
 import { withDeserializers } from '../declaration.js';
-import { ConflictError } from '../errors.js';
+import { ConflictError, UnknownTopicError } from '../errors.js';
 import { headersOf, type ProducerRecord, serializeValue } from '../producer/record.js';
+import { findOrCreate } from '../producer/topics.js';
+import { topicWaitMs } from '../recent-topics.js';
 import { deserializePart, deserializersOf, headerDecoder, type Serializer } from '../serde.js';
 import { type Topic, withNames } from '../topic.js';
 import { type GetOptions, getShape, readKey, recordOf } from './get.js';
@@ -94,7 +96,11 @@ export class Updates {
     const remainingMs = () => Math.max(1, deadlineMs - clock.monotonicMs());
     for (let attempt = 0; ; attempt++) {
       const request = { topic, key, turnMs: Math.min(turnMs.initial * 2 ** attempt, turnMs.max) };
-      const read = await readKey(context, request, remainingMs(), signal);
+      const read = await readKey(context, request, remainingMs(), signal).catch(async (error: unknown) => {
+        if (!(error instanceof UnknownTopicError) || typeof given === 'string') throw error;
+        await withRetries(context, Math.min(remainingMs(), topicWaitMs), (ms) => findOrCreate(context, given, ms));
+        return readKey(context, request, remainingMs(), signal);
+      });
       let old: AnyRecord | undefined;
       let value: Uint8Array | null | undefined;
       try {
