@@ -89,12 +89,13 @@ pub struct BindingSelectionSpec {
     pub prefixes: Option<Vec<String>>,
     pub headers: Vec<String>,
     pub interval_ms: u32,
+    pub last: u32,
 }
 
 impl From<BindingSelectionSpec> for SelectionSpec {
-    fn from(BindingSelectionSpec { name, keys, prefixes, headers, interval_ms }: BindingSelectionSpec) -> Self {
+    fn from(BindingSelectionSpec { name, keys, prefixes, headers, interval_ms, last }: BindingSelectionSpec) -> Self {
         let keys = keys.zip(prefixes).map(|(keys, prefixes)| KeySet::new(latin1(&keys), latin1(&prefixes)));
-        Self { name, filter: Filter { keys, headers: latin1(&headers) }, interval_ms: interval_ms.into() }
+        Self { name, filter: Filter { keys, headers: latin1(&headers) }, interval_ms: interval_ms.into(), last: last as usize }
     }
 }
 

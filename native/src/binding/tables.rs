@@ -8,6 +8,7 @@ use crate::push::{CursorId, SubscriptionId, ViewId};
 use crate::storage::types::TopicId;
 use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;
+use std::sync::Arc;
 
 #[napi(object, js_name = "ViewStatus")]
 pub struct BindingViewStatus {
@@ -23,6 +24,8 @@ pub struct BindingBackfillRange {
     pub from: i64,
     pub until: i64,
     pub log_start: i64,
+    /// The records are only ranked, so a missed tombstone does no harm.
+    pub is_ranked: bool,
 }
 
 /// How far a scan for latest records has come.
@@ -112,26 +115,41 @@ impl BindingCursors {
     #[napi]
     pub fn backfill_ranges(&mut self, table: i64) -> Vec<BindingBackfillRange> {
         let ranges = self.with(|cursors| cursors.tables().ranges(CursorId(table as u64))).into_iter();
-        let convert = |BackfillRange { partition, offsets, log_start }| BindingBackfillRange {
+        let convert = |BackfillRange { partition, offsets, log_start, is_ranked }| BindingBackfillRange {
             partition,
             from: offsets.start.signed(),
             until: offsets.end.signed(),
             log_start: log_start.signed(),
+            is_ranked,
         };
         ranges.map(convert).collect()
+    }
+
+    /// The exact keys that the table is reading, unless it has prefixes or too many. Each has one character for each byte.
+    #[napi]
+    pub fn ranked_keys(&mut self, table: i64, count_max: u32) -> Option<Vec<String>> {
+        let source = self.with(|cursors| Arc::clone(cursors.tables().source_of(CursorId(table as u64))));
+        let set =
+            source.filter.keys.as_ref().filter(|set| set.prefixes().is_empty() && set.keys().len() <= count_max as usize)?;
+        Some(set.keys().iter().map(|key| key.iter().copied().map(char::from).collect()).collect())
+    }
+
+    #[napi]
+    pub fn scan_for_table(&mut self, table: i64, from: i64, until: i64, size_max: u32) -> BindingScan {
+        let id = CursorId(table as u64);
+        BindingScan { scan: Some(self.with(|cursors| cursors.scan_for_table(id, at(from)..at(until), size_max as usize))) }
     }
 
     /// Returns the bytes of the rows.
     #[napi]
     pub fn add_rows(&mut self, table: i64, partition: u32, scan: &mut BindingScan, log_start: Option<i64>) -> u32 {
-        let (rows, next) = scan.with(|scan| (scan.latest().rows(partition), scan.latest().next()));
-        self.with(|cursors| cursors.tables().add_rows(CursorId(table as u64), &rows, log_start.map(at), Some(next)));
-        rows.len() as u32
+        let (id, log_start) = (CursorId(table as u64), log_start.map(at));
+        scan.with(|scan| self.with(|cursors| cursors.tables().add_rows(id, partition, scan.latest(), log_start))) as u32
     }
 
     #[napi]
     pub fn restart_range(&mut self, table: i64) {
-        self.with(|cursors| cursors.tables().add_rows(CursorId(table as u64), &[], None, None));
+        self.with(|cursors| cursors.tables().restart_range(CursorId(table as u64)));
     }
 
     #[napi]

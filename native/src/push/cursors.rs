@@ -140,8 +140,8 @@ impl Cursors {
         self.by_number.insert((outlet, number), id);
     }
 
-    fn selection(&mut self, SelectionSpec { name, filter, interval_ms }: SelectionSpec) -> Arc<Selection> {
-        self.selections.get_or_create(&name.clone(), || Selection { id: self.env.hub.new_id(), filter, name, interval_ms })
+    fn selection(&mut self, SelectionSpec { name, filter, interval_ms, last }: SelectionSpec) -> Arc<Selection> {
+        self.selections.get_or_create(&name.clone(), || Selection { id: self.env.hub.new_id(), filter, name, interval_ms, last })
     }
 
     pub fn close_subscription(&mut self, id: SubscriptionId) {
@@ -356,7 +356,13 @@ impl Cursors {
         self.scan(Purpose::CatchUp(matcher, CatchUp::new(selection, range, size_max, sampling)))
     }
 
-    /// For a lookup, or for one range of `Event::TableRead`.
+    /// For one range of `Event::TableRead`.
+    #[must_use]
+    pub fn scan_for_table(&self, id: CursorId, range: Range<Offset>, size_max: usize) -> Scan {
+        self.scan(Purpose::Latest(Latest::new(Arc::clone(self.tables.source_of(id)), range, size_max)))
+    }
+
+    /// For a lookup.
     pub fn scan_for_latest(&mut self, selection: SelectionSpec, range: Range<Offset>, size_max: usize) -> Scan {
         let latest = Latest::new(self.selection(selection), range, size_max);
         self.scan(Purpose::Latest(latest))

@@ -48,6 +48,8 @@ pub struct Selection {
     pub name: String,
     /// Only a table has an interval.
     pub interval_ms: u64,
+    /// A table loads only this many of the most recent rows, or all if it is 0.
+    pub last: usize,
 }
 
 /// A record whose headers are parsed only if a filter needs them.

@@ -141,6 +141,7 @@ pub struct SelectionSpec {
     pub name: String,
     pub filter: filter::Filter,
     pub interval_ms: u64,
+    pub last: usize,
 }
 
 /// The limits that a client's quotas put on an outlet.

@@ -6,7 +6,7 @@ use super::filter::{Candidate, Selection};
 use super::hub::Hub;
 use super::matcher::{Recent, SharedMatcher};
 use super::payload::{Payload, Selected, SelectedRecords, RECORD_OVERHEAD_MAX};
-use super::table::{row_of, Follower};
+use super::table::Follower;
 use super::walk::{Input, KeyHash, Record, Step, Walk, BYTES_PER_COST};
 use crate::storage::types::Offset;
 use rustc_hash::FxHashSet;
@@ -121,6 +121,7 @@ impl Reach {
 /// Finds the latest record of each selected key in a range, for a lookup or for a table whose view lacks them.
 pub struct Latest {
     selection: Arc<Selection>,
+    start: Offset,
     reach: Reach,
     by_key: HashMap<Box<[u8]>, Selected>,
     size: usize,
@@ -129,11 +130,11 @@ pub struct Latest {
 
 impl Latest {
     pub(super) fn new(selection: Arc<Selection>, range: Range<Offset>, size_max: usize) -> Self {
-        Self { selection, reach: Reach::new(range), by_key: HashMap::new(), size: 0, size_max }
+        Self { selection, start: range.start, reach: Reach::new(range), by_key: HashMap::new(), size: 0, size_max }
     }
 
     fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, hub: &Hub) -> Step {
-        let (Self { selection, reach, by_key, size, size_max }, mut has_replaced) = (self, false);
+        let (Self { selection, reach, by_key, size, size_max, .. }, mut has_replaced) = (self, false);
         let step = reach.step(walk, input, budget, hub, |record| {
             let Some(key) = record.row_key().filter(|key| selection.filter.matches_key(Some(key))) else { return Some(0) };
             if !selection.filter.headers.is_empty() && !selection.filter.matches(&Candidate::new(record)) {
@@ -153,6 +154,11 @@ impl Latest {
         step
     }
 
+    #[must_use]
+    pub fn start(&self) -> Offset {
+        self.start
+    }
+
     /// The scan has read everything below this offset.
     #[must_use]
     pub fn next(&self) -> Offset {
@@ -164,12 +170,11 @@ impl Latest {
         self.reach.scanned_size
     }
 
-    /// The records as the rows of a table, in offset order.
-    #[must_use]
-    pub fn rows(&self, partition: u32) -> Vec<u8> {
+    /// The keys and their records, in offset order.
+    pub fn records(&self) -> impl Iterator<Item = (&[u8], Record<'_>)> {
         let mut records: Vec<_> = self.by_key.iter().collect();
         records.sort_unstable_by_key(|(_, record)| record.offset);
-        records.into_iter().map(|(key, record)| row_of(partition, key, &record.record())).collect::<Vec<_>>().concat()
+        records.into_iter().map(|(key, record)| (&**key, record.record()))
     }
 
     /// The record of a lookup, and a batch that has only that. The batch is missing if the record is too large to send.

@@ -97,7 +97,7 @@ impl Thread {
     fn subscribe(&mut self, log: &Log, key: Option<u8>, credit: i64) {
         let id = self.subscribers.len() as u64;
         let filter = Filter { keys: key.map(|key| KeySet::new(vec![[key].into()], Vec::new())), headers: Vec::new() };
-        let selection = Some(SelectionSpec { name: format!("{key:?}"), filter, interval_ms: 0 });
+        let selection = Some(SelectionSpec { name: format!("{key:?}"), filter, interval_ms: 0, last: 0 });
         let spec = SubscriptionSpec {
             outlet: OutletId(0),
             number: id as u32,

@@ -100,3 +100,17 @@ test("visitors' tokens outlast their issuer's password, until the issuer's token
     expect([await statusOf(auth), await statusOf(other)]).toEqual([401, 200]);
   }
 });
+
+test("a visitor's table with last has the most recent of its own keys", async () => {
+  await backend.admin.createTopic('orders', { partitions: 1 });
+  const producer = backend.producer();
+  const keys = ['ann/', 'bob/'].flatMap((prefix) => Array.from({ length: 50 }, (_, index) => prefix + index));
+  await Promise.all(keys.map((key) => producer.send({ topic: 'orders', key, value: '' })));
+  const { token } = await backend.admin.issueToken({ subject: 'own', readTopics: [{ topic: 'orders', keyPrefixes: ['ann/'] }] });
+  const page = await open({ auth: { token } });
+  for (const last of [2, 8000]) {
+    const table = page.table('orders', { last });
+    expect(await table.ready().then(() => [...table.keys()])).toEqual(keys.slice(0, 50).slice(-last));
+  }
+  await expect(page.table('orders', { last: 20_000 }).ready()).rejects.toMatchObject({ code: 'limit-exceeded' });
+});

@@ -25,6 +25,7 @@ async function setUp(options: TableOptions<string, string | null> = {}) {
   server.nowMs = () => clock.nowMs + node.skewMs;
   server.intercept = (message: ClientMessage) => {
     if (message.body === 'openTable') return node.opens.push(message.openTable) ? { openTable: {} } : undefined;
+    if (message.body === 'unsubscribe') return { unsubscribe: {} };
     node.syncsCount += 1;
     return { syncTable: {} };
   };
@@ -199,4 +200,30 @@ test('a table opens again after a temporary error, and closes after any other', 
   await send({ error: wireError('topic-authorization-failed') });
   expect(await failure).toMatchObject({ code: 'topic-authorization-failed' });
   expect([node.opens.length, statuses]).toEqual([2, ['live', 'stale', 'live', 'closed']]);
+});
+
+test('a table with last shows its newest rows in order, and reports those that leave and return', async () => {
+  const { table, changes, send, load } = await setUp({ last: 2 });
+  await load({ rows: [row('c=3', 0, 1, 2), row('a=1', 9, 0, 1), row('b=2', 1, 0, 2)], floor: {} });
+  expect([[...table.keys()], table.has('a')]).toEqual([['b', 'c'], false]);
+  await send({ isLive: true, rows: [row('d=4', 1, 1, 2)] });
+  await send({ isLive: true, rows: [row('c=older', 2, 1, 0), row('d', 3, 1, 3)] });
+  expect([...table.keys()]).toEqual(['a', 'b']);
+  expect(changes.slice(2).map(({ key, value }) => `${key}=${value ?? ''}`)).toEqual(['b=', 'd=4', 'c=', 'd=', 'a=1', 'b=2']);
+});
+
+test('a table with too few rows above its floor is not live or ready, and asks for more and at last for all', async () => {
+  const { node, table, statuses, pass, send, load } = await setUp({ last: 2 });
+  const floor = { timestampMs: 1, offset: 5 };
+  await load({ rows: [row('a=1', 5), row('b=2', 6)], floor, checkpoint: Buffer.from('unused') });
+  let isReady = false;
+  void table.ready().then(() => (isReady = true));
+  await send({ ...synced, rows: [row('b', 7), row('below=1', 8, 0, 0)] });
+  for (let count = 0; count < 5; count++) {
+    await pass(0);
+    expect([table.status, [...table.keys()], isReady]).toEqual(['stale', ['a', 'b'], false]);
+    await load(count < 4 ? { rows: [row('a=1', 5)], floor } : { rows: [row('a=1', 5), row('c=3', 4)], floor: {} });
+  }
+  expect([[...table.keys()], isReady, statuses]).toEqual([['c', 'a'], true, ['live', 'stale', 'live']]);
+  expect(node.opens.map(({ last, checkpoint }) => last + checkpoint.length)).toEqual([34, 34, 130, 514, 2050, 0]);
 });

@@ -25,7 +25,12 @@ const aWanted: fc.Arbitrary<Wanted> = fc.record({
   headers: someHeaders,
   isolation: fc.constantFrom('read_committed', 'read_uncommitted'),
 });
-const aTable = fc.record({ keys: common.keys, credit: common.credit, intervalMs: fc.constantFrom(0, 100) });
+const aTable = fc.record({
+  keys: common.keys,
+  credit: common.credit,
+  intervalMs: fc.constantFrom(0, 100),
+  last: fc.constantFrom(0, 0, 2),
+});
 const aProducer = fc.integer({ min: 1, max: 2 });
 const weighted = <T>(weight: number, arbitrary: fc.Arbitrary<T>) => ({ weight, arbitrary });
 const aStep = fc.oneof(
@@ -39,7 +44,7 @@ const aStep = fc.oneof(
   weighted(1, fc.record({ burst: fc.array(aRecord, { minLength: 1, maxLength: 4 }) })),
   weighted(3, fc.record({ end: aProducer, isCommit: fc.boolean() })),
   weighted(2, fc.record({ subscribe: aWanted })),
-  weighted(2, fc.record({ table: aTable })),
+  weighted(3, fc.record({ table: aTable })),
   weighted(2, fc.record({ tableCredit: fc.constantFrom(1, 2000), of: fc.nat() })),
   weighted(1, fc.record({ sync: fc.nat() })),
   weighted(3, fc.record({ credit: fc.constantFrom(1, 100, 2000), of: fc.nat() })),

@@ -13,6 +13,7 @@ import { type FilterHarness, stateOf, unwrap, type Wanted } from './filter-harne
 
 export interface WantedTable extends Pick<Wanted, 'keys' | 'credit' | 'quota'> {
   readonly intervalMs?: number;
+  readonly last?: number;
 }
 
 /** A table of a `FilterHarness`, which checks each message against everything that was written. */
@@ -25,21 +26,25 @@ export class TableClient implements SocketWriter {
   shown = new Map<string, number>();
   isLive = false;
   failure: Failure | undefined;
+  /** Timestamps rise with the offsets, so an offset is enough for the floor. */
+  #floor = 0;
   readonly #staged = new Map<string, number>();
   readonly #harness: FilterHarness;
   readonly #keys: Wanted['keys'];
+  readonly #last: number;
   /** The last stable offset when the sync that is still to come was asked for. */
   #awaitedEnd: number | undefined;
 
-  constructor(harness: FilterHarness, { keys, credit = 1 << 30, intervalMs = 0, quota }: WantedTable = {}) {
+  constructor(harness: FilterHarness, { keys, credit = 1 << 30, intervalMs = 0, last = 0, quota }: WantedTable = {}) {
     const flow = new Flow(this, { onWritable: () => undefined, onStalled: () => undefined });
     flow.quota = quota;
     harness.sendBudget.open(flow);
     this.subscriptions = new ConnectionSubscriptions(harness.subscriptions, flow, { onEvent: () => expect.unreachable() });
     this.#harness = harness;
     this.#keys = keys;
+    this.#last = last;
     this.#awaitedEnd = harness.partition.lastStable;
-    const selection = unwrap(tableSelectionOf(unwrap(parseFilter({ keys, headers: [] })), intervalMs));
+    const selection = unwrap(tableSelectionOf(unwrap(parseFilter({ keys, headers: [] })), intervalMs, last));
     const onFailed = (failure: Failure) => {
       this.failure = failure;
     };
@@ -62,7 +67,7 @@ export class TableClient implements SocketWriter {
   send({ parts }: Frame): void {
     const decoded = unwrap(decodeServerMessage(concatBytes(parts)));
     if (decoded.body !== 'rows') return void expect(decoded.body).toBe('heartbeat');
-    const { isReset, compressed, isPartial, isSynced, isLive } = decoded.rows;
+    const { isReset, compressed, isPartial, isSynced, isLive, floor } = decoded.rows;
     const content = compressed.length === 0 ? decoded : unwrap(decodeServerMessage(gunzipSync(compressed)));
     const { rows, logStarts } = content.body === 'rows' ? content.rows : expect.unreachable();
     this.isLive = isLive;
@@ -81,7 +86,8 @@ export class TableClient implements SocketWriter {
     for (const start of logStarts) for (const [key, offset] of this.#staged) if (offset < start.offset) this.#staged.delete(key);
     if (isPartial) return;
     for (const [key, offset] of this.#staged) expect(offset).toBeGreaterThanOrEqual(this.shown.get(key) ?? 0);
-    this.shown = new Map(this.#staged);
+    this.#floor = floor?.offset ?? this.#floor;
+    this.shown = new Map([...this.#staged].filter(([, offset]) => offset >= this.#floor));
     if (isSynced) this.#expectSynced(this.#awaitedEnd ?? expect.unreachable());
   }
 
@@ -104,16 +110,19 @@ export class TableClient implements SocketWriter {
     const records = this.#records;
     for (const [key, last] of new Map(records.filter(({ offset }) => offset < end).map((record) => [record.key, record]))) {
       const allowed = records.filter((record) => record.key === key && record.offset >= last.offset);
-      expect(allowed.map(({ offset, isTombstone, size = 0 }) => (isTombstone || size > 8 << 20 ? undefined : offset))).toContain(
-        this.shown.get(key ?? ''),
-      );
+      expect(
+        allowed.map(({ offset, isTombstone, size = 0 }) =>
+          isTombstone || size > 8 << 20 || offset < this.#floor ? undefined : offset,
+        ),
+      ).toContain(this.shown.get(key ?? ''));
     }
   }
 
   /** Call when nothing is pending. */
   expectComplete(): void {
     expect([this.failure, this.isLive, this.#awaitedEnd]).toEqual([undefined, true, undefined]);
-    expect(this.shown).toEqual(stateOf(this.#records));
+    expect(this.shown).toEqual(stateOf(this.#records.filter(({ offset }) => offset >= this.#floor)));
+    if (this.#last === 0) expect(this.#floor).toBe(0);
   }
 
   bufferedSize = () => 0;

@@ -169,3 +169,31 @@ test('a view stays for ten minutes after its last table', async () => {
   await harness.passTime(2 * 60_000);
   expect([harness.tables.usage.completeCount, [...harness.subscriptions.feeds]]).toEqual([0, []]);
 });
+
+test('a crowd of tables with last reads a topic that does not fit a few times, and not once for each', async () => {
+  const harness = new FilterHarness({ latestValuesSizeMax: 1 });
+  for (let count = 0; count < 10; count++)
+    harness.write(updates(50, 50).map(({ key }) => ({ key: `${count} ${key}`, size: 1000 })));
+  harness.extendIndex();
+  const scannedBy = async (count: number, last: number) => {
+    const sizeBefore = harness.scannedSize;
+    const tables = Array.from({ length: count }, () => new TableClient(harness, { last }));
+    await passTime(harness, 600);
+    for (const table of tables) table.expectComplete();
+    expect(new Set(tables.map(({ received }) => received.length))).toEqual(new Set([last]));
+    return harness.scannedSize - sizeBefore;
+  };
+  const aloneSize = await scannedBy(1, 10);
+  expect(await scannedBy(20, 11)).toBeLessThan(4 * aloneSize);
+  expect(await scannedBy(1, 11)).toBeLessThan(aloneSize / 20);
+});
+
+test.each(memorySizes)('a table with last has its rows, however long their keys are (%i)', async (latestValuesSizeMax) => {
+  const harness = new FilterHarness({ latestValuesSizeMax });
+  harness.write([...updates(100, 100), { key: 'long'.repeat(500) }]);
+  const tables = [new TableClient(harness, { last: 20 }), new TableClient(harness, { last: 2 })];
+  await passTime(harness, 600);
+  for (const table of tables) table.expectComplete();
+  // The second ranking has no room for the key, and gives up.
+  expect(tables.map(({ shown }) => shown.size)).toEqual([20, 101]);
+});

@@ -1,4 +1,3 @@
-import type { Table } from '@millrace/client';
 import { jsonNullableBytes } from '@millrace/client/internal/registry/json-lines';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
@@ -17,6 +16,7 @@ export const command = defineCommand({
   positionals: [{ name: 'TOPIC', help: 'topic name' }],
   options: {
     json: { kind: 'flag', short: 'j', help: 'print one JSON object per key, instead of the key, a tab and the value' },
+    last: { kind: 'count', value: 'N', min: 1, help: 'print only the N most recently changed keys, with the newest last' },
     ...keyFilterOptions,
     ...clientOptions,
   },
@@ -24,19 +24,20 @@ export const command = defineCommand({
     return withClient(options, terminal, async (client) => {
       await existingTopic(client, topic);
       const filter = parseKeyFilter(options);
-      const table = client.table<string>(topic, { keyDeserializer, filter });
+      const table = client.table<string>(topic, { keyDeserializer, filter, last: options.last });
       await table.ready();
       await table.close();
       if (table.size === 0) terminal.error(`millrace: no ${filter ? 'selected ' : ''}key of ${topic} has a value\n`);
-      await print(table, options.json, terminal);
+      const rows = options.last === undefined ? [...table].sort(([a], [b]) => (a < b ? -1 : 1)) : table;
+      await print(rows, options.json, terminal);
       return 'done';
     });
   },
 });
 
-async function print(table: Table, isJson: boolean, terminal: Terminal): Promise<void> {
+async function print(rows: Iterable<[string, Uint8Array]>, isJson: boolean, terminal: Terminal): Promise<void> {
   const output = new Output(terminal);
-  for (const [name, value] of [...table].sort(([a], [b]) => (a < b ? -1 : 1))) {
+  for (const [name, value] of rows) {
     const key = Buffer.from(name, 'latin1');
     if (isJson) output.text(`{"key":${jsonNullableBytes(key)},"value":${jsonNullableBytes(value)}}\n`);
     else output.line(Buffer.concat([key, tab, value]), 0, key.length + tab.length + value.length);

@@ -11,14 +11,17 @@ export interface Selection {
   readonly intervalMs: number;
   /** The interval for sampling the history, or 0. */
   readonly sampleMs: number;
-  /** A hash of the filter and the interval. Subscribers with the same id share their pushes. */
+  /** A table loads only this many of the most recent rows, or all if it is 0. */
+  readonly last: number;
+  /** A hash of the filter, the interval and `last`. Subscribers with the same id share their pushes. */
   readonly id: string;
 }
 
 const intervalMsMax = 60_000;
+const lastMax = 50_000;
 
-function newSelection(filter: RecordFilter, intervalMs: number, sampleMs: number): Selection {
-  return { filter, intervalMs, sampleMs, id: hash('sha256', JSON.stringify([filter, intervalMs]), 'base64') };
+function newSelection(filter: RecordFilter, intervalMs: number, sampleMs: number, last = 0): Selection {
+  return { filter, intervalMs, sampleMs, last, id: hash('sha256', JSON.stringify([filter, intervalMs, last]), 'base64') };
 }
 
 /** Returns `undefined` for a subscription to all records. */
@@ -28,13 +31,14 @@ export function selectionOf(filter: RecordFilter, sampleMs = 0): Selection | und
     : newSelection(filter, 0, sampleMs);
 }
 
-export function tableSelectionOf(filter: RecordFilter, intervalMs: number): Result<Selection, Failure> {
-  if (intervalMs <= intervalMsMax) return ok(newSelection(filter, intervalMs, 0));
+export function tableSelectionOf(filter: RecordFilter, intervalMs: number, last: number): Result<Selection, Failure> {
+  if (last > lastMax) return failed({ error: 'invalid-request', message: `last is ${last}, but may be at most ${lastMax}` });
+  if (intervalMs <= intervalMsMax) return ok(newSelection(filter, intervalMs, 0, last));
   return failed({ error: 'invalid-request', message: `the interval is ${intervalMs} ms, but may be at most ${intervalMsMax}` });
 }
 
-export function nativeSelection({ id, filter, intervalMs }: Selection): SelectionSpec {
-  return { name: id, headers: filter.headers, intervalMs, ...filter.keys };
+export function nativeSelection({ id, filter, intervalMs, last }: Selection): SelectionSpec {
+  return { name: id, headers: filter.headers, intervalMs, last, ...filter.keys };
 }
 
 /** An estimate of the memory that a filter takes, together with its entries in the index. */

@@ -1,9 +1,10 @@
 import type { Failure } from '@millrace/protocol/errors';
+import { filterLimits, type KeySet, parseKeySet } from '@millrace/protocol/record-filter';
 import type { CursorEvent } from '../../native/cursors.js';
 import { runningQueue } from '../requests/queue.js';
 import type { CursorEventTarget } from '../subscriptions/cursors.js';
 import type { OpenSubscription } from '../subscriptions/ports.js';
-import { nativeSelection, type Selection } from '../subscriptions/selection.js';
+import type { Selection } from '../subscriptions/selection.js';
 import { runSteps, type Steps } from '../subscriptions/steps.js';
 import { openNative } from '../subscriptions/subscription.js';
 import type { ConnectionSubscriptions } from '../subscriptions/subscriptions.js';
@@ -101,20 +102,30 @@ export class Table implements OpenSubscription, CursorEventTarget {
     if (this.#isOpen()) ports.cursors.change().endTableRead(this.nativeId);
   }
 
+  /** The keys to ask the index for. The scan drops the others, if a ranking has found too many for a query. */
+  #keysToRead(): KeySet | undefined {
+    const { filter, last } = this.selection;
+    const ranked = last > 0 ? this.#owner.ports.cursors.native.rankedKeys(this.nativeId, filterLimits.keysMax) : null;
+    const parsed = ranked && parseKeySet({ keys: ranked.map((key) => Buffer.from(key, 'latin1')), prefixes: [] });
+    return parsed?.ok ? parsed.value : filter.keys;
+  }
+
   /** A table without ranges only needed its turn for send memory. */
   *#readPage(sizeMax: number): Steps<LatestEnd> {
     const { native } = this.#owner.ports.cursors;
     const ranges = this.#isOpen() ? native.backfillRanges(this.nativeId) : [];
+    const keys = ranges.length > 0 ? this.#keysToRead() : undefined;
     let rowsSize = 0;
     let scannedSize = 0;
-    for (const { partition, from, until, logStart } of ranges) {
+    for (const { partition, from, until, logStart, isRanked } of ranges) {
       const pass =
         this.#pass !== undefined && this.#pass.partition === partition ? this.#pass : new PartitionPass(partition, logStart);
-      const scan = native.scanForLatest(nativeSelection(this.selection), from, until, sizeMax - rowsSize);
+      const scan = native.scanForTable(this.nativeId, from, until, sizeMax - rowsSize);
       this.#pass = pass;
-      pass.logStart = logStart;
+      // A pass accepts any read at its log start. Several tables take turns to read for a ranking.
+      pass.logStart = isRanked ? until : logStart;
       try {
-        const query = { topic: this.name, keys: this.selection.filter.keys, pass, sizeMax, isWanted: this.#isOpen };
+        const query = { topic: this.name, keys, pass, sizeMax, isWanted: this.#isOpen };
         const end = yield* this.#view.ports.reads.run(scan, query);
         if (!this.#isOpen()) return 'done';
         const progress = scan.progress();

@@ -11,6 +11,8 @@ import { TopicView, type ViewPorts } from './view.js';
 const tickMs = 500;
 /** The memory of a table apart from its filter. */
 const tableSize = 512;
+/** The charge for each of a table's `last` rows. Equal tables share that memory, and a user may well open thousands. */
+const rankSizes = { visitor: 128, user: 32 };
 
 /** The tables of one gateway thread, and the views that serve them (decision 0189). */
 export class Tables implements ViewPorts {
@@ -50,7 +52,9 @@ export class Tables implements ViewPorts {
     if (topic === undefined) return { error: 'unknown-topic' };
     const rejection = owner.checkId(request.id);
     if (rejection !== undefined) return rejection;
-    const size = tableSize + filterSize(request.selection.filter) + request.checkpoint.length;
+    const { filter, last } = request.selection;
+    const rankSize = runningQueue()?.principal.visitor ? rankSizes.visitor : rankSizes.user;
+    const size = tableSize + filterSize(filter) + last * rankSize + request.checkpoint.length;
     const reserved = runningQueue()?.reserveSubscribed(1, size);
     if (reserved?.ok === false) return reserved.error;
     const view = this.#views.get(topic.name) ?? new TopicView(topic, this);

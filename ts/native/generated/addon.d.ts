@@ -178,6 +178,8 @@ export interface BackfillRange {
   readonly from: number
   readonly until: number
   readonly logStart: number
+  /** The records are only ranked, so a missed tombstone does no harm. */
+  readonly isRanked: boolean
 }
 
 /** The offsets of consecutive batches, and the leader epoch of the last. */
@@ -298,6 +300,9 @@ export interface BindingCursors {
   syncTable(id: number): void
   closeTable(id: number): void
   backfillRanges(table: number): ReadonlyArray<BackfillRange>
+  /** The exact keys that the table is reading, unless it has prefixes or too many. Each has one character for each byte. */
+  rankedKeys(table: number, countMax: number): ReadonlyArray<string> | null
+  scanForTable(table: number, from: number, until: number, sizeMax: number): BindingScan
   /** Returns the bytes of the rows. */
   addRows(table: number, partition: number, scan: BindingScan, logStart?: number | undefined | null): number
   restartRange(table: number): void
@@ -1707,6 +1712,7 @@ export interface SelectionSpec {
   readonly prefixes?: ReadonlyArray<string>
   readonly headers: ReadonlyArray<string>
   readonly intervalMs: number
+  readonly last: number
 }
 
 /** A Fetch request that its session has accepted. */

@@ -82,7 +82,7 @@ pub(super) struct FieldWriter {
     size: usize,
 }
 
-/// Enough for the largest message, a push: four 64-bit fields, three 32-bit fields and a topic id.
+/// Enough for the largest message, a push: four 64-bit fields, three 32-bit fields and a topic id. The head of Rows has at most 70.
 const SIZE_MAX: usize = 80;
 
 impl FieldWriter {

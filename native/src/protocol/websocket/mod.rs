@@ -17,4 +17,4 @@ mod rows;
 pub use ping::{read_ping, write_pong, NodeStatus};
 pub use produce_message::{read_credit, write_client_message, ProduceEntry, ProduceMessage};
 pub use replies::{write_produce_reply, write_push_head, write_unacknowledged_reply, Push, StoredBatch};
-pub use rows::{compress_rows, encode_heartbeat, encode_row, encode_rows_head, write_log_start, RowFields, RowsHead};
+pub use rows::{compress_rows, encode_heartbeat, encode_row, encode_rows_head, write_log_start, Rank, RowFields, RowsHead};

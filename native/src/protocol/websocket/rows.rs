@@ -11,12 +11,26 @@ const HEARTBEAT_FIELD: u8 = 67;
 /// Lower levels have no dynamic Huffman codes, and higher ones take twice as long for a few percent.
 const GZIP_LEVEL: u32 = 3;
 
+/// Orders rows by how recent they are. The default is the lowest.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rank {
+    pub timestamp_ms: Option<u64>,
+    pub partition: u32,
+    pub offset: u64,
+}
+
+impl Rank {
+    /// The fields have the same numbers in a Row and in a Rank.
+    fn encode(self) -> FieldWriter {
+        let fields = FieldWriter::new().number(3, self.partition.into()).number(4, self.offset);
+        self.timestamp_ms.into_iter().fold(fields, |fields, timestamp_ms| fields.number_always(5, timestamp_ms))
+    }
+}
+
 pub struct RowFields<'row> {
     pub key: &'row [u8],
     pub value: Option<&'row [u8]>,
-    pub partition: u32,
-    pub offset: u64,
-    pub timestamp_ms: Option<u64>,
+    pub rank: Rank,
     pub is_too_large: bool,
 }
 
@@ -31,6 +45,7 @@ pub struct RowsHead {
     pub checkpoint: Vec<u8>,
     pub lacks_keys: bool,
     pub sent_at_ms: u64,
+    pub floor: Option<Rank>,
 }
 
 fn write_bytes(field: u8, bytes: &[u8], out: &mut Vec<u8>) {
@@ -40,10 +55,6 @@ fn write_bytes(field: u8, bytes: &[u8], out: &mut Vec<u8>) {
 
 /// Encodes one element of `Rows.rows`.
 pub fn encode_row<'row>(row: &RowFields, headers: impl Iterator<Item = (&'row [u8], Option<&'row [u8]>)>) -> Box<[u8]> {
-    let mut numbers = FieldWriter::new().number(3, row.partition.into()).number(4, row.offset);
-    if let Some(timestamp_ms) = row.timestamp_ms {
-        numbers = numbers.number_always(5, timestamp_ms);
-    }
     let mut rest = Vec::new();
     for (name, value) in headers {
         let mut header = Vec::new();
@@ -53,7 +64,7 @@ pub fn encode_row<'row>(row: &RowFields, headers: impl Iterator<Item = (&'row [u
     }
     let key_head = FieldWriter::new().begin_bytes(1, row.key.len());
     let value_head = row.value.map_or(FieldWriter::new(), |value| FieldWriter::new().begin_bytes(2, value.len()));
-    let numbers = numbers.number(7, row.is_too_large.into());
+    let numbers = row.rank.encode().number(7, row.is_too_large.into());
     let parts = [key_head.as_slice(), row.key, value_head.as_slice(), row.value.unwrap_or_default(), numbers.as_slice(), &rest];
     let head = FieldWriter::new().begin_bytes(3, parts.iter().map(|part| part.len()).sum());
     let [first, second, third, fourth, fifth, sixth] = parts;
@@ -89,6 +100,9 @@ pub fn encode_rows_head(head: &RowsHead, body_size: usize) -> Vec<u8> {
         .number(11, body_size as u64)
         .number(13, head.lacks_keys.into())
         .number(14, head.sent_at_ms);
+    if let Some(floor) = head.floor {
+        fields = fields.bytes(15, floor.encode().as_slice());
+    }
     if !head.checkpoint.is_empty() {
         fields = fields.begin_bytes(10, head.checkpoint.len());
     }

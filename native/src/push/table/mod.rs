@@ -20,11 +20,13 @@
 //! 2. The view has every selected change after `Rows::forgotten`. A table that is further behind reloads or backfills.
 //! 3. A table is live only while a barrier that began at most 2 s ago has been reached, and the table keeps up with the view.
 //! 4. Encoded rows are shared only within an audience. Key limits are part of its selection.
+//! 5. For a table with `last`, the first invariant covers the rows at or above its floor, and all changes after its ranking began.
 
 mod barriers;
 pub mod checkpoint;
 mod follower;
 mod pages;
+mod ranking;
 mod rows;
 mod state;
 mod tables;
@@ -34,7 +36,6 @@ mod view;
 mod views;
 
 pub(super) use follower::Follower;
-pub(super) use rows::row_of;
 pub use state::BackfillRange;
 pub use tables::Tables;
 pub(super) use tables::Work;

@@ -16,7 +16,7 @@ use std::rc::Rc;
 /// A page ends at this size, so that a client on a slow link receives messages steadily.
 const PAGE_SIZE: usize = 32 << 10;
 /// Bounds the time for which a page holds the view's lock.
-const VISITS_MAX: usize = 4096;
+pub const VISITS_MAX: usize = 4096;
 const COMPRESSED_SIZE_MIN: usize = 4096;
 /// Compressing this many bytes costs about as much as visiting a row.
 const COMPRESSED_BYTES_PER_COST: usize = 8;
@@ -129,18 +129,11 @@ impl Draft {
 
     /// Returns `None` if the page ends before the scan does.
     fn scan(&mut self, view: &View, filter: &Filter, wanted: &Wanted, from: &Place) -> Option<()> {
-        let all = [Box::default()];
-        let (prefixes, keys) = filter.keys.as_ref().map_or((&all[..], &[][..]), |set| (set.prefixes(), set.keys()));
-        for (term, bytes) in prefixes.iter().chain(keys).enumerate().skip(from.term) {
-            self.covers.visited.count += 1;
-            let start = from.after.as_deref().filter(|_| term == from.term).map_or(Included(&**bytes), Excluded);
-            let matches = |key: &[u8]| if term < prefixes.len() { key.starts_with(bytes) } else { *key == **bytes };
-            for (key, rows) in view.rows().keys_from(start).take_while(|(key, _)| matches(key)) {
-                if !self.visit(rows, rows.iter().any(|row| wanted.includes(row))) {
-                    self.covers.place = Place { term, after: Some(Key::clone(key)) };
-                    return None;
-                }
-            }
+        let next = visit_keys(view, filter, from, |_, rows| self.visit(rows, rows.iter().any(|row| wanted.includes(row))));
+        self.covers.visited.count += next.as_ref().map_or(filter.terms_count().max(1), |place| place.term + 1) - from.term;
+        if let Some(place) = next {
+            self.covers.place = place;
+            return None;
         }
         // These come last, because a row that is removed during the scan may have replaced one that the client has.
         match wanted {
@@ -160,6 +153,22 @@ impl Draft {
         let payload = Rc::new(Payload::owned(Offset(0), Offset(0), -1, compressed.unwrap_or(body)));
         (Page { payload, covers, read_ms }, cost)
     }
+}
+
+/// Visits the filter's keys until `visit` returns false, and then returns where to continue.
+pub fn visit_keys(view: &View, filter: &Filter, from: &Place, mut visit: impl FnMut(&Key, &[Row]) -> bool) -> Option<Place> {
+    let all = [Box::default()];
+    let (prefixes, keys) = filter.keys.as_ref().map_or((&all[..], &[][..]), |set| (set.prefixes(), set.keys()));
+    for (term, bytes) in prefixes.iter().chain(keys).enumerate().skip(from.term) {
+        let start = from.after.as_deref().filter(|_| term == from.term).map_or(Included(&**bytes), Excluded);
+        let matches = |key: &[u8]| if term < prefixes.len() { key.starts_with(bytes) } else { *key == **bytes };
+        for (key, rows) in view.rows().keys_from(start).take_while(|(key, _)| matches(key)) {
+            if !visit(key, rows) {
+                return Some(Place { term, after: Some(Key::clone(key)) });
+            }
+        }
+    }
+    None
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]

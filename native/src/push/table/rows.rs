@@ -1,7 +1,7 @@
 //! The rows of a view, by key and in the order of their changes.
 
 use super::Sequence;
-use crate::protocol::websocket::{encode_row, RowFields};
+use crate::protocol::websocket::{encode_row, Rank, RowFields};
 use crate::push::payload::{RECORD_SIZE_MAX, TIMESTAMP_LIMIT};
 use crate::push::walk::Record;
 use crate::storage::types::Offset;
@@ -10,7 +10,7 @@ use std::ops::Bound::{self, Excluded, Unbounded};
 use std::sync::Arc;
 
 /// The memory of a row apart from its bytes: its entries in both trees, and three allocations.
-const ROW_OVERHEAD: usize = 208;
+const ROW_OVERHEAD: usize = 216;
 
 pub type Key = Arc<[u8]>;
 
@@ -19,16 +19,24 @@ pub struct Row {
     pub sequence: Sequence,
     pub partition: u32,
     pub offset: Offset,
+    pub timestamp: i64,
     pub is_tombstone: bool,
     pub encoded: Box<[u8]>,
+}
+
+pub fn rank_of(partition: u32, offset: Offset, timestamp: i64) -> Rank {
+    Rank {
+        timestamp_ms: u64::try_from(timestamp).ok().filter(|timestamp| *timestamp < TIMESTAMP_LIMIT),
+        partition,
+        offset: offset.0,
+    }
 }
 
 /// Encodes a record that has a key. A record that was too large to keep has an empty body.
 pub fn row_of(partition: u32, key: &[u8], record: &Record) -> Box<[u8]> {
     let is_too_large = record.body.is_empty() || record.body.len() > RECORD_SIZE_MAX;
-    let timestamp_ms = u64::try_from(record.timestamp).ok().filter(|timestamp| *timestamp < TIMESTAMP_LIMIT);
     let value = record.value.filter(|_| !is_too_large);
-    let fields = RowFields { key, value, partition, offset: record.offset.0, timestamp_ms, is_too_large };
+    let fields = RowFields { key, value, rank: rank_of(partition, record.offset, record.timestamp), is_too_large };
     encode_row(&fields, record.headers().take_while(|_| !is_too_large))
 }
 

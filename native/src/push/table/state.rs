@@ -6,13 +6,19 @@
 //!      ▲                   └─► Backfilling ──┘   the partitions' logs, by the key index
 //!      └─ the view has reloaded a partition, or one that was unavailable is back
 //! ```
+//! A table with `last` starts each load in the state Ranking, and then scans or backfills only the keys that it has found.
 
 use super::pages::{Draft, Extent, Page, Place, Query, Wanted};
+use super::ranking::{Ranking, CHANGES_MAX};
+use super::rows::row_of;
 use super::view::View;
 use super::{checkpoint, offset_in, Mark, Offsets, Sequence};
-use crate::protocol::websocket::{write_log_start, RowsHead};
+use crate::protocol::websocket::{write_log_start, Rank, RowsHead};
 use crate::push::filter::Selection;
+use crate::push::hub::Hub;
+use crate::push::scan::Latest;
 use crate::storage::types::Offset;
+use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -38,6 +44,8 @@ enum State {
     Following {
         is_chasing: bool,
     },
+    /// The table joins a ranking only when it has its turn, so that it does not wait for credit with one that grows old.
+    Ranking(Option<Rc<RefCell<Ranking>>>),
     Scanning(Box<Scan>),
     Backfilling(Box<Backfill>),
 }
@@ -52,9 +60,47 @@ struct Scan {
     visited: Extent,
 }
 
+/// The offsets that are still to be read, by partition. The last is next.
+pub struct Unread(Vec<(u32, Range<Offset>)>);
+
+impl Unread {
+    pub fn new(view: &View, from: &[Offset], until: &[Offset]) -> Self {
+        let ranges = (0..until.len() as u32).rev().map(|index| (index, offset_in(from, index)..offset_in(until, index)));
+        Self(ranges.filter(|(partition, range)| range.start.max(view.log_start(*partition)) < range.end).collect())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Gives up the partitions that are unavailable. Returns true if there were any.
+    fn skip_unavailable(&mut self, view: &View) -> bool {
+        let count = self.0.len();
+        self.0.retain(|(partition, _)| view.barriers.unavailable().binary_search(partition).is_err());
+        self.0.len() < count
+    }
+
+    fn ranges(&mut self, view: &View, is_ranked: bool) -> Vec<BackfillRange> {
+        let range_of = |(partition, range): &mut (u32, Range<Offset>)| {
+            let log_start = view.log_start(*partition);
+            range.start = range.start.clamp(log_start.min(range.end), range.end);
+            BackfillRange { partition: *partition, offsets: range.clone(), log_start, is_ranked }
+        };
+        self.0.iter_mut().rev().take(RANGES_MAX).map(range_of).collect()
+    }
+
+    /// Moves past a read. Returns false if the read is not of the next offsets.
+    pub fn advance(&mut self, partition: u32, from: Offset, next: Offset) -> bool {
+        let is_next = |(of, range): &&mut (u32, Range<Offset>)| *of == partition && (from..=next).contains(&range.start);
+        let Some((_, range)) = self.0.last_mut().filter(is_next) else { return false };
+        range.start = next;
+        self.0.pop_if(|(_, range)| range.is_empty());
+        true
+    }
+}
+
 struct Backfill {
-    /// The offsets that are still to be read, by partition. The last is next.
-    unread: Vec<(u32, Range<Offset>)>,
+    unread: Unread,
     until: Mark,
     started_ms: u64,
     /// Whether this is the first pass of a load.
@@ -69,6 +115,7 @@ pub struct BackfillRange {
     pub partition: u32,
     pub offsets: Range<Offset>,
     pub log_start: Offset,
+    pub is_ranked: bool,
 }
 
 #[derive(PartialEq, Eq)]
@@ -85,12 +132,18 @@ pub enum Need {
     Nothing,
     Page(Query),
     Read,
+    Ranking,
     /// The page that it has already.
     Send(Rc<Page>),
 }
 
 pub struct Table {
     pub selection: Arc<Selection>,
+    /// Set while the table loads the keys that a ranking has found.
+    ranked: Option<Arc<Selection>>,
+    floor: Rank,
+    /// A table with `last` may load again instead of catching up, if it has been live since its last load.
+    may_skip: bool,
     state: State,
     position: Mark,
     /// The table must reach this change before it has loaded, or is synced.
@@ -123,6 +176,9 @@ impl Table {
     pub fn new(selection: Arc<Selection>, checkpoint: &[u8]) -> Self {
         Self {
             selection,
+            ranked: None,
+            floor: Rank::default(),
+            may_skip: false,
             state: State::Opening(checkpoint.into()),
             position: Mark::default(),
             goal: Sequence::default(),
@@ -153,6 +209,11 @@ impl Table {
 
     pub fn is_loading(&self) -> bool {
         self.is_loading
+    }
+
+    /// The selection that the next page is read with.
+    pub fn source(&self) -> &Arc<Selection> {
+        self.ranked.as_ref().unwrap_or(&self.selection)
     }
 
     /// Whether the table has every selected change up to `due`, and is not in the middle of anything.
@@ -207,12 +268,17 @@ impl Table {
         match &self.state {
             State::Scanning(scan) => Need::Page(Query::Scan(scan.wanted.clone(), scan.place.clone())),
             State::Backfilling(_) => Need::Read,
+            State::Ranking(_) => Need::Ranking,
             _ => Need::Page(Query::Changes(self.position.sequence)),
         }
     }
 
     fn choose_source(&mut self, view: &View, now_ms: u64) {
         let forgotten = view.rows().forgotten();
+        let changes_count = view.head().sequence.0 - self.position.sequence.0;
+        if self.may_skip && self.lag_ms(now_ms) > STALE_ABOVE_MS && changes_count > CHANGES_MAX + self.selection.last as u64 {
+            self.load(view, None, now_ms);
+        }
         if let State::Scanning(scan) = &self.state {
             match scan.wanted {
                 Wanted::ChangedAfter(_) if forgotten > scan.forgotten_max => self.state = State::Following { is_chasing: false },
@@ -227,28 +293,56 @@ impl Table {
         if since < forgotten && view.is_complete() {
             self.load(view, None, now_ms);
         } else if since < forgotten {
-            self.backfill(view, Some(Arc::clone(&self.position.offsets)), false, now_ms);
-        } else if has_chased_long || view.head().sequence.0 - since.0 > self.extent.count as u64 {
+            self.backfill(view, Some(Arc::clone(&self.position.offsets)), view.exact_head(), false, now_ms);
+        } else if has_chased_long || changes_count > self.extent.count as u64 {
             self.scan(Wanted::ChangedAfter(since), since);
         }
     }
 
     /// Starts to send all rows, or those from the offsets of a checkpoint.
     fn load(&mut self, view: &View, from: Option<Offsets>, now_ms: u64) {
-        let from = from.filter(|offsets| !view.is_complete() || view.has_changes_from(offsets));
+        let from = from.filter(|offsets| self.selection.last == 0 && (!view.is_complete() || view.has_changes_from(offsets)));
         self.version = view.version();
         self.goal = view.barriers.reached().sequence;
         self.is_loading = true;
         self.held = None;
+        self.ranked = None;
+        self.may_skip = false;
         self.checkpoint_due_ms = 0;
         // A provisional load lacks the rows of some partitions, so the client keeps the ones that it has.
         self.must_reset = from.is_none() && !self.is_provisional;
         self.extent = Extent { count: 0, size: if from.is_some() { CHECKPOINT_SIZE_MIN } else { 0 } };
         match from {
-            _ if !view.is_complete() => self.backfill(view, from, true, now_ms),
+            _ if self.selection.last > 0 => self.state = State::Ranking(None),
+            _ if !view.is_complete() => self.backfill(view, from, view.exact_head(), true, now_ms),
             Some(offsets) => self.scan(Wanted::WrittenFrom(offsets), view.rows().forgotten()),
             None => self.scan(Wanted::Values, Sequence(u64::MAX)),
         }
+    }
+
+    /// Advances the table's ranking, which may be the audience's `newest`. Returns the cost, or `None` if it needs a read.
+    pub fn rank(&mut self, view: &View, newest: &mut Option<Rc<RefCell<Ranking>>>, hub: &Hub, now_ms: u64) -> Option<usize> {
+        let State::Ranking(own) = &mut self.state else { unreachable!("the table has asked for a ranking") };
+        let shared = own.take().filter(|ranking| ranking.borrow().is_valid(view)).unwrap_or_else(|| {
+            newest.take_if(|ranking| !ranking.borrow().may_join(view));
+            let create = || Rc::new(RefCell::new(Ranking::new(Arc::clone(&self.selection), hub.new_id(), view)));
+            Rc::clone(newest.get_or_insert_with(create))
+        });
+        *own = Some(Rc::clone(&shared));
+        let mut ranking = shared.borrow_mut();
+        let cost = ranking.step(view);
+        let Some(found) = ranking.found.clone() else { return view.is_complete().then_some(cost) };
+        (self.ranked, self.floor, self.goal) = (Some(found), ranking.floor, view.head().sequence);
+        self.is_provisional |= ranking.lacks_partition;
+        if view.is_complete() {
+            let (oldest, visited) = (Some((ranking.mark.clone(), 0)), Extent { count: ranking.visited_count, size: 0 });
+            let scan =
+                Scan { wanted: Wanted::Values, place: Place::default(), forgotten_max: Sequence(u64::MAX), oldest, visited };
+            self.state = State::Scanning(Box::new(scan));
+        } else {
+            self.backfill(view, None, ranking.mark.clone(), true, now_ms);
+        }
+        Some(cost)
     }
 
     fn scan(&mut self, wanted: Wanted, forgotten_max: Sequence) {
@@ -256,17 +350,12 @@ impl Table {
         self.state = State::Scanning(Box::new(scan));
     }
 
-    fn backfill(&mut self, view: &View, from: Option<Offsets>, is_load: bool, started_ms: u64) {
-        let until = Mark { sequence: view.head().sequence, offsets: view.offsets().collect() };
+    fn backfill(&mut self, view: &View, from: Option<Offsets>, until: Mark, is_load: bool, started_ms: u64) {
         let mut body = Vec::new();
         if from.is_some() {
             view.write_log_starts((!self.is_loading).then_some(self.position.sequence), &mut body);
         }
-        let from = from.unwrap_or_default();
-        let ranges = (0..).zip(view.offsets()).map(|(partition, end)| (partition, offset_in(&from, partition)..end));
-        let mut unread: Vec<_> =
-            ranges.filter(|(partition, range)| range.start.max(view.log_start(*partition)) < range.end).collect();
-        unread.reverse();
+        let unread = Unread::new(view, &from.unwrap_or_default(), &until.offsets);
         self.state =
             State::Backfilling(Box::new(Backfill { unread, trimmed_at: until.sequence, until, started_ms, is_load, body }));
     }
@@ -275,32 +364,39 @@ impl Table {
 
     /// The next ranges to read, in order. Partitions that are unavailable are given up.
     pub fn ranges(&mut self, view: &View) -> Vec<BackfillRange> {
+        if let State::Ranking(Some(ranking)) = &self.state {
+            let ranking = &mut *ranking.borrow_mut();
+            ranking.lacks_partition |= ranking.unread.skip_unavailable(view);
+            return ranking.unread.ranges(view, true);
+        }
         let State::Backfilling(backfill) = &mut self.state else { return Vec::new() };
-        let (count, unavailable) = (backfill.unread.len(), view.barriers.unavailable());
-        backfill.unread.retain(|(partition, _)| unavailable.binary_search(partition).is_err());
-        self.is_provisional |= backfill.unread.len() < count;
+        self.is_provisional |= backfill.unread.skip_unavailable(view);
         // A record that is skipped below may have replaced a row that the client has.
         view.write_log_starts(Some(std::mem::replace(&mut backfill.trimmed_at, view.head().sequence)), &mut backfill.body);
-        let range_of = |(partition, range): &(u32, Range<Offset>)| BackfillRange {
-            partition: *partition,
-            offsets: range.start.clamp(view.log_start(*partition).min(range.end), range.end)..range.end,
-            log_start: view.log_start(*partition),
-        };
-        backfill.unread.iter().rev().take(if self.held.is_some() { 0 } else { RANGES_MAX }).map(range_of).collect()
+        self.held.as_ref().map_or_else(|| backfill.unread.ranges(view, false), |_| Vec::new())
     }
 
-    /// Takes the rows of the first range up to `next`, and the log start if that is in the range. Without `next`, a tombstone
-    /// may have been missed, and the partition is read again from its beginning.
-    pub fn add_rows(&mut self, rows: &[u8], log_start: Option<Offset>, next: Option<Offset>) {
-        let State::Backfilling(backfill) = &mut self.state else { return };
-        let Some((partition, range)) = backfill.unread.last_mut() else { return };
-        backfill.body.extend_from_slice(rows);
-        if let Some(offset) = next.map_or(Some(OFFSET_MAX), |_| log_start.map(|offset| offset.0)) {
-            write_log_start(*partition, offset, &mut backfill.body);
+    /// Takes the records of the first range, and the log start if that is in the range. Returns the bytes that it will send.
+    pub fn add_rows(&mut self, partition: u32, latest: &Latest, log_start: Option<Offset>) -> usize {
+        if let State::Ranking(Some(ranking)) = &self.state {
+            ranking.borrow_mut().add_records(partition, latest);
         }
-        self.extent.size += if self.is_loading { rows.len() } else { 0 };
-        range.start = next.unwrap_or_default();
-        backfill.unread.pop_if(|(_, range)| range.is_empty());
+        let State::Backfilling(backfill) = &mut self.state else { return 0 };
+        let old_size = backfill.body.len();
+        latest.records().for_each(|(key, record)| backfill.body.extend_from_slice(&row_of(partition, key, &record)));
+        let size = backfill.body.len() - old_size;
+        log_start.into_iter().for_each(|offset| write_log_start(partition, offset.0, &mut backfill.body));
+        self.extent.size += if self.is_loading { size } else { 0 };
+        assert!(backfill.unread.advance(partition, latest.start(), latest.next()), "the ranges are read in order");
+        size
+    }
+
+    /// A tombstone may have been missed, so the first range's partition is read again from its beginning.
+    pub fn restart_range(&mut self) {
+        let State::Backfilling(backfill) = &mut self.state else { return };
+        let Some((partition, range)) = backfill.unread.0.last_mut() else { return };
+        write_log_start(*partition, OFFSET_MAX, &mut backfill.body);
+        range.start = Offset(0);
     }
 
     /// Returns the cost of making the page.
@@ -350,6 +446,7 @@ impl Table {
             self.state = State::Following { is_chasing: false };
             self.behind_since_ms = self.behind_since_ms.max(Some(oldest.1));
             self.position = oldest.0;
+            self.ranked = None;
         }
     }
 
@@ -386,7 +483,7 @@ impl Table {
         if is_synced {
             self.sync = Sync::NotAsked;
         }
-        let is_large = self.extent.size >= CHECKPOINT_SIZE_MIN;
+        let is_large = self.extent.size >= CHECKPOINT_SIZE_MIN && self.selection.last == 0;
         let mut checkpoint = Vec::new();
         if is_settled
             && is_large
@@ -399,7 +496,14 @@ impl Table {
         }
         self.was_partial = is_partial;
         let (is_reset, lacks_keys) = (std::mem::take(&mut self.must_reset), has_loaded && view.lacks_keys());
-        Some(RowsHead { is_reset, is_synced, checkpoint, lacks_keys, ..self.status(is_live, freshness) })
+        Some(RowsHead {
+            is_reset,
+            is_synced,
+            checkpoint,
+            lacks_keys,
+            floor: has_loaded.then_some(self.floor),
+            ..self.status(is_live, freshness)
+        })
     }
 
     /// Whether the client takes the table for live.
@@ -414,6 +518,7 @@ impl Table {
 
     fn status(&mut self, is_live: bool, freshness: Freshness) -> RowsHead {
         self.was_live = is_live;
+        self.may_skip |= is_live && self.selection.last > 0;
         let lag_ms = if is_live { 0 } else { freshness.lag_ms.max(self.lag_ms(freshness.now_ms)) };
         RowsHead { is_partial: self.was_partial, is_live, lag_ms, ..RowsHead::default() }
     }

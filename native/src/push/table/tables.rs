@@ -5,18 +5,22 @@
 
 use super::follower::Follower;
 use super::pages::{Draft, Page, PageCache, PageName, Query, Wanted};
+use super::ranking::Ranking;
 use super::state::{BackfillRange, Freshness, Need, Table, LIVE_BELOW_MS, STALE_ABOVE_MS};
 use super::view::{PartitionEnds, View};
 use super::views::{SharedView, ViewStatus};
 use super::Sequence;
 use crate::protocol::websocket::{encode_heartbeat, encode_rows_head, RowsHead};
 use crate::push::cursor::{Environment, Next, Pass, Refusal, Sender, FRAME_OVERHEAD};
+use crate::push::filter::Selection;
 use crate::push::flow::{Outlet, Subscription};
 use crate::push::hub::{Hub, Inbox, Source};
 use crate::push::payload::Payload;
+use crate::push::scan::Latest;
 use crate::push::{CursorId, Event, Head, Host, OutletId, SocketPush, SubscriptionId, ViewId};
 use crate::storage::types::{Offset, TopicId};
 use rustc_hash::{FxHashMap, FxHashSet};
+use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -54,6 +58,8 @@ struct Audience {
     earliest_ms: u64,
     /// There are further changes, which wait for a table to become idle.
     has_changes: bool,
+    /// The newest ranking, if the selection has `last`.
+    ranking: Option<Rc<RefCell<Ranking>>>,
 }
 
 /// This thread's part in a view.
@@ -240,15 +246,23 @@ impl Tables {
         self.entries.get(&id).map(|entry| entry.subscription)
     }
 
-    // These three answer `Event::TableRead`. See the methods of `Table`.
+    // These answer `Event::TableRead`. See the methods of `Table`.
+
+    pub fn source_of(&self, id: CursorId) -> &Arc<Selection> {
+        self.entries[&id].table.source()
+    }
 
     pub fn ranges(&mut self, id: CursorId) -> Vec<BackfillRange> {
         let entry = self.entries.get_mut(&id).expect("the table is open");
         self.members[&entry.view].view.with(|view| entry.table.ranges(view))
     }
 
-    pub fn add_rows(&mut self, id: CursorId, rows: &[u8], log_start: Option<Offset>, next: Option<Offset>) {
-        self.entries.get_mut(&id).expect("the table is open").table.add_rows(rows, log_start, next);
+    pub fn add_rows(&mut self, id: CursorId, partition: u32, latest: &Latest, log_start: Option<Offset>) -> usize {
+        self.entries.get_mut(&id).expect("the table is open").table.add_rows(partition, latest, log_start)
+    }
+
+    pub fn restart_range(&mut self, id: CursorId) {
+        self.entries.get_mut(&id).expect("the table is open").table.restart_range();
     }
 
     pub fn end_read(&mut self, id: CursorId) {
@@ -501,10 +515,17 @@ fn next_page(
             Need::Page(_) if pass.first_room == 0 && !*may_overdraw => Err(Stop::Refused(Refusal::NeedsRead)),
             Need::Read => Err(Stop::Refused(Refusal::NeedsRead)),
             Need::Send(page) => Ok(Found::Page(Some(page))),
+            Need::Ranking => {
+                let step_cost = table.rank(view, &mut audience.ranking, &sender.env.hub, now_ms);
+                let step_cost = step_cost.ok_or(Stop::Refused(Refusal::NeedsRead))?;
+                pass.spend(step_cost);
+                *cost += step_cost;
+                Ok(Found::Page(None))
+            }
             Need::Page(query) => {
-                let (selection, may_compress) = (table.selection.id, table.is_loading());
+                let (selection, may_compress) = (table.source().id, table.is_loading());
                 let name = PageName { view: *view_id, version: view.version(), selection, query, may_compress };
-                let read = || Found::Draft(Draft::read(view, &table.selection.filter, &name.query), name.clone());
+                let read = || Found::Draft(Draft::read(view, &table.source().filter, &name.query), name.clone());
                 let shared = pages.get(&name, view, now_ms).filter(|page| table.may_share(page));
                 Ok(shared.map_or_else(read, |page| Found::Page(Some(page))))
             }

@@ -24,6 +24,11 @@ const TOPIC: TopicId = TopicId([1; 16]);
 /// The offset of each key's record, by partition and key.
 type State = BTreeMap<(u32, Vec<u8>), u64>;
 
+/// Timestamps mostly rise, but many are equal or out of order.
+fn rank_at(partition: u32, offset: u64) -> (u64, u64, u64) {
+    (offset / 4 + (7 * offset + u64::from(partition)) % 5, partition.into(), offset)
+}
+
 #[derive(Default)]
 struct Log {
     /// The key of each record, and the size of its value.
@@ -45,7 +50,8 @@ impl Logs {
     fn batch_at(&self, partition: u32, from: Offset) -> Payload {
         let (mut builder, mut next) = (BatchBuilder::new().base_offset(from.signed()), from);
         for (key, size) in self.0[partition as usize].records[from.0 as usize..].iter().take(2) {
-            builder.push(&NewRecord { key: Some(key), value: size.map(|size| vec![0; size]).as_deref(), ..NewRecord::default() });
+            let (value, timestamp) = (size.map(|size| vec![0; size]), rank_at(partition, next.0).0 as i64);
+            builder.push(&NewRecord { key: Some(key), value: value.as_deref(), timestamp, ..NewRecord::default() });
             next += 1;
         }
         Payload::owned(from, next, 1, builder.finish())
@@ -104,6 +110,8 @@ fn field<'bytes>(fields: &[(u64, u64, &'bytes [u8])], wanted: u64) -> Option<(u6
 struct Client {
     prefix: Vec<u8>,
     interval_ms: u64,
+    last: usize,
+    floor: (u64, u64, u64),
     outlet: u64,
     shown: State,
     staged: State,
@@ -150,7 +158,10 @@ impl Client {
         if has(6) {
             return;
         }
-        self.shown.clone_from(&self.staged);
+        if let Some(floor) = field(&rows, 15).map(|(_, bytes)| fields(bytes)) {
+            self.floor = [5, 3, 4].map(|number| field(&floor, number).map_or(0, |(value, _)| value)).into();
+        }
+        self.shown = self.above_floor(self.staged.clone());
         self.checkpoint = field(&rows, 10).map_or(Vec::new(), |(_, bytes)| bytes.to_vec());
         if has(7) {
             let awaited = self.awaited.take().expect("a sync was asked for");
@@ -158,7 +169,12 @@ impl Client {
         }
     }
 
-    /// Each key has its record as of `ends`, or a later one. A later tombstone or trim may have removed it.
+    fn above_floor(&self, mut state: State) -> State {
+        state.retain(|(partition, _), offset| rank_at(*partition, *offset) >= self.floor);
+        state
+    }
+
+    /// Each key has its record as of `ends`, or a later one. A later tombstone or trim may have removed it, and so may the floor.
     fn assert_synced(&self, logs: &Logs, partition: u32, ends: Ends) {
         let log = &logs.0[partition as usize];
         let (earlier, later) = log.records.split_at(ends.last_stable.0 as usize);
@@ -166,6 +182,10 @@ impl Client {
         for (key, (offset, size)) in latest.into_iter().filter(|(key, _)| key.starts_with(&self.prefix)) {
             match self.shown.get(&(partition, key.clone())) {
                 Some(shown) => assert!(*shown >= offset.max(ends.log_start.0), "{key:?} is at {shown}, and not at {offset}"),
+                None if (0..)
+                    .zip(&log.records)
+                    .skip(offset as usize)
+                    .any(|(at, (of, _))| of == key && rank_at(partition, at) < self.floor) => {}
                 None => {
                     assert!(size.is_none() || offset < log.start || later.contains(&(key.clone(), None)), "{key:?} is missing")
                 }
@@ -193,8 +213,8 @@ struct Node {
 
 fn selection_of(client: &Client) -> SelectionSpec {
     let keys = (!client.prefix.is_empty()).then(|| KeySet::new(Vec::new(), vec![client.prefix.clone().into()]));
-    let name = format!("{:?} {}", client.prefix, client.interval_ms);
-    SelectionSpec { name, filter: Filter { keys, headers: Vec::new() }, interval_ms: client.interval_ms }
+    let name = format!("{:?} {} {}", client.prefix, client.interval_ms, client.last);
+    SelectionSpec { name, filter: Filter { keys, headers: Vec::new() }, interval_ms: client.interval_ms, last: client.last }
 }
 
 impl Node {
@@ -294,7 +314,7 @@ impl Node {
 
     /// Handles one event. Returns false if there is none.
     fn handle_event(&mut self, thread: usize) -> bool {
-        let (Thread { cursors, clients, events, .. }, logs) = (&mut self.threads[thread], &self.logs);
+        let (Thread { cursors, events, .. }, logs) = (&mut self.threads[thread], &self.logs);
         match events.pop_front() {
             None => return false,
             Some(Event::BarrierWanted(_)) => (0..2 + usize::from(self.barrier.is_some())).for_each(|_| self.step_barrier()),
@@ -304,9 +324,9 @@ impl Node {
             }
             Some(Event::TableRead(id)) => {
                 if let Some(range) = cursors.tables().ranges(id).first() {
-                    let mut scan = cursors.scan_for_latest(selection_of(&clients[&id]), range.offsets.clone(), 20_000);
+                    let mut scan = cursors.scan_for_table(id, range.offsets.clone(), 20_000);
                     let log_start = run_scan(&mut scan, logs, range.partition);
-                    cursors.tables().add_rows(id, &scan.latest().rows(range.partition), log_start, Some(scan.latest().next()));
+                    cursors.tables().add_rows(id, range.partition, scan.latest(), log_start);
                 }
                 cursors.tables().end_read(id);
             }
@@ -366,7 +386,7 @@ fn run_scan(scan: &mut Scan, logs: &Logs, partition: u32) -> Option<Offset> {
 proptest! {
     #[test]
     fn in_any_order_of_threads_each_table_ends_with_the_rows_of_the_logs(
-        steps in prop::collection::vec((0..48u8, 0..2usize, prop::array::uniform3(0..4u8)), 0..400),
+        steps in prop::collection::vec((0..50u8, 0..2usize, prop::array::uniform3(0..4u8)), 0..400),
         step_cost in prop::sample::select(vec![8, 1024]),
         memory_size in prop::sample::select(vec![0, 3000, 100_000, 400_000, 1 << 24]),
     ) {
@@ -380,6 +400,10 @@ proptest! {
                 (10..15, _) => node.write(partition, &[a, b], None),
                 (15..17, _) => {
                     let client = Client { prefix: vec![1; usize::from(a % 3)], interval_ms: 300 * u64::from(b / 3), ..Client::default() };
+                    node.open(thread, client, 100i64.pow(c.into()));
+                }
+                (48..50, _) => {
+                    let client = Client { prefix: vec![1; usize::from(a / 3)], last: 1 + 3 * usize::from(b / 2), ..Client::default() };
                     node.open(thread, client, 100i64.pow(c.into()));
                 }
                 (17, Some(id)) => {
@@ -408,7 +432,8 @@ proptest! {
         (0..2).for_each(|thread| node.add_credit(thread, 1 << 30));
         node.pass_time(1500);
         for client in node.threads.iter().flat_map(|thread| thread.clients.values()) {
-            prop_assert_eq!(&client.shown, &node.logs.state(&client.prefix));
+            prop_assert_eq!(&client.shown, &client.above_floor(node.logs.state(&client.prefix)));
+            prop_assert!(client.last > 0 || client.floor == (0, 0, 0));
             prop_assert!(client.is_live && client.awaited.is_none());
         }
         prop_assert!(node.threads[0].cursors.view_status(VIEW).size <= memory_size);
@@ -490,4 +515,33 @@ fn a_key_that_changes_all_the_time_reaches_a_table_that_cannot_keep_up() {
         node.settle();
     }
     assert!(node.client(0, id).shown.contains_key(&(1, b"hot".to_vec())));
+}
+
+#[test]
+fn equal_tables_with_last_share_one_ranking_and_get_only_its_rows() {
+    for memory_size in [1 << 24, 0] {
+        let mut node = Node { logs: node_with_rows(9000, 10).logs, ..Node::new(memory_size, 1024) };
+        let ids: Vec<CursorId> = (0..20).map(|_| node.open(1, Client { last: 10, ..Client::default() }, 1 << 20)).collect();
+        node.settle();
+        let mut ranks: Vec<_> = node.logs.state(&[]).into_iter().map(|((partition, _), at)| rank_at(partition, at)).collect();
+        ranks.sort_unstable();
+        for client in ids.iter().map(|id| node.client(1, *id)) {
+            assert_eq!((client.staged.len(), client.shown.len()), (10, 10));
+            assert!(client.is_live && ranks[8989] < client.floor && client.floor <= ranks[8990]);
+        }
+    }
+}
+
+#[test]
+fn a_table_with_last_that_wakes_up_far_behind_loads_again() {
+    let mut node = node_with_rows(10, 100);
+    let id = node.open(0, Client { last: 5, ..Client::default() }, 1);
+    node.settle();
+    (0..5000u16).for_each(|key| node.write(u32::from(key) % PARTITIONS_COUNT, &key.to_be_bytes(), Some(100)));
+    node.pass_time(3000);
+    node.add_credit(0, 1 << 20);
+    node.settle();
+    let client = node.client(0, id);
+    assert_eq!(client.shown, client.above_floor(node.logs.state(&[])));
+    assert!(client.is_live && client.shown.len() == 5 && client.received_size < 2000);
 }

@@ -156,6 +156,11 @@ impl View {
         &self.head
     }
 
+    /// The head, with the offsets of this very moment.
+    pub fn exact_head(&self) -> Mark {
+        Mark { sequence: self.head.sequence, offsets: self.offsets().collect() }
+    }
+
     pub fn version(&self) -> u64 {
         self.version
     }
@@ -277,7 +282,8 @@ impl View {
         let (sequence, encoded) = (self.head.sequence, row_of(partition, key, record));
         let cost = cost + ROW_COST + encoded.len() / BYTES_PER_COST;
         self.partitions[partition as usize].swept.get_or_insert(Sequence(sequence.0 - 1));
-        self.rows.insert(key, Row { sequence, partition, offset: record.offset, is_tombstone: record.value.is_none(), encoded });
+        let Record { offset, timestamp, .. } = *record;
+        self.rows.insert(key, Row { sequence, partition, offset, timestamp, is_tombstone: record.value.is_none(), encoded });
         // While the view loads, a tombstone may yet have to hide a value of a partition that comes later.
         if record.value.is_none() && !self.is_loading() {
             if let Some(Row { partition, offset, .. }) = self.rows.forget_tombstone(self.memory_size / MEMORY_PER_TOMBSTONE) {

@@ -23,7 +23,8 @@ export interface TableResult<Key, Value> extends SubscriptionState {
   readonly lagMs: number;
 }
 
-export interface KeyOptions<Value> extends Omit<UseTableOptions<string, Value>, 'filter' | 'keyDeserializer' | 'initialData'> {
+export interface KeyOptions<Value>
+  extends Omit<UseTableOptions<string, Value>, 'filter' | 'last' | 'keyDeserializer' | 'initialData'> {
   /** The value to show on a server, and until the key has loaded. */
   readonly initialData?: Value | undefined;
 }
@@ -66,7 +67,7 @@ function useTableState<Key extends TableKey, Value>(
   { enabled, initialData, ...options }: UseTableOptions<Key, Value>,
 ): TableResult<Key, Value> {
   const [{ filterJson: loadedJson, ...state }, store] = useSubscription<TableState<Key, Value>, TableSource<Key, Value>>(
-    [withNames(topic), options.intervalMs, ...identity],
+    [withNames(topic), options.intervalMs, options.last, ...identity],
     { enabled },
     loading,
     (client, onChange) => new TableSource(client, topic, options, onChange),
@@ -74,7 +75,7 @@ function useTableState<Key extends TableKey, Value>(
   const filterJson = JSON.stringify(options.filter);
   // biome-ignore lint/correctness/useExhaustiveDependencies: the filter is compared as JSON.
   useEffect(() => store.source?.setFilter(options.filter), [store, filterJson]);
-  const data = useInitialData([withNames(topic), filterJson], state.status, () =>
+  const data = useInitialData([withNames(topic), options.last, filterJson], state.status, () =>
     initialData ? new Map(initialData) : undefined,
   );
   if (data !== undefined) return { ...state, data };

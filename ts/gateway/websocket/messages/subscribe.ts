@@ -79,7 +79,7 @@ export const openTable: MessageHandler<'openTable'> = (context, requestId, body,
   const checkpoint = new Uint8Array(body.checkpoint.length > checkpointSizeMax ? [] : body.checkpoint);
   const open = () => {
     const filter = requested.ok ? access.checkFiltered(body.topic, requested.value) : requested;
-    const selection = filter.ok ? tableSelectionOf(filter.value, body.intervalMs) : filter;
+    const selection = filter.ok ? tableSelectionOf(filter.value, body.intervalMs, body.last) : filter;
     if (!selection.ok) return selection.error;
     return tables.open(
       { id, topic: body.topic, selection: selection.value, credit, checkpoint, onFailed: failureSender(subscriptions, id) },

@@ -20,7 +20,7 @@ export interface TableChange<Key, Value> {
 const newer = <Value>(one: Row<Value>, other: Row<Value>) =>
   (one.timestamp - other.timestamp || one.partition - other.partition) > 0 ? one : other;
 
-const isSameRecord = <Value>(one: Row<Value>, other: Row<Value>) =>
+export const isSameRecord = <Value>(one: Row<Value>, other: Row<Value>) =>
   one.offset === other.offset &&
   one.partition === other.partition &&
   one.timestamp === other.timestamp &&

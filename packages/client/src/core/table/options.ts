@@ -1,4 +1,4 @@
-import { aFunction, aNumber, aSignal, checkedLater, type Shape } from '../arguments.js';
+import { aFunction, aNumber, aSignal, checkedLater, rule, type Shape } from '../arguments.js';
 import { type EncodedFilter, encodeFilter, type KeyFilter } from '../consumer/filter.js';
 import { invalidArgument } from '../errors.js';
 import type { Deserializer } from '../serde.js';
@@ -9,6 +9,11 @@ export type TableKey = string | number | bigint | boolean;
 export interface TableOptions<Key extends TableKey, Value> {
   /** The table holds only these keys, and the node sends no others. */
   readonly filter?: KeyFilter | undefined;
+  /**
+   * The table holds only this many of its most recently changed rows, and iterates over them with the newest last. Rows are
+   * compared by timestamp, then partition, then offset. A row that is pushed out is reported as a deletion.
+   */
+  readonly last?: number | undefined;
   /** The node sends changes at most this often, and only the latest value of each key. Default: 0. */
   readonly intervalMs?: number | undefined;
   /** Default: `text.deserialize`. Records without a key are ignored. */
@@ -21,6 +26,7 @@ export interface TableOptions<Key extends TableKey, Value> {
 
 export const tableShape: Shape<TableOptions<TableKey, unknown>> = {
   filter: checkedLater,
+  last: rule('a positive integer', (value) => Number.isSafeInteger(value) && (value as number) > 0),
   intervalMs: aNumber,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,

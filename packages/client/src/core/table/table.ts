@@ -5,9 +5,10 @@ import type { EncodedFilter, KeyFilter } from '../consumer/filter.js';
 import { retryDelayMs } from '../context.js';
 import { closedError, invalidArgument, MillraceError, RecordError, UnknownTopicError } from '../errors.js';
 import { bytes, type Deserializers, deserializePart, type RecordPart, text } from '../serde.js';
-import { Entries, type TableChange } from './entries.js';
+import { Entries, type Row, type TableChange } from './entries.js';
 import type { TableLink } from './link.js';
 import { encodeKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
+import { RecentRows } from './recent.js';
 import { type RowRecord, type SubscriptionListener, TableSubscription, type Update } from './subscription.js';
 
 /**
@@ -46,6 +47,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       error: new Set(),
     };
   readonly #entries = new Entries<Key, Value>();
+  readonly #recent: RecentRows<Key, Value> | undefined;
   readonly #closing = new AbortController();
   readonly #running: Promise<void>;
   #subscription: TableSubscription | undefined;
@@ -75,6 +77,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       value: options.valueDeserializer ?? bytes.deserialize,
     };
     this.#filter = encodeKeyFilter('table', options.filter);
+    this.#recent = options.last === undefined ? undefined : new RecentRows(options.last, this.#entries);
     // The node enforces a lower limit.
     this.#intervalMs = Math.ceil(checkRange('intervalMs', options.intervalMs ?? 0, 0, timerMsMax));
     const { signal } = options;
@@ -103,20 +106,24 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     return Math.round(Math.max(nowMs - sinceMs, this.#link.lagMs));
   }
 
+  get #rows(): ReadonlyMap<Key, Row<Value>> {
+    return this.#recent?.shown ?? this.#entries.current;
+  }
+
   get size(): number {
-    return this.#entries.current.size;
+    return this.#rows.size;
   }
 
   get(key: Key): Value | undefined {
-    return this.#entries.current.get(key)?.value;
+    return this.#rows.get(key)?.value;
   }
 
   has(key: Key): boolean {
-    return this.#entries.current.has(key);
+    return this.#rows.has(key);
   }
 
   keys(): IterableIterator<Key> {
-    return this.#entries.current.keys();
+    return this.#rows.keys();
   }
 
   *values(): IterableIterator<Value> {
@@ -124,7 +131,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   *[Symbol.iterator](): IterableIterator<[Key, Value]> {
-    for (const [key, { value }] of this.#entries.current) yield [key, value as Value];
+    for (const [key, { value }] of this.#rows) yield [key, value as Value];
   }
 
   /**
@@ -147,6 +154,10 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     this.#closing.signal.throwIfAborted();
     if (JSON.stringify(encoded) === JSON.stringify(this.#filter)) return;
     this.#filter = encoded;
+    this.#reopen();
+  }
+
+  #reopen(): void {
     this.#checkpoint = undefined;
     this.#subscription?.stop();
     this.#interrupt();
@@ -190,7 +201,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
           topic: this.topic,
           keys: this.#filter?.keys,
           intervalMs: this.#intervalMs,
-          checkpoint: this.#checkpoint,
+          checkpoint: this.#recent ? undefined : this.#checkpoint,
+          last: this.#recent?.requestedCount,
         });
       } catch (error) {
         if (!(error instanceof MillraceError) || !error.retriable || error.code === 'unknown-topic') return this.#fail(error);
@@ -258,9 +270,11 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #commit(message: Update['message']): void {
     this.#failuresCount = 0;
+    const nowMs = this.#link.context.clock.monotonicMs();
+    const changes = this.#recent ? this.#recent.commit(message, nowMs) : this.#entries.commit();
+    if (changes === undefined) return void this.#reopen();
     const waiters = message.isSynced ? this.#waiters.splice(0, this.#syncingCount) : [];
     if (message.isSynced) this.#syncingCount = undefined;
-    const changes = this.#entries.commit();
     if (message.checkpoint.length > 0) this.#checkpoint = new Uint8Array(message.checkpoint);
     // A load that lacks a partition has no reset, and may bring older rows than the checkpoint stands for.
     else if (this.#hasReset || (changes.length > 0 && !message.isLive)) this.#checkpoint = undefined;

@@ -1,0 +1,149 @@
+//! Finds the keys of a selection's most recent rows, so that a table with `last` loads only those.
+//!
+//! A ranking passes once over the selection: over the view's rows, or over the logs if the view is incomplete. It keeps the highest
+//! ranks, and raises its floor above each one that it drops. A row at or above the floor therefore has one of the kept keys, or is
+//! a change after `mark`. The tables of an audience take turns to advance the same ranking.
+//!
+//! Fewer than `last` keys may turn out to have a value, because a tombstone can replace or hide one after lower ranks were dropped.
+//! The client then asks for more.
+
+use super::pages::{visit_keys, Place, VISITS_MAX};
+use super::rows::{rank_of, Key};
+use super::state::Unread;
+use super::view::View;
+use super::Mark;
+use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
+use crate::protocol::websocket::Rank;
+use crate::push::filter::{Filter, Selection};
+use crate::push::scan::Latest;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+/// A table that uses an older ranking, or that wakes up further behind, would have too many changes to read.
+pub const CHANGES_MAX: u64 = 1024;
+/// A ranking whose keys are longer than this on average gives up, and its tables load the whole selection.
+const AVERAGE_KEY_SIZE_MAX: usize = 384;
+
+pub struct Ranking {
+    selection: Arc<Selection>,
+    /// Identifies the selection of the kept keys.
+    id: u64,
+    /// The view's version, and whether it was complete.
+    conditions: (u64, bool),
+    pub mark: Mark,
+    pub lacks_partition: bool,
+    /// Where the pass continues: in a complete view, and in an incomplete one.
+    place: Place,
+    pub unread: Unread,
+    pub visited_count: usize,
+    keys: BTreeMap<Rank, Key>,
+    ranks: HashMap<(Key, u32), Rank>,
+    keys_size: usize,
+    pub floor: Rank,
+    /// The keys to load, once the pass has ended.
+    pub found: Option<Arc<Selection>>,
+}
+
+impl Ranking {
+    pub fn new(selection: Arc<Selection>, id: u64, view: &View) -> Self {
+        let mark = view.exact_head();
+        Self {
+            selection,
+            id,
+            conditions: (view.version(), view.is_complete()),
+            lacks_partition: !view.barriers.unavailable().is_empty(),
+            place: Place::default(),
+            unread: Unread::new(view, &[], if view.is_complete() { &[] } else { &mark.offsets }),
+            mark,
+            visited_count: 0,
+            keys: BTreeMap::new(),
+            ranks: HashMap::new(),
+            keys_size: 0,
+            floor: Rank::default(),
+            found: None,
+        }
+    }
+
+    pub fn is_valid(&self, view: &View) -> bool {
+        let has_changes = !view.is_complete() || self.mark.sequence >= view.rows().forgotten();
+        let lacks_rows = self.lacks_partition && view.barriers.unavailable().is_empty();
+        self.conditions == (view.version(), view.is_complete()) && has_changes && !lacks_rows
+    }
+
+    /// Whether a table that starts to load now should use this ranking.
+    pub fn may_join(&self, view: &View) -> bool {
+        self.is_valid(view) && (self.found.is_none() || view.head().sequence.0 - self.mark.sequence.0 <= CHANGES_MAX)
+    }
+
+    /// Visits the next rows of a complete view, or ends the pass over the logs. Returns the cost.
+    pub fn step(&mut self, view: &View) -> usize {
+        let (selection, place, mut count) = (Arc::clone(&self.selection), self.place.clone(), 0);
+        let mut has_more = !self.unread.is_empty();
+        if view.is_complete() && self.found.is_none() {
+            let next = visit_keys(view, &selection.filter, &place, |key, rows| {
+                for row in rows.iter().filter(|row| !row.is_tombstone) {
+                    self.add(key, rank_of(row.partition, row.offset, row.timestamp));
+                }
+                count += 1;
+                count < VISITS_MAX
+            });
+            has_more = next.is_some();
+            self.place = next.unwrap_or_default();
+        }
+        self.visited_count += count;
+        if !has_more && self.found.is_none() {
+            self.finish();
+        }
+        count + selection.filter.terms_count()
+    }
+
+    /// Takes the records of a read, unless another table has read them first.
+    pub fn add_records(&mut self, partition: u32, latest: &Latest) {
+        if self.found.is_some() || !self.unread.advance(partition, latest.start(), latest.next()) {
+            return;
+        }
+        for (key, record) in latest.records() {
+            let key = Key::from(key);
+            self.remove(&key, partition);
+            if record.value.is_some() {
+                self.add(&key, rank_of(partition, record.offset, record.timestamp));
+            }
+            self.visited_count += 1;
+        }
+    }
+
+    fn add(&mut self, key: &Key, rank: Rank) {
+        if rank < self.floor || self.found.is_some() {
+            return;
+        }
+        self.remove(key, rank.partition);
+        self.keys.insert(rank, Arc::clone(key));
+        self.ranks.insert((Arc::clone(key), rank.partition), rank);
+        self.keys_size += key.len();
+        if self.keys.len() > self.selection.last {
+            let (lowest, key) = self.keys.pop_first().expect("a key has just been added");
+            self.remove(&key, lowest.partition);
+            self.floor = Rank { offset: lowest.offset + 1, ..lowest };
+        }
+        if self.keys_size > self.selection.last * AVERAGE_KEY_SIZE_MAX {
+            (self.keys, self.ranks, self.floor) = Default::default();
+            self.found = Some(Arc::clone(&self.selection));
+        }
+    }
+
+    fn remove(&mut self, key: &Key, partition: u32) {
+        if let Some(rank) = self.ranks.remove(&(Arc::clone(key), partition)) {
+            self.keys.remove(&rank);
+            self.keys_size -= key.len();
+        }
+    }
+
+    fn finish(&mut self) {
+        self.ranks = HashMap::new();
+        let keys = std::mem::take(&mut self.keys).into_values().map(|key| Box::<[u8]>::from(&*key));
+        // A set has no exact keys of this length. Such a key was selected by a prefix, which also selects all that start with it.
+        let (long, short) = keys.partition(|key| key.len() > KEY_SIZE_MAX);
+        let filter = Filter { keys: Some(KeySet::new(short, long)), headers: Vec::new() };
+        self.found = Some(Arc::new(Selection { id: self.id, filter, name: String::new(), interval_ms: 0, last: 0 }));
+    }
+}

@@ -1,0 +1,78 @@
+// Limits a table to its most recent rows.
+//
+// The node loads a few more rows than are shown, names a floor, and then sends every change. The client has all rows at or above the
+// floor, so the highest of them are the right ones. It raises the floor as new rows arrive. If deletions leave too few, the table
+// opens again with more spare rows, which bounds how often a mass deletion can cause that.
+
+import type { Rows } from '@millrace/protocol/proto/generated/messages';
+import { type Entries, isSameRecord, type Row, type TableChange } from './entries.js';
+
+type Rank = Pick<Row<unknown>, 'timestamp' | 'partition' | 'offset'>;
+
+const lowest: Rank = { timestamp: -1, partition: 0, offset: 0 };
+const spareCounts = { min: 32, max: 2048, factor: 4 };
+/** After this long without a shortage, the next one starts again from the fewest spare rows. */
+const calmMs = 60_000;
+/** The node's limit. */
+const requestedCountMax = 50_000;
+
+const compare = (one: Rank, other: Rank) =>
+  one.timestamp - other.timestamp || one.partition - other.partition || one.offset - other.offset;
+
+export class RecentRows<Key, Value> {
+  /** The newest row is last. */
+  shown = new Map<Key, Row<Value>>();
+  readonly #count: number;
+  readonly #entries: Entries<Key, Value>;
+  /** The rows of `#entries`, in the same order. */
+  #sorted: (readonly [Key, Row<Value>])[] = [];
+  #floor = lowest;
+  #spareCount = spareCounts.min;
+  #shortAtMs = Number.NEGATIVE_INFINITY;
+  /** Set if even a load with the most spare rows had too few, for example because their values cannot be decoded. */
+  #needsAll = false;
+
+  constructor(count: number, entries: Entries<Key, Value>) {
+    this.#count = count;
+    this.#entries = entries;
+  }
+
+  /** How many rows to ask the node for, or 0 for all. */
+  get requestedCount(): number {
+    const count = this.#count + this.#spareCount;
+    return this.#needsAll || count > requestedCountMax ? 0 : count;
+  }
+
+  /** Commits the entries, and returns the changes of the shown rows. If it returns undefined, the table must open again. */
+  commit({ floor }: Rows, nowMs: number): readonly TableChange<Key, Value>[] | undefined {
+    if (floor) this.#floor = { timestamp: floor.timestampMs ?? -1, partition: floor.partition, offset: floor.offset };
+    const { current } = this.#entries;
+    this.#entries.remove((row) => compare(row, this.#floor) < 0);
+    const added = this.#entries
+      .commit()
+      .flatMap(({ key }) => (current.has(key) ? [[key, current.get(key) as Row<Value>] as const] : []));
+    const kept = this.#sorted.filter(([key, row]) => current.get(key) === row);
+    this.#sorted = kept.concat(added).sort(([, one], [, other]) => compare(one, other));
+    if (this.#sorted.length >= this.#count || compare(this.#floor, lowest) === 0) {
+      const index = this.#sorted.length - this.#count - this.#spareCount;
+      if (index > 0) this.#floor = this.#sorted[index]?.[1] as Rank;
+      return this.#show(new Map(this.#sorted.slice(-this.#count)));
+    }
+    this.#needsAll = floor !== null && this.#spareCount === spareCounts.max;
+    const isCalm = floor === null && nowMs - this.#shortAtMs > calmMs;
+    this.#spareCount = isCalm ? spareCounts.min : Math.min(spareCounts.max, this.#spareCount * spareCounts.factor);
+    this.#shortAtMs = nowMs;
+    return undefined;
+  }
+
+  #show(rows: Map<Key, Row<Value>>): readonly TableChange<Key, Value>[] {
+    const changes: TableChange<Key, Value>[] = [];
+    for (const [key, { value }] of this.shown) if (!rows.has(key)) changes.push({ key, value: undefined, previous: value });
+    for (const [key, row] of rows) {
+      const old = this.shown.get(key);
+      if (old === undefined || !isSameRecord(old, row)) changes.push({ key, value: row.value, previous: old?.value });
+    }
+    this.shown = rows;
+    return changes;
+  }
+}
