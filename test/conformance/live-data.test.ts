@@ -179,7 +179,7 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
   let damagedCount = 0;
   for (const nodeId of cluster.nodeIds) {
     openTables();
-    if (nodeId === 3) for (const topic of ['events', 'state']) await first.admin.createPartitions(topic, 48);
+    if (nodeId === 3) for (const topic of ['events', 'state']) await first.admin.createPartitions(topic, 48, { force: true });
     await sleep(1000);
     await cluster.node(nodeId).kill('SIGKILL');
     await sleep(2000);
