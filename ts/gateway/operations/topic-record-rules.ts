@@ -107,7 +107,7 @@ interface ValidationPorts {
  */
 export function validateRecords(
   batch: Uint8Array,
-  { topic, route }: RoutedPartition,
+  { topic, route }: Pick<RoutedPartition, 'topic' | 'route'>,
   { clock, recordWork, log }: ValidationPorts,
   expansion: ExpansionBudget,
   recordErrors: RecordErrorBudget,
