@@ -294,13 +294,18 @@ test('DeleteRecords, retention and the deletion of the topic remove objects', as
   await eventually(async () => expect(await cluster.objectsOf('old')).toEqual([]));
 });
 
-test.each(['auto', 'on'])('with key.index=%s, a lookup and a table find a key that is only in the bucket', async (setting) => {
-  const [topic, { sdk }] = [`keyed-${setting}`, cluster];
-  await cluster.createTopic(topic, [1, 2], { 'key.index': setting });
-  const producer = sdk.producer();
-  for (const value of ['old', 'new']) await producer.send({ topic, key: 'ann', value });
-  await cluster.fill(topic, 0, 200);
-  await cluster.untilRemote(topic, 100);
-  expect((await sdk.get(topic, 'ann', asText))?.value).toBe('new');
-  expect([...(await loadTable(sdk, topic, 'a'))]).toEqual([['ann', 'new']]);
-});
+test.each(['auto', 'on'])(
+  'with key.index=%s, a lookup, a table and history find a key that is only in the bucket',
+  async (setting) => {
+    const [topic, { sdk }] = [`keyed-${setting}`, cluster];
+    await cluster.createTopic(topic, [1, 2], { 'key.index': setting });
+    const producer = sdk.producer();
+    for (const value of ['old', 'new']) await producer.send({ topic, key: 'ann', value });
+    await cluster.fill(topic, 0, 200);
+    await cluster.untilRemote(topic, 100);
+    expect((await sdk.get(topic, 'ann', asText))?.value).toBe('new');
+    expect([...(await loadTable(sdk, topic, 'a'))]).toEqual([['ann', 'new']]);
+    const { records } = await sdk.history(topic, { ...asText, filter: { keys: ['ann'] } });
+    expect(records.map(({ value }) => value)).toEqual(['old', 'new']);
+  },
+);

@@ -5,6 +5,8 @@ export type {
   CursorPosition,
   CursorPush,
   CursorSettings,
+  HistoryMatch,
+  HistoryProgress,
   LatestRecord,
   SelectionSpec,
 } from './generated/addon.js';

@@ -4,6 +4,7 @@ use super::cursor::{Attached, Cursor, Encoded, Environment, Next, Pass, Sender, 
 use super::feed::{Driving, Feed, RecentPayloads};
 use super::filter::Selection;
 use super::flow::{Credit, Outlet, Subscription, Turn};
+use super::history::{History, HistorySpec};
 use super::hub::{Hub, Inbox, Selections, Source};
 use super::matcher::{Matcher, Matches};
 use super::payload::Payload;
@@ -366,6 +367,11 @@ impl Cursors {
     pub fn scan_for_latest(&mut self, selection: SelectionSpec, range: Range<Offset>, size_max: usize) -> Scan {
         let latest = Latest::new(self.selection(selection), range, size_max);
         self.scan(Purpose::Latest(latest))
+    }
+
+    pub fn scan_for_history(&mut self, selection: SelectionSpec, spec: HistorySpec) -> Scan {
+        let history = History::new(self.selection(selection), spec);
+        self.scan(Purpose::History(history))
     }
 
     // Running.

@@ -26,6 +26,7 @@ mod cursors;
 mod feed;
 pub mod filter;
 mod flow;
+mod history;
 mod hub;
 mod matcher;
 pub mod payload;
@@ -36,6 +37,7 @@ mod tests;
 pub mod walk;
 
 pub use cursors::Cursors;
+pub use history::{History, HistorySpec, Match};
 pub use hub::Hub;
 pub use payload::{Bytes, Payload};
 pub use scan::{CaughtUp, Chunk, Latest, Sampling, Scan, ScanStep};

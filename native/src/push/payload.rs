@@ -83,6 +83,10 @@ impl Selected {
         Self::new(record.offset, record.timestamp, record.body)
     }
 
+    pub fn timestamp(&self) -> i64 {
+        self.timestamp
+    }
+
     pub fn size(&self) -> usize {
         self.body.len()
     }

@@ -3,6 +3,7 @@
 //! time to the client.
 
 use super::filter::{Candidate, Selection};
+use super::history::History;
 use super::hub::Hub;
 use super::matcher::{Recent, SharedMatcher};
 use super::payload::{Payload, Selected, SelectedRecords, RECORD_OVERHEAD_MAX};
@@ -25,6 +26,7 @@ const REPLACING_FACTOR: usize = 16;
 /// Describes the batches that a read has returned. Those of aborted transactions are empty.
 #[derive(Clone, Copy)]
 pub struct Chunk {
+    pub base: Offset,
     pub next: Offset,
     pub leader_epoch: i32,
     /// Compaction has removed tombstones below this offset.
@@ -60,20 +62,20 @@ pub struct CaughtUp {
 }
 
 /// How far a scan for one client has come.
-struct Reach {
+pub(super) struct Reach {
     /// The offsets that are still to be read.
-    range: Range<Offset>,
+    pub range: Range<Offset>,
     /// The epoch of the last batch read.
     leader_epoch: i32,
     reads_count: usize,
-    scanned_size: usize,
+    pub scanned_size: usize,
     /// Multiplies the limits on reads and bytes.
     factor: usize,
     is_full: bool,
 }
 
 impl Reach {
-    fn new(range: Range<Offset>) -> Self {
+    pub fn new(range: Range<Offset>) -> Self {
         Self { range, leader_epoch: -1, reads_count: 0, scanned_size: 0, factor: 1, is_full: false }
     }
 
@@ -86,7 +88,7 @@ impl Reach {
     }
 
     /// `visit` returns its cost, or `None` if the record has to wait for the next scan.
-    fn step(
+    pub fn step(
         &mut self,
         walk: &mut Walk,
         input: Input,
@@ -238,6 +240,7 @@ pub(super) enum Purpose {
     },
     CatchUp(Arc<SharedMatcher>, CatchUp),
     Latest(Latest),
+    History(History),
     /// Brings a partition of a view up to an offset.
     Follow {
         follower: Follower,
@@ -272,6 +275,7 @@ impl Scan {
                 reach.leader_epoch = chunk.leader_epoch;
                 Walk::new(from..chunk.next.min(reach.range.end))
             }
+            Purpose::History(history) => history.start_walk(from, chunk),
             Purpose::Follow { follower, until } => {
                 follower.on_scanned(*until, chunk.purged_below);
                 Walk::new(from..chunk.next)
@@ -284,9 +288,11 @@ impl Scan {
     pub fn skip_to(&mut self, log_start: Offset, next: Offset) {
         self.walk = None;
         match &mut self.purpose {
-            Purpose::Latest(Latest { reach: Reach { range, .. }, .. }) => range.start = next.clamp(range.start, range.end),
+            Purpose::Latest(Latest { reach, .. }) | Purpose::History(History { reach, .. }) => {
+                reach.range.start = next.clamp(reach.range.start, reach.range.end);
+            }
             Purpose::Follow { follower, .. } => follower.skip_to(log_start, next),
-            Purpose::Match { .. } | Purpose::CatchUp(..) => panic!("only a scan for latest records may skip"),
+            Purpose::Match { .. } | Purpose::CatchUp(..) => panic!("a scan for a subscription may not skip"),
         }
     }
 
@@ -297,6 +303,7 @@ impl Scan {
             Purpose::Match { matcher, .. } => matcher.with(|matcher| matcher.follow(walk, input, budget)),
             Purpose::CatchUp(_, catch_up) => catch_up.step(walk, input, budget, hub),
             Purpose::Latest(latest) => latest.step(walk, input, budget, hub),
+            Purpose::History(history) => history.step(walk, input, budget, hub),
             Purpose::Follow { follower, .. } => follower.apply(walk, input, budget),
         };
         match step {
@@ -315,6 +322,7 @@ impl Scan {
                 ScanStep::Read(matcher.with(|matcher| matcher.progress().next..matcher.progress().ends.high_watermark))
             }
             Purpose::CatchUp(_, CatchUp { reach, .. }) | Purpose::Latest(Latest { reach, .. }) => reach.plan(),
+            Purpose::History(history) => history.reach.plan(),
             Purpose::Follow { follower, until } => {
                 follower.next().filter(|next| next < until).map_or(ScanStep::Done, |next| ScanStep::Read(next..*until))
             }
@@ -337,5 +345,10 @@ impl Scan {
     pub fn latest(&self) -> &Latest {
         let Purpose::Latest(latest) = &self.purpose else { panic!("the scan is not for latest records") };
         latest
+    }
+
+    pub fn history(&mut self) -> &mut History {
+        let Purpose::History(history) = &mut self.purpose else { panic!("the scan is not for history") };
+        history
     }
 }

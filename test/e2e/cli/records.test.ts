@@ -233,7 +233,7 @@ test('--until ends a read of several topics at a time, an offset or the current 
     positionsIn('a', 'b', '--from', '35m', '--until', '15m'),
     positionsIn('a', '--partition', '1', '--until', '2'),
     positionsIn('a', 'empty', 'b', '--key', 'k0', '--until', 'end'),
-    positionsIn('a', '--from', '-1', '--until', '1000'),
+    positionsIn('a', '--from', '-2', '--until', '1000'),
     positionsIn('a', '--until', '1h'),
   ]);
   expect(byTime).toEqual(['a/0/1', 'a/0/2', 'a/1/1', 'a/1/2', 'b/0/1', 'b/0/2', 'b/1/1', 'b/1/2']);

@@ -44,12 +44,12 @@ test.concurrent.each([
   expect(linesOf(printed)).toEqual(expected);
 });
 
-test('--from -N reads the last N records of each partition, and short options work', async () => {
+test('--from -N reads the last N records of the topic, and short options work', async () => {
   await cli.out(['topic', 'create', 'last', '-p', '3']);
   await cli.out(['produce', 'last', '-p', '0'], 'a1\na2\na3\na4\n');
   await cli.out(['produce', 'last', '-p1'], 'b1\n');
   const all = await cli.out(['consume', 'last', '--from', '-2', '--idle-exit', '1.5']);
-  expect([...linesOf(all)].sort()).toEqual(['a3', 'a4', 'b1']);
+  expect([...linesOf(all)].sort()).toEqual(['a4', 'b1']);
   expect(await cli.out(['consume', 'last', '-f', '-3', '-p', '0', '-n', '1'])).toBe('a2\n');
 });
 
@@ -66,7 +66,7 @@ test('--search merges the partitions by time, takes the other options, and exits
   const range = ['--from', `@${firstTime + hour}`, '--until', `@${firstTime + 3 * hour}`];
   expect(
     await Promise.all([found(''), found('', ...range), found('', '--from', '-1'), found('', '-p', '0', '-f', '1', '-u', '2')]),
-  ).toEqual(['012354', '125', '54', '2']);
+  ).toEqual(['012354', '125', '4', '2']);
   expect(await found('value.total>1', '--key-prefix', 'a b', '--header', 'odd=1', '--max', '1')).toBe('3');
   expect(await cli.out(['consume', 'sales', 'hours', '--search', '4'])).toBe('{"total":4}\nr4\n');
   expect(await cli.run(['consume', 'hours', '--search', 'value.a=1'])).toMatchObject({

@@ -114,3 +114,24 @@ test("a visitor's table with last has the most recent of its own keys", async ()
   }
   await expect(page.table('orders', { last: 20_000 }).ready()).rejects.toMatchObject({ code: 'limit-exceeded' });
 });
+
+test("history counts and returns only the keys of a visitor's token, also before another client's page", async () => {
+  const topic = 'messages';
+  await backend.admin.createTopic(topic, { partitions: 4 });
+  const producer = backend.producer();
+  const timestamp = Date.now() - 1000;
+  for (let n = 0; n < 40; n++)
+    void producer.write({ topic, key: `${n < 20 && n % 2 ? 'ann' : 'bob'}/${n}`, value: '', timestamp: timestamp + n });
+  await producer.flush();
+  const { token } = await backend.admin.issueToken({ subject: 'ivy', readTopics: [{ topic, keyPrefixes: ['ann/'] }] });
+  const page = await open({ auth: { token } });
+  const options = { keyDeserializer: text.deserialize, limit: 2 };
+  const keysBefore = async (before?: string) => (await page.history(topic, { ...options, before })).records.map(({ key }) => key);
+  expect(await keysBefore()).toEqual(['ann/17', 'ann/19']);
+  expect(await keysBefore((await backend.history(topic, { limit: 25 })).before)).toEqual(['ann/11', 'ann/13']);
+  const consumer = page.consumer({ topics: [topic], from: { last: 2 }, keyDeserializer: text.deserialize });
+  expect((await consumer[Symbol.asyncIterator]().next()).value).toMatchObject({ key: 'ann/17' });
+  const denied = { code: 'topic-authorization-failed' };
+  await expect(page.history(topic, { filter: { keyPrefixes: ['bob/'] } })).rejects.toMatchObject(denied);
+  await expect(page.history('carts')).rejects.toMatchObject(denied);
+});

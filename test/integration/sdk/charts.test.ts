@@ -154,7 +154,7 @@ test('a stream waits for its topic, survives its recreation, and closes if its o
   const { server, write, stream } = await setUp();
   server.replace('t');
   const { expectShown } = stream({ from: 'beginning' });
-  await until(() => server.subscribeRequests.length > 2);
+  await sleep(100);
   server.create('t', 1);
   await expectShown('live');
   server.replace('t', 1);

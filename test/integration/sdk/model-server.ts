@@ -215,6 +215,15 @@ export class ModelServer {
         const configs = [{ name: 'retention.ms', value: '604800000' }, ...topic.configs];
         return { describeTopic: { topic: description(message.describeTopic.name, topic), configs } };
       }
+      // The model cannot cut batches, so its only page has all of them.
+      case 'history': {
+        const topic = this.topics.get(message.history.topic);
+        if (topic === undefined) return { error: wireError('unknown-topic') };
+        const { topicIdBytes: topicId, partitions: logs } = topic;
+        const partitions = logs.flatMap(({ batches }, partition) => batches.map(() => partition));
+        const batches = Buffer.concat(logs.flatMap((log) => log.batches.map(({ bytes }) => bytes)));
+        return { history: { topicId, batches, partitions, ends: logs.map(({ end }) => end) } };
+      }
       case 'listOffsets': {
         const { topic: name, at } = message.listOffsets;
         if (!this.topics.has(name)) return { error: wireError('unknown-topic') };

@@ -67,6 +67,8 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ getRecord: { topic, key } }, read),
     needing({ getRecord: { topic, key, turnMs: 1 } }, write, read),
     needing({ writeRecord: { topic, key } }, write, read),
+    { ...needing({ history: { topic, limit: 1 } }, read), isNarrowedToKeys: true },
+    needing({ history: { topic, limit: 1, filter: { keys: { keys: [key] } } } }, read),
     needing({ unsubscribe: { subscriptionId: 1 } }),
     needing({ fetch: { topic } }, read),
     needing({ listOffsets: { topic } }, describe),

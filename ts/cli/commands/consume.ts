@@ -1,4 +1,5 @@
-import type { Client, ConsumerEvent, StartPosition } from '@millrace/client';
+import type { Client, ConsumerEvent, ConsumerStart, StartPosition } from '@millrace/client';
+import { isLast } from '@millrace/client/internal/core/consumer/positions';
 import { Inspector } from '@millrace/client/internal/registry/inspector';
 import { parseDuration } from '@millrace/common/quantities';
 import type { ExitReason } from '../../model/exit-codes.js';
@@ -13,16 +14,7 @@ import { watchBucket } from '../consume/bucket-watch.js';
 import { ConsumeTracker } from '../consume/consume-tracker.js';
 import { keyFilterOptions, parseKeyFilter } from '../consume/filter-options.js';
 import { formatHelp, jsonFormat, parseFormat } from '../consume/formats.js';
-import {
-  endOffsets,
-  type From,
-  isLast,
-  type OffsetRange,
-  offsetRanges,
-  parseEnd,
-  parseFrom,
-  timeForms,
-} from '../consume/from.js';
+import { endOffsets, offsetRanges, parseEnd, parseFrom, timeForms } from '../consume/from.js';
 import { Output } from '../consume/output.js';
 import { Printer } from '../consume/printer.js';
 import { type SearchSettings, search } from '../consume/search.js';
@@ -35,7 +27,7 @@ const options = {
     kind: 'text',
     short: 'f',
     value: 'POSITION',
-    help: `where to start: beginning (or earliest), end (or latest: new records only), an offset, -N (the last N records of each partition), ${timeForms} (default: end, or beginning with --until, --search or --sample)`,
+    help: `where to start: beginning (or earliest), end (or latest: new records only), an offset, -N (the newest N records of each topic that match), ${timeForms} (default: end, or beginning with --until, --search or --sample)`,
   },
   until: {
     kind: 'text',
@@ -151,7 +143,7 @@ function parseSettings(flags: Options): ConsumeSettings {
   };
 }
 
-function checkSearch({ search: query, group, 'idle-exit': idleExit }: Options, from: From): void {
+function checkSearch({ search: query, group, 'idle-exit': idleExit }: Options, from: ConsumerStart): void {
   if (query !== undefined && (from === 'end' || (group ?? idleExit) !== undefined))
     throw new UsageError(
       '--search reads the stored records and exits, so it cannot be combined with --from end, --group or --idle-exit',
@@ -159,7 +151,7 @@ function checkSearch({ search: query, group, 'idle-exit': idleExit }: Options, f
 }
 
 /** Whether two times or two offsets are in the wrong order, which would print nothing. */
-function isAfter(from: From, until: StartPosition): boolean {
+function isAfter(from: ConsumerStart, until: StartPosition): boolean {
   if (typeof from !== 'object' || typeof until !== 'object') return false;
   if ('time' in from && 'time' in until) return from.time > until.time;
   return 'offset' in from && 'offset' in until && from.offset > until.offset;
@@ -194,15 +186,12 @@ async function consume(
   if (max === 0) return 'done';
   const ends =
     until && new EndOffsets(await byTopic((topic) => endOffsets(client, topic, { until, partitions, isolation }, terminal)));
-  const lookUpRanges = () => byTopic((topic) => offsetRanges(client, topic, from, partitions, isolation));
   const showsProgress = terminal.isStderrTty && !terminal.isStdoutTty;
-  const total = showsProgress ? await expectedRecordCount(settings, lookUpRanges, ends) : undefined;
-  const starts = isLast(from) ? await lookUpRanges() : new Map();
+  const total = showsProgress ? await expectedRecordCount(client, topics, settings, ends) : undefined;
   const events = new EventPrinter(terminal);
   const tracker: ConsumeTracker = new ConsumeTracker(max, settings.idleMs, () => source.isAtEnd());
   const reading = {
     topics,
-    from: isLast(from) ? ('end' as const) : from,
     isolation,
     signal: tracker.signal,
     onEvent: (event: ConsumerEvent) => {
@@ -212,9 +201,9 @@ async function consume(
     onSkip: () => tracker.noteProgress(),
   };
   const source: Source =
-    group === undefined
-      ? plainSource(client, reading, { partitions, filter, sampleMs, starts, ends })
-      : groupSource(client, reading, group, terminal);
+    group === undefined || isLast(from)
+      ? plainSource(client, reading, { partitions, filter, sampleMs, from, ends })
+      : groupSource(client, reading, group, from, terminal);
   // The loop below throws the same error.
   source.ready.then(
     () => tracker.startIdleTimer(),
@@ -245,18 +234,20 @@ async function consume(
 
 /**
  * The expected record count for the progress bar: `--max`, or the records between the start position and the end.
- * Undefined if there are none, or if a group, a filter or sampling decides what is read.
+ * Undefined if there are none, or if a group, a filter, sampling or `--from -N` decides what is read.
  */
 async function expectedRecordCount(
-  { group, filter, sampleMs, max }: ConsumeSettings,
-  lookUpRanges: () => Promise<ReadonlyMap<string, readonly OffsetRange[]>>,
+  client: Client,
+  topics: readonly string[],
+  { from, partitions, isolation, group, filter, sampleMs, max }: ConsumeSettings,
   ends: EndOffsets | undefined,
 ): Promise<number | undefined> {
   if (max < Number.POSITIVE_INFINITY) return max;
-  if ((group ?? filter ?? sampleMs) !== undefined) return undefined;
+  if ((group ?? filter ?? sampleMs) !== undefined || isLast(from)) return undefined;
   let total = 0;
-  for (const [topic, ranges] of await lookUpRanges())
-    for (const { partition, start, end } of ranges) total += Math.max(0, (ends?.of(topic, partition) ?? end) - start);
+  for (const topic of topics)
+    for (const { partition, start, end } of await offsetRanges(client, topic, from, partitions, isolation))
+      total += Math.max(0, (ends?.of(topic, partition) ?? end) - start);
   return total > 0 ? total : undefined;
 }
 

@@ -1,6 +1,6 @@
 // The positions that `--from`, `--until` and similar options take, and the offsets that they stand for.
 
-import type { Client, Isolation, StartPosition } from '@millrace/client';
+import type { Client, ConsumerStart, Isolation, StartPosition } from '@millrace/client';
 import { parseCount, parseTimestamp } from '@millrace/common/quantities';
 import type { Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
@@ -8,11 +8,8 @@ import { UsageError } from '../usage-error.js';
 /** The ways to write a time, for help texts and errors. */
 export const timeForms = '@MILLISECONDS or @ISO8601, a time ago such as 15m, or a local time such as 03:00';
 
-/** `last` is a number of records before the end of each partition. */
-export type From = StartPosition | { readonly last: number };
-
 /** Parses the value of `--from`. */
-export function parseFrom(text: string): From {
+export function parseFrom(text: string): ConsumerStart {
   if (text === 'beginning' || text === 'earliest') return 'beginning';
   const last = text.startsWith('-') ? parseCount(text.slice(1)) : undefined;
   const from = last === undefined ? parsePosition('--from', text) : { last };
@@ -57,10 +54,6 @@ export function parseTime(option: string, text: string): number {
   );
 }
 
-export function isLast(from: From): from is { readonly last: number } {
-  return typeof from === 'object' && 'last' in from;
-}
-
 export interface OffsetRange {
   readonly partition: number;
   readonly start: number;
@@ -71,22 +64,19 @@ export interface OffsetRange {
 export async function offsetRanges(
   client: Client,
   topic: string,
-  from: From,
+  from: StartPosition,
   partitions: readonly number[],
   isolation: Isolation,
 ): Promise<readonly OffsetRange[]> {
   const [starts, ends] = await Promise.all([
-    client.admin.listOffsets(topic, isLast(from) ? 'beginning' : from, partitions, { isolation }),
+    client.admin.listOffsets(topic, from, partitions, { isolation }),
     client.admin.listOffsets(topic, 'end', partitions, { isolation }),
   ]);
   const startOf = new Map(starts.map(({ partition, offset }) => [partition, offset]));
   // A partition with an error is left out. The consumer reports the error when it subscribes.
   return ends
     .filter(({ error }) => error === undefined)
-    .map(({ partition, offset: end }) => {
-      const first = startOf.get(partition) ?? end;
-      return { partition, start: isLast(from) ? Math.max(first, end - from.last) : first, end };
-    });
+    .map(({ partition, offset: end }) => ({ partition, start: startOf.get(partition) ?? end, end }));
 }
 
 /**

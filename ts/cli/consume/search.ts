@@ -1,7 +1,8 @@
 // `millrace consume --search`. The node searches the stored records, and this prints its pages.
 
-import type { Client, Isolation, RecordFilter, StartPosition } from '@millrace/client';
+import type { Client, ConsumerStart, Isolation, RecordFilter, StartPosition } from '@millrace/client';
 import type { Admin, AdminRequest, FoundRecord, SearchPage } from '@millrace/client/admin';
+import { isLast } from '@millrace/client/internal/core/consumer/positions';
 import { readFrame } from '@millrace/client/internal/registry/framing';
 import type { Inspector } from '@millrace/client/internal/registry/inspector';
 import { bytesOfView } from '@millrace/protocol/admin/found-records';
@@ -12,12 +13,11 @@ import { existingTopic } from '../client/topics.js';
 import type { Terminal } from '../command.js';
 import { decodeFrames } from './decoding.js';
 import { parseFormat, type RecordFormat } from './formats.js';
-import { type From, isLast, offsetRanges } from './from.js';
 import { Output } from './output.js';
 
 export interface SearchSettings {
   readonly search: string | undefined;
-  readonly from: From;
+  readonly from: ConsumerStart;
   readonly until: StartPosition | undefined;
   /** An empty list means all. */
   readonly partitions: readonly number[];
@@ -38,7 +38,7 @@ export async function search(
   settings: SearchSettings,
   terminal: Terminal,
 ): Promise<ExitReason> {
-  const { max, inspector, format = parseFormat('%v\\n') } = settings;
+  const { from, max, inspector, format = parseFormat('%v\\n') } = settings;
   const output = new Output(terminal);
   const startedAt = performance.now();
   let printedCount = 0;
@@ -75,12 +75,19 @@ export async function search(
   try {
     for (const topic of topics) {
       const request = await requestOf(client, topic, settings);
-      for (page = undefined; printedCount < max && (page === undefined || page.cursor !== undefined); ) {
-        page = await admin.searchRecords({ ...request, cursor: page?.cursor, limit: Math.min(max - printedCount, pageCountMax) });
-        if (page.records.length + page.gaps.length > 0) progress.clear();
+      // With `--from -N`, the search runs backward, so its records are printed only at its end.
+      const held: FoundRecord[] = [];
+      let wantedCount = isLast(from) ? from.last : max - printedCount;
+      for (page = undefined; wantedCount > 0 && (page === undefined || page.cursor !== undefined); ) {
+        page = await admin.searchRecords({ ...request, cursor: page?.cursor, limit: Math.min(wantedCount, pageCountMax) });
+        wantedCount -= page.records.length;
+        held.push(...page.records);
+        const isLastPage = wantedCount <= 0 || page.cursor === undefined;
+        const records = isLast(from) ? (isLastPage ? held.reverse().slice(0, max - printedCount) : []) : held.splice(0);
+        if (records.length + page.gaps.length > 0) progress.clear();
         for (const { partition, error } of page.gaps) report(topic, partition, `not fully searched: ${error.message}`);
-        for (const found of page.records) await print(topic, found);
-        printedCount += page.records.length;
+        for (const found of records) await print(topic, found);
+        printedCount += records.length;
         undecodedCount += page.undecodedCount;
         output.flush();
         await output.backpressure();
@@ -98,12 +105,13 @@ export async function search(
 async function requestOf(client: Client, topic: string, settings: SearchSettings): Promise<AdminRequest<'searchRecords'>> {
   const { from, until, partitions: chosen, filter = {}, isolation } = settings;
   const all = [...(await existingTopic(client, topic)).partitions.keys()];
-  const offsetIn = (position?: From) => (typeof position === 'object' && 'offset' in position ? position.offset : undefined);
-  const timeIn = (position?: From) => (typeof position === 'object' && 'time' in position ? Number(position.time) : undefined);
-  const lasts = isLast(from) ? await offsetRanges(client, topic, from, chosen, isolation) : [];
+  const offsetIn = (position?: ConsumerStart) =>
+    typeof position === 'object' && 'offset' in position ? position.offset : undefined;
+  const timeIn = (position?: ConsumerStart) =>
+    typeof position === 'object' && 'time' in position ? Number(position.time) : undefined;
   const partitions = (chosen.length > 0 ? chosen : all).map((partition) => ({
     partition,
-    startOffset: lasts.find((range) => range.partition === partition)?.start ?? offsetIn(from),
+    startOffset: offsetIn(from),
     endOffset: offsetIn(until),
   }));
   const terms = [
@@ -118,5 +126,6 @@ async function requestOf(client: Client, topic: string, settings: SearchSettings
     fromMs: timeIn(from),
     toMs: timeIn(until),
     isolation,
+    direction: isLast(from) ? 'backward' : 'forward',
   };
 }

@@ -1,7 +1,15 @@
-import type { Client, Consumer, ConsumerEvent, Isolation, ListedOffset, RecordFilter, StartPosition } from '@millrace/client';
+import type {
+  Client,
+  Consumer,
+  ConsumerEvent,
+  ConsumerStart,
+  Isolation,
+  ListedOffset,
+  RecordFilter,
+  StartPosition,
+} from '@millrace/client';
 import type { Terminal } from '../command.js';
 import type { ConsumeTracker } from './consume-tracker.js';
-import type { OffsetRange } from './from.js';
 import type { Output } from './output.js';
 import type { Printer } from './printer.js';
 
@@ -17,7 +25,6 @@ export interface Source {
 
 interface Reading {
   readonly topics: readonly string[];
-  readonly from: StartPosition;
   readonly isolation: Isolation;
   readonly signal: AbortSignal;
   readonly onEvent: (event: ConsumerEvent) => void;
@@ -30,8 +37,7 @@ interface Selection {
   readonly partitions: readonly number[];
   readonly filter: RecordFilter | undefined;
   readonly sampleMs: number | undefined;
-  /** The offsets that override the start position, by topic. */
-  readonly starts: ReadonlyMap<string, readonly OffsetRange[]>;
+  readonly from: ConsumerStart;
   readonly ends: EndOffsets | undefined;
 }
 
@@ -73,17 +79,15 @@ export class EndOffsets {
 }
 
 export function plainSource(client: Client, { topics, ...options }: Reading, selection: Selection): Source {
-  const { partitions, filter, sampleMs, starts, ends } = selection;
+  const { partitions, filter, sampleMs, from, ends } = selection;
   const consumer = client.consumer({
     ...options,
     topics: topics.map((topic) => ({ topic, ...(partitions.length > 0 && { partitions }) })),
+    from,
     filter,
     sampleMs,
     maxBufferedBytes,
   });
-  // Seeking instead of listing the partitions keeps those that are added later in the subscription.
-  for (const [topic, ranges] of starts)
-    for (const { partition, start } of ranges) consumer.seek(topic, partition, { offset: start });
   /** Each topic's ends when it was first found idle. With a filter, they keep moving as long as other records are written. */
   const idleEnds = new Map<string, readonly ListedOffset[]>();
   const isTopicAtEnd = async (topic: string) => {
@@ -129,10 +133,11 @@ export function plainSource(client: Client, { topics, ...options }: Reading, sel
 }
 
 /** Commits a record only after it has been written to stdout. */
-export function groupSource(client: Client, options: Reading, group: string, terminal: Terminal): Source {
+export function groupSource(client: Client, options: Reading, group: string, from: StartPosition, terminal: Terminal): Source {
   const consumer = client.consumer({
     ...options,
     group,
+    from,
     maxBufferedBytes,
     onError: ({ code, reason }) => {
       // The client reports a lost connection itself.

@@ -46,30 +46,32 @@ export class Recompressor {
     }
   }
 
-  /**
-   * Each step continues one deflate stream, with the bytes of the step before as its dictionary. The result is one gzip member.
-   */
   *#gzipped(uncompressed: Uint8Array, level: number): Stepwise<Uint8Array> {
-    const records = uncompressed.subarray(layout.headerSize);
-    const parts = [uncompressed.subarray(0, layout.headerSize), gzipHeader];
-    let checksum = 0;
-    for (let at = 0; ; at += stepSize) {
-      const part = records.subarray(at, at + stepSize);
-      const isLast = at + stepSize >= records.length;
-      const dictionary = records.subarray(Math.max(0, at - stepSize), at);
-      parts.push(deflateRawSync(part, { level, dictionary, finishFlush: isLast ? constants.Z_FINISH : constants.Z_SYNC_FLUSH }));
-      checksum = crc32(part, checksum);
-      if (isLast) break;
-      yield;
-    }
-    const trailer = Buffer.alloc(8);
-    trailer.writeUInt32LE(checksum);
-    trailer.writeUInt32LE(records.length, 4);
-    const batch = concatBytes([...parts, trailer]);
+    const parts = yield* gzipInSteps(uncompressed.subarray(layout.headerSize), level);
+    const batch = concatBytes([uncompressed.subarray(0, layout.headerSize), ...parts]);
     const view = new DataView(batch.buffer, batch.byteOffset, batch.length);
     view.setInt32(layout.length, batch.length - layout.prefixSize);
     view.setInt16(layout.attributes, view.getInt16(layout.attributes) | gzipId);
     view.setUint32(layout.crc, this.#work.crc32c(batch.subarray(layout.attributes)));
     return batch;
   }
+}
+
+/** Returns the parts of one gzip member. Each step continues its deflate stream, with the step before as the dictionary. */
+export function* gzipInSteps(bytes: Uint8Array, level: number): Generator<undefined, Uint8Array[], void> {
+  const parts: Uint8Array[] = [gzipHeader];
+  let checksum = 0;
+  for (let at = 0; ; at += stepSize) {
+    const part = bytes.subarray(at, at + stepSize);
+    const isLast = at + stepSize >= bytes.length;
+    const dictionary = bytes.subarray(Math.max(0, at - stepSize), at);
+    parts.push(deflateRawSync(part, { level, dictionary, finishFlush: isLast ? constants.Z_FINISH : constants.Z_SYNC_FLUSH }));
+    checksum = crc32(part, checksum);
+    if (isLast) break;
+    yield;
+  }
+  const trailer = Buffer.alloc(8);
+  trailer.writeUInt32LE(checksum);
+  trailer.writeUInt32LE(bytes.length, 4);
+  return [...parts, trailer];
 }

@@ -20,7 +20,7 @@ export interface Selection {
 const intervalMsMax = 60_000;
 const lastMax = 50_000;
 
-function newSelection(filter: RecordFilter, intervalMs: number, sampleMs: number, last = 0): Selection {
+export function newSelection(filter: RecordFilter, intervalMs = 0, sampleMs = 0, last = 0): Selection {
   return { filter, intervalMs, sampleMs, last, id: hash('sha256', JSON.stringify([filter, intervalMs, last]), 'base64') };
 }
 

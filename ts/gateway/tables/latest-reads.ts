@@ -1,7 +1,7 @@
 // Reads the latest records of keys from a partition, for views, for tables whose view lacks them, and for lookups. The key index
 // gives most of them, and the rest of the log is scanned.
 
-import type { Result } from '@millrace/common/result';
+import { ok, type Result } from '@millrace/common/result';
 import { type Failure, retryOf } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { KeySet } from '@millrace/protocol/record-filter';
@@ -51,6 +51,8 @@ export interface LatestQuery {
   readonly needsHistory?: boolean;
   readonly pass: PartitionPass;
   readonly sizeMax: number;
+  /** Set if the result is still right after compaction has removed a tombstone that the scan has not read. */
+  readonly ignoresTombstones?: boolean;
   isWanted(): boolean;
 }
 
@@ -110,19 +112,21 @@ export class LatestReads {
   *#runAt(
     routed: RoutedPartition,
     scan: NativeScan,
-    { keys, needsHistory, pass, sizeMax, isWanted }: LatestQuery,
+    { keys, needsHistory, ignoresTombstones, pass, sizeMax, isWanted }: LatestQuery,
   ): Steps<ScanEnd> {
     const { scanner, keyReads } = this.all.feedPorts;
     let lastFrom = 0 as Offset;
     const source: ScanSource = {
       routed,
       isolation,
-      select({ from, until }) {
+      *select({ from, until }) {
         lastFrom = from;
+        if (needsHistory && keys === undefined) return ok(undefined);
         const query = { keys, isolation, isLatest: needsHistory !== true, from, until, sizeMax } as const;
-        return waitFor<Result<KeyRead | undefined, Failure>>((done) => keyReads.step(routed, query, done));
+        return yield* waitFor<Result<KeyRead | undefined, Failure>>((done) => keyReads.step(routed, query, done));
       },
-      accepts: (from, purgedBelow) => pass.accepts(routed, from, purgedBelow, this.all.leaders.clock.monotonicMs()),
+      accepts: (from, purgedBelow) =>
+        ignoresTombstones || pass.accepts(routed, from, purgedBelow, this.all.leaders.clock.monotonicMs()),
     };
     const end = yield* scanner.run(scan, source, isWanted);
     if (end.kind !== 'failed' || end.failure.error !== 'offset-out-of-range') return end;

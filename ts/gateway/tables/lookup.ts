@@ -10,11 +10,11 @@ import type { TopicRoute } from '../../model/ports.js';
 import type { LatestRecord } from '../../native/cursors.js';
 import type { Access } from '../authorization/access.js';
 import type { TopicEnds } from '../partitions/ends.js';
-import { runningQueue } from '../requests/queue.js';
 import { Flow, type SocketWriter } from '../subscriptions/backpressure.js';
-import { filterSize, nativeSelection, type Selection, selectionOf } from '../subscriptions/selection.js';
-import { runSteps, type Steps, waitFor } from '../subscriptions/steps.js';
+import { nativeSelection, newSelection, type Selection } from '../subscriptions/selection.js';
+import type { Steps } from '../subscriptions/steps.js';
 import { isTemporary, type LatestEnd, type LatestReads, PartitionPass } from './latest-reads.js';
+import { TopicRead, type TopicRequest, timedOut, timeoutMs } from './topic-read.js';
 
 interface PartitionRecord extends LatestRecord {
   readonly partition: number;
@@ -30,43 +30,22 @@ export interface KeyState {
   readonly position: number;
 }
 
-export interface LookupRequest {
-  readonly topic: string;
+export interface LookupRequest extends TopicRequest {
   readonly key: Uint8Array;
-  readonly access: Access;
-  /** The connection that the reads are charged to, or a `RequestFlow`. */
-  readonly flow: Flow;
-  /** Whether the client has stopped waiting for the result. */
-  readonly isAbandoned?: (() => boolean) | undefined;
   /** On a state topic, the records below this offset may be left out. */
   readonly from?: number | undefined;
   /** Looks only for the record of this conditional write. */
   readonly writeId?: string | undefined;
   /** Set if the record's batch will not be sent. */
   readonly skipsValue?: boolean;
-  /** Delays the first read. It is called after the metadata sync, so that the sync does not lengthen a turn. */
-  readonly awaitTurn?: ((start: () => void) => void) | undefined;
 }
 
 type Done = (result: Result<KeyState, Failure>) => void;
 
 export const writeIdHeader = 'write-id';
 
-/** Below the 30 s after which the SDK gives up. The key index is built meanwhile, so a retry has less to scan. */
-const timeoutMs = 25_000;
 const readSize = 64 << 10;
 const partitionsPerTurn = 16;
-/** A smaller value is not counted against the memory for results. */
-const countedSizeMin = 4096;
-const timedOut: Failure = {
-  error: 'overloaded',
-  message: `the key was not looked up within ${timeoutMs} ms, because the topic is large or a partition has no leader; retry`,
-};
-const tooManyValues: Failure = {
-  error: 'overloaded',
-  message: "the values of this client's lookups take too much memory; retry",
-};
-const noLeader: Failure = { error: 'leader-not-available' };
 
 /** Returns the filter for a key that the client may read. */
 export function checkReadable(access: Access, topic: string, key: Uint8Array, writeId?: string): Result<RecordFilter, Failure> {
@@ -77,14 +56,7 @@ export function checkReadable(access: Access, topic: string, key: Uint8Array, wr
 
 export function lookUpKey(reads: LatestReads, request: LookupRequest, done: Done): void {
   const { topic, key, access, writeId } = request;
-  const filter = checkReadable(access, topic, key, writeId);
-  if (!filter.ok) return void done(filter);
-  // The ACLs may change while it runs.
-  const recheck: Done = (result) => {
-    const allowed = access.checkFiltered(topic, filter.value);
-    done(allowed.ok ? result : allowed);
-  };
-  new Lookup(reads, request, filter.value, recheck).start();
+  TopicRead.start(reads, request, checkReadable(access, topic, key, writeId), (read) => new Lookup(read, request).run(), done);
 }
 
 /** Whether compaction may remove a key's record, during a lookup, in favor of one that was written after the ends were found. */
@@ -116,66 +88,47 @@ export class RequestFlow extends Flow {
 }
 
 class Lookup {
-  readonly #reads: LatestReads;
+  readonly #read: TopicRead<KeyState>;
   readonly #request: LookupRequest;
   readonly #selection: Selection;
-  readonly #queue = runningQueue();
-  #done: Done | undefined;
-  /** These cancel the timeout, and release what the lookup holds. */
-  readonly #cleanUps: ((() => void) | undefined)[] = [];
   /** The newest record of the partitions that have been read, and the last one so far of the partition that is being read. */
   #newest: PartitionRecord | undefined;
   #last: PartitionRecord | undefined;
-  #reservedSize = countedSizeMin;
   #pass = new PartitionPass(-1, 0);
   #next = 0;
   #from: number;
-  #awaitTurn: LookupRequest['awaitTurn'];
 
-  constructor(reads: LatestReads, request: LookupRequest, filter: RecordFilter, done: Done) {
-    this.#reads = reads;
+  constructor(read: TopicRead<KeyState>, request: LookupRequest) {
+    this.#read = read;
     this.#request = request;
-    this.#selection = selectionOf(filter) as Selection;
-    this.#done = done;
+    this.#selection = newSelection(read.filter);
     this.#from = request.from ?? 0;
-    this.#awaitTurn = request.awaitTurn;
   }
 
-  start(): void {
-    const { leaders, feedPorts } = this.#reads.all;
-    const giveUp = () => this.#finish(failed(timedOut));
-    this.#cleanUps.push(leaders.clock.after(timeoutMs, giveUp), this.#queue?.whenClosed(giveUp));
-    runSteps(this.#queue ?? feedPorts.turns, this.#run(), () => this.#finish(failed({ error: 'internal' })));
-  }
-
-  readonly #isWanted = () => {
-    if (this.#request.isAbandoned?.() === true) this.#finish(failed(timedOut));
-    return this.#done !== undefined;
-  };
-
-  *#run(): Steps {
+  *run(): Steps<Result<KeyState, Failure>> {
     const { flow, skipsValue } = this.#request;
     let ends = yield* this.#readToEnds(undefined);
     if (ends.ok && this.#newest === undefined && mayCompactSoon(ends.value.topic)) ends = yield* this.#readToEnds(ends.value);
-    if (!ends.ok) return this.#finish(ends);
+    if (!ends.ok) return ends;
     const { topic, offsets } = ends.value;
     const record = this.#newest;
     const state = { topicId: topic.topicId, record, logStart: this.#pass.logStart, from: this.#from, position: offsets[1] ?? 0 };
-    const current = this.#reads.all.leaders.routing.topic(topic.name);
-    if (current?.topicId !== topic.topicId) this.#finish(failed({ error: current ? 'stale-topic-id' : 'unknown-topic' }));
-    else if (record === undefined || record.isTombstone || skipsValue === true) this.#finish(ok(state));
-    else if (record.batch === undefined) {
+    const failure = this.#read.checkTopic(topic);
+    if (failure !== undefined) return failed(failure);
+    if (record === undefined || record.isTombstone || skipsValue === true) return ok(state);
+    if (record.batch === undefined) {
       const message = `the record at offset ${record.offset} has more than ${filterLimits.recordSizeMax} bytes; read it with a consumer`;
-      this.#finish(failed({ error: 'limit-exceeded', message }));
-    } else {
-      flow.quota?.chargeSent(record.batch.length, 0);
-      this.#finish(ok(state));
+      return failed({ error: 'limit-exceeded', message });
     }
+    flow.quota?.chargeSent(record.batch.length, 0);
+    return ok(state);
   }
 
   /** Reads each partition from the end that it had `earlier`, or else from its start. */
   *#readToEnds(earlier: TopicEnds | undefined): Steps<Result<TopicEnds, Failure>> {
-    const ends = yield* this.#findEnds();
+    const partitionOf = ({ rules, partitions }: TopicRoute) =>
+      rules.isStateTopic ? partitionOfKey(this.#request.key, partitions.length) : undefined;
+    const ends = yield* this.#read.findEnds({ partitionOf });
     if (!ends.ok) return ends;
     const { topic, first, offsets } = ends.value;
     if (earlier !== undefined && earlier.topic.topicId !== topic.topicId) return ok(earlier);
@@ -185,40 +138,19 @@ class Lookup {
       this.#next = Math.max(this.#pass.logStart, this.#from, earlier?.offsets[2 * index + 1] ?? 0);
     };
     startPass(0);
-    for (let end: LatestEnd | 'all-read' | undefined; this.#isWanted(); ) {
+    for (let end: LatestEnd | 'all-read' | undefined; this.#read.isWanted(); ) {
       const read = () => this.#readSome(ends.value, startPass);
-      end = yield* this.#reads.all.readScheduler.inTurn(this.#request.flow, readSize, this.#isWanted, read);
+      end = yield* this.#read.reads.all.readScheduler.inTurn(this.#request.flow, readSize, this.#read.isWanted, read);
       if (end === 'all-read') return ends;
       if (typeof end === 'object' && !isTemporary(end)) return failed(end);
-      yield* this.#reads.pauseAfter(end);
-    }
-    return failed(timedOut);
-  }
-
-  *#findEnds(): Steps<Result<TopicEnds, Failure>> {
-    const { all, ends } = this.#reads;
-    const lookUp = (done: (result: Result<TopicEnds, Failure>) => void) => {
-      const topic = all.leaders.routing.topic(this.#request.topic);
-      if (topic === undefined) return done(failed({ error: 'unknown-topic' }));
-      const partition = topic.rules.isStateTopic ? partitionOfKey(this.#request.key, topic.partitions.length) : undefined;
-      ends.lookUp(topic, (found) => done(ok(found)), partition);
-    };
-    while (this.#isWanted()) {
-      const awaitTurn = this.#awaitTurn ?? ((start) => start());
-      this.#awaitTurn = undefined;
-      const found = yield* waitFor<Result<TopicEnds, Failure>>((done) =>
-        all.leaders.readCurrent(() => awaitTurn(() => lookUp(done)), done, filterSize(this.#selection.filter)),
-      );
-      if (!found.ok || !found.value.offsets.includes(-1)) return found;
-      if (all.leaders.isDraining) return failed(noLeader);
-      yield* this.#reads.pauseAfter(noLeader);
+      yield* this.#read.reads.pauseAfter(end);
     }
     return failed(timedOut);
   }
 
   /** Reads on until a partition needs more than one scan, or the turn is over. */
   *#readSome({ first, offsets }: TopicEnds, startPass: (index: number) => void): Steps<LatestEnd | 'all-read'> {
-    for (let count = 0; count < partitionsPerTurn && this.#isWanted(); count++) {
+    for (let count = 0; count < partitionsPerTurn && this.#read.isWanted(); count++) {
       const index = this.#pass.partition - first;
       const until = offsets[2 * index + 1] ?? 0;
       const end = this.#next < until ? yield* this.#scan(until) : 'done';
@@ -235,11 +167,11 @@ class Lookup {
   *#scan(until: number): Steps<LatestEnd> {
     const { topic, flow } = this.#request;
     const pass = this.#pass;
-    const scan = this.#reads.all.cursors.native.scanForLatest(nativeSelection(this.#selection), this.#next, until, readSize);
+    const scan = this.#read.reads.all.cursors.native.scanForLatest(nativeSelection(this.#selection), this.#next, until, readSize);
     try {
       const { keys, headers } = this.#selection.filter;
-      const query = { topic, keys, needsHistory: headers.length > 0, pass, sizeMax: readSize, isWanted: this.#isWanted };
-      const end = yield* this.#reads.run(scan, query);
+      const query = { topic, keys, needsHistory: headers.length > 0, pass, sizeMax: readSize, isWanted: this.#read.isWanted };
+      const end = yield* this.#read.reads.run(scan, query);
       const { next, scannedSize } = scan.progress();
       const found = scan.found();
       flow.quota?.chargeSent(0, scannedSize);
@@ -255,19 +187,7 @@ class Lookup {
 
   /** A large value is held until the other partitions have been read, or until a later record replaces it. */
   #keep(record: PartitionRecord): void {
-    const missingSize = (record.batch?.length ?? 0) + (this.#newest?.batch?.length ?? 0) - this.#reservedSize;
     this.#last = record;
-    if (missingSize <= 0 || this.#queue === undefined || this.#done === undefined) return;
-    const release = this.#queue.tryReserveResult(missingSize);
-    this.#reservedSize += missingSize;
-    this.#cleanUps.push(release);
-    if (release === undefined) this.#finish(failed(tooManyValues));
-  }
-
-  #finish(result: Parameters<Done>[0]): void {
-    const done = this.#done;
-    this.#done = undefined;
-    for (const cleanUp of this.#cleanUps.splice(0)) cleanUp?.();
-    done?.(result);
+    this.#read.hold((record.batch?.length ?? 0) + (this.#newest?.batch?.length ?? 0));
   }
 }

@@ -57,7 +57,16 @@ const supportedFeatures = ['filters', 'services', 'admin'];
 
 /** Requests that are cheap to start, and then wait or work elsewhere. A visitor's count as this much memory and time. */
 const waitingRequests = {
-  names: new Set<RequestName>(['fetch', 'getRecord', 'writeRecord', 'listOffsets', 'admin', 'findServer', 'allocateProducer']),
+  names: new Set<RequestName>([
+    'fetch',
+    'getRecord',
+    'writeRecord',
+    'history',
+    'listOffsets',
+    'admin',
+    'findServer',
+    'allocateProducer',
+  ]),
   size: 16 << 10,
   costMs: 0.5,
 };

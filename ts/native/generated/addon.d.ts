@@ -283,6 +283,7 @@ export interface BindingCursors {
   scanForCursor(cursor: number, sizeMax: number, sampleMs: number, sampledUntil: number): BindingScan
   takeEvents(): ReadonlyArray<CursorEvent>
   takeCounters(): CursorCounters
+  scanForHistory(selection: SelectionSpec, spec: HistorySpec): BindingScan
   /**
    * `replicas` has three numbers for each partition: its index, shard and handle. The result has four for each that this node
    * leads: its index, leader epoch, log start and last stable offset.
@@ -719,6 +720,9 @@ export interface BindingScan {
   finish(): CaughtUp
   /** Frees the scan's memory without waiting for the garbage collector. */
   close(): void
+  takeProgress(): HistoryProgress
+  matches(): ReadonlyArray<HistoryMatch>
+  takeBatches(count: number, leaderEpoch: number): ReadonlyArray<Uint8Array>
   skipTo(logStart: number, next: number): void
   progress(): LatestProgress
   found(): LatestRecord | null
@@ -1274,6 +1278,29 @@ export interface HandoverStep {
 export interface HandshakeFailure {
   readonly address: string
   readonly reason: string
+}
+
+export interface HistoryMatch {
+  readonly offset: number
+  readonly timestamp: number
+  readonly size: number
+  readonly isKept: boolean
+}
+
+export interface HistoryProgress {
+  readonly from: number
+  readonly next: number
+  readonly scannedSize: number
+  readonly firstTimestamp: number
+  readonly lastTimestamp: number
+}
+
+export interface HistorySpec {
+  readonly logStart: number
+  readonly from: number
+  readonly until: number
+  readonly countMax: number
+  readonly sizeMax: number
 }
 
 /** A record that breaks a rule of its topic. */

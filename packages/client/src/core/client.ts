@@ -28,6 +28,7 @@ import type { Dial, MessageCodec } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
 import { Consumer } from './consumer/consumer.js';
 import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
+import { type HistoryOptions, type HistoryPage, readHistory } from './consumer/history.js';
 import type { ConsumerOptions } from './consumer/options.js';
 import { type RangeOptions, readPartition } from './consumer/range.js';
 import { type ScanListener, type ScanOptions, StreamScan } from './consumer/stream-scan.js';
@@ -401,6 +402,15 @@ export class Client {
   ) {
     this.#checkOpen();
     return this.#updates.update(topic, key, change, options);
+  }
+
+  /** Resolves with the newest committed records of a topic, or with the page before an earlier one. */
+  history<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
+    topic: T,
+    options?: HistoryOptions<Key, Value>,
+  ): Promise<HistoryPage<KeyOf<T, Key>, ValueOf<T, Value>>>;
+  history(topic: Topic, options: HistoryOptions<unknown, unknown> = {}) {
+    return readHistory(this.#context, withNames(topic), withDeserializers(options, [topic]));
   }
 
   /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */

@@ -1,6 +1,6 @@
 import { expect, expectTypeOf, test } from 'vitest';
 import { z } from 'zod';
-import { useKey, useTable } from '../react/index.js';
+import { useKey, useStream, useTable } from '../react/index.js';
 import { serializeDeclared, withDeserializers } from './declaration.js';
 import { bytes, type Client, type ConsumerRecord, type Deserializer, defineTopic, json, type Table, text } from './index.js';
 import { deserializersOf } from './serde.js';
@@ -107,6 +107,7 @@ test('every call infers the types of a declaration', () => {
     expectTypeOf(client.table(files)).toEqualTypeOf<Table<string, Uint8Array>>();
     expectTypeOf(client.table('name')).toEqualTypeOf<Table<string, Uint8Array>>();
     expectTypeOf(useTable(stock).data).toEqualTypeOf<ReadonlyMap<string, Stock>>();
+    expectTypeOf(useStream(orders).records).toEqualTypeOf<readonly ConsumerRecord<string | null, Order>[]>();
     expectTypeOf(useKey(stock, 'lamp').value).toEqualTypeOf<Stock | undefined>();
 
     recordOf(client.consumer({ topics: [orders] })).toEqualTypeOf<[string | null, Order]>();
@@ -119,6 +120,7 @@ test('every call infers the types of a declaration', () => {
     >();
     recordOf(client.queue({ group: 'g', topics: [notes] })).toEqualTypeOf<[string | null, { text: string }]>();
     recordOf(client.read({ topic: orders, partition: 0 })).toEqualTypeOf<[string | null, Order]>();
+    expectTypeOf((await client.history(orders)).records).toEqualTypeOf<ConsumerRecord<string | null, Order>[]>();
     const { records } = await client.fetch({ topic: orders, partition: 0, offset: 0 });
     expectTypeOf(records).toEqualTypeOf<Iterable<ConsumerRecord<string | null, Order>>>();
 

@@ -37,8 +37,9 @@ export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent, Skip } from './consumer/events.js';
 export type { FetchOptions, FetchResult } from './consumer/fetch.js';
 export type { KeyFilter, RecordFilter } from './consumer/filter.js';
+export type { HistoryOptions, HistoryPage } from './consumer/history.js';
 export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
-export type { Position, Positions, StartPosition } from './consumer/positions.js';
+export type { ConsumerStart, Position, Positions, StartPosition } from './consumer/positions.js';
 export type { RangeOptions } from './consumer/range.js';
 export { defineTopic, type TopicOptions } from './declaration.js';
 export type {

@@ -1,11 +1,15 @@
 import { checkRange } from '../core/arguments.js';
 import { encodeFilter } from '../core/consumer/filter.js';
+import type { HistoryPosition } from '../core/consumer/history.js';
 import { consumerSettings, type Selection, selectionsOf } from '../core/consumer/options.js';
+import { isLast } from '../core/consumer/positions.js';
 import { sampleId } from '../core/consumer/sampler.js';
 import type { StreamScan } from '../core/consumer/stream-scan.js';
+import { withDeserializers } from '../core/declaration.js';
 import { invalidArgument } from '../core/errors.js';
 import type { Client, ConsumerOptions, ConsumerRecord, TableStatus } from '../core/index.js';
 import { type Deserializers, deserializePart, deserializersOf } from '../core/serde.js';
+import { type KeyOf, type Topic, type ValueOf, withNames } from '../core/topic.js';
 import {
   type Source,
   type SubscriptionOptions,
@@ -18,7 +22,7 @@ import {
 export interface StreamOptions<Key, Value>
   extends Pick<ConsumerOptions<Key, Value>, 'filter' | 'from' | 'isolation' | 'keyDeserializer' | 'valueDeserializer'>,
     SubscriptionOptions {
-  /** How many of the newest records to keep. Default: 100, or all of them with `windowMs`. */
+  /** How many of the newest records to keep. Default: 100, or `from.last` if that is more, or all of them with `windowMs`. */
   readonly limit?: number | undefined;
   /** Loads and keeps the records whose timestamps are at most this old, by the cluster's clock. It replaces `from`. */
   readonly windowMs?: number | undefined;
@@ -29,11 +33,21 @@ export interface StreamOptions<Key, Value>
 }
 
 export interface StreamResult<Key, Value> extends SubscriptionState {
-  /** The newest is last: by timestamp with `windowMs`, and otherwise by arrival. */
+  /** The newest is last, by timestamp. Without `windowMs`, the records of each partition keep their order. */
   readonly records: readonly ConsumerRecord<Key, Value>[];
+  /** Whether `loadOlder` may find records. It is false while the stream is loading, and with `windowMs` or `sampleMs`. */
+  readonly hasOlder: boolean;
+  /** Adds the preceding `from.last` or `limit` records, and raises the limit by as many. A failure is reported in `error`. */
+  readonly loadOlder: () => Promise<void>;
 }
 
-const loading: StreamResult<never, never> = { records: [], status: 'loading', error: undefined };
+const loading: StreamResult<never, never> = {
+  records: [],
+  status: 'loading',
+  error: undefined,
+  hasOlder: false,
+  loadOlder: () => Promise.resolve(),
+};
 const limitMax = 1_000_000;
 const expiryCheckMs = 500;
 
@@ -41,13 +55,19 @@ const expiryCheckMs = 500;
  * The most recent records of a topic. The status is `loading` until the history has arrived, and then `live` or `stale` like a
  * table's. When an option other than a deserializer changes, the list is emptied and reading starts again.
  */
-export function useStream<Key = Uint8Array | null, Value = Uint8Array | null>(
-  topic: string,
+export function useStream<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
+  topic: T,
+  options?: StreamOptions<Key, Value>,
+): StreamResult<KeyOf<T, Key>, ValueOf<T, Value>>;
+export function useStream<Key, Value>(
+  topic: Topic,
   { enabled, initialData, ...options }: StreamOptions<Key, Value> = {},
 ): StreamResult<Key, Value> {
-  const open = (client: Client, onChange: () => void) => new StreamSource(client, topic, options, onChange);
+  const name = withNames(topic);
+  const open = (client: Client, onChange: () => void) =>
+    new StreamSource(client, name, withDeserializers(options, [topic]), onChange);
   // JSON leaves out the deserializers.
-  const identity = [topic, options];
+  const identity = [name, options];
   const [state] = useSubscription<StreamResult<Key, Value>, StreamSource<Key, Value>>(identity, { enabled }, loading, open);
   const records = useInitialData(identity, state.status, () => initialData);
   return records === undefined ? state : { ...state, records };
@@ -63,8 +83,13 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   #expiryTimer: ReturnType<typeof setInterval> | undefined;
   #limit = Number.POSITIVE_INFINITY;
   /** By sample id, or else by a serial number. Holds up to twice the limit, so that old records are removed in bulk. */
-  readonly #records = new Map<string | number, ConsumerRecord<Key, Value>>();
+  #records = new Map<string | number, ConsumerRecord<Key, Value>>();
   #serial = 0;
+  /** How many records `loadOlder` adds, or 0 if the options rule it out. */
+  #pageSize = 0;
+  /** What precedes the list: the position that `loadOlder` has reached, or else nothing, or records that the limit has removed. */
+  #older: HistoryPosition | 'none' | 'trimmed' | undefined;
+  #loadingOlder: Promise<void> | undefined;
   /** The copy that `read` returned last, unless a record has arrived or expired since. */
   #copy: readonly ConsumerRecord<Key, Value>[] | undefined;
   #status: TableStatus = 'loading';
@@ -84,7 +109,44 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
 
   read(): StreamResult<Key, Value> {
     this.#copy ??= this.#trim();
-    return { records: this.#copy, status: this.#status, error: this.#error };
+    return {
+      records: this.#copy,
+      status: this.#status,
+      error: this.#error,
+      hasOlder: this.#hasOlder,
+      loadOlder: this.#loadOlder,
+    };
+  }
+
+  get #hasOlder(): boolean {
+    if (this.#pageSize === 0 || this.#status === 'loading' || this.#status === 'closed') return false;
+    return this.#older === undefined ? this.#scan?.mayHaveOlder === true : this.#older !== 'none';
+  }
+
+  readonly #loadOlder = (): Promise<void> => {
+    this.#loadingOlder ??= this.#prependOlder()
+      .catch((error: unknown) => this.#report(error))
+      .finally(() => {
+        this.#loadingOlder = undefined;
+        this.#copy = undefined;
+        this.#onChange();
+      });
+    return this.#loadingOlder;
+  };
+
+  async #prependOlder(): Promise<void> {
+    const shown = this.#trim();
+    if (!this.#hasOlder || this.#scan === undefined) return;
+    const position = typeof this.#older === 'object' ? this.#older : this.#scan.positionBefore(shown);
+    this.#older = position ?? 'none';
+    if (position === undefined) return;
+    this.#limit = Math.min(this.#limit + this.#pageSize, limitMax);
+    const { records, before } = await this.#scan.readBefore(position, this.#pageSize);
+    // New records have filled the list meanwhile, so the page no longer adjoins it.
+    if (this.#older !== position) return;
+    this.#older = before ?? 'none';
+    const older = records.flatMap((record) => this.#deserialize(record) ?? []);
+    this.#records = new Map([...older.map((record) => [this.#serial++, record] as const), ...this.#records]);
   }
 
   close(): void {
@@ -93,8 +155,15 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   }
 
   #open(topic: string): void {
-    const { windowMs, limit = windowMs === undefined ? 100 : undefined, ...options } = this.#options;
-    if (limit !== undefined) this.#limit = checkRange('limit', limit, 1, limitMax);
+    const last = isLast(this.#options.from) ? checkRange('from.last', this.#options.from.last, 0, limitMax) : undefined;
+    const { windowMs, limit = windowMs === undefined ? Math.max(100, last ?? 0) : undefined, ...options } = this.#options;
+    if (limit !== undefined) this.#limit = Math.floor(checkRange('limit', limit, 1, limitMax));
+    if (windowMs === undefined && options.sampleMs === undefined) {
+      this.#pageSize = Math.min(last || this.#limit, this.#limit);
+      // The node counts only committed records.
+      const startsEarlier = options.from === 'beginning' ? options.isolation !== 'read_uncommitted' : (last ?? 0) > this.#limit;
+      if (startsEarlier) options.from = { last: this.#limit };
+    }
     if (windowMs !== undefined) {
       checkRange('windowMs', windowMs, 1, Number.MAX_SAFE_INTEGER);
       if (options.from !== undefined) throw invalidArgument('useStream: windowMs sets the start position, so leave out from');
@@ -124,24 +193,36 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
     const { sampleMs } = this.#options;
     const id = sampleMs === undefined ? this.#serial++ : sampleId(record.key, record.timestamp, sampleMs);
     if (this.#records.has(id) || record.timestamp < this.#windowStartMs) return;
+    const deserialized = this.#deserialize(record);
+    if (deserialized === undefined) return;
+    if (this.#records.set(id, deserialized).size > 2 * this.#limit) this.#trim();
+    this.#copy = undefined;
+    this.#onChange();
+  }
+
+  #deserialize(record: ConsumerRecord): ConsumerRecord<Key, Value> | undefined {
     try {
       const key = deserializePart(record, 'key', this.#deserializers.key) as Key;
-      const value = deserializePart(record, 'value', this.#deserializers.value) as Value;
-      if (this.#records.set(id, { ...record, key, value }).size > 2 * this.#limit) this.#trim();
-      this.#copy = undefined;
-      this.#onChange();
+      return { ...record, key, value: deserializePart(record, 'value', this.#deserializers.value) as Value };
     } catch (error) {
-      this.#report(error);
+      return void this.#report(error);
     }
   }
 
   /** Removes the records that are outside the window or beyond the limit, and returns the others in order. */
   #trim(): readonly ConsumerRecord<Key, Value>[] {
-    const entries = [...this.#records];
+    const entries = [...this.#records].map(([id, record]) => ({ id, record, time: record.timestamp }));
     const startMs = this.#windowStartMs;
-    if (this.#options.windowMs !== undefined) entries.sort(([, a], [, b]) => a.timestamp - b.timestamp);
+    // This gives the order of `client.history`, in which no record counts as newer than the next one of its partition.
+    const nextTimes: number[] = [];
+    for (const entry of this.#options.windowMs === undefined ? [...entries].reverse() : []) {
+      entry.time = Math.min(entry.time, nextTimes[entry.record.partition] ?? entry.time);
+      nextTimes[entry.record.partition] = entry.time;
+    }
+    entries.sort((a, b) => a.time - b.time || a.record.partition - b.record.partition);
+    if (entries.length > this.#limit) this.#older = 'trimmed';
     const kept = [];
-    for (const [id, record] of entries) {
+    for (const { id, record } of entries) {
       if (record.timestamp < startMs || this.#records.size > this.#limit) this.#records.delete(id);
       else kept.push(record);
     }

@@ -52,7 +52,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   importBatches: ({ topic }) => [actions.alterCluster, actions.produce(topic)],
   listOpenTransactions: ({ topic }) => [actions.describeProducers(topic)],
 
-  // This, `openTable` and `getRecord` are authorized together with their keys. See `Access.checkFiltered`.
+  // This, `openTable`, `getRecord` and `history` are authorized together with their keys. See `Access.checkFiltered`.
   subscribe: 'per-resource',
   unsubscribe: 'own-state',
   credit: 'own-state',
@@ -61,6 +61,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   fetch: ({ topic }) => [actions.consume(topic)],
   getRecord: 'per-resource',
   writeRecord: 'per-resource',
+  history: 'per-resource',
   listOffsets: ({ topic }) => [actions.describeTopic(topic)],
   deleteRecords: ({ topic }) => [actions.deleteRecords(topic)],
 
@@ -95,7 +96,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
  * They create and trim their own topics.
  */
 export const applicationRequests: ReadonlySet<RequestName> = new Set<RequestName>([
-  ...(['ping', 'refreshLogin', 'openTable', 'syncTable', 'writeRecord'] as const),
+  ...(['ping', 'refreshLogin', 'openTable', 'syncTable', 'writeRecord', 'history'] as const),
   ...(['produce', 'allocateProducer', 'subscribe', 'unsubscribe', 'credit', 'fetch', 'getRecord', 'listOffsets'] as const),
   ...(['admin', 'metadata', 'describeTopic', 'createTopic', 'deleteRecords'] as const),
   ...(['initTransactions', 'sendOffsets', 'endTransaction'] as const),

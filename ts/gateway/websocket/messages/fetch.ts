@@ -3,10 +3,12 @@ import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import type { FetchRequest, FetchResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { parseFilter } from '@millrace/protocol/record-filter';
 import { actions } from '@millrace/protocol/security/actions';
 import { listOffsets as listOffsetsOperation } from '../../operations/list-offsets.js';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
-import { type MessageHandler, wireError } from './handler.js';
+import { readHistory } from '../../tables/history.js';
+import { type MessageHandler, tooMuchUnread, wireError } from './handler.js';
 import { isolationOf, startOf } from './starts.js';
 
 const waitMsMax = 60_000;
@@ -67,6 +69,17 @@ function replyTo(
   if (divergence.kind === 'truncated') return { ...reply, truncated: lost };
   return { ...reply, recreated: { newTopicId: topicId, offset: divergence.offset } };
 }
+
+export const history: MessageHandler<'history'> = (context, requestId, body, access) => {
+  const filter = parseFilter({ keys: body.filter?.keys ?? undefined, headers: body.filter?.headers ?? [] });
+  const { topic, limit, partitions, before } = body;
+  const request = { topic, limit, partitions, before, topicId: topicIdOf(body.topicId), filter };
+  readHistory(context.tables.reads, { ...request, access, flow: context.subscriptions.flow }, (result) => {
+    if (!result.ok) context.fail(requestId, result.error);
+    else if (context.canSend(result.value.batches.length)) context.respondImmediately(requestId, { history: result.value });
+    else context.fail(requestId, tooMuchUnread);
+  });
+};
 
 export const listOffsets: MessageHandler<'listOffsets'> = (context, requestId, { topic, partitions, at, isolation }) => {
   const start = startOf(at);

@@ -18,6 +18,7 @@ const names: { readonly [Name in RequestName]: Name } = {
   fetch: 'fetch',
   getRecord: 'getRecord',
   writeRecord: 'writeRecord',
+  history: 'history',
   listOffsets: 'listOffsets',
   deleteRecords: 'deleteRecords',
   admin: 'admin',

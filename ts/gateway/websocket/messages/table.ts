@@ -3,7 +3,7 @@ import type { Access } from '../../authorization/access.js';
 import { type AccessRule, accessRules, applicationRequests } from './access-rules.js';
 import { admin } from './admin.js';
 import { metadata, ping, refreshLogin } from './cluster.js';
-import { fetch, listOffsets } from './fetch.js';
+import { fetch, history, listOffsets } from './fetch.js';
 import { groupHeartbeat, joinGroup, leaveGroup } from './group-members.js';
 import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
@@ -31,6 +31,7 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   fetch,
   getRecord,
   writeRecord,
+  history,
   listOffsets,
   deleteRecords,
   admin,

@@ -153,6 +153,13 @@ export class BatchSource {
       group?.onWaited();
     } else if (item.kind === 'push') {
       this.#pushReader = new PushReader(item, this.#context);
+    } else if (item.kind === 'skip') {
+      const { partition: reader, generation, end } = item;
+      if (reader.generation !== generation) return true;
+      reader.delivered = end;
+      const { topic, partition } = reader;
+      this.#settings.onSkip?.({ topic, partition, nextOffset: end.offset, highWatermark: end.offset });
+      this.#hooks.onPushEnd?.();
     } else if (item.onReached()) {
       if (item.kind === 'event') this.#settings.onEvent(item.event);
       else if (group && item.error.retriable) group.onError(item.error);

@@ -19,7 +19,17 @@ import {
   type TopicSelection,
 } from './options.js';
 import type { PartitionReader } from './partition-reader.js';
-import { checkPosition, encodeToken, type Position, type Positions, type StartPosition } from './positions.js';
+import {
+  type ConsumerStart,
+  checkedStart,
+  checkPosition,
+  encodeToken,
+  isLast,
+  isPosition,
+  type Position,
+  type Positions,
+  type StartPosition,
+} from './positions.js';
 import type { DecodedBatch } from './push-reader.js';
 import type { TopicReader } from './topic-reader.js';
 
@@ -156,11 +166,11 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /** Moves a partition to a new position and discards its buffered records. */
-  seek(topic: Topic, partition: number, from: StartPosition | Position): void {
+  seek(topic: Topic, partition: number, from: ConsumerStart | Position): void {
     const name = checkTopicName('seek', topic);
     checkArgument('seek', 'the partition', partition, aCount);
-    checkPosition('seek', from);
-    this.#getReader(name).seek(partition, from);
+    if (!isLast(from)) checkPosition('seek', from);
+    this.#getReader(name).seek(partition, isPosition(from) ? from : checkedStart(from));
   }
 
   /**
@@ -200,7 +210,9 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * later consumer.
    */
   resumeToken(): string {
-    return encodeToken(this.#mapPartitions(({ delivered, from }) => delivered ?? from));
+    // A count that partitions share is left out, because the token would apply it to each of them.
+    const isShared = ({ topic, from }: PartitionReader) => isLast(from) && from === this.#findReader(topic)?.selection.from;
+    return encodeToken(this.#mapPartitions((each) => each.delivered ?? (isShared(each) ? undefined : each.from)));
   }
 
   #mapPartitions<T>(read: (partition: PartitionReader) => T | undefined): ReadonlyMap<string, ReadonlyMap<number, T>> {

@@ -2,6 +2,7 @@ import type { Push } from '@millrace/protocol/proto/generated/messages';
 import type { MillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { PartitionReader } from './partition-reader.js';
+import type { Position } from './positions.js';
 import type { Sampler } from './sampler.js';
 
 export const defaultMaxBufferedBytes = 4 * 1024 * 1024;
@@ -22,6 +23,14 @@ export type InboxItem =
       readonly sampler?: Sampler | undefined;
       /** Records at or after this offset were truncated from the log after the push arrived, or will be pushed again. */
       limit: number;
+    }
+  /** The partition has no further records below `end`. */
+  | {
+      readonly kind: 'skip';
+      readonly owner: ItemOwner;
+      readonly partition: PartitionReader;
+      readonly generation: number;
+      readonly end: Position;
     }
   | { readonly kind: 'event'; readonly owner: ItemOwner; readonly event: ConsumerEvent; readonly onReached: () => boolean }
   | { readonly kind: 'failure'; readonly owner: ItemOwner; readonly error: MillraceError; readonly onReached: () => boolean };

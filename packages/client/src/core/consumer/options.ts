@@ -20,23 +20,23 @@ import type { ConsumerEvent, Skip } from './events.js';
 import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
 import { defaultMaxBufferedBytes } from './inbox.js';
 import { type IsolationOption, isolationShape } from './isolation.js';
-import { decodeToken, type Position, type StartPosition, startAt } from './positions.js';
+import { type ConsumerStart, checkedStart, decodeToken, type Position } from './positions.js';
 import { Sampler } from './sampler.js';
 
 export interface TopicSelection<T = string> {
   readonly topic: T;
   /** The partitions to read. Defaults to all, including partitions added later. */
-  readonly partitions?: readonly (number | { readonly partition: number; readonly from: StartPosition })[];
+  readonly partitions?: readonly (number | { readonly partition: number; readonly from: ConsumerStart })[];
   /** Start position for partitions that do not set their own. */
-  readonly from?: StartPosition;
+  readonly from?: ConsumerStart;
   /** Replaces the consumer's filter for this topic. */
   readonly filter?: RecordFilter | undefined;
 }
 
 export interface ConsumerOptions<Key, Value, T = string> extends IsolationOption {
   readonly topics: readonly (T | TopicSelection<T>)[];
-  /** Start position for topics that do not set their own. Default: `end` (new records only). */
-  readonly from?: StartPosition;
+  /** Start position for topics that do not set their own. Default: `end` (new records only). `last` counts in each topic. */
+  readonly from?: ConsumerStart;
   /** A resume token from an earlier consumer. Topics that it does not cover start at `from`. */
   readonly resumeToken?: string;
   /** The node sends only the records that match. */
@@ -90,10 +90,10 @@ const aTopic = rule('a name or { topic, partitions, from }', (value) => typeof v
 export interface Selection {
   readonly topic: string;
   /** The start position of each selected partition. Undefined selects all partitions. */
-  readonly partitions?: ReadonlyMap<number, StartPosition> | undefined;
-  readonly from: StartPosition;
+  readonly partitions?: ReadonlyMap<number, ConsumerStart> | undefined;
+  readonly from: ConsumerStart;
   /** Positions and unresolved seeks restored from the resume token. */
-  readonly positions: ReadonlyMap<number, Position | StartPosition>;
+  readonly positions: ReadonlyMap<number, Position | ConsumerStart>;
   readonly filter?: EncodedFilter | undefined;
 }
 
@@ -138,19 +138,17 @@ export function selectionsOf(
     checkOptions('consumer', requested, selectionShape);
     if (names.has(requested.topic)) throw invalidArgument(`topic '${requested.topic}' is listed more than once`);
     names.add(requested.topic);
-    const fallback = requested.from ?? from;
-    startAt(fallback);
+    const fallback = checkedStart(requested.from ?? from);
     const partitions = requested.partitions?.map((item) => {
       const row = typeof item === 'object' ? item : { partition: item, from: fallback };
       checkOptions('consumer', row, { partition: required(aCount), from: required(checkedLater) });
-      startAt(row.from);
-      return [row.partition, row.from] as const;
+      return [row.partition, row.from === fallback ? fallback : checkedStart(row.from)] as const;
     });
     return {
       topic: requested.topic,
       partitions: partitions === undefined ? undefined : new Map(partitions),
       from: fallback,
-      positions: vector?.get(requested.topic) ?? new Map<number, Position | StartPosition>(),
+      positions: vector?.get(requested.topic) ?? new Map<number, Position | ConsumerStart>(),
       filter: requested.filter === undefined ? filter : encodeFilter('consumer', requested.filter),
     };
   });

@@ -1,5 +1,5 @@
 import type { ReadEpoch } from '@millrace/protocol/offset';
-import { isPosition, type Position, type StartPosition } from './positions.js';
+import { type ConsumerStart, isPosition, type Position } from './positions.js';
 import type { Sampler } from './sampler.js';
 
 /** A consumer's state for one partition: how far records have been received, and how far they have been delivered. */
@@ -7,7 +7,7 @@ export class PartitionReader {
   readonly topic: string;
   readonly partition: number;
   /** The start position, used until it has been resolved to an offset. */
-  from: StartPosition = 'beginning';
+  from: ConsumerStart = 'beginning';
   /** The position after the last received batch. A new subscription resumes here. */
   received: Position | undefined;
   /** The last leader epochs before `received`. */
@@ -23,13 +23,13 @@ export class PartitionReader {
   /** With `sampleMs`, this is set by the first subscribe response, and again after a seek. */
   sampler: Sampler | undefined;
 
-  constructor(topic: string, partition: number, at: StartPosition | Position) {
+  constructor(topic: string, partition: number, at: ConsumerStart | Position) {
     this.topic = topic;
     this.partition = partition;
     this.moveTo(at);
   }
 
-  moveTo(at: StartPosition | Position): void {
+  moveTo(at: ConsumerStart | Position): void {
     const position = isPosition(at) ? at : undefined;
     this.received = position;
     this.epochs = [];

@@ -8,7 +8,22 @@ import { invalidArgument } from '../errors.js';
 /** Where to start reading. `time` selects the first record whose timestamp is at or after that time. */
 export type StartPosition = 'beginning' | 'end' | { readonly offset: number } | { readonly time: Date | number };
 
-export function startAt(from: StartPosition): Draft<StartAt> {
+/** A consumer without a group can also start at the `last` records that match its filter, which are the newest by timestamp. */
+export type ConsumerStart = StartPosition | { readonly last: number };
+
+export function isLast(from: unknown): from is { readonly last: number } {
+  return isPlainObject(from) && Object.keys(from as object).join() === 'last';
+}
+
+/** Throws unless `from` is valid. Returns a copy, so that `TopicReader` can tell by identity which partitions share a count. */
+export function checkedStart(from: ConsumerStart): ConsumerStart {
+  if (isLast(from)) checkArgument('invalid start position', 'last', from.last, aCount);
+  else startAt(from);
+  return isLast(from) ? { last: from.last } : from;
+}
+
+export function startAt(from: ConsumerStart): Draft<StartAt> {
+  if (isLast(from)) throw invalidArgument('invalid start position: only a consumer without a group can start at { last }');
   if (from === 'beginning') return { beginning: {} };
   if (from === 'end') return { end: {} };
   if (isPlainObject(from) && Object.keys(from).length === 1) {
@@ -35,9 +50,9 @@ export type Positions = ReadonlyMap<string, ReadonlyMap<number, Position>>;
  * The contents of a resume token: for each partition, a position or a start position that was not yet resolved to an
  * offset.
  */
-type ResumePositions = ReadonlyMap<string, ReadonlyMap<number, Position | StartPosition>>;
+type ResumePositions = ReadonlyMap<string, ReadonlyMap<number, Position | ConsumerStart>>;
 
-export function isPosition(at: Position | StartPosition): at is Position {
+export function isPosition(at: Position | ConsumerStart): at is Position {
   return typeof at === 'object' && at !== null && 'topicId' in at;
 }
 
@@ -63,7 +78,7 @@ export function wirePosition({ topicId, offset, leaderEpoch }: Position): Draft<
 const version = '1.';
 type Row =
   | readonly [topic: string, partition: number, topicId: string, offset: number, leaderEpoch?: number]
-  | readonly [topic: string, partition: number, from: StartPosition];
+  | readonly [topic: string, partition: number, from: ConsumerStart];
 
 export function encodeToken(vector: ResumePositions): string {
   const rows: Row[] = [];
@@ -73,7 +88,7 @@ export function encodeToken(vector: ResumePositions): string {
   return version + base64url(JSON.stringify(rows));
 }
 
-function toRow(topic: string, partition: number, at: Position | StartPosition): Row {
+function toRow(topic: string, partition: number, at: Position | ConsumerStart): Row {
   if (!isPosition(at)) return [topic, partition, typeof at === 'object' && 'time' in at ? { time: Number(at.time) } : at];
   const { topicId, offset, leaderEpoch } = at;
   return leaderEpoch === undefined ? [topic, partition, topicId, offset] : [topic, partition, topicId, offset, leaderEpoch];
@@ -115,9 +130,9 @@ function parseRows(token: string): readonly Row[] {
 function isRow(row: unknown): row is Row {
   if (!Array.isArray(row) || row.length < 3 || row.length > 5) return false;
   const [topic, partition, start, offset = 0, leaderEpoch = 0] = row as readonly unknown[];
-  // `startAt` throws on an invalid start position, which the caller also treats as an invalid token.
+  // `checkedStart` throws on an invalid start position, which the caller also treats as an invalid token.
   const isValidStart =
-    row.length === 3 ? startAt(start as StartPosition) !== undefined : typeof start === 'string' && isTopicId(start);
+    row.length === 3 ? checkedStart(start as ConsumerStart) !== undefined : typeof start === 'string' && isTopicId(start);
   const areNumbers = [partition, offset, leaderEpoch].every((value) => typeof value === 'number' && isOffset(value));
   return typeof topic === 'string' && isValidStart && areNumbers;
 }

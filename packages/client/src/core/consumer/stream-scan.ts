@@ -3,9 +3,11 @@ import { topicIdOf } from '@millrace/protocol/ids';
 import type { Context } from '../context.js';
 import { fromTopicError, MillraceError, UnknownTopicError } from '../errors.js';
 import { requestOffsets } from '../lookups.js';
+import { deserializersOf } from '../serde.js';
 import { type ConsumerRecord, rawRecord } from './batch.js';
 import { BatchSource } from './batch-source.js';
 import type { ConsumerEvent } from './events.js';
+import { type HistoryPosition, readPage } from './history.js';
 import type { ConsumerSettings, Selection } from './options.js';
 import type { TopicReader } from './topic-reader.js';
 
@@ -35,11 +37,14 @@ const movingEvents: readonly ConsumerEvent['type'][] = ['truncated', 'topic-recr
 export class StreamScan {
   readonly #context: Context;
   readonly #topic: string;
+  readonly #options: ScanOptions;
   readonly #listener: ScanListener;
   readonly #source: BatchSource;
   readonly #reader: TopicReader;
   readonly #stopListening: () => void;
+  readonly #closing = new AbortController();
   #isClosed = false;
+  #isRecreated = false;
   /** Counts the checks, so that a lookup is repeated if another check began meanwhile. */
   #checksCount = 0;
   #isLookingUp = false;
@@ -51,6 +56,7 @@ export class StreamScan {
     const { connection } = context;
     this.#context = context;
     this.#topic = options.topic;
+    this.#options = options;
     this.#listener = listener;
     const onPushEnd = () => this.#advance();
     this.#source = new BatchSource(context, { ...options, onEvent: (event) => this.#handleEvent(event) }, { onPushEnd }, [
@@ -64,9 +70,30 @@ export class StreamScan {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#closing.abort();
     this.#stopListening();
     this.#cancelTimer();
     await this.#source.close();
+  }
+
+  /** Whether the topic may have records before the scan's start. */
+  get mayHaveOlder(): boolean {
+    return this.#reader.hasOlder ?? this.#options.from !== 'beginning';
+  }
+
+  /** The position before these records, which must be the last that the scan has delivered in their partitions. */
+  positionBefore(records: readonly ConsumerRecord<unknown, unknown>[]): HistoryPosition | undefined {
+    const { partitions } = this.#reader;
+    const topicId = partitions.get(0)?.delivered?.topicId;
+    const offsets = Array.from({ length: partitions.size }, (_, at) => partitions.get(at)?.delivered?.offset ?? 0);
+    for (const { partition, offset } of records) offsets[partition] = Math.min(offset, offsets[partition] ?? 0);
+    return topicId === undefined || this.#isRecreated ? undefined : { topicId, offsets };
+  }
+
+  async readBefore(position: HistoryPosition, limit: number) {
+    const query = { topic: this.#topic, filter: this.#options.filter, limit, before: position };
+    const { batches, before } = await readPage(this.#context, query, this.#options, this.#closing.signal);
+    return { records: batches.flatMap((batch) => [...batch.deserialized(deserializersOf({}))]) as ConsumerRecord[], before };
   }
 
   #fallBehind(): void {
@@ -149,6 +176,7 @@ export class StreamScan {
   }
 
   #handleEvent({ type }: ConsumerEvent): void {
+    this.#isRecreated ||= type === 'topic-recreated';
     if (type === 'topic-deleted')
       this.#listener.onFailed(new UnknownTopicError('topic-deleted', `topic '${this.#topic}' was deleted`));
     else if (type === 'partition-failed') this.#fallBehind();

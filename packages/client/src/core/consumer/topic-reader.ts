@@ -1,17 +1,25 @@
 import { backoffMs, deferred, sleep } from '@millrace/common/async';
-import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
+import { type TopicId, topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { withRead } from '@millrace/protocol/offset';
-import type { Push, SubscribeResponse, SubscriptionEvent, Error as WireError } from '@millrace/protocol/proto/generated/messages';
+import type {
+  HistoryRequest,
+  Push,
+  SubscribeResponse,
+  SubscriptionEvent,
+  Error as WireError,
+} from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { type Context, retryDelayMs } from '../context.js';
-import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
+import { closedError, fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { EncodedFilter } from './filter.js';
+import { type HistoryBatch, requestPage } from './history.js';
 import type { Inbox } from './inbox.js';
 import { wireIsolation } from './isolation.js';
 import type { ConsumerSettings, Selection } from './options.js';
 import { PartitionReader } from './partition-reader.js';
 import { PausedPartitions } from './pauses.js';
-import { type Position, type StartPosition, startAt, wirePosition } from './positions.js';
+import { type ConsumerStart, isLast, type Position, startAt, wirePosition } from './positions.js';
 
 /** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
 const retryTimeoutMs = 15_000;
@@ -60,6 +68,8 @@ export class TopicReader {
   readonly #pauses = new PausedPartitions();
   /** Whether a subscribe response has resolved the initial position of each partition. */
   #hasPositions = false;
+  /** Set once a start at `{ last }` has been resolved for all partitions. */
+  hasOlder: boolean | undefined;
   #attempts = 0;
   #failingSince: number | undefined;
   /** Bytes consumed from the inbox but not yet returned to the server as credit. */
@@ -224,14 +234,14 @@ export class TopicReader {
   }
 
   /** Moves a partition, and adds it if it is not being read. */
-  seek(number: number, from: StartPosition | Position): PartitionReader {
+  seek(number: number, from: ConsumerStart | Position): PartitionReader {
     const partition = this.#move(number, from);
     partition.sampler = undefined;
     this.sync();
     return partition;
   }
 
-  #move(number: number, from: StartPosition | Position): PartitionReader {
+  #move(number: number, from: ConsumerStart | Position): PartitionReader {
     const partition = this.partitions.get(number) ?? new PartitionReader(this.selection.topic, number, from);
     this.partitions.set(number, partition);
     partition.generation++;
@@ -271,9 +281,11 @@ export class TopicReader {
       const { welcome } = this.#context.connection;
       if (welcome === undefined || this.#isDeleted) return;
       try {
+        while (this.#nextLast !== undefined && !this.#isClosed)
+          await Promise.race([this.#resolveLast(this.#nextLast), this.#closing.promise]);
         await this.#context.subscriptions.inTurn(async () => {
           await this.#unsubscribe();
-          if (this.#isClosed) return;
+          if (this.#isClosed || this.#nextLast !== undefined) return;
           // The new subscription includes the changes made meanwhile.
           this.#needsSync = false;
           this.#creditMax = welcome.limits?.creditMax || Number.POSITIVE_INFINITY;
@@ -286,6 +298,66 @@ export class TopicReader {
         await this.#handleSubscribeError(error);
       }
     }
+  }
+
+  /** A start at `{ last }` that has not been resolved to offsets yet. */
+  get #nextLast(): { readonly last: number } | undefined {
+    const starts = [...this.partitions.values()].flatMap(({ from, received }) => (received === undefined ? [from] : []));
+    return [...(this.selection.partitions === undefined ? [this.#defaultStart] : []), ...starts].find(isLast);
+  }
+
+  /**
+   * Finds the last records of the partitions that share this start. They are queued like pushes, and the subscription continues
+   * after them, because it would push the whole stored batch around each partition's first record. If they exceed the buffer, or
+   * are not exactly what a subscription would push, it starts at them instead.
+   */
+  async #resolveLast(from: { readonly last: number }): Promise<void> {
+    const { topic, isolation, sampleMs } = this.selection;
+    const isAll = this.selection.partitions === undefined && from === this.#defaultStart;
+    const isWaiting = (partition: PartitionReader) => partition.from === from && partition.received === undefined;
+    const partitions = isAll ? [] : [...this.partitions.values()].filter(isWaiting).map(({ partition }) => partition);
+    const filter = this.#filter;
+    const starts = new Map<number, number>();
+    const batches: HistoryBatch[] = [];
+    let freeSize = isolation === 'read_uncommitted' || sampleMs !== undefined ? -1 : this.window - this.#bufferedSize;
+    const send = (history: Draft<HistoryRequest>) =>
+      this.#isClosed ? Promise.reject(closedError('the consumer')) : this.#context.connection.request({ history }, 'history');
+    const page = await requestPage(this.#context, { topic, filter, limit: from.last, partitions }, send, (batch) => {
+      starts.set(batch.partition, batch.header.baseOffset);
+      freeSize -= batch.bytes.length;
+      if (freeSize >= 0) batches.push(batch);
+    });
+    if (filter !== this.#filter || this.#isClosed) return;
+    const { topicId, ends } = page;
+    const at = (offset: number): Position => ({ topicId, offset, leaderEpoch: undefined });
+    /** The partitions whose records are queued, each with the offset after them. */
+    const queued = new Map<PartitionReader, number>();
+    for (const number of isAll ? ends.keys() : partitions) {
+      const partition = this.partitions.get(number) ?? new PartitionReader(topic, number, from);
+      this.partitions.set(number, partition);
+      if (!isWaiting(partition)) continue;
+      const start = starts.get(number) ?? (ends[number] as number);
+      partition.moveTo(at(start));
+      if (freeSize >= 0 && !this.#pauses.has(number)) queued.set(partition, start);
+    }
+    const ids = { topicId: topicIdBytes(topicId), subscriptionId: 0 };
+    for (const { partition: number, header, bytes } of batches.reverse()) {
+      const partition = this.partitions.get(number) as PartitionReader;
+      if (!queued.has(partition)) continue;
+      const { baseOffset, lastOffset, leaderEpoch } = header;
+      const limit = lastOffset + 1;
+      const offsets = { baseOffset, nextOffset: limit, leaderEpoch, highWatermark: ends[number] as number };
+      const push = { ...ids, ...offsets, partition: number, batches: bytes };
+      this.#inbox.put({ kind: 'push', owner: this, partition, generation: partition.generation, push, limit });
+      this.#bufferedSize += bytes.length;
+      queued.set(partition, limit);
+    }
+    for (const [partition, next] of queued) {
+      const end = at(ends[partition.partition] as number);
+      partition.received = end;
+      if (next < end.offset) this.#inbox.put({ kind: 'skip', owner: this, partition, generation: partition.generation, end });
+    }
+    if (isAll) this.hasOlder = page.before !== undefined;
   }
 
   async #unsubscribe(): Promise<void> {
@@ -334,7 +406,7 @@ export class TopicReader {
         partition,
         start: received === undefined ? startAt(from) : { position: { ...wirePosition(received), epochs: [...epochs] } },
       })),
-      start: startAt(this.#defaultStart),
+      start: startAt(isLast(this.#defaultStart) ? 'end' : this.#defaultStart),
       credit: isPositionLookup ? 0 : freeSize,
       includeNewPartitions: isAll,
       isolation: wireIsolation(this.selection),
@@ -362,8 +434,9 @@ export class TopicReader {
    * The start position for partitions that are not listed explicitly. Once positions are known, any other partition must be
    * new, so it is read from the beginning.
    */
-  get #defaultStart(): StartPosition {
-    return this.#hasPositions || this.selection.positions.size > 0 ? 'beginning' : this.selection.from;
+  get #defaultStart(): ConsumerStart {
+    const hasPositions = this.#hasPositions || this.hasOlder !== undefined || this.selection.positions.size > 0;
+    return hasPositions ? 'beginning' : this.selection.from;
   }
 
   /** Applies a subscribe response. `generations` holds each partition's generation at the time the request was sent. */
