@@ -23,7 +23,7 @@ class TypeWriter {
     const alternatives = anyOf ?? (typeof type === 'object' ? type.map((each) => ({ ...schema, type: each })) : undefined);
     if (alternatives !== undefined) return alternatives.map((each) => this.type(each, indent)).join(' | ');
     if (items !== undefined) return `ReadonlyArray<${this.type(items, indent)}>`;
-    if (type !== 'object') return type === 'integer' ? 'number' : String(type);
+    if (type !== 'object') return type === 'integer' ? 'number' : String(type ?? 'unknown');
     if (!additionalProperties) return this.#fields(schema, indent);
     const values = this.type(additionalProperties, indent);
     if (propertyNames === undefined) return `Readonly<Record<string, ${values}>>`;

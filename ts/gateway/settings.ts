@@ -1,4 +1,4 @@
-import { defaultVisitorLimits, type VisitorLimits } from '@millrace/protocol/security/visitor';
+import { defaultVisitorLimits, recordBurstMs, type VisitorLimits } from '@millrace/protocol/security/visitor';
 import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/config/listeners.js';
 import type { ClientAuth } from '../model/config/tls-config.js';
@@ -73,6 +73,7 @@ export interface WebSocketSettings {
 export interface SessionLimits {
   readonly messageSizeMax: number;
   readonly batchSizeMax: number;
+  readonly batchRecordsMax?: number;
   readonly requestsMax: number;
   readonly produceSizeInFlightMax: number;
   readonly subscriptionsMax: number;
@@ -229,7 +230,7 @@ const visitorOverhead = 32 << 10;
 
 /** Lowers a node's limits to those of a visitor. */
 export function visitorLimitsOf(limits: SessionLimits, visitor: Partial<VisitorLimits>): SessionLimits {
-  const { maxBatchSize, maxSubscriptions } = { ...defaultVisitorLimits, ...visitor };
+  const { maxBatchSize, maxSubscriptions, producerRecordRate } = { ...defaultVisitorLimits, ...visitor };
   const messageSizeMax = Math.min(
     limits.messageSizeMax,
     Math.max(maxBatchSize, defaultVisitorLimits.maxBatchSize) + visitorOverhead,
@@ -238,6 +239,7 @@ export function visitorLimitsOf(limits: SessionLimits, visitor: Partial<VisitorL
     ...limits,
     messageSizeMax,
     batchSizeMax: Math.min(limits.batchSizeMax, maxBatchSize),
+    batchRecordsMax: Math.min((producerRecordRate * recordBurstMs) / 1000, 2 ** 31),
     produceSizeInFlightMax: Math.min(limits.produceSizeInFlightMax, 4 * messageSizeMax),
     subscriptionsMax: Math.min(limits.subscriptionsMax, maxSubscriptions),
   };

@@ -124,8 +124,9 @@ export class FastPath {
     topicId: string,
     rules: VisitorRules,
     producerId: number | undefined,
+    recordsCount: number,
   ): void {
-    this.#native.grantVisitor(protocol === 'websocket', number, topicId, rules, producerId);
+    this.#native.grantVisitor(protocol === 'websocket', number, topicId, rules, producerId, recordsCount);
   }
 
   /** The next tick of the Kafka sockets ends the connection's fetches, without records. */

@@ -3,7 +3,7 @@ import { sleep } from '@millrace/common/async';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ScramMechanism } from '@millrace/protocol/security/credentials';
-import type { Principal } from '@millrace/protocol/security/principal';
+import { type Principal, visitorPrefix } from '@millrace/protocol/security/principal';
 import type { IssuedToken } from '@millrace/protocol/security/token-limits';
 import type { ClusterCommands } from '../cluster/node/admin-commands.js';
 import type { ClientCertificate } from '../model/config/listeners.js';
@@ -26,8 +26,9 @@ import type { FairQueue } from './fair-queue.js';
 import { KeySet, readKeySet } from './key-set.js';
 import { Passwords } from './passwords.js';
 import { type Attempt, invalid, type Rejection } from './rejection.js';
+import { RuleSetKeys } from './rule-set-keys.js';
 import { type SessionEndReason, Sessions, sessionEndMessages } from './sessions.js';
-import type { LoginSettings, ProviderSettings } from './settings.js';
+import type { LoginSettings } from './settings.js';
 import { TokenIssuer } from './token-issuer.js';
 import { Tokens, type TokensPorts } from './tokens.js';
 
@@ -84,7 +85,8 @@ export class NodeAuthenticator implements Authenticator {
     this.#tokens = new Tokens(settings.tokenLifetimeMsMax, {
       cluster,
       clock,
-      provider: provider && { ...provider, keys: keySetOf(provider, ports) },
+      provider: provider && { ...provider, keys: keySetOf(provider.refreshMs, () => readKeySet(provider.keySetUrl), ports) },
+      ruleSetKeys: new RuleSetKeys((refreshMs, read) => keySetOf(refreshMs, read, ports)),
     });
     this.#sessions = new Sessions(cluster.view.security, clock, count.sessionEnded);
     this.#issuer = new TokenIssuer(settings, { ...ports, tokens: this.#tokens, sessions: this.#sessions });
@@ -96,6 +98,13 @@ export class NodeAuthenticator implements Authenticator {
 
   token(client: LoginClient, token: string): Promise<LoginResult> {
     return this.#attempt(client, 'token', () => this.#tokens.verify(client.relay?.origin ?? client.host, token));
+  }
+
+  async inspectToken(host: string, token: string): Promise<Result<Login, string>> {
+    const login = await this.#tokens.verify(host, token);
+    if (!login.ok) return failed(login.error.reason);
+    const ended = this.#sessions.endReason(login.value);
+    return ended === undefined ? login : failed(sessionEndMessages[ended]);
   }
 
   async scram(client: LoginClient, mechanism: ScramMechanism, clientFirst: string): Promise<Result<ScramChallenge, Failure>> {
@@ -160,7 +169,7 @@ export class NodeAuthenticator implements Authenticator {
     const ended = this.#sessions.endReason(attempt.value);
     const { principal, user } = attempt.value;
     const { name, subject, expiresAtMs } = principal;
-    const holder = subject === undefined ? {} : { name: name.slice('User:'.length), subject };
+    const holder = subject === undefined ? {} : { name: name.replace(/^User:/, ''), subject };
     if (ended !== undefined) return this.#conclude(client, mechanism, invalid(sessionEndMessages[ended], holder));
     const { protocol, host, relay, isPerRequest, expectedNames = [] } = client;
     if (protocol === 'kafka' && attempt.value.isGatewayOnly) return this.#conclude(client, mechanism, invalid(gatewayOnly));
@@ -187,7 +196,7 @@ export class NodeAuthenticator implements Authenticator {
     { failure, reason, name, subject }: Rejection,
   ): LoginResult {
     const { count, audit, log } = this.#ports;
-    const principal = name === undefined ? undefined : `User:${name}`;
+    const principal = name === undefined || (subject !== undefined && name.startsWith(visitorPrefix)) ? name : `User:${name}`;
     count.login(mechanism, outcomeOf(failure));
     audit.record({ type: 'login', protocol, mechanism, host, principal, subject, via: relay?.via, failure: reason });
     log.info({ client: host, protocol, mechanism, principal, subject, reason }, 'login failed');
@@ -200,10 +209,10 @@ function outcomeOf({ error }: Failure): LoginOutcome {
   return error === 'too-many-logins' ? 'throttled' : 'unavailable';
 }
 
-function keySetOf({ keySetUrl, refreshMs }: ProviderSettings, { clock, count, log }: AuthenticatorPorts): KeySet {
+function keySetOf(refreshMs: number, read: () => Promise<unknown>, { clock, count, log }: AuthenticatorPorts): KeySet {
   const onLoadFailed = (reason: string) => {
     count.keySetFailed();
-    log.info({ reason }, "could not load the identity provider's keys; check sasl.oauthbearer.jwks.endpoint.url");
+    log.info({ reason }, "could not load an identity provider's keys; check its rule set, or sasl.oauthbearer.jwks.endpoint.url");
   };
-  return new KeySet(refreshMs, { clock, read: () => readKeySet(keySetUrl), onLoadFailed });
+  return new KeySet(refreshMs, { clock, read, onLoadFailed });
 }

@@ -6,7 +6,8 @@ const loadTimeoutMs = 5_000;
 const documentSizeMax = 1 << 20;
 /** Minimum time between loads, so that tokens with made-up key IDs cannot flood the provider. */
 const pauseMs = 5_000;
-const waitingMax = 256;
+/** A node that has just started may get a crowd's logins before it has the keys. */
+const waitingMax = 4096;
 
 /** Reads a JSON Web Key Set. Redirects are refused, because they could lead from https to http. */
 export async function readKeySet(url: string): Promise<unknown> {
@@ -60,7 +61,7 @@ export class KeySet {
   }
 
   /** `unavailable` means that the provider may have the key, but could not be asked. */
-  async find(header: JWSHeaderParameters): Promise<CryptoKey | 'unknown' | 'unavailable'> {
+  async find(header: JWSHeaderParameters): Promise<readonly CryptoKey[] | 'unknown' | 'unavailable'> {
     if (this.#ports.clock.monotonicMs() - this.#loadedAtMs >= this.#refreshMs) {
       // Waiting rejects a withdrawn key at once. During an outage it would only delay every login.
       if (this.#hasFailed) void this.#load();
@@ -72,8 +73,11 @@ export class KeySet {
     return (await this.#lookUp(header)) ?? (this.#hasFailed ? 'unavailable' : 'unknown');
   }
 
-  async #lookUp(header: JWSHeaderParameters): Promise<CryptoKey | undefined> {
-    return this.#select?.(header).catch(() => undefined);
+  async #lookUp(header: JWSHeaderParameters): Promise<readonly CryptoKey[] | undefined> {
+    return this.#select?.(header).then(
+      (key) => [key],
+      () => undefined,
+    );
   }
 
   /** Returns false if too many logins are already waiting. */

@@ -3,11 +3,19 @@ import type { Principal } from '@millrace/protocol/security/principal';
 import type { SystemClock } from '../model/ports.js';
 import type { Login } from '../model/security/login.js';
 import { findRevocation, latestRevocationMs, type RevocationPath, revocationKey } from '../model/security/revocations.js';
+import { findRuleSet } from '../model/security/rule-sets.js';
 import type { SecurityChange, SecurityView } from '../model/security/tables.js';
 import { findUser, secretNames } from '../model/security/users.js';
 import { tokenKeyOf } from './tokens.js';
 
-export const sessionEndReasons = ['expired', 'user-deleted', 'password-changed', 'token-revoked', 'token-too-old'] as const;
+export const sessionEndReasons = [
+  'expired',
+  'user-deleted',
+  'password-changed',
+  'token-revoked',
+  'token-too-old',
+  'rules-changed',
+] as const;
 export type SessionEndReason = (typeof sessionEndReasons)[number];
 
 export const sessionEndMessages: Readonly<Record<SessionEndReason, string>> = {
@@ -17,6 +25,7 @@ export const sessionEndMessages: Readonly<Record<SessionEndReason, string>> = {
   'token-revoked': 'the token was revoked',
   'token-too-old':
     'the token may have been revoked, because it is older than the revocations that the cluster keeps; get a new one',
+  'rules-changed': "the rules for the token's visitors have changed",
 };
 
 /** Timers follow the monotonic clock and expiry the wall clock, so a long wait is split to notice when they drift apart. */
@@ -54,7 +63,7 @@ export class Sessions {
 
   /** Returns `undefined` while the login is valid. Cutoffs apply only to a login that may have missed a revocation. */
   endReason(
-    { principal, user, userFirstId, tokenKeyId, issuedAfterMs }: Login,
+    { principal, user, userFirstId, tokenKeyId, issuedAfterMs, rules }: Login,
     appliesCutoffs = true,
   ): SessionEndReason | undefined {
     const { tables } = this.#security;
@@ -65,6 +74,7 @@ export class Sessions {
         return 'user-deleted';
       if (userFirstId === undefined && stored.id !== user.id) return 'password-changed';
     }
+    if (rules !== undefined && findRuleSet(tables, rules.set.name) !== rules.set) return 'rules-changed';
     // Revoking all tokens replaces the cluster's signing key, so a token that names another key is revoked.
     if (tokenKeyId !== undefined && tokenKeyId !== tokenKeyOf(tables)?.id) return 'token-revoked';
     if (issuedAfterMs === undefined || tables.revocations.size === 0) return undefined;
@@ -107,7 +117,9 @@ export class Sessions {
   #onChange(changes: readonly SecurityChange[]): void {
     const { tables } = this.#security;
     const names = new Set(changes.filter(({ table }) => table === 'users').map(({ key }) => `User:${key}`));
-    const hasNewKey = changes.some(({ table, key }) => table === 'secrets' && key === secretNames.tokenKey);
+    const concernsAll = changes.some(
+      ({ table, key }) => table === 'visitors' || (table === 'secrets' && key === secretNames.tokenKey),
+    );
     const revoked = changes.filter(({ table, value }) => table === 'revocations' && value !== undefined).map(({ key }) => key);
     // A node that catches up may get a cutoff without ever having had the revocations that it replaced.
     let hasMissedSome = false;
@@ -118,9 +130,9 @@ export class Sessions {
       else for (const session of [...(this.#sessions.get(key) ?? [])]) this.#review(session);
     }
     this.#checkedMs = Math.max(this.#checkedMs, latestRevocationMs(tables, revoked));
-    if (names.size === 0 && !hasNewKey && !hasMissedSome) return;
+    if (names.size === 0 && !concernsAll && !hasMissedSome) return;
     for (const session of [...this.#sessions.values()].flatMap((sessions) => [...sessions]))
-      if (hasNewKey || hasMissedSome || names.has(session.login.principal.name)) this.#review(session, hasMissedSome);
+      if (concernsAll || hasMissedSome || names.has(session.login.principal.name)) this.#review(session, hasMissedSome);
   }
 
   /** Ends the session if its login is no longer valid, and otherwise goes on waiting for its expiry. */

@@ -2,15 +2,13 @@ import type { BrokerConfig } from '../model/config/broker-config.js';
 import { isSaslMechanism, loginSettings, namesIn, type SaslMechanism } from '../model/config/login-config.js';
 import type { FailureMemory } from './failure-limiter.js';
 
-/** An OpenID Connect provider, or any other issuer of JWTs that publishes its keys. */
+/** The OAuth provider for trusted services. Those for visitors are in the cluster's rule sets. */
 export interface ProviderSettings {
   readonly keySetUrl: string;
   readonly refreshMs: number;
   readonly issuer: string;
   readonly audiences: readonly string[];
   readonly nameClaim: string;
-  /** The claim with the token's subject and scope. If it is set, every token must have it. */
-  readonly limitsClaim?: string | undefined;
   readonly clockSkewSeconds: number;
 }
 
@@ -70,7 +68,6 @@ function providerOf(config: BrokerConfig): ProviderSettings | undefined {
     issuer,
     audiences: namesIn(config['sasl.oauthbearer.expected.audience']),
     nameClaim: config['sasl.oauthbearer.sub.claim.name'],
-    limitsClaim: config['sasl.oauthbearer.limits.claim.name'],
     clockSkewSeconds: config['sasl.oauthbearer.clock.skew.seconds'],
   };
 }

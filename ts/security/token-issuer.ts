@@ -4,11 +4,10 @@ import { type IssuedToken, parseTokenLimits } from '@millrace/protocol/security/
 import type { ClusterCommands } from '../cluster/node/admin-commands.js';
 import type { SystemClock } from '../model/ports.js';
 import type { AuditLog, Requester } from '../model/security/audit.js';
-import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { Login, TokenRequest } from '../model/security/login.js';
 import { type Sessions, sessionEndMessages } from './sessions.js';
 import type { LoginSettings } from './settings.js';
-import { hasSubjectOrKeys, type Tokens } from './tokens.js';
+import { definedFieldsOf, hasSubjectOrKeys, type Tokens } from './tokens.js';
 
 const lifetimeMsDefault = 15 * 60_000;
 /** A token must fit in a request before the login. One with 100 entries and names of 20 characters does. */
@@ -42,9 +41,9 @@ export class TokenIssuer {
 
   async issue(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>> {
     const issued = await this.#issue(login, request);
-    const { subject, scope, limits, allowKafka } = request;
+    const { subject, scope, rules, limits, allowKafka } = request;
     const details = issued.ok
-      ? { expiresAtMs: issued.value.expiresAtMs, subject, scope, limits, allowKafka: allowKafka || undefined }
+      ? { expiresAtMs: issued.value.expiresAtMs, subject, scope, rules, limits, allowKafka: allowKafka || undefined }
       : {};
     const requester = { ...origin, principal: login.principal };
     this.#ports.audit.record({
@@ -59,7 +58,7 @@ export class TokenIssuer {
 
   async #issue(
     login: Login,
-    { lifetimeMs = lifetimeMsDefault, subject, scope, limits: given, allowKafka }: TokenRequest,
+    { lifetimeMs = lifetimeMsDefault, allowKafka, ...fields }: TokenRequest,
   ): Promise<Result<IssuedToken, Failure>> {
     const { tokens, sessions, commands, clock } = this.#ports;
     const { scope: ownScope, expiresAtMs = Number.POSITIVE_INFINITY } = login.principal;
@@ -68,14 +67,10 @@ export class TokenIssuer {
     const ended = sessions.endReason(login);
     if (ended !== undefined) return failed({ error: 'session-ended', message: sessionEndMessages[ended] });
     if (!(lifetimeMs > 0)) return invalidRequest(`a token's lifetime must be positive, not ${lifetimeMs} ms`);
-    const limits = parseTokenLimits({
-      limits: given,
-      ...(scope !== undefined && { scope }),
-      ...(subject !== undefined && { subject }),
-    });
+    const limits = parseTokenLimits(definedFieldsOf(fields));
     if (!limits.ok) return invalidRequest(limits.error);
-    const problem = keyLimitsProblem(limits.value.scope ?? []);
-    if (problem !== undefined) return invalidRequest(problem);
+    const filled = tokens.fill(limits.value);
+    if (!filled.ok) return invalidRequest(filled.error);
     // JWTs count whole seconds.
     const requestedEnd = Math.ceil((clock.rawWallMs() + Math.min(lifetimeMs, this.#settings.tokenLifetimeMsMax)) / 1000);
     const end = Math.min(requestedEnd, Math.floor(expiresAtMs / 1000));
@@ -92,7 +87,7 @@ export class TokenIssuer {
     );
     if (token.length > lengthMax)
       return invalidRequest(
-        `the token would have ${token.length} characters, and at most ${lengthMax} fit in a login; use key prefixes or prefixed patterns`,
+        `the token would have ${token.length} characters, and at most ${lengthMax} fit in a login; use a rule set, key prefixes or prefixed patterns`,
       );
     return ok({ token, expiresAtMs: end * 1000 });
   }

@@ -1,10 +1,13 @@
-// Verifies and signs JWTs. They come from this cluster or from an identity provider, and neither's key is ever used for the
-// other:
+// Verifies and signs JWTs. They come from this cluster, from the issuer of a rule set for visitors, or from the OAuth provider for
+// trusted services. One's key is never used for another:
 //
 //   header typ      algorithm    key                        claims
 //   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope),
-//                                                           holder (the subject), kafka, visitor, rev
-//   anything else   public key   the provider's key set     iss, aud, exp, and the claims with the name and the limits
+//                                                           holder (the subject), rules, claims, kafka, visitor, rev
+//   anything else   public key   the rule set's keys        iss, aud or azp, sub, iat, exp, and those that its rules name
+//   anything else   public key   the provider's key set     iss, aud, exp, and the claim with the name
+//
+// A token that is meant for a rule set is always a visitor's, even if the OAuth provider would accept it too.
 //
 // A visitor's token also has `fid`, the user's first ID, so that it outlasts a change of the password.
 //
@@ -16,24 +19,22 @@
 import { createHmac, hash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { isObject, tryParseJson } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { RuleSet } from '@millrace/protocol/admin/generated/api';
 import { siteOf } from '@millrace/protocol/security/host';
-import { isKeyLimited } from '@millrace/protocol/security/principal';
-import {
-  parseTokenLimits,
-  type TokenLimits,
-  tokenLimitFields,
-  unknownFieldProblem,
-} from '@millrace/protocol/security/token-limits';
-import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
+import { isKeyLimited, visitorPrefix } from '@millrace/protocol/security/principal';
+import { parseTokenLimits, subjectProblem, type TokenLimits } from '@millrace/protocol/security/token-limits';
+import type { JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
 import type { ClusterView, SystemClock } from '../model/ports.js';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { Login, TokenRequest } from '../model/security/login.js';
 import { latestRevocationMs, revocationKey } from '../model/security/revocations.js';
+import { type Claims, fillRules, findRuleSet, isMeantFor, listRuleSets } from '../model/security/rule-sets.js';
 import type { SecurityTables } from '../model/security/tables.js';
 import { findUser, principalNameError, secretNames } from '../model/security/users.js';
 import { FairQueue } from './fair-queue.js';
 import type { KeySet } from './key-set.js';
 import { type Attempt, invalid, queueIsFull, unavailable } from './rejection.js';
+import type { FoundKeys, RuleSetKeys } from './rule-set-keys.js';
 import type { ProviderSettings } from './settings.js';
 
 const own = { typ: 'millrace+jwt', alg: 'HS256' } as const;
@@ -51,7 +52,9 @@ const expired = invalid('the token has expired; get a new one');
 const issuedAheadMsMax = 300_000;
 const issuedAhead = invalid("the token was issued in the future; check the nodes' clocks, and get a new one");
 
-const livesTooLong = invalid('a token with a subject needs an iat claim, and a lifetime of at most token.max.lifetime.ms');
+const livesTooLong = invalid('a token with a subject may have a lifetime of at most token.max.lifetime.ms');
+/** How far the clock of a rule set's issuer may be ahead. */
+const issuerAheadSecondsMax = 30;
 
 /** The key that was used last, with what every login derives from it. */
 let lastKey: { readonly text: string; readonly bytes: Uint8Array; readonly id: string } | undefined;
@@ -65,12 +68,16 @@ export function tokenKeyOf({ secrets }: SecurityTables): typeof lastKey {
   return lastKey;
 }
 
-export function hasSubjectOrKeys({ subject, scope }: TokenLimits): boolean {
+export function hasSubjectOrKeys({ subject, scope }: Omit<TokenLimits, 'rules'>): boolean {
   return subject !== undefined || scope?.some(isKeyLimited) === true;
 }
 
+/** `parseTokenLimits` takes a field that is undefined for a mistake. */
+export const definedFieldsOf = (fields: object) =>
+  Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+
 /** Every token with a scope is a visitor's, except one for Kafka clients that only narrows its issuer's permissions. */
-function visitorOf(token: TokenLimits, allowKafka: boolean): TokenLimits['limits'] {
+function visitorOf(token: Omit<TokenLimits, 'rules'>, allowKafka: boolean): TokenLimits['limits'] {
   return token.limits ?? (token.scope !== undefined && (!allowKafka || hasSubjectOrKeys(token)) ? {} : undefined);
 }
 
@@ -86,7 +93,10 @@ export interface TokensPorts {
   readonly cluster: { readonly view: Pick<ClusterView, 'clusterId' | 'security'> };
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
   readonly provider: (ProviderSettings & { readonly keys: KeySet }) | undefined;
+  readonly ruleSetKeys: RuleSetKeys;
 }
+
+type Filled = Omit<TokenLimits, 'rules'> & Pick<Login, 'rules'>;
 
 export class Tokens {
   readonly #lifetimeMsMax: number;
@@ -105,11 +115,27 @@ export class Tokens {
     return login.ok ? ok(withTokenId(login.value, token)) : login;
   }
 
+  /** Adds what the token's rule set grants, if it names one, and checks that its keys fit in a filter. */
+  fill({ rules: name, claims, ...token }: TokenLimits): Result<Filled, string> {
+    const set = name === undefined ? undefined : findRuleSet(this.#ports.cluster.view.security.tables, name);
+    if (name !== undefined && set === undefined) return failed(`there is no rule set '${name}'; see millrace visitor list`);
+    const filled = set && fillRules(set, { ...claims, sub: token.subject });
+    if (filled?.ok === false) return filled;
+    const granted = set &&
+      filled && {
+        scope: [...(token.scope ?? []), ...filled.value.scope],
+        limits: { ...set.limits, ...token.limits } as TokenLimits['limits'],
+        rules: { set, notes: filled.value.notes },
+      };
+    const problem = keyLimitsProblem(granted?.scope ?? token.scope ?? []);
+    return problem === undefined ? ok({ ...token, ...granted }) : failed(problem);
+  }
+
   /** Returns `undefined` if the cluster has no token key yet. */
   async sign(
     { principal, user }: Login,
     expiresAtSeconds: number,
-    { subject, scope, limits, allowKafka }: Omit<TokenRequest, 'lifetimeMs'>,
+    { subject, scope, rules, claims, limits, allowKafka }: Omit<TokenRequest, 'lifetimeMs'>,
   ): Promise<string | undefined> {
     const { view } = this.#ports.cluster;
     const key = tokenKeyOf(view.security.tables);
@@ -130,6 +156,8 @@ export class Tokens {
       fid: outlastsPassword ? (stored?.firstId ?? stored?.id) : undefined,
       limits: scope,
       holder: subject,
+      rules,
+      claims,
       ...(scope !== undefined && subject === undefined && { jti: randomBytes(9).toString('base64url') }),
       visitor: limits,
       rev,
@@ -141,26 +169,27 @@ export class Tokens {
 
   #verifyOwn(host: string, token: string, { alg }: JWSHeaderParameters): Attempt<Login> {
     const key = tokenKeyOf(this.#ports.cluster.view.security.tables);
-    if (key === undefined) return invalid(signatureIsWrong);
+    if (key === undefined) return wrongSignature;
     if (alg !== own.alg) return invalid(algorithmIsWrong);
     const claims = this.#ownClaimsOf(token, key.bytes);
     if (!claims.ok) return claims;
-    const { sub: name, uid, fid, limits, holder, visitor, rev, kafka, iat = 0, expiresAtMs } = claims.value;
+    const { sub: name, uid, fid, limits, holder, visitor, rules, rev, kafka, iat = 0, expiresAtMs } = claims.value;
     if (iat * 1000 > this.#ports.clock.rawWallMs() + issuedAheadMsMax) return issuedAhead;
-    const parsed = parseTokenLimits({
-      limits: visitor,
-      ...(limits !== undefined && { scope: limits }),
-      ...(holder !== undefined && { subject: holder }),
-    });
+    const parsed = parseTokenLimits(
+      definedFieldsOf({ limits: visitor, scope: limits, subject: holder, rules, claims: claims.value['claims'] }),
+    );
     // A later release may issue limits that this one cannot read. Ignoring them would lift them.
     if (typeof name !== 'string' || !parsed.ok) return invalid('the token has invalid claims');
-    const { subject, scope } = parsed.value;
+    const filled: Result<Filled, string> = rules === undefined ? ok({ ...parsed.value, rules }) : this.fill(parsed.value);
+    if (!filled.ok) return invalid(filled.error);
+    const { subject, scope } = filled.value;
     if (subject !== undefined && this.#outlivesRevocations(iat, expiresAtMs)) return livesTooLong;
     const user = uid === undefined ? undefined : { name, id: String(uid) };
     const isGatewayOnly = (scope !== undefined && kafka !== true) || undefined;
     return ok({
-      principal: { name: `User:${name}`, host, expiresAtMs, scope, subject, visitor: visitorOf(parsed.value, kafka === true) },
+      principal: { name: `User:${name}`, host, expiresAtMs, scope, subject, visitor: visitorOf(filled.value, kafka === true) },
       mechanism: 'token',
+      rules: filled.value.rules,
       user,
       userFirstId: typeof fid === 'string' ? fid : undefined,
       tokenKeyId: key.id,
@@ -170,37 +199,52 @@ export class Tokens {
   }
 
   async #verifyProvided(host: string, token: string, header: JWSHeaderParameters): Promise<Attempt<Login>> {
-    const { provider } = this.#ports;
-    if (provider === undefined) return invalid('this cluster did not issue the token, and no identity provider is configured');
-    if (!providerAlgorithms.includes(header.alg ?? '')) return invalid(algorithmIsWrong);
-    const key = await provider.keys.find(header);
-    if (key === 'unavailable') return unavailable("the identity provider's keys could not be loaded");
-    if (key === 'unknown') return invalid("the identity provider has no key that fits the token's kid and alg");
-    const { issuer, audiences, clockSkewSeconds: clockTolerance, nameClaim, limitsClaim } = provider;
-    const claims = await this.#claimsOf(host, token, key, {
-      algorithms: providerAlgorithms,
-      issuer,
-      audience: [...audiences],
-      clockTolerance,
-    });
+    const { provider, cluster } = this.#ports;
+    const unverified = objectIn(token.split('.')[1] ?? '') ?? {};
+    const sets = listRuleSets(cluster.view.security.tables);
+    const set = sets.find((each) => isMeantFor(each, unverified));
+    if (set !== undefined) return this.#verifyVisitor(host, token, header, set);
+    if (provider === undefined || (unverified['iss'] !== provider.issuer && sets.length > 0)) return noRuleSet(unverified);
+    const { issuer, audiences, clockSkewSeconds: clockTolerance, nameClaim } = provider;
+    const options = { issuer, audience: [...audiences], clockTolerance };
+    const claims = await this.#claimsOf(host, token, header, () => provider.keys.find(header), options);
     if (!claims.ok) return claims;
-    const { [nameClaim]: name, iat = 0, expiresAtMs } = claims.value;
+    const { [nameClaim]: name, expiresAtMs } = claims.value;
     if (typeof name !== 'string' || principalNameError(name) !== undefined)
       return invalid(`the token's ${nameClaim} claim is not a valid username`);
-    const principal = { name: `User:${name}`, host, expiresAtMs };
-    if (limitsClaim === undefined || claims.value[limitsClaim] === 'unlimited') return ok({ principal, mechanism: 'token' });
-    const limits = limitsInClaim(claims.value[limitsClaim]);
-    if (!limits.ok) return invalid(`the token's ${limitsClaim} claim is missing or invalid: ${limits.error}`);
-    const { subject, scope, allowKafka } = limits.value;
-    // The provider's clock may be ahead by the tolerance, so its tokens count as that much older.
-    const issuedAfterMs = (iat - clockTolerance) * 1000;
-    if (subject !== undefined && issuedAfterMs > this.#ports.clock.rawWallMs()) return issuedAhead;
-    if (subject !== undefined && this.#outlivesRevocations(iat, expiresAtMs)) return livesTooLong;
+    return ok({ principal: { name: `User:${name}`, host, expiresAtMs }, mechanism: 'token' });
+  }
+
+  async #verifyVisitor(host: string, token: string, header: JWSHeaderParameters, set: RuleSet): Promise<Attempt<Login>> {
+    const { clock, ruleSetKeys } = this.#ports;
+    const claims = await this.#claimsOf(host, token, header, () => ruleSetKeys.find(set, header), {
+      clockTolerance: issuerAheadSecondsMax,
+    });
+    if (!claims.ok) return claims;
+    const { sub: subject, iat } = claims.value;
+    if (subjectProblem(subject) !== undefined) return wrongClaim('sub');
+    if (iat === undefined) return wrongClaim('iat');
+    if ((iat - issuerAheadSecondsMax) * 1000 > clock.rawWallMs()) return issuedAhead;
+    // A revocation is kept only for that long.
+    const expiresAtMs = Math.min(claims.value.expiresAtMs, Math.floor(iat * 1000) + this.#lifetimeMsMax);
+    if (expiresAtMs <= clock.rawWallMs()) return invalid('the token is older than token.max.lifetime.ms; get a new one');
+    const filled = fillRules(set, claims.value);
+    if (!filled.ok) return invalid(filled.error);
+    const { scope, notes } = filled.value;
     return ok({
-      principal: { ...principal, subject, scope, visitor: visitorOf(limits.value, allowKafka) },
+      principal: {
+        name: visitorPrefix + set.name,
+        host,
+        expiresAtMs,
+        subject,
+        scope,
+        visitor: (set.limits ?? {}) as TokenLimits['limits'],
+      },
       mechanism: 'token',
-      issuedAfterMs: subject === undefined ? undefined : issuedAfterMs,
-      isGatewayOnly: !allowKafka || undefined,
+      rules: { set, notes },
+      // Whatever the issuer's clock says, a revocation ends the logins from before it.
+      issuedAfterMs: Math.min(iat * 1000, clock.rawWallMs()),
+      isGatewayOnly: true,
     });
   }
 
@@ -216,7 +260,7 @@ export class Tokens {
     const [header = '', payload = '', signature = ''] = token.split('.');
     const expected = Buffer.from(createHmac('sha256', key).update(`${header}.${payload}`).digest('base64url'));
     const given = Buffer.from(signature);
-    if (given.length !== expected.length || !timingSafeEqual(given, expected)) return invalid(signatureIsWrong);
+    if (given.length !== expected.length || !timingSafeEqual(given, expected)) return wrongSignature;
     const claims: JWTPayload = objectIn(payload) ?? {};
     if (claims.iss !== this.#issuer()) return wrongClaim('iss');
     if (typeof claims.exp !== 'number') return wrongClaim('exp');
@@ -227,21 +271,31 @@ export class Tokens {
   async #claimsOf(
     host: string,
     token: string,
-    key: CryptoKey,
+    { alg = '' }: JWSHeaderParameters,
+    findKeys: () => Promise<FoundKeys>,
     options: JWTVerifyOptions,
   ): Promise<Attempt<JWTPayload & { expiresAtMs: number }>> {
     const { clock } = this.#ports;
+    if (!providerAlgorithms.includes(alg)) return invalid(`${algorithmIsWrong}; sign it with a private key, not a shared secret`);
+    const keys = await findKeys();
+    if (keys === 'unavailable') return unavailable("the identity provider's keys could not be loaded");
+    if (keys === 'unknown') return invalid("the identity provider has no key that fits the token's kid and alg");
     const { jwtVerify } = await import('jose');
-    const verify = async () => {
+    const verify = async (key: (typeof keys)[number]) => {
       const { payload } = await jwtVerify(token, key, {
         ...options,
+        algorithms: providerAlgorithms,
         requiredClaims: ['exp'],
         currentDate: new Date(clock.rawWallMs()),
       });
       const expiresAtMs = Math.min(Math.floor((payload.exp ?? 0) * 1000), timeMsMax);
       return expiresAtMs > clock.rawWallMs() ? ok({ ...payload, expiresAtMs }) : expired;
     };
-    return (await this.#queue.run(siteOf(host), () => verify().catch(rejectionOf))) ?? queueIsFull;
+    const verifyWithAny = async () => {
+      const attempts = await Promise.all(keys.map((key) => verify(key).catch(rejectionOf)));
+      return attempts.find((attempt) => attempt !== wrongSignature) ?? wrongSignature;
+    };
+    return (await this.#queue.run(siteOf(host), verifyWithAny)) ?? queueIsFull;
   }
 
   #issuer(): string {
@@ -249,20 +303,9 @@ export class Tokens {
   }
 }
 
-/** Some providers can put only text in a claim, so it may also be the object's JSON. */
-function limitsInClaim(claim: unknown): Result<TokenLimits & { readonly allowKafka: boolean }, string> {
-  const known = [...tokenLimitFields, 'allowKafka'];
-  const fields = typeof claim === 'string' ? tryParseJson(claim) : claim;
-  if (!isObject(fields)) return failed(`it must be "unlimited", or an object with some of ${known.join(', ')}`);
-  const unknown = unknownFieldProblem(fields, known);
-  if (unknown !== undefined) return failed(`it has the ${unknown}`);
-  const { allowKafka = false } = fields;
-  if (typeof allowKafka !== 'boolean') return failed('allowKafka must be true or false');
-  const limits = parseTokenLimits(fields);
-  if (!limits.ok) return limits;
-  const { scope } = limits.value;
-  const problem = scope === undefined ? 'it needs readTopics, writeTopics or scope' : keyLimitsProblem(scope);
-  return problem === undefined ? ok({ ...limits.value, allowKafka }) : failed(problem);
+function noRuleSet({ iss, aud, azp }: Claims): Attempt<never> {
+  const claims = JSON.stringify({ iss, aud, azp }).slice(0, 500);
+  return invalid(`this cluster did not issue the token, and no rule set is for ${claims}; see millrace visitor set`);
 }
 
 function objectIn(base64url: string): Readonly<Record<string, unknown>> | undefined {
@@ -280,18 +323,22 @@ function headerOf(token: string): JWSHeaderParameters | undefined {
 }
 
 const wrongClaim = (claim: string | undefined) => invalid(`the token's ${claim} claim is missing or not accepted`);
-const signatureIsWrong = "the token's signature is wrong";
+const wrongSignature = invalid("the token's signature is wrong");
 const algorithmIsWrong = "the token's algorithm is not accepted";
 
 /** jose checks the claims after the signature, so only the holder of a genuine token learns which claim is wrong. */
 function rejectionOf({ code, claim }: { readonly code?: string; readonly claim?: string }): Attempt<never> {
   switch (code) {
+    // The key is of another type than the token's algorithm.
+    case undefined:
+    case 'ERR_JOSE_NOT_SUPPORTED':
+      return wrongSignature;
     case 'ERR_JWT_EXPIRED':
       return expired;
     case 'ERR_JWT_CLAIM_VALIDATION_FAILED':
       return wrongClaim(claim);
     case 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED':
-      return invalid(signatureIsWrong);
+      return wrongSignature;
     case 'ERR_JOSE_ALG_NOT_ALLOWED':
       return invalid(algorithmIsWrong);
     default:

@@ -429,11 +429,19 @@ impl BindingFastPath {
         topic: String,
         rules: BindingVisitorRules,
         producer_id: Option<i64>,
+        records_count: i64,
     ) {
         guarded(|| {
             let Some(topic) = TopicId::from_hex(&topic) else { return };
             let mut fast_path = self.driver.fast_path.borrow_mut();
-            fast_path.grant_visitor(protocol_of(is_web_socket), connection as u64, topic, rules.into(), producer_id);
+            fast_path.grant_visitor(
+                protocol_of(is_web_socket),
+                connection as u64,
+                topic,
+                rules.into(),
+                producer_id,
+                records_count,
+            );
         });
     }
 

@@ -16,6 +16,7 @@ use crate::protocol::records::key_set::KeySet;
 use crate::protocol::records::visitor::VisitorRules;
 use crate::storage::types::TopicId;
 use rustc_hash::FxHashMap;
+use std::cell::Cell;
 use std::rc::Rc;
 
 /// A connection with this many grants loses them all, which also removes those for deleted topics.
@@ -51,6 +52,8 @@ pub struct VisitorGrant {
     pub rules: VisitorRules,
     /// The producer IDs that TypeScript has verified as the token's own. With any other, a batch could fence another client.
     pub producer_ids: Vec<i64>,
+    /// TypeScript has charged these records to the visitor's rate.
+    pub records_left: Cell<i64>,
 }
 
 impl Grant {
@@ -127,13 +130,14 @@ impl Grants {
         self.replace(connection, (topic, access), Grant::WholeTopic);
     }
 
-    /// Allows writes within the rules: without a producer ID, with this one, or with one from an earlier call.
+    /// Allows writing so many records within the rules: without a producer ID, with this one, or with one from an earlier call.
     pub(super) fn insert_visitor(
         &mut self,
         connection: ConnectionNumber,
         topic: TopicId,
         rules: VisitorRules,
         producer_id: Option<i64>,
+        records_count: i64,
     ) {
         let earlier = match self.get(connection, topic, Access::Write) {
             Some(Grant::Visitor(grant)) => &grant.producer_ids[..],
@@ -141,7 +145,8 @@ impl Grants {
         };
         let others = earlier.iter().copied().filter(|other| Some(*other) != producer_id);
         let producer_ids = producer_id.into_iter().chain(others).take(PRODUCERS_MAX).collect();
-        self.replace(connection, (topic, Access::Write), Grant::Visitor(Rc::new(VisitorGrant { rules, producer_ids })));
+        let grant = VisitorGrant { rules, producer_ids, records_left: Cell::new(records_count) };
+        self.replace(connection, (topic, Access::Write), Grant::Visitor(Rc::new(grant)));
     }
 
     /// Ignores a connection that has closed, which TypeScript may not know yet.

@@ -363,8 +363,9 @@ impl FastPath {
         topic: TopicId,
         rules: VisitorRules,
         producer_id: Option<i64>,
+        records_count: i64,
     ) {
-        self.permissions(protocol).grants.insert_visitor(connection, topic, rules, producer_id);
+        self.permissions(protocol).grants.insert_visitor(connection, topic, rules, producer_id, records_count);
     }
 
     /// Revokes one connection's grants. The next `FastPath::run` responds to its waiting Kafka fetches.

@@ -92,10 +92,11 @@ impl Entry {
     /// Returns the batch to store in place of a visitor's, or `None` if its grant does not cover the batch.
     fn rebuild(&self, batch: &[u8], now: Now) -> Option<Vec<u8>> {
         let Grant::Visitor(grant) = &self.grant else { return None };
-        BatchHeader::parse(batch)
+        let header = BatchHeader::parse(batch)
             .ok()
             .filter(|header| !header.has_producer() || grant.producer_ids.contains(&header.producer_id))?;
-        grant.rules.rebuild(batch, self.placement(), now.wall_ms).ok()
+        let records_left = Some(grant.records_left.get() - i64::from(header.records_count)).filter(|left| *left >= 0)?;
+        grant.rules.rebuild(batch, self.placement(), now.wall_ms).ok().inspect(|_| grant.records_left.set(records_left))
     }
 
     fn placement(&self) -> Placement {

@@ -22,6 +22,7 @@ export type Route =
   | { readonly view: 'settings' }
   | { readonly view: 'users' }
   | { readonly view: 'acls' }
+  | { readonly view: 'visitors' }
   | { readonly view: 'quotas' }
   | { readonly view: 'not-found' };
 
@@ -39,6 +40,7 @@ const plainViews = [
   'settings',
   'users',
   'acls',
+  'visitors',
   'quotas',
 ] as const;
 

@@ -111,6 +111,16 @@ export function firstOutside(wanted: KeySet, allowed: KeySet): ByteString | unde
   return wanted.keys.find((key) => !hasKey(allowed, key)) ?? wanted.prefixes.find((each) => !hasPrefixOf(allowed.prefixes, each));
 }
 
+/** The keys that are in both sets. */
+export function intersectionOf(one: KeySet, other: KeySet): KeySet {
+  const within = (inner: KeySet, outer: KeySet) => ({
+    keys: inner.keys.filter((key) => hasKey(outer, key)),
+    prefixes: inner.prefixes.filter((prefix) => hasPrefixOf(outer.prefixes, prefix)),
+  });
+  const [a, b] = [within(one, other), within(other, one)];
+  return keySetOf([...a.keys, ...b.keys], [...a.prefixes, ...b.prefixes]);
+}
+
 /** No prefix in the list starts with another, so only the one just before the key in sort order can be a prefix of it. */
 function hasPrefixOf(prefixes: readonly ByteString[], key: ByteString): boolean {
   const prefix = floorOf(prefixes, key);

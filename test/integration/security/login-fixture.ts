@@ -1,9 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { ok, type Result } from '@millrace/common/result';
+import type { RuleSet } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
 import { expect } from 'vitest';
 import type { Decision } from '../../../ts/cluster/commands/decision.js';
 import { revokeSubject } from '../../../ts/cluster/commands/revocations.js';
+import { storeRuleSet } from '../../../ts/cluster/commands/rule-sets.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../../../ts/cluster/commands/users.js';
 import { emptyImage, type Image } from '../../../ts/cluster/metadata/image.js';
 import { reduce } from '../../../ts/cluster/metadata/reducer.js';
@@ -43,6 +45,7 @@ export class LoginFixture {
     storeInitialUsers: async (users) => this.#commit(storeInitialUsers(this.image, { users, fresh: fresh() })),
     createTokenKey: async (replacesExisting) => this.#commit(createTokenKey(this.image, { replacesExisting, fresh: fresh() })),
   };
+  readonly storeRuleSet = (name: string, set?: RuleSet) => valueIn(this.#commit(storeRuleSet(this.image, { name, set })));
   readonly authenticator;
   readonly users;
 

@@ -25,7 +25,7 @@ function signWithSecret(header: object, claims: object, secret: string | Uint8Ar
   return `${signed}.${createHmac('sha256', secret).update(signed).digest('base64url')}`;
 }
 
-function endsOf({ authenticator }: LoginFixture, login: Login): readonly Failure[] {
+function endsOf({ authenticator }: Pick<LoginFixture, 'authenticator'>, login: Login): readonly Failure[] {
   const ends: Failure[] = [];
   authenticator.watch(login, (failure) => ends.push(failure));
   return ends;
@@ -230,7 +230,9 @@ describe('tokens of an identity provider', () => {
     const keySetUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}/keys`;
     const provider = { keySetUrl, refreshMs: 3_600_000, issuer: claims.iss, audiences: ['other', 'millrace'], nameClaim: 'sub' };
     const fixture = new LoginFixture({ provider: { ...provider, clockSkewSeconds: 30, ...changes } });
-    return { ...fixture, use: async (token: string | Promise<string>) => fixture.authenticator.token(client, await token) };
+    const use = async (token: string | Promise<string>, protocol = client.protocol) =>
+      fixture.authenticator.token({ ...client, protocol }, await token);
+    return { ...fixture, use };
   }
 
   test('are accepted with RSA, ECDSA and EdDSA keys, which concurrent logins load once', async () => {
@@ -250,42 +252,54 @@ describe('tokens of an identity provider', () => {
     expect(valueIn(await use(sign({ client_id: 'billing', nbf: now + 30 }))).principal.name).toBe('User:billing');
   });
 
-  const visitor = { subject: 'ann', readTopics: [{ topic: 'orders', keyPrefixes: ['ann/'] }], allowKafka: true };
+  describe('for a rule set', () => {
+    async function withRules() {
+      const jwksUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}/keys`;
+      const fixture = trusting();
+      const set = { name: 'shop', issuer: claims.iss, audiences: [claims.aud], jwksUrl, readTopics: ['prices'] };
+      fixture.storeRuleSet('shop', set);
+      return { ...fixture, set, use: (changes: object = {}) => fixture.use(sign({ iat: now, ...changes }), 'websocket') };
+    }
 
-  test('take a subject and limits from the configured claim, which may be JSON text', async () => {
-    const { use } = trusting({ limitsClaim: 'millrace' });
-    for (const millrace of [visitor, JSON.stringify(visitor)])
-      expect(valueIn(await use(sign({ iat: now, millrace }))).principal).toMatchObject({
-        name: 'User:erin',
-        subject: 'ann',
-        scope: [{ resourceName: 'orders', operation: 'read', keys: [], keyPrefixes: ['ann/'] }],
-      });
-    expect(valueIn(await use(sign({ millrace: 'unlimited' }))).principal.scope).toBeUndefined();
-  });
+    test('are visitors, although the provider for services would accept them, and end with the lifetime of a revocation', async () => {
+      const { use } = await withRules();
+      const { principal } = valueIn(await use({ exp: now + 90_000 }));
+      expect(principal).toMatchObject({ name: 'Visitor:shop', subject: 'erin', visitor: {}, expiresAtMs: (now + 86_400) * 1000 });
+    });
 
-  test.each<[string, object]>([
-    ['no claim', { millrace: undefined }],
-    ['an empty claim', { millrace: {} }],
-    ['other text', { millrace: 'ann/' }],
-    ['a list', { millrace: [visitor] }],
-    ['a misspelled field', { millrace: { ...visitor, subjekt: 'ann' } }],
-    ['a topic without its keys', { millrace: { ...visitor, readTopics: [{ topic: 'orders' }] } }],
-    ['too many keys', { millrace: { ...visitor, readTopics: [{ topic: 'orders', keys: Array(1001).fill('a') }] } }],
-    ['limits on a Kafka listener, without allowKafka', { millrace: { ...visitor, allowKafka: undefined } }],
-    ['a subject and no iat', { iat: undefined }],
-    ['a subject and an iat in the future', { iat: now + 31 }],
-    ['a subject and a longer lifetime than its revocation', { exp: now + 90_000 }],
-  ])('are rejected if a claim with limits is configured and they have %s', async (_, changes) => {
-    const { use } = trusting({ limitsClaim: 'millrace' });
-    expect(errorIn(await use(sign({ iat: now, millrace: visitor, ...changes })))).toBe('authentication-failed');
-  });
+    test.each<[string, object]>([
+      ['no iat', { iat: undefined }],
+      ['an iat in the future', { iat: now + 31 }],
+      ['an iat before the oldest revocation', { iat: now - 86_400 }],
+      ['an expiry that has just passed', { exp: now }],
+      ['no subject', { sub: undefined }],
+      ['an empty subject', { sub: '' }],
+      ['a list of subjects', { sub: ['ann', 'bob'] }],
+    ])('are rejected with %s', async (_, changes) => {
+      expect(errorIn(await (await withRules()).use(changes))).toBe('authentication-failed');
+    });
 
-  test('end when their subject is revoked, unless they were issued later than the clock skew after that', async () => {
-    const { use, users, clock } = trusting({ limitsClaim: 'millrace' });
-    valueIn(await users.revokeSubject(admin, 'User:erin', 'ann'));
-    clock.advance(60_000);
-    expect(errorIn(await use(sign({ iat: now + 29, millrace: visitor })))).toBe('authentication-failed');
-    valueIn(await use(sign({ iat: now + 31, millrace: visitor })));
+    test('end when their subject is revoked, and one from the next second is accepted', async () => {
+      const fixture = await withRules();
+      const ends = [await fixture.use(), await fixture.use({ iat: now + 20 })].map((login) => endsOf(fixture, valueIn(login)));
+      fixture.clock.advance(500);
+      valueIn(await fixture.users.revokeSubject(admin, 'Visitor:shop', 'erin'));
+      expect(ends.map(({ length }) => length)).toEqual([1, 1]);
+      fixture.clock.advance(500);
+      expect(errorIn(await fixture.use())).toBe('authentication-failed');
+      valueIn(await fixture.use({ iat: now + 1 }));
+    });
+
+    test('end when the set changes, which loads no keys again, but not when it is stored unchanged', async () => {
+      const fixture = await withRules();
+      const ends = endsOf(fixture, valueIn(await fixture.use()));
+      fixture.storeRuleSet('shop', { ...fixture.set });
+      fixture.storeRuleSet('other', { name: 'other' });
+      expect(ends).toEqual([]);
+      fixture.storeRuleSet('shop', { ...fixture.set, readTopics: [] });
+      expect(ends).toMatchObject([{ error: 'session-ended' }]);
+      expect([valueIn(await fixture.use()).principal.scope, loadsCount]).toEqual([[], 1]);
+    });
   });
 
   const publicPem = pairs.RS256.publicKey.export({ type: 'spki', format: 'pem' });

@@ -246,6 +246,8 @@ export class MemoryCluster implements Partial<ClusterCommands>, ClusterWatch {
     return failed<Failure>({ error: 'unsupported-version' });
   }
 
+  readonly storeRuleSet = this.alterQuotas;
+
   async electLeaders() {
     return ok([]);
   }

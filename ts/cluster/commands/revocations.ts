@@ -63,7 +63,7 @@ function replaceOldest(security: SecurityTables): readonly MetadataRecord[] {
   }
   const [holder, held] = [...keysByHolder].reduce((largest, each) => (each[1].length > largest[1].length ? each : largest));
   const ownCutoff = holder === null ? revocationKey(null) : revocationKey(holder, null);
-  // With an identity provider, each visitor can be its own issuer. A cutoff for each would free nothing.
+  // There may be thousands of issuers. A cutoff for each would free nothing.
   const [cutoff, keys] = held.length >= revocationsMax / 10 ? [ownCutoff, held] : [revocationKey(null, null), subjectKeys];
   const oldest = keys
     .map((key) => ({ key, ...findRevocation(security, key) }))

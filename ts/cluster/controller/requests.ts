@@ -23,6 +23,7 @@ import { rebalanceCommands } from '../commands/rebalance.js';
 import { registrationCommands } from '../commands/register-node.js';
 import { repairCommands } from '../commands/repair-replica.js';
 import { replicationFactorCommands } from '../commands/replication-factor.js';
+import { ruleSetCommands } from '../commands/rule-sets.js';
 import { userCommands } from '../commands/users.js';
 import type { Image } from '../metadata/image.js';
 import { voterRequest } from '../quorum/voter-choice.js';
@@ -40,6 +41,7 @@ export const clientCommands = {
   ...electionCommands,
   ...shardMoveCommands,
   ...quotaCommands,
+  ...ruleSetCommands,
   ...reassignmentCommands,
   ...rebalanceCommands,
   ...replicationFactorCommands,

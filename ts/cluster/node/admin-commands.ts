@@ -1,6 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { RuleSet } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
@@ -167,6 +168,8 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     /** Applies all of the changes or none. */
     alterQuotas: (changes: readonly QuotaChange[], validateOnly: boolean) =>
       sender.send('alterQuotas', { changes }, validateOnly),
+    /** Without a set, deletes the one of that name. */
+    storeRuleSet: (name: string, set?: RuleSet) => sender.send('storeRuleSet', { name, set }),
     /** Records all of the moves or none. A node that cannot carry one out takes it back, and logs why. */
     moveToShards: (moves: readonly ShardMove[]) => sender.send('moveToShards', { moves }),
     stopRebalance: () => sender.send('stopRebalance', {}),

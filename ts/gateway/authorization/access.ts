@@ -1,6 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import { type ByteString, firstOutside, type KeySet, type RecordFilter } from '@millrace/protocol/record-filter';
+import { type ByteString, firstOutside, intersectionOf, type KeySet, type RecordFilter } from '@millrace/protocol/record-filter';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
@@ -67,14 +67,15 @@ export class Access {
 
   /**
    * Authorizes a read of `topic` that applies a filter. Returns the filter to apply, which is narrowed to the keys of a
-   * key-limited token if it names none itself.
+   * key-limited token if it names none itself, or with `narrows`.
    */
-  checkFiltered(topic: string, filter: RecordFilter): Result<RecordFilter, Failure> {
+  checkFiltered(topic: string, filter: RecordFilter, narrows = false): Result<RecordFilter, Failure> {
     const denial = this.check({ ...actions.consumeKeys(topic), isNamedByClient: true });
     if (denial !== undefined) return failed(denial);
     const allowed = allowedKeys(this.requester.principal.scope, 'read', topic);
     if (allowed === undefined) return ok(filter);
     if (filter.keys === undefined) return ok({ ...filter, keys: allowed });
+    if (narrows) return ok({ ...filter, keys: intersectionOf(filter.keys, allowed) });
     const outside = firstOutside(filter.keys, allowed);
     return outside === undefined ? ok(filter) : failed(this.denyKey('read', topic, outside));
   }

@@ -4,6 +4,7 @@
 //      keys covers reading or writing only if the action checks keys.
 //   2. The principal is a super user: allowed.
 //   3. The resource is a service topic, and the operation does more than describe it: denied. Kafka has no such rule.
+//      Otherwise, a visitor of a rule set's issuer is allowed. It has no user, and the rules have given it its scope.
 //   4. An ACL denies the operation: denied, however specific an allowing ACL is.
 //   5. An ACL allows the operation, or one that implies it: allowed.
 //   6. No ACL at all covers the resource, and `allow.everyone.if.no.acl.found` is set: allowed.
@@ -37,6 +38,7 @@ import {
   nodePrincipalName,
   type Principal,
   type ScopeEntry,
+  visitorPrefix,
 } from '@millrace/protocol/security/principal';
 import type { AuthorizationSettings } from '../settings.js';
 import type { AclIndex, IndexedAcl } from './acl-index.js';
@@ -50,10 +52,13 @@ const superUser: Verdict = { isAllowed: true, reason: 'super-user' };
 const serviceTopic: Verdict = { isAllowed: false, reason: 'service-topic' };
 const unprotected: Verdict = { isAllowed: true, reason: 'unprotected-resource' };
 const openToUsers: Verdict = { isAllowed: true, reason: 'no-denying-acl' };
+const byRules: Verdict = { isAllowed: true, reason: 'no-denying-acl' };
 const notAllowed: Verdict = { isAllowed: false, reason: 'no-allowing-acl' };
 
 export function evaluate(policy: AccessPolicy, principal: Principal, action: Action): Verdict {
   if (principal.scope !== undefined && !isInScope(principal.scope, action)) return outsideScope;
+  if (principal.name.startsWith(visitorPrefix))
+    return principal.scope === undefined || needsSuperUser(action) ? notAllowed : byRules;
   if (principal.name === nodePrincipalName || policy.superUsers.includes(principal.name)) return superUser;
   const verdict = needsSuperUser(action) ? serviceTopic : byAcls(policy, principal, action);
   return verdict === notAllowed && isOpenToUsers(action) && principal.name !== anonymousName ? openToUsers : verdict;

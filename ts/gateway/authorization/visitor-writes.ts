@@ -21,12 +21,15 @@ import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { ClusterView, RecordProcessor, SystemClock, TopicRoute, VisitorRefusal, VisitorRules } from '../../model/ports.js';
 import { secretNames } from '../../model/security/users.js';
+import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
+import type { TokenBucket } from '../quotas/token-bucket.js';
 import type { ConnectionGrants } from '../sockets/fast-path-grants.js';
 import type { Access } from './access.js';
 
 interface Ports {
   readonly commands: Pick<ClusterCommands, 'allocateProducer' | 'createTokenKey'>;
   readonly routing: { readonly view: Pick<ClusterView, 'security'> };
+  readonly quotaEnforcer: Pick<QuotaEnforcer, 'recordsBucketOf'>;
   readonly produce: { readonly recordWork: RecordProcessor; readonly clock: SystemClock };
 }
 
@@ -45,6 +48,8 @@ const foreignProducer: Failure = {
 /** A larger record would end every table and filtered subscription that selects it, including those of the backend. */
 const { recordSizeMax } = filterLimits;
 const headersMax = 64;
+/** The fast path gets the records of this much time in advance, but only from the upper half of the visitor's bucket. */
+const prepaid = { durationMs: 500, keptFraction: 0.5 };
 
 const sign = (secret: string, text: string) =>
   createHmac('sha256', Buffer.from(secret, 'base64')).update(text).digest().readUInt32BE();
@@ -60,12 +65,22 @@ export const kafkaOwnerOf = (principal: Principal): Principal => ({ ...principal
 /** Allocates the ID of an idempotent producer without a transactional ID. */
 export async function allocateProducerFor(ports: Ports, principal: Principal): ReturnType<ClusterCommands['allocateProducer']> {
   const allocated = await ports.commands.allocateProducer();
-  if (!allocated.ok || principal.visitor === undefined) return allocated;
+  return allocated.ok ? signProducer(ports, principal, allocated.value) : allocated;
+}
+
+/** Makes a producer's ID the visitor's own. A request server tells visitors apart by it, so REST does this too. */
+export async function signProducer<T extends { readonly producerId: number }>(
+  ports: Ports,
+  principal: Principal,
+  producer: T,
+): Promise<Result<T, Failure>> {
+  if (principal.visitor === undefined) return ok(producer);
   const created = secretOf(ports) === undefined ? await ports.commands.createTokenKey(false) : undefined;
   if (created?.ok === false) return created;
   const secret = secretOf(ports);
-  if (secret === undefined) return failed(secretIsMissing);
-  return ok({ ...allocated.value, producerId: signedId(secret, principal, allocated.value.producerId) });
+  return secret === undefined
+    ? failed(secretIsMissing)
+    : ok({ ...producer, producerId: signedId(secret, principal, producer.producerId) });
 }
 
 /** Returns the batch to store in place of a visitor's. */
@@ -87,16 +102,37 @@ export function visitorCheckOf(ports: Ports, access: Access, source: ConnectionG
       const { index } = rebuilt.error;
       return failed({ ...failureOf(rebuilt.error, rules, access, topic), ...(index !== undefined && { recordIndex: index }) });
     }
-    if (source === 'rest') return rebuilt;
     const header = BatchHeader.parse(rebuilt.value);
     if (!header.ok) return failed({ error: 'invalid-batch' });
-    const failure = checkProducer(ports, access, header.value);
+    const { isTransactional, hasProducer, producerId, recordsCount } = header.value;
+    const records = ports.quotaEnforcer.recordsBucketOf(principal);
+    const failure =
+      (source === 'rest' ? undefined : checkProducer(ports, access, header.value)) ?? chargeRecords(records, recordsCount);
     if (failure !== undefined) return failed(failure);
-    const { isTransactional, hasProducer, producerId } = header.value;
     // The producer ID of a transactional batch has not been verified yet.
-    if (!isTransactional) source.offerVisitor(principal, topic, rules, hasProducer ? Number(producerId) : undefined);
+    if (source === 'rest' || isTransactional) return rebuilt;
+    const prepaidCount = records.tokensOf(prepaid.durationMs);
+    if (records.tryTake(prepaidCount, prepaid.keptFraction))
+      source.offerVisitor(principal, topic, rules, hasProducer ? Number(producerId) : undefined, prepaidCount);
     return rebuilt;
   };
+}
+
+/** A batch may leave the bucket in debt, so that smaller ones cannot keep it out. */
+function chargeRecords(records: TokenBucket, count: number): Failure | undefined {
+  const advice = 'or raise limits.producerRecordRate in its token or rule set';
+  if (count > records.capacity)
+    return {
+      error: 'batch-too-large',
+      message: `this visitor's batches may have at most ${records.capacity} records; send fewer, ${advice}`,
+    };
+  if (records.debtMs > 0)
+    return {
+      error: 'quota-exceeded',
+      message: `this visitor may write ${records.tokensOf(1000)} records a second; retry later, ${advice}`,
+    };
+  records.charge(count);
+  return undefined;
 }
 
 function failureOf(

@@ -70,7 +70,8 @@ export function consolesFor(nodes: NodeAddresses, listener: ListenerKind, host: 
 export class Admission {
   readonly #nodes: () => NodeAddresses;
   readonly #names: ReadonlySet<string>;
-  readonly #origins: ReadonlySet<string>;
+  /** Each is split at its wildcard, if it has one. */
+  readonly #origins: readonly (readonly string[])[];
   readonly #allowsLocalOrigins: boolean;
   /**
    * A node bound to all addresses cannot enumerate them, so it accepts any IP literal as Host. This is safe because DNS
@@ -85,7 +86,7 @@ export class Admission {
     this.#nodes = nodes;
     const known = [...listeners.map(({ host }) => host), ...advertised].flatMap((name) => hostnameOf(name) ?? []);
     this.#names = new Set([...loopback, ...known]);
-    this.#origins = new Set(origins.map((origin) => origin.toLowerCase().replace(/\/$/, '')));
+    this.#origins = origins.map((origin) => origin.toLowerCase().replace(/\/$/, '').split('*'));
     this.#allowsLocalOrigins = allowsLocalOrigins;
     this.#acceptsAnyAddress = listeners.some(isWildcard);
   }
@@ -110,7 +111,8 @@ export class Admission {
   /** Whether the origin is on the configured allow list, or is that of a node's console. */
   allowsCrossOrigin(origin: string, listener: ListenerKind): boolean {
     if (origin === '') return false;
-    if (this.#origins.has(origin.toLowerCase()) || (this.#allowsLocalOrigins && isLocalOrigin(origin))) return true;
+    const isListed = this.#origins.some((pattern) => matchesOrigin(pattern, origin.toLowerCase()));
+    if (isListed || (this.#allowsLocalOrigins && isLocalOrigin(origin))) return true;
     return consolesOf(this.#nodes(), listener).some((each) => isSameConsole(each.origin, origin));
   }
 
@@ -126,6 +128,11 @@ export class Admission {
   #isOwnHost(name: string): boolean {
     return this.#names.has(name) || (this.#acceptsAnyAddress && isAddress(name));
   }
+}
+
+function matchesOrigin([start = '', end]: readonly string[], origin: string): boolean {
+  if (end === undefined) return origin === start;
+  return origin.startsWith(start) && origin.endsWith(end) && /^[\w-]+$/.test(origin.slice(start.length, -end.length));
 }
 
 /** Returns the lower-case host name without port or brackets, or `undefined` if `host` is malformed. */

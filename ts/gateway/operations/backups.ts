@@ -4,6 +4,7 @@ import { ok } from '@millrace/common/result';
 import type { ExportedMetadata, ExportedUser, RestoredGroup } from '@millrace/protocol/admin/backup';
 import { partitionKey } from '@millrace/protocol/ids';
 import { effectiveConfig } from '@millrace/protocol/topic-config';
+import { listRuleSets } from '../../model/security/rule-sets.js';
 import { hasDevelopmentLogin } from '../../security/initial-users.js';
 import type { Access } from '../authorization/access.js';
 import { groupConfigsOf, type Outcome, progressOf } from './group-admin.js';
@@ -41,6 +42,7 @@ export function exportMetadata(operations: Operations, access: Access): Awaited<
     users,
     acls: acls.value,
     quotas: quotas.value,
+    ruleSets: listRuleSets(view.security.tables),
     groupConfigs,
   });
 }

@@ -102,7 +102,7 @@ export class Users {
   async revokeSubject(requester: Requester, name: string, subject: string | null): Promise<Done> {
     const message =
       (subject === null ? undefined : subjectProblem(subject)) ??
-      principalNameError(name.slice('User:'.length), certificateNameLengthMax);
+      principalNameError(name.slice(name.indexOf(':') + 1), certificateNameLengthMax);
     if (message !== undefined) return failed({ error: 'invalid-request', message });
     const atMs = Math.ceil(this.#ports.clock.rawWallMs());
     const untilMs = atMs + this.#settings.tokenLifetimeMsMax + revocationMarginMs;

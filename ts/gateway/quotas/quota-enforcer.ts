@@ -1,6 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
 import { networkOf } from '@millrace/protocol/security/host';
-import { anonymousName, type Principal } from '@millrace/protocol/security/principal';
+import { anonymousName, type Principal, visitorPrefix } from '@millrace/protocol/security/principal';
 import {
   type AppliedQuota,
   type AppliedQuotas,
@@ -9,7 +9,7 @@ import {
   quotasOfAddress,
   quotasOfClient,
 } from '@millrace/protocol/security/quotas';
-import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
+import { defaultVisitorLimits, recordBurstMs } from '@millrace/protocol/security/visitor';
 import type { SecurityView } from '../../model/security/tables.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../rpc/ring/shared-table.js';
 import { ClientMeter, type QuotaCounts, rateQuotas, type VisitorBuckets } from './client-meter.js';
@@ -124,7 +124,9 @@ export class QuotaEnforcer {
   /** `current` is returned if it still applies. */
   limitsOf(principal: Principal, clientId: string, current = noLimits): ClientLimits {
     if (!this.isActive) return noLimits;
-    const user = principal.name.slice(principal.name.indexOf(':') + 1);
+    const user = principal.name.startsWith(visitorPrefix)
+      ? principal.name
+      : principal.name.slice(principal.name.indexOf(':') + 1);
     const ofUser = { ...this.#defaultsOf(principal, user), ...quotasOfClient(this.#table, user, clientId) };
     const isVisitor = principal.visitor !== undefined;
     const applied = isVisitor ? ofVisitor(ofUser, user, principal) : ofUser;
@@ -135,6 +137,13 @@ export class QuotaEnforcer {
     const visitor = isVisitor ? this.#visitorBucketsOf(principal, !needsSlowPath) : undefined;
     const meter = buckets.length === 0 ? undefined : new ClientMeter(Object.fromEntries(buckets), visitor);
     return { signature, meter, connections: applied.max_connections && this.#countOf(applied.max_connections), needsSlowPath };
+  }
+
+  /** Counts the records that a visitor writes. */
+  recordsBucketOf(principal: Principal): TokenBucket {
+    const perSecond = principal.visitor?.producerRecordRate ?? defaultVisitorLimits.producerRecordRate;
+    const shape = { perSecond, burstMs: recordBurstMs, debtMsMax: recordBurstMs };
+    return new TokenBucket(this.#buckets, `records of ${principal.name}\n${visitorNameOf(principal)}`, shape, this.#ports.clock);
   }
 
   /** A quota that an administrator has set is never exceeded. */

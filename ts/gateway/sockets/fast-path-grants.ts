@@ -13,8 +13,14 @@ export type GrantedTopic = Pick<TopicRoute, 'name' | 'topicId'>;
 export interface ConnectionGrants {
   /** Call after a produce or fetch on the slow path. Grants those of the topics that the current principal may use unchecked. */
   offer(access: TopicAccess, topics: Iterable<GrantedTopic>): void;
-  /** Call after a batch of a visitor has passed its checks. `producerId` must belong to `principal`. */
-  offerVisitor(principal: Principal, topic: GrantedTopic, rules: VisitorRules, producerId: number | undefined): void;
+  /** Call after a batch of a visitor has passed its checks. `producerId` must belong to `principal`. The grant is for so many records. */
+  offerVisitor(
+    principal: Principal,
+    topic: GrantedTopic,
+    rules: VisitorRules,
+    producerId: number | undefined,
+    recordsCount: number,
+  ): void;
   /** Call whenever the connection's principal changes or its session ends. */
   revoke(): void;
 }
@@ -49,9 +55,9 @@ export class FastPathGrants {
     if (!this.#authorizer.isEnforced) return noGrants;
     return {
       offer: (access, topics) => this.#offer(connection, principalOf(), access, topics),
-      offerVisitor: (principal, { name, topicId }, rules, producerId) => {
+      offerVisitor: (principal, { name, topicId }, rules, producerId, recordsCount) => {
         if (principal === principalOf() && this.#authorizer.allows(principal, actions.produceKeys(name)))
-          this.#fastPath.grantVisitor(connection, topicId, rules, producerId);
+          this.#fastPath.grantVisitor(connection, topicId, rules, producerId, recordsCount);
       },
       revoke: () => {
         this.#fastPath.revokeGrants(connection);

@@ -69,7 +69,7 @@ export const loginSettings = {
   'sasl.oauthbearer.jwks.endpoint.url': {
     kind: 'text',
     value: 'URL',
-    help: "Location of an identity provider's signing keys: an https: or file: URL, or http: on loopback. Without it, only tokens that this cluster issued are accepted.",
+    help: "Signing keys of an OAuth provider for trusted services: an https: or file: URL, or http: on loopback. Each of its tokens acts as the cluster's user of that name, so never use it for a provider at which people can sign up; see millrace visitor set.",
   },
   'sasl.oauthbearer.jwks.endpoint.refresh.ms': {
     kind: 'count',
@@ -94,11 +94,6 @@ export const loginSettings = {
     value: 'NAME',
     default: 'sub',
     help: "The claim that holds the user name in the identity provider's tokens. Users must not be able to choose its value.",
-  },
-  'sasl.oauthbearer.limits.claim.name': {
-    kind: 'text',
-    value: 'NAME',
-    help: 'The claim that limits the identity provider\'s tokens: an object with subject, readTopics, writeTopics, scope, limits or allowKafka, or "unlimited". If this is set, a token without a valid claim is rejected.',
   },
   'sasl.oauthbearer.clock.skew.seconds': {
     kind: 'count',
@@ -158,7 +153,7 @@ export function loginConflict(config: LoginConfig): string | undefined {
 }
 
 /** An attacker that can change the keys in transit can log in as any user. */
-function isSafeKeySetUrl(text: string): boolean {
+export function isSafeKeySetUrl(text: string): boolean {
   if (!URL.canParse(text)) return false;
   const { protocol, hostname, username, password } = new URL(text);
   if (username !== '' || password !== '') return false;

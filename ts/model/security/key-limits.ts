@@ -1,16 +1,24 @@
 // The record keys that the scope of a token allows.
 
 import { byteString, type KeySet, keySetOf, parseKeySet } from '@millrace/protocol/record-filter';
-import { coversName, impliesOperation } from '@millrace/protocol/security/acl';
+import { coversName, impliesOperation, wildcard } from '@millrace/protocol/security/acl';
 import { isKeyLimited, type ScopeEntry } from '@millrace/protocol/security/principal';
 
-/** All of a scope's keys must fit in one filter, because a subscription that names no keys gets them as its filter. */
+/** A topic's keys must fit in one filter, because a subscription that names no keys gets them as its filter. */
 export function keyLimitsProblem(scope: readonly ScopeEntry[]): string | undefined {
-  const all = parseKeySet({
-    keys: scope.flatMap(({ keys = [] }) => keys),
-    prefixes: scope.flatMap(({ keyPrefixes = [] }) => keyPrefixes),
-  });
-  return all.ok ? undefined : all.error.message;
+  const limited = scope.filter(isKeyLimited);
+  for (const { operation, resourceName, patternType } of limited) {
+    const mayOverlap = (other: ScopeEntry) =>
+      other.operation === operation &&
+      (patternType !== 'literal' || resourceName === wildcard || coversName(other, resourceName));
+    const entries = limited.filter(mayOverlap);
+    const all = parseKeySet({
+      keys: entries.flatMap(({ keys = [] }) => keys),
+      prefixes: entries.flatMap(({ keyPrefixes = [] }) => keyPrefixes),
+    });
+    if (!all.ok) return all.error.message;
+  }
+  return undefined;
 }
 
 /** Returns the keys of a topic that the scope permits reading or writing, or `undefined` if it allows every record. */

@@ -1,8 +1,9 @@
 import type { Result } from '@millrace/common/result';
+import type { RuleSet } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ScramMechanism } from '@millrace/protocol/security/credentials';
-import type { Principal, ScopeEntry } from '@millrace/protocol/security/principal';
-import type { IssuedToken } from '@millrace/protocol/security/token-limits';
+import type { Principal } from '@millrace/protocol/security/principal';
+import type { IssuedToken, TokenLimits } from '@millrace/protocol/security/token-limits';
 import type { ClientCertificate } from '../config/listeners.js';
 import type { Requester } from './audit.js';
 
@@ -44,6 +45,8 @@ export interface Login {
   readonly tokenKeyId?: string | undefined;
   /** Set for the cluster's tokens, and for others with a subject. A `Revocation` applies if its time is greater than this. */
   readonly issuedAfterMs?: number | undefined;
+  /** The rules that gave the scope, and why some granted nothing. The login ends when they change. */
+  readonly rules?: { readonly set: RuleSet; readonly notes: readonly string[] } | undefined;
   /** Set for a token with a scope that was issued without `allowKafka`. */
   readonly isGatewayOnly?: true | undefined;
 }
@@ -64,14 +67,9 @@ export interface ScramChallenge {
   finish(clientFinal: string): Promise<Result<{ readonly login: Login; readonly message: string }, Failure>>;
 }
 
-export interface TokenRequest {
+export interface TokenRequest extends TokenLimits {
   /** Defaults to 15 minutes. It is cut to `token.max.lifetime.ms`, and to the remaining time of the issuing login. */
   readonly lifetimeMs?: number | undefined;
-  /** Absent for a token that may do everything that its issuer may. */
-  readonly scope?: readonly ScopeEntry[] | undefined;
-  /** Names the token's holder. It needs a scope. */
-  readonly subject?: string | undefined;
-  readonly limits?: Principal['visitor'];
   /** Lets a token with a scope log in on Kafka listeners too. One without a scope always can. */
   readonly allowKafka?: boolean | undefined;
 }
@@ -83,8 +81,10 @@ export interface TokenRequest {
 export interface Authenticator {
   password(client: LoginClient, name: string, password: string): Promise<LoginResult>;
   scram(client: LoginClient, mechanism: ScramMechanism, clientFirst: string): Promise<Result<ScramChallenge, Failure>>;
-  /** Accepts the JWTs of the configured identity provider, and those from `issueToken` on any node of this cluster. */
+  /** Accepts the JWTs of the rule sets' issuers and of the OAuth provider, and those from `issueToken` on any node. */
   token(client: LoginClient, token: string): Promise<LoginResult>;
+  /** Checks a token without logging in. The error is the reason that a login would give. */
+  inspectToken(host: string, token: string): Promise<Result<Login, string>>;
   certificate(client: LoginClient, certificate: ClientCertificate): LoginResult;
   /**
    * Calls `onEnd` once, with a `session-ended` failure, when the login ends. It is never called before this returns. Every

@@ -1,7 +1,7 @@
 // Security metadata is stored as tables of text keys and values. The control plane replicates, snapshots and publishes the
 // entries without reading them. Each table's owner defines their format, which must stay readable forever.
 
-export const securityTableNames = ['acls', 'users', 'secrets', 'quotas', 'nodes', 'revocations'] as const;
+export const securityTableNames = ['acls', 'users', 'secrets', 'quotas', 'nodes', 'revocations', 'visitors'] as const;
 export type SecurityTableName = (typeof securityTableNames)[number];
 
 export type SecurityTables = Readonly<Record<SecurityTableName, ReadonlyMap<string, string>>>;
@@ -15,7 +15,7 @@ export interface SecurityChange {
 }
 
 export function emptySecurityTables(): Record<SecurityTableName, Map<string, string>> {
-  return { acls: new Map(), users: new Map(), secrets: new Map(), quotas: new Map(), nodes: new Map(), revocations: new Map() };
+  return Object.fromEntries(securityTableNames.map((name) => [name, new Map()])) as ReturnType<typeof emptySecurityTables>;
 }
 
 /** Lists the changes that turn `before` into `after`. Tables that are the same object cost nothing. */

@@ -394,7 +394,7 @@ export interface BindingFastPath {
   /** Lets a connection read or write the topics with these ids. */
   grant(isWebSocket: boolean, connection: number, isWrite: boolean, topics: ReadonlyArray<string>): void
   /** Lets a visitor write records within the rules, and adds the producer ID to those that it may use for the topic. */
-  grantVisitor(isWebSocket: boolean, connection: number, topic: string, rules: VisitorRules, producerId?: number | undefined | null): void
+  grantVisitor(isWebSocket: boolean, connection: number, topic: string, rules: VisitorRules, producerId: number | undefined | null, recordsCount: number): void
   /** Revokes one connection's grants. The next tick responds to its fetches. */
   revokeGrants(isWebSocket: boolean, connection: number): void
   /** Revokes the grants of all connections. The next tick responds to their fetches. */

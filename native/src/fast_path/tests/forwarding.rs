@@ -131,7 +131,7 @@ fn batch_for_a_former_leader_gets_one_result_even_if_the_response_comes_late() {
 fn keys_and_partition_of_a_visitor_are_checked_before_its_batch_is_forwarded() {
     let mut origin = Origin::new();
     origin.server.fixture.set_policy(|policy| policy.produce.as_mut().unwrap().partitions_count = 6);
-    origin.server.fixture.fast_path.grant_visitor(Protocol::WebSocket, origin.client.number, TOPIC, visitor_rules(), None);
+    origin.server.fixture.fast_path.grant_visitor(Protocol::WebSocket, origin.client.number, TOPIC, visitor_rules(), None, 1000);
     // Of these three keys, the first and the last belong in partition 5.
     assert!(!origin.is_served(1, &[(5, keyed(&[Some("bob/7")]).finish())]));
     assert!(!origin.is_served(1, &[(5, keyed(&[Some("ann/1")]).finish())]) && origin.sent().is_empty());

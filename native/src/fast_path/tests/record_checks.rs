@@ -108,7 +108,7 @@ fn visitor_grant_covers_only_plain_batches_with_its_keys_and_producers_at_any_ti
     server.fixture.fast_path.require_grants();
     let client = server.connect();
     for producer_id in [Some(7), Some(8), None] {
-        server.fixture.fast_path.grant_visitor(Protocol::WebSocket, client.number, TOPIC, visitor_rules(), producer_id);
+        server.fixture.fast_path.grant_visitor(Protocol::WebSocket, client.number, TOPIC, visitor_rules(), producer_id, 1000);
     }
     let own = || keyed(&[Some("ann"), Some("ann/1"), Some("")]);
     let mut stores = |batch: BatchBuilder| is_stored(&mut server, &client, batch.finish());

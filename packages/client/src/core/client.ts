@@ -279,6 +279,17 @@ export class Client {
     }
   }
 
+  /**
+   * Calls the token function now, for example because the user has joined a team. Open tables then gain and lose rows by the new
+   * token's keys. After a denial, the client does this by itself.
+   */
+  async refreshToken(): Promise<void> {
+    const { connection, requestTimeoutMs } = this.#context;
+    await connection.opened(requestTimeoutMs);
+    await connection.refreshToken();
+    await connection.opened(requestTimeoutMs);
+  }
+
   producer<Key = Bytes, Value = Bytes>(options: TransactionalProducerOptions<Key, Value>): TransactionalProducer<Key, Value>;
   producer<Key = Bytes, Value = Bytes>(options?: ProducerOptions<Key, Value>): Producer<Key, Value>;
   producer<Key, Value>(options: ProducerOptions<Key, Value> | TransactionalProducerOptions<Key, Value> = {}) {

@@ -357,6 +357,8 @@ const nodeErrors: ErrorTable = {
   'unknown-key': [161, 'never', InvalidArgumentError],
 };
 
+export const topicDenialCode = nodeErrors['topic-authorization-failed'][0];
+
 const nameOfCode = (code: number) => (Object.keys(nodeErrors) as ErrorName[]).find((name) => nodeErrors[name][0] === code);
 
 export const isErrorName = (name: string): name is ErrorName => Object.hasOwn(nodeErrors, name);

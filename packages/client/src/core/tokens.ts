@@ -6,12 +6,16 @@ import { aBoolean, aCount, anArray, anObject, aString, checkOptions, checkRange,
 import { invalidArgument } from './errors.js';
 import { type Topic, withNames } from './topic.js';
 
-/** Without `readTopics`, `writeTopics` and `scope`, the token can do everything that its issuer can. */
+/** Without `rules`, `readTopics`, `writeTopics` and `scope`, the token can do everything that its issuer can. */
 export interface TokenOptions {
   /** Default: 15 minutes. The node cuts it to `token.max.lifetime.ms`, and to the time that this client's own login has left. */
   readonly lifetimeMs?: number;
   /** Names the visitor that gets this limited token. Each subject has its own quotas, and its tokens can be revoked. */
   readonly subject?: string;
+  /** Limits the token to what this rule set grants the subject and the claims. */
+  readonly rules?: string;
+  /** Values for the placeholders of the rules, such as `{ teams: ['red'] }`. */
+  readonly claims?: Readonly<Record<string, unknown>>;
   /** Limits the token to reading these topics, or some of their keys, and to whatever the other options add. */
   readonly readTopics?: readonly TopicLimit<Topic>[];
   /** Like `readTopics`, for writing. */
@@ -27,6 +31,8 @@ export interface TokenOptions {
 const tokenShape: Shape<TokenOptions> = {
   lifetimeMs: aCount,
   subject: aString,
+  rules: aString,
+  claims: anObject,
   readTopics: anArray,
   writeTopics: anArray,
   scope: anArray,

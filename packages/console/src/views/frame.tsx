@@ -26,6 +26,7 @@ import { TopicView } from './topic-view.js';
 import { TopicsView } from './topics-view.js';
 import { TransactionsView } from './transactions-view.js';
 import { UsersView } from './users-view.js';
+import { VisitorsView } from './visitors-view.js';
 
 /** Elements in which key presses enter text or select options. */
 const textInputSelector = 'input, textarea, select, [contenteditable], dialog';
@@ -106,6 +107,8 @@ function View() {
       return <UsersView />;
     case 'acls':
       return <AclsView />;
+    case 'visitors':
+      return <VisitorsView />;
     case 'quotas':
       return <QuotasView />;
     case 'not-found':

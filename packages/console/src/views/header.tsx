@@ -65,6 +65,9 @@ export function Header() {
             <a href="#/acls" aria-current={ariaCurrent(view === 'acls')}>
               ACLs
             </a>
+            <a href="#/visitors" aria-current={ariaCurrent(view === 'visitors')}>
+              Visitors
+            </a>
           </>
         )}
         <a href="#/quotas" aria-current={ariaCurrent(view === 'quotas')}>

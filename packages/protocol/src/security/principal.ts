@@ -53,8 +53,11 @@ export function hasSameLimits(one: Principal, other: Principal): boolean {
   );
 }
 
-/** The principal of a node's own services, a super user. No client can have it, because every login yields a `User:` name. */
+/** The principal of a node's own services, a super user. No client can have it, because no login yields a `Node:` name. */
 export const nodePrincipalName = 'Node:services';
+
+/** Starts the name of the principal that all visitors of one rule set's issuer have. No ACL or super user can name it. */
+export const visitorPrefix = 'Visitor:';
 
 export const anonymousName = 'User:ANONYMOUS';
 

@@ -1,8 +1,9 @@
-// The subject and the scope of a token. The SDK's options, the REST body and an identity provider's claim all have this form.
+// The subject and the scope of a token. The SDK's options and the REST body have this form.
 // An unknown field is an error everywhere, because a misspelled limit would otherwise widen the token.
 
 import { isObject } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { RuleSet } from '../admin/generated/api.js';
 import { aclOperations, patternTypes, resourceTypes, wildcard } from './acl.js';
 import { type Principal, type ScopeEntry, scopeEntriesMax } from './principal.js';
 import { type VisitorLimits, visitorLimitNames } from './visitor.js';
@@ -13,32 +14,39 @@ import { type VisitorLimits, visitorLimitNames } from './visitor.js';
  */
 export type TopicLimit<Topic = string> = Topic | ({ readonly topic: Topic } & Pick<ScopeEntry, 'keys' | 'keyPrefixes'>);
 
-export type TokenLimits = Pick<Principal, 'subject' | 'scope'> & { readonly limits?: Partial<VisitorLimits> | undefined };
+export interface TokenLimits extends Pick<Principal, 'subject' | 'scope'> {
+  readonly limits?: Partial<VisitorLimits> | undefined;
+  /** The name of a rule set. What it grants for `claims` adds to the scope. */
+  readonly rules?: string | undefined;
+  readonly claims?: Fields | undefined;
+}
 
-export const tokenLimitFields = ['subject', 'readTopics', 'writeTopics', 'scope', 'limits'] as const;
-
+type Texts = readonly string[] | undefined;
 type Fields = Readonly<Record<string, unknown>>;
 
 const subjectLengthMax = 255;
 
 /**
- * Reads `tokenLimitFields`. A list that is present but undefined permits nothing, so that a bug in a backend cannot widen a
+ * Reads the limits among a request's fields. A list that is present but undefined permits nothing, so that a bug in a backend cannot widen a
  * token.
  */
 export function parseTokenLimits(fields: Fields): Result<TokenLimits, string> {
-  const { subject, readTopics = [], writeTopics = [], scope = [], limits } = fields;
+  const { subject, readTopics = [], writeTopics = [], scope = [], limits, rules, claims } = fields;
   const problem = ('subject' in fields ? subjectProblem(subject) : undefined) ?? limitsProblem(limits);
   if (problem !== undefined) return failed(problem);
-  if (!('readTopics' in fields || 'writeTopics' in fields || 'scope' in fields))
+  const hasRules = 'rules' in fields || 'claims' in fields;
+  if (hasRules && !(isText(rules) && subject !== undefined && isObject(claims ?? {})))
+    return failed('rules must name a rule set, and the token also needs a subject; claims must be an object');
+  if (!(hasRules || 'readTopics' in fields || 'writeTopics' in fields || 'scope' in fields))
     return (subject ?? limits) === undefined
       ? ok({})
-      : failed('a token with limits or a subject also needs readTopics, writeTopics or scope');
+      : failed('a token with limits or a subject also needs rules, readTopics, writeTopics or scope');
   const reads = entriesFor('read', readTopics);
   const writes = entriesFor('write', writeTopics);
   if (!reads.ok) return reads;
   if (!writes.ok) return writes;
   const entries = parseScope(Array.isArray(scope) ? [...reads.value, ...writes.value, ...scope] : scope);
-  return entries.ok ? ok({ subject, scope: entries.value, limits } as TokenLimits) : entries;
+  return entries.ok ? ok({ subject, scope: entries.value, limits, ...(hasRules && { rules, claims }) } as TokenLimits) : entries;
 }
 
 function limitsProblem(limits: unknown = {}): string | undefined {
@@ -112,18 +120,32 @@ function parseEntry(value: unknown): Result<ScopeEntry, string> {
 }
 
 /** UTF-8 turns every unpaired surrogate into the same character, so two different strings could name the same key. */
-function isText(value: unknown): value is string {
+export function isText(value: unknown): value is string {
   return typeof value === 'string' && !/\p{Cs}/u.test(value);
 }
 
 /**
  * Describes the first field of an object that is not in `known`. Returns `undefined` if there is none, or the value is no object.
  */
-export function unknownFieldProblem(value: unknown, known: readonly string[]): string | undefined {
+function unknownFieldProblem(value: unknown, known: readonly string[]): string | undefined {
   const name = isObject(value) ? Object.keys(value).find((each) => !known.includes(each)) : undefined;
   return name === undefined
     ? undefined
     : `unknown field ${JSON.stringify(name.slice(0, 50))}; the fields are ${known.join(', ')}`;
+}
+
+export function describeKeys({ keys = [], keyPrefixes = [] }: Partial<Record<'keys' | 'keyPrefixes', Texts>>): string {
+  return [...keys, ...keyPrefixes.map((prefix) => `${prefix}…`)].join(', ') || 'no keys';
+}
+
+/** One line for each rule, such as "read orders: {sub}/…". */
+export function describeRules({ readTopics = [], writeTopics = [] }: RuleSet): readonly string[] {
+  const describe = (rule: (typeof readTopics)[number]) => {
+    if (typeof rule === 'string') return rule;
+    const condition = Object.entries(rule.when ?? {}).map(([name, value]) => ` if ${name} is ${value}`);
+    return `${rule.topic}${(rule.keys ?? rule.keyPrefixes) ? `: ${describeKeys(rule)}` : ''}${condition.join(' and')}`;
+  };
+  return [...readTopics.map((rule) => `read ${describe(rule)}`), ...writeTopics.map((rule) => `write ${describe(rule)}`)];
 }
 
 export interface IssuedToken {

@@ -9,6 +9,8 @@ export interface VisitorLimits {
   readonly maxSubscriptions: number;
   /** Bytes per second that it may write through one node. Default: 64 KiB. */
   readonly producerByteRate: number;
+  /** Records per second that it may write through one node. Default: 20. */
+  readonly producerRecordRate: number;
   /** Bytes per second that it may read from one node. Default: 1 MiB. */
   readonly consumerByteRate: number;
   /** Its share of one thread's time on each node, in percent. Default: 1. */
@@ -20,8 +22,12 @@ export const defaultVisitorLimits: VisitorLimits = {
   maxConnections: 16,
   maxSubscriptions: 128,
   producerByteRate: 64 << 10,
+  producerRecordRate: 20,
   consumerByteRate: 1 << 20,
   requestPercentage: 1,
 };
+
+/** A visitor may write the records of this much time at once. */
+export const recordBurstMs = 10_000;
 
 export const visitorLimitNames = Object.keys(defaultVisitorLimits) as readonly (keyof VisitorLimits)[];

@@ -3,11 +3,14 @@ import type { AclFilter, NewAcl } from '@millrace/protocol/security/acl';
 import type { QuotaChange } from '@millrace/protocol/security/quotas';
 import { parseTokenLimits } from '@millrace/protocol/security/token-limits';
 import { isIsolated } from '../../../model/cluster-health.js';
+import { listRuleSets } from '../../../model/security/rule-sets.js';
+import { publicKeyProblem } from '../../../security/rule-set-keys.js';
 import { createAcls, deleteAcls, explainAccess } from '../../operations/acl-requests.js';
+import { explainToken } from '../../operations/explain-token.js';
 import { issueToken, revokeSubject } from '../../operations/issue-token.js';
 import { consolesFor } from '../admission.js';
 import { issueConnectTicket } from '../connect.js';
-import { type AdminHandlers, invalid, mapped } from './handler.js';
+import { type AdminHandlers, audited, invalid, mapped } from './handler.js';
 
 export const securityHandlers = {
   describeIdentity(_, { operations, access, rejection, transport, host }) {
@@ -25,10 +28,30 @@ export const securityHandlers = {
       ? issueToken(operations, caller, access, { ...limits.value, lifetimeMs, allowKafka })
       : invalid(limits.error);
   },
-  revokeSubject: ({ subject, user }, { operations, access }) => revokeSubject(operations.users, access, { subject, user }),
-  revokeIssuer: ({ user }, { operations, access }) => revokeSubject(operations.users, access, { subject: null, user }),
+  revokeSubject: (request, { operations, access }) =>
+    mapped(revokeSubject(operations, access, request), (principals) => ({ principals })),
+  revokeIssuer: ({ user }, { operations, access }) =>
+    mapped(revokeSubject(operations, access, { subject: null, user }), () => ({})),
+  async explainToken({ token }, { operations, access }) {
+    if (!access.isEnforced) return failed({ error: 'security-disabled' });
+    return ok(await explainToken(operations, access.requester.principal.host, token));
+  },
   revokeTokens: (_, { operations, access }) => operations.users.revokeTokens(access.requester),
   issueConnectTicket,
+
+  listVisitorRules: (_, { operations }) => ok({ ruleSets: listRuleSets(operations.routing.view.security.tables) }),
+  setVisitorRules(set, { operations, access }) {
+    // With security off, rules would look like a protection and be none.
+    if (!access.isEnforced) return failed({ error: 'security-disabled' });
+    const problem = set.publicKeys?.map(publicKeyProblem).find((each) => each !== undefined);
+    return problem === undefined
+      ? audited(access, 'set-visitor-rules', set, operations.commands.storeRuleSet(set.name, set))
+      : invalid(problem);
+  },
+  deleteVisitorRules({ name }, { operations, access }) {
+    if (!operations.routing.view.security.tables.visitors.has(name)) return invalid(`there is no rule set '${name}'`);
+    return audited(access, 'delete-visitor-rules', { name }, operations.commands.storeRuleSet(name));
+  },
 
   listUsers: (_, { operations }) => ok({ users: operations.users.list() }),
   createUser: ({ name, password }, { operations, access }) =>

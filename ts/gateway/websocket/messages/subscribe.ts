@@ -78,7 +78,7 @@ export const openTable: MessageHandler<'openTable'> = (context, requestId, body,
   // The request's bytes are valid only until this handler returns.
   const checkpoint = new Uint8Array(body.checkpoint.length > checkpointSizeMax ? [] : body.checkpoint);
   const open = () => {
-    const filter = requested.ok ? access.checkFiltered(body.topic, requested.value) : requested;
+    const filter = requested.ok ? access.checkFiltered(body.topic, requested.value, body.narrowsKeys) : requested;
     const selection = filter.ok ? tableSelectionOf(filter.value, body.intervalMs, body.last) : filter;
     if (!selection.ok) return selection.error;
     return tables.open(

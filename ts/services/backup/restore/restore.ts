@@ -24,7 +24,7 @@ import { TierImport } from './tier-import.js';
 
 const itemsPerRequestMax = 400;
 
-/** Adds the users, ACLs, quotas and group configs of a backup. Whatever the cluster already has stays as it is. */
+/** Adds the users, ACLs, quotas, rule sets and group configs of a backup. Whatever the cluster already has stays as it is. */
 async function restoreMetadata(job: Job, cluster: ClusterClient, saved: ExportedMetadata): Promise<void> {
   const present = await cluster.request((api) => api.exportMetadata());
   await restoreAcls(job, cluster, saved);
@@ -38,6 +38,8 @@ async function restoreMetadata(job: Job, cluster: ClusterClient, saved: Exported
   for (const { entity, values } of missing(saved.quotas, present.quotas, (each) => entityKey(each.entity))) {
     await cluster.call((admin) => admin.setQuotas(entity, values));
   }
+  for (const set of missing(saved.ruleSets, present.ruleSets, ({ name }) => name))
+    await cluster.call((admin) => admin.setVisitorRules(set));
 }
 
 async function restoreAcls(job: Job, cluster: ClusterClient, { acls }: ExportedMetadata): Promise<void> {

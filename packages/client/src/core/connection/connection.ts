@@ -8,11 +8,11 @@ import type {
   Welcome,
 } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { closedError, connectionLost, fromWireError, LimitExceededError, timedOut } from '../errors.js';
+import { closedError, connectionLost, fromWireError, LimitExceededError, type MillraceError, timedOut } from '../errors.js';
 import { type ConnectionRuntime, Dialer, type DialerSettings, type Link } from './dialer.js';
 import { NodeClock } from './node-clock.js';
 import { NodeWatch } from './node-watch.js';
-import { extractResponse, PendingRequests } from './pending.js';
+import { extractResponse, isDenial, PendingRequests } from './pending.js';
 import { TokenRefresh } from './token-refresh.js';
 import { type CloseInfo, closedNormally } from './transport.js';
 
@@ -264,6 +264,15 @@ export class Connection {
     else this.#dialer.hurry();
   }
 
+  /** Fetches a new token and uses it. If its scope is another, this resolves once the connection has been dropped. */
+  async refreshToken(): Promise<void> {
+    const link = this.#link;
+    await this.#tokenRefresh?.now().catch((error: MillraceError) => {
+      if (error.code !== 'session-ended' && this.#link === link) throw error;
+      if (this.#link === link) this.reset('the token has changed');
+    });
+  }
+
   /** Drops the connection and reconnects. Used when the session state can no longer be trusted. */
   reset(cause: string): void {
     if (this.#link === undefined) return;
@@ -428,9 +437,18 @@ export class Connection {
     const decoded = this.#runtime.messages.decode(bytes);
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
     else if (decoded.value.requestId === 0) this.#handleNotification(link, decoded.value);
-    else if (!this.#pending.complete(decoded.value))
-      this.reset(`received a response to unknown request ${decoded.value.requestId}`);
-    else this.#continueGoodbye();
+    else if (this.#tokenRefresh === undefined || !link.welcome.identity?.isVisitor || !isDenial(decoded.value))
+      this.#handleResponse(decoded.value);
+    // A newer token may allow the request. The connection then ends, and the caller repeats the request as after any such loss.
+    else
+      void this.refreshToken()
+        .catch(() => undefined)
+        .then(() => this.#link === link && this.#handleResponse(decoded.value));
+  }
+
+  #handleResponse(message: ServerMessage): void {
+    if (this.#pending.complete(message)) this.#continueGoodbye();
+    else this.reset(`received a response to unknown request ${message.requestId}`);
   }
 
   #handleNotification(link: Link, message: ServerMessage): void {

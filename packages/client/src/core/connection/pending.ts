@@ -1,6 +1,6 @@
 import type { ClientMessage, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { fromTopicError, ProtocolError } from '../errors.js';
+import { fromTopicError, ProtocolError, topicDenialCode } from '../errors.js';
 
 /** Settles a request with its response, or with the reason why none will arrive. */
 type PendingRequest = (outcome: ServerMessage | Error) => void;
@@ -51,6 +51,12 @@ function topicNamedBy(body: Draft<ClientMessage>): string | undefined {
   const { topic, name, topics } = Object(Object.values(body)[0]);
   const named: unknown = topic ?? name ?? (topics?.length === 1 ? topics[0] : undefined);
   return typeof named === 'string' ? named : undefined;
+}
+
+/** Whether the request, or one of its batches, was denied. */
+export function isDenial(message: ServerMessage): boolean {
+  if (message.body === 'produce') return message.produce.results.some(({ error }) => error?.code === topicDenialCode);
+  return message.body === 'error' && message.error.code === topicDenialCode;
 }
 
 export function extractResponse(message: ServerMessage, responseType: string, request: Draft<ClientMessage>): unknown {

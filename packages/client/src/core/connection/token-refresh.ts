@@ -1,3 +1,4 @@
+import { coalesced, sleep } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { Credentials, Identity } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
@@ -16,7 +17,10 @@ export interface TokenRefreshPorts {
 const refreshFraction = 0.6;
 const delayMsMin = 250;
 
-/** Replaces the token of one open connection before it expires. */
+/** The least time between two tokens that were asked for out of turn, so that a loop of denials does not flood their issuer. */
+const pauseMs = 1000;
+
+/** Replaces the token of one open connection before it expires, and when that is asked for. */
 export class TokenRefresh {
   readonly #ports: TokenRefreshPorts;
   /** The token that was sent last. */
@@ -24,6 +28,19 @@ export class TokenRefresh {
   #expiresAtMs = Number.POSITIVE_INFINITY;
   #cancel: (() => void) | undefined;
   #isClosed = false;
+  #pausedUntilMs = 0;
+
+  /**
+   * Resolves once the node has a token that was fetched after this call. If that has another scope, the node ends the connection
+   * instead, and the next one logs in with it.
+   */
+  readonly now = coalesced(async () => {
+    const { clock } = this.#ports;
+    const waitMs = this.#pausedUntilMs - clock.monotonicMs();
+    if (waitMs > 0) await sleep(clock, waitMs);
+    this.#pausedUntilMs = clock.monotonicMs() + pauseMs;
+    await this.#replace();
+  });
 
   constructor(ports: TokenRefreshPorts, sent: Draft<Credentials> | undefined, identity: Identity | null) {
     this.#ports = ports;
@@ -45,20 +62,22 @@ export class TokenRefresh {
     const { clock } = this.#ports;
     if (this.#isClosed || this.#expiresAtMs === Number.POSITIVE_INFINITY) return;
     const delayMs = Math.max(delayMsMin, (this.#expiresAtMs - clock.monotonicMs()) * refreshFraction);
+    this.#cancel?.();
     this.#cancel = clock.after(Math.min(delayMs, timerMsMax), () => void this.#refresh());
   }
 
   async #refresh(): Promise<void> {
-    const { source, send, onFailed } = this.#ports;
-    try {
-      source.discard(this.#sent);
-      const next = await source.get();
-      if (this.#isClosed) return;
-      this.#sent = next;
-      this.#onAccepted(await send((next as { readonly token: string }).token));
-    } catch (error) {
-      if (!this.#isClosed) onFailed(error as Error);
-    }
+    await this.#replace().catch((error: Error) => this.#isClosed || this.#ports.onFailed(error));
+    this.#schedule();
+  }
+
+  async #replace(): Promise<void> {
+    const { source, send } = this.#ports;
+    source.discard(this.#sent);
+    const next = await source.get();
+    if (this.#isClosed) return;
+    this.#sent = next;
+    this.#onAccepted(await send((next as { readonly token: string }).token));
     this.#schedule();
   }
 }

@@ -127,6 +127,11 @@ export class StoredRecords {
     this.#topicPartition = topicPartition;
   }
 
+  /** -1 if the batch has none. */
+  get producerId(): number {
+    return Number(this.#header.producerId);
+  }
+
   get isEmpty(): boolean {
     return this.scan()() === undefined;
   }

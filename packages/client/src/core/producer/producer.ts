@@ -469,7 +469,8 @@ export class Producer<Key = Bytes, Value = Bytes> {
   #batchFor(queue: PartitionQueue, topic: TopicQueues, size: number): OpenBatch {
     const limit = this.#checkBatchSize(size, 'a record');
     const { open } = queue;
-    if (open !== undefined && open.writer.size + size <= Math.min(this.#settings.maxBatchSize, limit)) return open;
+    const hasRoom = open !== undefined && open.writer.size + size <= Math.min(this.#settings.maxBatchSize, limit);
+    if (hasRoom && open.count < (this.#context.connection.limits?.batchRecordsMax || Infinity)) return open;
     if (open !== undefined) this.#closeBatch(queue);
     const batch = this.#openBatch(queue, topic);
     this.#linger.onOpened(queue);

@@ -15,6 +15,7 @@ import type { OwnedPartition } from '../group/owned-partition.js';
 import { Yielder } from '../group/yielder.js';
 import { type PartitionProgress, Progress, type RunningRequest } from './progress.js';
 import { defaultTimeoutMs } from './serve-options.js';
+import { VisitorQueue, visitorOf } from './visitor-queue.js';
 
 export interface DispatcherSettings {
   readonly topic: string;
@@ -27,6 +28,8 @@ export interface DispatcherSettings {
 export interface DispatcherHost {
   /** Resolves when the request is finished or abandoned. */
   serve(request: ConsumerRecord, running: RunningRequest): unknown;
+  /** Replies with an error instead. It never rejects. */
+  refuse(request: ConsumerRecord): Promise<void>;
   onStarted(): void;
   onError(error: unknown): void;
   /** An error that closes the server. */
@@ -40,10 +43,15 @@ export interface DispatcherHost {
 const commitIntervalMs = 850;
 /** No further request starts while the running ones take this many bytes. */
 const runningSizeMax = 128 << 20;
+/** No further request is read while this many refusals are being sent. */
+const refusalsMax = 1000;
 
 /**
  * Reads a server's share of the requests and starts them. A running request does not hold its partition: that moves at once, and
  * the request finishes here. The next owner runs it only if this server falls silent.
+ *
+ * A trusted client's request waits in the log until there is room for it. Visitors' requests are read at once, so that they can take
+ * turns, and a trusted one that is behind them is reached.
  */
 export class Dispatcher {
   readonly #context: Context;
@@ -60,11 +68,19 @@ export class Dispatcher {
   #handledCount = 0;
   /** The partitions whose abandoned requests are being fetched. */
   readonly #recovering = new Set<PartitionProgress>();
+  readonly #visitors: VisitorQueue;
+  /** The visitors' requests that have not started, including those that are being refused. */
+  readonly #waiting = new Set<RunningRequest>();
+  #hasVisitors = false;
+  #refusalsCount = 0;
+  /** Whether a trusted request waits for room, and whether the last place went to a visitor. The two kinds alternate. */
+  #isTrustedWaiting = false;
+  #wasVisitorLast = false;
   #runningSize = 0;
   /** Resolved when a request ends, if anything waits for that. */
   #ended: ReturnType<typeof deferred<void>> | undefined;
   /** The request that the consumer is returning. It is registered before the position moves, so no commit can pass it. */
-  #delivered: readonly [PartitionProgress, RunningRequest] | undefined;
+  #delivered: readonly [PartitionProgress, RunningRequest, number | undefined] | undefined;
   #cancelTimer: () => void;
 
   constructor({ topic, concurrency, ...options }: DispatcherSettings, context: Context, host: DispatcherHost) {
@@ -85,15 +101,18 @@ export class Dispatcher {
     this.#context = context;
     this.#concurrency = concurrency;
     this.#host = host;
+    this.#visitors = new VisitorQueue(concurrency);
     this.#yielder = new Yielder(context);
     this.#progress = new Progress({ context, group, ownership: () => this.#membership.current }, sessionTimeoutMs);
     this.#consumer = new Consumer(context, reading, {
       group: {
         topics: [topic],
         admit: (batch) => this.#admit(batch),
-        onDelivery: (reader, record) => {
+        onDelivery: (reader, record, producerId = 0) => {
           const progress = this.#progressOf(reader);
-          this.#delivered = [progress, progress.start((record as BatchRecord).offset)];
+          // With one request at a time, a partition keeps its order.
+          const visitor = concurrency === 1 ? undefined : visitorOf(producerId);
+          this.#delivered = [progress, progress.start((record as BatchRecord).offset), visitor];
         },
         onWaited: () => this.#yielder.noteYield(),
         onError: host.onError,
@@ -127,10 +146,11 @@ export class Dispatcher {
     const left = this.#membership.close(0).then(() => this.#consumer.close());
     const finish = async () => {
       await this.#reading;
-      while (this.#running.size > 0) await this.#nextEnd();
+      while (this.#running.size + this.#waiting.size > 0) await this.#nextEnd();
     };
     const reason = await drain.wait(finish());
-    if (reason !== undefined) for (const running of [...this.#running.keys(), this.#delivered?.[1]]) running?.abandon(reason);
+    if (reason !== undefined)
+      for (const running of [...this.#running.keys(), ...this.#waiting, this.#delivered?.[1]]) running?.abandon(reason);
     this.#cancelTimer();
     const commit = async () => {
       await left;
@@ -152,19 +172,55 @@ export class Dispatcher {
 
   async #read(): Promise<void> {
     for (const requests = this.#consumer[Symbol.asyncIterator](); ; this.#delivered = undefined) {
-      for (let wait = this.#waitToStart(); wait !== undefined; wait = this.#waitToStart()) await wait;
+      for (let wait = this.#waitToRead(); wait !== undefined; wait = this.#waitToRead()) await wait;
       try {
         const { done, value } = await requests.next();
         if (done || this.#delivered === undefined) return;
-        // An abandoned request may have taken the last place meanwhile.
-        while (this.#isFull) await this.#nextEnd();
-        void this.#run(value, ...this.#delivered);
+        const [progress, running, visitor] = this.#delivered;
+        if (visitor !== undefined) this.#enqueue(visitor, value, progress, running);
+        else {
+          this.#isTrustedWaiting = true;
+          while (this.#isFull) await this.#nextEnd();
+          this.#isTrustedWaiting = false;
+          this.#wasVisitorLast = false;
+          void this.#run(value, progress, running);
+        }
+        this.#startVisitors();
       } catch (error) {
         if (!(error instanceof CorruptDataError)) throw error;
         this.#delivered?.[0].finish(this.#delivered[1]);
         this.#host.onError(error);
       }
     }
+  }
+
+  #enqueue(visitor: number, request: ConsumerRecord, progress: PartitionProgress, running: RunningRequest): void {
+    const run = () => {
+      this.#waiting.delete(running);
+      return this.#run(request, progress, running);
+    };
+    this.#hasVisitors = true;
+    this.#waiting.add(running);
+    if (this.#visitors.add(visitor, { size: request.value?.length ?? 0, run })) return;
+    this.#refusalsCount++;
+    void this.#host.refuse(request).then(() => {
+      this.#refusalsCount--;
+      this.#waiting.delete(running);
+      progress.finish(running);
+      this.#signalEnd();
+    });
+  }
+
+  readonly #startVisitors = (): void => {
+    const mayStart = () => !this.#isFull && !(this.#isTrustedWaiting && this.#wasVisitorLast);
+    while (!this.#visitors.isEmpty && mayStart() && this.#visitors.startNext(this.#startVisitors)) this.#wasVisitorLast = true;
+  };
+
+  /** Returns undefined if a request can be read now. A server that has met no visitor leaves its requests in the log. */
+  #waitToRead(): Promise<void> | undefined {
+    if (!this.#hasVisitors) return this.#waitToStart();
+    if (this.#visitors.isFull || this.#refusalsCount >= refusalsMax) return this.#nextEnd();
+    return this.#membership.current?.member.renewLeaseBelow(0) ?? this.#yielder.yieldIfDue();
   }
 
   /** A server that was frozen finds requests in its socket that others have answered since. */
@@ -207,6 +263,11 @@ export class Dispatcher {
     }
     this.#running.delete(running);
     this.#runningSize -= size;
+    this.#startVisitors();
+    this.#signalEnd();
+  }
+
+  #signalEnd(): void {
     this.#ended?.resolve();
     this.#ended = undefined;
   }

@@ -30,6 +30,8 @@ export interface ServeOptions<Key, Value, Reply, T = string> {
   readonly replyTopics?: readonly Topic[];
   /** The deadline of a request that has none, such as one from Spring, counted from its timestamp. Default: 30 s. */
   readonly defaultTimeoutMs?: number;
+  /** A later deadline than this after the request's timestamp is cut to it. Default: 5 minutes, or a longer timeout here. */
+  readonly maxTimeoutMs?: number;
   /**
    * A request fails if its handler has not returned after this long, and no longer counts towards `concurrency`. Default: 5
    * minutes.
@@ -67,6 +69,7 @@ const serveShape: Shape<ServeOptions<unknown, unknown, unknown>> = {
   concurrency: aNumber,
   replyTopics: arrayOf('topic names', aName),
   defaultTimeoutMs: aNumber,
+  maxTimeoutMs: aNumber,
   handlerTimeoutMs: aNumber,
   sessionTimeoutMs: aNumber,
   from: checkedLater,
@@ -91,6 +94,12 @@ export function serveSettings(options: ServeOptions<unknown, unknown, unknown>, 
     concurrency: checkRange('concurrency', options.concurrency ?? 100, 1, concurrencyMax),
     sessionTimeoutMs: checkSessionTimeout(options.sessionTimeoutMs),
     defaultTimeoutMs: checkRange('defaultTimeoutMs', options.defaultTimeoutMs ?? defaultTimeoutMs, 1, timerMsMax),
+    maxTimeoutMs: checkRange(
+      'maxTimeoutMs',
+      options.maxTimeoutMs ?? Math.max(300_000, options.handlerTimeoutMs ?? 0, options.defaultTimeoutMs ?? 0),
+      1,
+      timerMsMax,
+    ),
     handlerTimeoutMs: checkRange('handlerTimeoutMs', options.handlerTimeoutMs ?? 300_000, 1, timerMsMax),
   } as const;
 }

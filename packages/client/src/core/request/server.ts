@@ -7,6 +7,7 @@ import { repliesOf, resolveTopics } from '../declaration.js';
 import { type CloseOptions, Drain } from '../drain.js';
 import {
   handlerFailed,
+  LimitExceededError,
   type MillraceError,
   nameOfError,
   RecordError,
@@ -59,6 +60,7 @@ export class RequestServer {
   /** By name. */
   readonly #replyTopics: ReadonlyMap<string, Topic>;
   readonly #defaultTimeoutMs: number;
+  readonly #maxTimeoutMs: number;
   readonly #handlerTimeoutMs: number;
   readonly #onError: ((error: MillraceError) => void) | undefined;
   readonly #producer: Producer;
@@ -77,7 +79,10 @@ export class RequestServer {
     onClosed: () => void,
   ) {
     const options = resolveTopics<ServeOptions<unknown, unknown, unknown>>(given);
-    const { from, concurrency, sessionTimeoutMs, defaultTimeoutMs, handlerTimeoutMs } = serveSettings(options, handler);
+    const { from, concurrency, sessionTimeoutMs, defaultTimeoutMs, maxTimeoutMs, handlerTimeoutMs } = serveSettings(
+      options,
+      handler,
+    );
     const { topic, group, signal, onError } = options;
     this.topic = topic;
     this.#drain = new Drain(context);
@@ -88,6 +93,7 @@ export class RequestServer {
     const replyTopics = given.replyTopics ?? [defaultReplyTopic(topic)];
     this.#replyTopics = new Map(replyTopics.map((each) => [withNames(each), repliesOf(given.topic, each)]));
     this.#defaultTimeoutMs = defaultTimeoutMs;
+    this.#maxTimeoutMs = maxTimeoutMs;
     this.#handlerTimeoutMs = handlerTimeoutMs;
     this.#onError = onError;
     this.#producer = new Producer(context, { lingerMs: 0 }, () => undefined);
@@ -138,6 +144,7 @@ export class RequestServer {
       await unlessAborted(this.#producer.partitionCount(topic), signal);
       this.#dispatcher = new Dispatcher(settings, this.#context, {
         serve: this.#context.tracing?.processing(this.#serve, settings.group) ?? this.#serve,
+        refuse: this.#refuse,
         onStarted: () => void Promise.all(creations).then(() => this.#started.resolve()),
         onError: this.#report,
         onFailed: failed.resolve,
@@ -187,6 +194,14 @@ export class RequestServer {
     }
   };
 
+  readonly #refuse = async (request: ConsumerRecord) => {
+    const address = this.#returnAddress(request);
+    const error = new LimitExceededError('overloaded', 'too many requests of this caller are waiting; this one was not run');
+    this.#report(new RecordError(error.code, request, 'the request was refused', { cause: error }));
+    if (address instanceof RecordError || address.deadline <= this.#context.connection.clusterTimeMs) return;
+    await this.#reply(request, address, null, errorHeaders(error, false), () => false).catch(() => undefined);
+  };
+
   /**
    * Runs the handler, and stops waiting for it after `handlerTimeoutMs` or when the request is abandoned. The deadline does not
    * end the wait, because a caller could then exceed `concurrency` with short deadlines.
@@ -229,7 +244,8 @@ export class RequestServer {
     if (!this.#replyTopics.has(topic))
       return skipped(`its reply topic ${describe(topic)} is not allowed`, 'to allow it, add it to the option replyTopics');
     const partitionBytes = headerBytes(request, headerNames.replyPartition);
-    const deadline = Number(headerText(request, headerNames.deadline) ?? request.timestamp + this.#defaultTimeoutMs);
+    const wanted = Number(headerText(request, headerNames.deadline) ?? request.timestamp + this.#defaultTimeoutMs);
+    const deadline = Math.min(wanted, request.timestamp + this.#maxTimeoutMs);
     if (Number.isNaN(deadline) || (partitionBytes?.length ?? 4) !== 4)
       return skipped(`its header ${headerNames.deadline} or ${headerNames.replyPartition} is malformed`);
     return { topic, partition: partitionBytes?.reduce((sum, byte) => sum * 256 + byte), correlationId, deadline };

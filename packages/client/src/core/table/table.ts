@@ -3,7 +3,7 @@ import { aFunction, checkArgument, checkOptions, checkRange, checkTopicName, one
 import { invokeCallback, throwUncaught, warn } from '../callbacks.js';
 import type { EncodedFilter, KeyFilter } from '../consumer/filter.js';
 import { retryDelayMs } from '../context.js';
-import { closedError, invalidArgument, MillraceError, RecordError, UnknownTopicError } from '../errors.js';
+import { AuthorizationError, closedError, invalidArgument, MillraceError, RecordError, UnknownTopicError } from '../errors.js';
 import { bytes, type Deserializers, deserializePart, type RecordPart, text } from '../serde.js';
 import { Entries, type Row, type TableChange } from './entries.js';
 import type { TableLink } from './link.js';
@@ -52,6 +52,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   readonly #running: Promise<void>;
   #subscription: TableSubscription | undefined;
   #filter: EncodedFilter | undefined;
+  /** Whether a token has allowed the whole filter. A later one may allow less, and the table then loses those rows. */
+  #isFilterAllowed = false;
   #checkpoint: Uint8Array | undefined;
   /** Whether the staged changes replace all rows. */
   #hasReset = false;
@@ -154,6 +156,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     this.#closing.signal.throwIfAborted();
     if (JSON.stringify(encoded) === JSON.stringify(this.#filter)) return;
     this.#filter = encoded;
+    this.#isFilterAllowed = false;
     this.#reopen();
   }
 
@@ -203,6 +206,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
           intervalMs: this.#intervalMs,
           checkpoint: this.#recent ? undefined : this.#checkpoint,
           last: this.#recent?.requestedCount,
+          narrowsKeys: this.#isFilterAllowed,
         });
       } catch (error) {
         if (!(error instanceof MillraceError) || !error.retriable || error.code === 'unknown-topic') return this.#fail(error);
@@ -270,6 +274,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #commit(message: Update['message']): void {
     this.#failuresCount = 0;
+    this.#isFilterAllowed = true;
     const nowMs = this.#link.context.clock.monotonicMs();
     const changes = this.#recent ? this.#recent.commit(message, nowMs) : this.#entries.commit();
     if (changes === undefined) return void this.#reopen();
@@ -329,6 +334,11 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     if (this.#status === 'closed') return;
     const wasDeleted = cause instanceof UnknownTopicError && this.#status !== 'loading';
     const error = wasDeleted ? new UnknownTopicError('topic-deleted', `topic '${this.topic}' was deleted`) : cause;
+    // A page must not go on showing what its user may no longer read.
+    if (error instanceof AuthorizationError && this.#isFilterAllowed) {
+      this.#entries.remove(() => true);
+      for (const change of this.#entries.commit()) this.#emit('change', change);
+    }
     this.#report(error);
     void this.#close(error);
   }

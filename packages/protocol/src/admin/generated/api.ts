@@ -1223,6 +1223,53 @@ export interface ExportedUser {
   }>>>;
 }
 
+export interface RuleSet {
+  /** Name of the rule set. */
+  readonly name: string;
+  /** The iss claim of the tokens that it accepts. Without one, only this cluster's tokens can use it. */
+  readonly issuer?: string | undefined;
+  /** A token's aud or azp claim must have one of these. Required for a provider. */
+  readonly audiences?: ReadonlyArray<string> | undefined;
+  /** The provider's keys. By default they are found by OpenID Connect Discovery. */
+  readonly jwksUrl?: string | undefined;
+  /** Keys in PEM format, for a backend that signs tokens itself. */
+  readonly publicKeys?: ReadonlyArray<string> | undefined;
+  /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+  readonly readTopics?: ReadonlyArray<string | {
+    readonly topic: string;
+    readonly keys?: ReadonlyArray<string> | undefined;
+    readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+    /** The rule applies only if each of these claims is, or contains, its value. */
+    readonly when?: Readonly<Record<string, string | boolean>> | undefined;
+  }> | undefined;
+  /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+  readonly writeTopics?: ReadonlyArray<string | {
+    readonly topic: string;
+    readonly keys?: ReadonlyArray<string> | undefined;
+    readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+    /** The rule applies only if each of these claims is, or contains, its value. */
+    readonly when?: Readonly<Record<string, string | boolean>> | undefined;
+  }> | undefined;
+  /** The character between the parts of a key. By default, /. */
+  readonly separator?: '/' | ':' | '.' | '|' | '#' | undefined;
+  readonly limits?: {
+    /** Changes a visitor's default limit. */
+    readonly maxBatchSize?: number | undefined;
+    /** Changes a visitor's default limit. */
+    readonly maxConnections?: number | undefined;
+    /** Changes a visitor's default limit. */
+    readonly maxSubscriptions?: number | undefined;
+    /** Changes a visitor's default limit. */
+    readonly producerByteRate?: number | undefined;
+    /** Changes a visitor's default limit. */
+    readonly producerRecordRate?: number | undefined;
+    /** Changes a visitor's default limit. */
+    readonly consumerByteRate?: number | undefined;
+    /** Changes a visitor's default limit. */
+    readonly requestPercentage?: number | undefined;
+  } | undefined;
+}
+
 export interface ExportedMetadata {
   readonly clusterId: string;
   /** The defaults of the topic configs that delete records. */
@@ -1247,6 +1294,7 @@ export interface ExportedMetadata {
     };
     readonly values: Readonly<Partial<Record<'producer_byte_rate' | 'consumer_byte_rate' | 'request_percentage' | 'max_connections' | 'connection_creation_rate', number>>>;
   }>;
+  readonly ruleSets: ReadonlyArray<RuleSet>;
   readonly groupConfigs: ReadonlyArray<{
     readonly groupId: string;
     readonly configs: Readonly<Record<string, string>>;
@@ -1962,7 +2010,7 @@ export interface AdminCalls<Topic = string> {
     /** An opaque name for each. */
     readonly commits: ReadonlyArray<string>;
   }>;
-  /** Export the users with their credentials, the ACLs, the quotas and the group configs. */
+  /** Export the users with their credentials, the ACLs, the quotas, the rule sets and the group configs. */
   exportMetadata(request?: Readonly<Record<string, never>>): Promise<ExportedMetadata>;
   /** List the defaults of the topic configs that delete records. */
   describeRetentionDefaults(request?: Readonly<Record<string, never>>): Promise<Readonly<Record<string, string>>>;
@@ -2021,6 +2069,9 @@ export interface AdminCalls<Topic = string> {
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
     }> | undefined;
+    /** A rule set, which limits the token to what it grants for the subject and the claims. */
+    readonly rules?: string | undefined;
+    readonly claims?: Readonly<Record<string, unknown>> | undefined;
     readonly limits?: {
       /** Changes a visitor's default limit. */
       readonly maxBatchSize?: number | undefined;
@@ -2030,6 +2081,8 @@ export interface AdminCalls<Topic = string> {
       readonly maxSubscriptions?: number | undefined;
       /** Changes a visitor's default limit. */
       readonly producerByteRate?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly producerRecordRate?: number | undefined;
       /** Changes a visitor's default limit. */
       readonly consumerByteRate?: number | undefined;
       /** Changes a visitor's default limit. */
@@ -2045,8 +2098,88 @@ export interface AdminCalls<Topic = string> {
   /** Revoke the tokens that one subject has now, and end the connections that use them. */
   revokeSubject(request: {
     readonly subject: string;
-    /** The user that issued the tokens. By default the caller's. */
+    /** Revokes only the tokens that this user issued. */
     readonly user?: string | undefined;
+    /** Revokes only the tokens of this rule set's issuer. */
+    readonly rules?: string | undefined;
+  }): Promise<{
+    /** The principals whose subject was revoked. */
+    readonly principals: ReadonlyArray<string>;
+  }>;
+  /** Say whether a token can log in, what it may do, and why. */
+  explainToken(request: {
+    readonly token: string;
+  }): Promise<{
+    readonly isAccepted: boolean;
+    readonly principal?: string | undefined;
+    readonly subject?: string | undefined;
+    readonly scope?: ReadonlyArray<{
+      readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
+      readonly patternType: 'literal' | 'prefixed';
+      readonly resourceName: string;
+      readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
+      readonly keys?: ReadonlyArray<string> | undefined;
+      readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+    }> | undefined;
+    /** The explanation, as sentences. */
+    readonly lines: ReadonlyArray<string>;
+  }>;
+  /** List the rule sets for visitors, in order of their names. */
+  listVisitorRules(request?: Readonly<Record<string, never>>): Promise<{
+    readonly ruleSets: ReadonlyArray<RuleSet>;
+  }>;
+  /** Create or replace a rule set for visitors. If that changes it, its visitors log in again. */
+  setVisitorRules(request: {
+    /** Name of the rule set. */
+    readonly name: string;
+  } & {
+    /** The iss claim of the tokens that it accepts. Without one, only this cluster's tokens can use it. */
+    readonly issuer?: string | undefined;
+    /** A token's aud or azp claim must have one of these. Required for a provider. */
+    readonly audiences?: ReadonlyArray<string> | undefined;
+    /** The provider's keys. By default they are found by OpenID Connect Discovery. */
+    readonly jwksUrl?: string | undefined;
+    /** Keys in PEM format, for a backend that signs tokens itself. */
+    readonly publicKeys?: ReadonlyArray<string> | undefined;
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+    readonly readTopics?: ReadonlyArray<string | {
+      readonly topic: Topic;
+      readonly keys?: ReadonlyArray<string> | undefined;
+      readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+      /** The rule applies only if each of these claims is, or contains, its value. */
+      readonly when?: Readonly<Record<string, string | boolean>> | undefined;
+    }> | undefined;
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+    readonly writeTopics?: ReadonlyArray<string | {
+      readonly topic: Topic;
+      readonly keys?: ReadonlyArray<string> | undefined;
+      readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+      /** The rule applies only if each of these claims is, or contains, its value. */
+      readonly when?: Readonly<Record<string, string | boolean>> | undefined;
+    }> | undefined;
+    /** The character between the parts of a key. By default, /. */
+    readonly separator?: '/' | ':' | '.' | '|' | '#' | undefined;
+    readonly limits?: {
+      /** Changes a visitor's default limit. */
+      readonly maxBatchSize?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly maxConnections?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly maxSubscriptions?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly producerByteRate?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly producerRecordRate?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly consumerByteRate?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly requestPercentage?: number | undefined;
+    } | undefined;
+  }): Promise<void>;
+  /** Delete a rule set for visitors, and end their connections. */
+  deleteVisitorRules(request: {
+    /** Name of the rule set. */
+    readonly name: string;
   }): Promise<void>;
   /** Revoke every token that one user has issued, and end the connections that use them. */
   revokeIssuer(request: {
@@ -2243,7 +2376,7 @@ export type AdminRequest<Name extends keyof AdminCalls> = NonNullable<Parameters
 export type AdminResponse<Name extends keyof AdminCalls> = Awaited<ReturnType<AdminCalls[Name]>>;
 
 /** The methods of `Admin` that follow from the declarations alone. */
-export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describeCluster' | 'electLeaders' | 'listTopics' | 'createTopic' | 'describeTopic' | 'alterTopicConfigs' | 'createPartitions' | 'deleteTopic' | 'listGroups' | 'describeGroup' | 'deleteGroup' | 'resetGroupOffsets' | 'describeGroupConfigs' | 'alterGroupConfigs' | 'listTransactions' | 'describeTransaction' | 'abortTransaction' | 'issueToken' | 'revokeSubject' | 'revokeIssuer' | 'listUsers' | 'createUser' | 'setUserPassword' | 'deleteUser' | 'listAcls' | 'createAcls' | 'deleteAcls' | 'explainAccess' | 'listQuotas' | 'setQuotas'> {
+export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describeCluster' | 'electLeaders' | 'listTopics' | 'createTopic' | 'describeTopic' | 'alterTopicConfigs' | 'createPartitions' | 'deleteTopic' | 'listGroups' | 'describeGroup' | 'deleteGroup' | 'resetGroupOffsets' | 'describeGroupConfigs' | 'alterGroupConfigs' | 'listTransactions' | 'describeTransaction' | 'abortTransaction' | 'issueToken' | 'revokeSubject' | 'explainToken' | 'listVisitorRules' | 'setVisitorRules' | 'deleteVisitorRules' | 'revokeIssuer' | 'listUsers' | 'createUser' | 'setUserPassword' | 'deleteUser' | 'listAcls' | 'createAcls' | 'deleteAcls' | 'explainAccess' | 'listQuotas' | 'setQuotas'> {
   /** Delete a topic and all of its records. */
   deleteTopic(topic: Topic): Promise<void>;
   /** List the cluster's groups. */
@@ -2273,9 +2406,81 @@ export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describ
   describeTransaction(id: string): Promise<TransactionStatus>;
   /** Revoke the tokens that one subject has now, and end the connections that use them. */
   revokeSubject(subject: string, options?: {
-    /** The user that issued the tokens. By default the caller's. */
+    /** Revokes only the tokens that this user issued. */
     readonly user?: string | undefined;
+    /** Revokes only the tokens of this rule set's issuer. */
+    readonly rules?: string | undefined;
+  }): Promise<{
+    /** The principals whose subject was revoked. */
+    readonly principals: ReadonlyArray<string>;
+  }>;
+  /** Say whether a token can log in, what it may do, and why. */
+  explainToken(token: string): Promise<{
+    readonly isAccepted: boolean;
+    readonly principal?: string | undefined;
+    readonly subject?: string | undefined;
+    readonly scope?: ReadonlyArray<{
+      readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
+      readonly patternType: 'literal' | 'prefixed';
+      readonly resourceName: string;
+      readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
+      readonly keys?: ReadonlyArray<string> | undefined;
+      readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+    }> | undefined;
+    /** The explanation, as sentences. */
+    readonly lines: ReadonlyArray<string>;
+  }>;
+  /** List the rule sets for visitors, in order of their names. */
+  listVisitorRules(): Promise<ReadonlyArray<RuleSet>>;
+  /** Create or replace a rule set for visitors. If that changes it, its visitors log in again. */
+  setVisitorRules(options: {
+    /** Name of the rule set. */
+    readonly name: string;
+    /** The iss claim of the tokens that it accepts. Without one, only this cluster's tokens can use it. */
+    readonly issuer?: string | undefined;
+    /** A token's aud or azp claim must have one of these. Required for a provider. */
+    readonly audiences?: ReadonlyArray<string> | undefined;
+    /** The provider's keys. By default they are found by OpenID Connect Discovery. */
+    readonly jwksUrl?: string | undefined;
+    /** Keys in PEM format, for a backend that signs tokens itself. */
+    readonly publicKeys?: ReadonlyArray<string> | undefined;
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+    readonly readTopics?: ReadonlyArray<string | {
+      readonly topic: Topic;
+      readonly keys?: ReadonlyArray<string> | undefined;
+      readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+      /** The rule applies only if each of these claims is, or contains, its value. */
+      readonly when?: Readonly<Record<string, string | boolean>> | undefined;
+    }> | undefined;
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+    readonly writeTopics?: ReadonlyArray<string | {
+      readonly topic: Topic;
+      readonly keys?: ReadonlyArray<string> | undefined;
+      readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+      /** The rule applies only if each of these claims is, or contains, its value. */
+      readonly when?: Readonly<Record<string, string | boolean>> | undefined;
+    }> | undefined;
+    /** The character between the parts of a key. By default, /. */
+    readonly separator?: '/' | ':' | '.' | '|' | '#' | undefined;
+    readonly limits?: {
+      /** Changes a visitor's default limit. */
+      readonly maxBatchSize?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly maxConnections?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly maxSubscriptions?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly producerByteRate?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly producerRecordRate?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly consumerByteRate?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly requestPercentage?: number | undefined;
+    } | undefined;
   }): Promise<void>;
+  /** Delete a rule set for visitors, and end their connections. */
+  deleteVisitorRules(name: string): Promise<void>;
   /** Revoke every token that one user has issued, and end the connections that use them. */
   revokeIssuer(user: string): Promise<void>;
   /** List the cluster's users, in order of their names. */
@@ -2498,7 +2703,11 @@ export const adminRoutes: Readonly<Record<keyof AdminCalls, AdminRoute>> = {
   endRestore: {"method":"DELETE","path":"/api/v1/backups/restores/{id}","timeoutMs":40000,"isRepeatable":true,"result":null},
   describeIdentity: {"method":"GET","path":"/api/v1/identity","isRepeatable":true},
   issueToken: {"method":"POST","path":"/api/v1/tokens","hasBody":true,"isRepeatable":true},
-  revokeSubject: {"method":"POST","path":"/api/v1/tokens/revocations","hasBody":true,"result":null,"arguments":["subject"],"checks":{"type":"object","properties":{"subject":{"type":"string"},"user":{"type":"string"}},"required":["subject"]}},
+  revokeSubject: {"method":"POST","path":"/api/v1/tokens/revocations","hasBody":true,"arguments":["subject"],"checks":{"type":"object","properties":{"subject":{"type":"string"},"user":{"type":"string"},"rules":{"type":"string"}},"required":["subject"]}},
+  explainToken: {"method":"POST","path":"/api/v1/tokens/explanations","hasBody":true,"isRepeatable":true,"arguments":["token"],"checks":{"type":"object","properties":{"token":{"type":"string","format":"password"}},"required":["token"]}},
+  listVisitorRules: {"method":"GET","path":"/api/v1/visitor-rules","isRepeatable":true,"result":"ruleSets","checks":{"type":"object","properties":{}}},
+  setVisitorRules: {"method":"PUT","path":"/api/v1/visitor-rules/{name}","hasBody":true,"isRepeatable":true,"result":null,"checks":{"type":"object","properties":{"name":{"type":"string"},"issuer":{"type":"string","minLength":1},"audiences":{"type":"array","items":{"type":"string","minLength":1}},"jwksUrl":{"type":"string"},"publicKeys":{"type":"array","minItems":1,"items":{"type":"string"}},"readTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"writeTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"separator":{"enum":["/",":",".","|","#"]},"limits":{"type":"object","properties":{"maxBatchSize":{"type":"integer","minimum":0},"maxConnections":{"type":"integer","minimum":0},"maxSubscriptions":{"type":"integer","minimum":0},"producerByteRate":{"type":"integer","minimum":0},"producerRecordRate":{"type":"integer","minimum":0},"consumerByteRate":{"type":"integer","minimum":0},"requestPercentage":{"type":"integer","minimum":0}}}},"required":["name"]}},
+  deleteVisitorRules: {"method":"DELETE","path":"/api/v1/visitor-rules/{name}","result":null,"arguments":["name"],"checks":{"type":"object","properties":{"name":{"type":"string"}},"required":["name"]}},
   revokeIssuer: {"method":"DELETE","path":"/api/v1/users/{user}/tokens","result":null,"arguments":["user"],"checks":{"type":"object","properties":{"user":{"type":"string"}},"required":["user"]}},
   revokeTokens: {"method":"DELETE","path":"/api/v1/tokens","result":null},
   issueConnectTicket: {"method":"POST","path":"/api/v1/connect/{group}/tickets","hasBody":true,"isRepeatable":true},

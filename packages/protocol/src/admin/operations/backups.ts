@@ -4,7 +4,7 @@ import { actions } from '../../security/actions.js';
 import { scramMechanisms } from '../../security/credentials.js';
 import { backupsTopic } from '../backup.js';
 import * as is from './schema.js';
-import { acl, quotaEntry } from './security.js';
+import { acl, quotaEntry, ruleSet } from './security.js';
 
 const shortText = (description?: string) => is.string(description, { maxLength: 1024 });
 
@@ -226,13 +226,14 @@ export const backupOperations: is.AdminOperations = {
   exportMetadata: {
     ...step,
     route: 'GET /api/v1/backups/metadata',
-    summary: 'Export the users with their credentials, the ACLs, the quotas and the group configs',
+    summary: 'Export the users with their credentials, the ACLs, the quotas, the rule sets and the group configs',
     response: is.named('ExportedMetadata', {
       clusterId: is.string(),
       retentionDefaults,
       users,
       acls: is.array(acl),
       quotas: is.array(quotaEntry),
+      ruleSets: is.array(ruleSet),
       groupConfigs: is.array(is.object({ groupId: is.string(), configs: is.map(is.string()) })),
     }),
   },

@@ -19,6 +19,32 @@ const limitedTopics = is.array(
   'Limits the token to these topics, or to some of their keys',
 );
 
+const visitorLimits = is.object(is.optionalFields(visitorLimitNames, is.count("Changes a visitor's default limit")));
+
+const when = is.map(
+  is.union([is.string(), is.boolean()]),
+  'The rule applies only if each of these claims is, or contains, its value',
+);
+const rules = is.array(
+  is.union([is.string(), is.object({ topic: is.string(), ...keys, when: is.optional(when) })]),
+  'Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim',
+);
+const ruleSetName = is.string('Name of the rule set');
+const ruleSetFields = {
+  issuer: is.optional(
+    is.nonEmptyString("The iss claim of the tokens that it accepts. Without one, only this cluster's tokens can use it"),
+  ),
+  audiences: is.optional(
+    is.array(is.nonEmptyString('An audience'), "A token's aud or azp claim must have one of these. Required for a provider"),
+  ),
+  jwksUrl: is.optional(is.string("The provider's keys. By default they are found by OpenID Connect Discovery")),
+  publicKeys: is.optional(is.array(is.string(), 'Keys in PEM format, for a backend that signs tokens itself', { minItems: 1 })),
+  ...is.optionalFields(['readTopics', 'writeTopics'], rules),
+  separator: is.optional(is.oneOf(['/', ':', '.', '|', '#'], 'The character between the parts of a key. By default, /')),
+  limits: is.optional(visitorLimits),
+};
+export const ruleSet = is.named('RuleSet', { name: ruleSetName, ...ruleSetFields });
+
 export const acl = is.object({ ...resource, principal, host: is.string(), operation, permission: is.oneOf(permissions) });
 const acls = is.object({ acls: is.array(acl) });
 
@@ -96,7 +122,9 @@ export const securityOperations: is.AdminOperations = {
       scope: is.optional(
         is.checkedByHandler(is.array(scopeEntry, 'Limits the token to these operations. An empty list permits nothing')),
       ),
-      limits: is.optional(is.object(is.optionalFields(visitorLimitNames, is.count("Changes a visitor's default limit")))),
+      rules: is.optional(is.string('A rule set, which limits the token to what it grants for the subject and the claims')),
+      claims: is.optional(is.anyObject),
+      limits: is.optional(visitorLimits),
       allowKafka: is.optional(is.boolean('Lets a token with a scope log in on Kafka listeners too')),
     }),
     response: is.object({ token: is.string('The new token, as a JWT'), expiresAtMs: is.integer() }),
@@ -109,11 +137,53 @@ export const securityOperations: is.AdminOperations = {
     summary: 'Revoke the tokens that one subject has now, and end the connections that use them',
     access: 'per-resource',
     isForApplications: true,
-    body: is.object({
-      subject: is.string(),
-      user: is.optional(is.string("The user that issued the tokens. By default the caller's")),
-    }),
+    body: is.object(
+      {
+        subject: is.string(),
+        user: is.optional(is.string('Revokes only the tokens that this user issued')),
+        rules: is.optional(is.string("Revokes only the tokens of this rule set's issuer")),
+      },
+      "Without user and rules, it concerns the caller's own tokens, and those of each rule set whose topics the caller may describe",
+    ),
+    response: is.object({ principals: is.array(is.string(), 'The principals whose subject was revoked') }),
     signature: { arguments: ['subject'] },
+  },
+  explainToken: {
+    route: 'POST /api/v1/tokens/explanations',
+    summary: 'Say whether a token can log in, what it may do, and why',
+    access: () => [actions.describeCluster],
+    body: is.object({ token: is.password }),
+    response: is.object({
+      isAccepted: is.boolean(),
+      ...is.optionalFields(['principal', 'subject'], is.string()),
+      scope: is.optional(is.array(scopeEntry)),
+      lines: is.array(is.string(), 'The explanation, as sentences'),
+    }),
+    isRepeatable: true,
+    signature: { arguments: ['token'] },
+  },
+  listVisitorRules: {
+    route: 'GET /api/v1/visitor-rules',
+    summary: 'List the rule sets for visitors, in order of their names',
+    access: () => [actions.describeCluster],
+    response: is.object({ ruleSets: is.array(ruleSet) }),
+    signature: { result: 'ruleSets' },
+  },
+  setVisitorRules: {
+    route: 'PUT /api/v1/visitor-rules/{name}',
+    summary: 'Create or replace a rule set for visitors. If that changes it, its visitors log in again',
+    access: () => [actions.alterCluster],
+    parameters: { name: ruleSetName },
+    body: is.object(ruleSetFields),
+    isRepeatable: true,
+    signature: { result: null },
+  },
+  deleteVisitorRules: {
+    route: 'DELETE /api/v1/visitor-rules/{name}',
+    summary: 'Delete a rule set for visitors, and end their connections',
+    access: () => [actions.alterCluster],
+    parameters: { name: ruleSetName },
+    signature: { arguments: ['name'], result: null },
   },
   revokeIssuer: {
     route: 'DELETE /api/v1/users/{user}/tokens',

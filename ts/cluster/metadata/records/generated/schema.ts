@@ -27,7 +27,7 @@ export type ProtobufRecord =
   | ReplicaShardsSet
   | ReplicaDrivesSet;
 
-export type SecurityTable = 'acls' | 'users' | 'secrets' | 'quotas' | 'nodes' | 'revocations';
+export type SecurityTable = 'acls' | 'users' | 'secrets' | 'quotas' | 'nodes' | 'revocations' | 'visitors';
 
 export type NodeState = 'fenced' | 'active' | 'stopping';
 
@@ -348,7 +348,7 @@ export const descriptor = {
     ProducerIdsTaken: {"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"},"end":{"type":"uint64","id":2}}},
     GroupConfigsSet: {"fields":{"groupId":{"type":"string","id":1,"protoName":"group_id"},"configs":{"keyType":"string","type":"string","id":2}}},
     SecurityEntrySet: {"oneofs":{"_value":{"oneof":["value"]}},"fields":{"table":{"type":"SecurityTable","id":1},"key":{"type":"string","id":2},"value":{"type":"string","id":3,"options":{"proto3_optional":true}}}},
-    SecurityTable: {"values":{"ACLS":0,"USERS":1,"SECRETS":2,"QUOTAS":3,"NODES":4,"REVOCATIONS":5}},
+    SecurityTable: {"values":{"ACLS":0,"USERS":1,"SECRETS":2,"QUOTAS":3,"NODES":4,"REVOCATIONS":5,"VISITORS":6}},
     RebalanceSet: {"oneofs":{"_limits":{"oneof":["limits"]}},"fields":{"limits":{"type":"RebalanceLimits","id":1,"options":{"proto3_optional":true}}}},
     RebalanceLimits: {"fields":{"movesPerNodeMax":{"type":"uint32","id":1,"protoName":"moves_per_node_max"},"throttle":{"type":"uint64","id":2}}},
     RecoverySet: {"fields":{"recovery":{"type":"Recovery","id":1}}},

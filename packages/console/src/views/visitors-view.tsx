@@ -1,0 +1,65 @@
+import { messageOf } from '@millrace/common/result';
+import { describeRules } from '@millrace/protocol/security/token-limits';
+import { useSignal } from '@preact/signals';
+import { admin, poll } from '../live/http.js';
+import { Field } from '../parts/field.js';
+import { SecurityList } from './security-list.js';
+
+const example = {
+  name: 'shop',
+  issuer: 'https://id.example',
+  audiences: ['shop'],
+  readTopics: ['prices', { topic: 'orders', keyPrefixes: ['{sub}/'] }],
+};
+
+export function VisitorsView() {
+  return (
+    <>
+      <SecurityList
+        title="Visitors"
+        noun="rule set"
+        action="Set"
+        headings={['Name', 'Issuer', 'Audiences', 'Rules']}
+        cellsOf={(set) => [
+          set.name,
+          set.issuer ?? 'This cluster',
+          set.audiences?.join(', ') ?? '–',
+          describeRules(set).join('; '),
+        ]}
+        nameOf={({ name }) => name}
+        whenEmpty="A rule set lets the users of an identity provider log in, each to their own keys."
+        whenDeleted="Its visitors are disconnected, and cannot log in again."
+        load={() => poll('listVisitorRules')}
+        create={async (field) => admin().setVisitorRules(JSON.parse(field('rules')))}
+        remove={({ name }) => admin().deleteVisitorRules(name)}
+      >
+        <Field label="Rule set" hint="It replaces the set of the same name, whose visitors then reconnect.">
+          <textarea name="rules" rows={16} spellcheck={false} defaultValue={JSON.stringify(example, undefined, 2)} required />
+        </Field>
+      </SecurityList>
+      <TokenExplainer />
+    </>
+  );
+}
+
+function TokenExplainer() {
+  const lines = useSignal<readonly string[]>([]);
+  const explain = async (token: string) => {
+    const explained =
+      token === ''
+        ? { lines: [] }
+        : admin()
+            .explainToken(token)
+            .catch((error) => ({ lines: [messageOf(error)] }));
+    lines.value = (await explained).lines;
+  };
+  return (
+    <section aria-label="Explain a token">
+      <h2>Explain a token</h2>
+      <Field label="Token" hint="Paste a JWT to see what it may do, and why.">
+        <input type="password" autocomplete="off" onInput={(event) => explain(event.currentTarget.value.trim())} />
+      </Field>
+      <pre role="status">{lines.value.join('\n')}</pre>
+    </section>
+  );
+}

@@ -1,0 +1,63 @@
+// The commands that start with `millrace visitor`.
+
+import { readFileSync } from 'node:fs';
+import { describeRules } from '@millrace/protocol/security/token-limits';
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
+import { limitOptions, limitsIn } from '../client/visitor-limits.js';
+import { defineCommand } from '../command.js';
+
+const name = { name: 'NAME', help: 'name of the rule set' };
+
+export const visitorSet = defineCommand({
+  summary: "Create or replace a set of rules, which give visitors their own keys by their tokens' claims",
+  example: "millrace visitor set shop --issuer https://id.example --audience shop --read-topic 'orders^={sub}/'",
+  positionals: [name],
+  options: {
+    issuer: { kind: 'text', value: 'ISSUER', help: 'accept the tokens with this iss claim; for a provider, its URL' },
+    audience: { kind: 'list', value: 'NAME', help: "the aud or azp claim that a provider's tokens must have" },
+    'jwks-url': { kind: 'text', value: 'URL', help: "the provider's keys, if OpenID Connect Discovery does not find them" },
+    'public-key': { kind: 'list', value: 'FILE', help: 'PEM file with the public key of a backend that signs tokens itself' },
+    ...limitOptions,
+    file: { kind: 'text', value: 'FILE', help: 'JSON file with further fields, as visitor list --json prints them' },
+    ...clientOptions,
+  },
+  run({ options, positionals: [name = ''] }, terminal) {
+    const { issuer, audience: audiences, 'jwks-url': jwksUrl, file } = options;
+    const publicKeys = options['public-key'].map((path) => readFileSync(path, 'utf8'));
+    const given = Object.entries({ issuer, audiences, jwksUrl, publicKeys, ...limitsIn(options), name });
+    const fields = Object.fromEntries(given.filter(([, value]) => value !== undefined && Object(value).length !== 0));
+    return withClient(options, terminal, async ({ admin }) => {
+      await admin.setVisitorRules({ ...(file && JSON.parse(readFileSync(file, 'utf8'))), ...fields });
+      terminal.out(`stored the rule set ${name}; check it with millrace token explain\n`);
+      return 'done';
+    });
+  },
+});
+
+export const visitorList = defineCommand({
+  summary: 'List the rule sets for visitors',
+  example: 'millrace visitor list',
+  options: { ...jsonOption, ...clientOptions },
+  run: ({ options }, terminal) =>
+    withClient(options, terminal, async ({ admin }) => {
+      for (const set of await admin.listVisitorRules()) {
+        const lines = [`${set.name}: for tokens of ${set.issuer ?? 'this cluster'}`, ...describeRules(set)];
+        terminal.out(`${options.json ? JSON.stringify(set) : lines.join('\n  ')}\n`);
+      }
+      return 'done';
+    }),
+});
+
+export const visitorDelete = defineCommand({
+  summary: "Delete a rule set, and end its visitors' connections",
+  example: 'millrace visitor delete shop',
+  positionals: [name],
+  options: clientOptions,
+  run: ({ options, positionals: [name = ''] }, terminal) =>
+    withClient(options, terminal, async ({ admin }) => {
+      await admin.deleteVisitorRules(name);
+      terminal.out(`deleted the rule set ${name}\n`);
+      return 'done';
+    }),
+});
