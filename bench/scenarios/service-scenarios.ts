@@ -1,4 +1,4 @@
-import { atMost, cases, type Goal, remark, type Scenario } from './definition.js';
+import { atLeast, atMost, cases, type Goal, remark, type Scenario } from './definition.js';
 
 // A name is a rate, a durability, the role of the node that the clients are connected to, and sometimes an option.
 const casesOf = (entry: string, ...rates: number[]) =>
@@ -28,6 +28,16 @@ const remarksOf = (peer: string, label: string) => [
   remark('fresh_p99_ratio', 'of that p99'),
   remark('fresh_cpu_ratio', 'of that CPU'),
 ];
+
+const stateScenario = (name: string, ...goals: Goal[]): Scenario => ({
+  ...shared,
+  name: 'state',
+  program: 'state.js',
+  cases: cases(name),
+  headline: { ours: 'ours_rate_per_s', peer: 'nats_rate_per_s', unit: 'calls/s' },
+  goals,
+  remarks: [remark('ours_p50_ms', 'ms p50'), remark('nats_p50_ms', 'NATS'), remark('cpu_ratio', 'of the CPU')],
+});
 
 /** Latency through the SDK, against NATS. */
 export const serviceScenarios: readonly Scenario[] = [
@@ -60,4 +70,7 @@ export const serviceScenarios: readonly Scenario[] = [
     goals: [atMost('p50_ratio', 2)],
     remarks: remarksOf('nats', 'NATS'),
   },
+  stateScenario('get 1 in flight', atMost('p50_ratio', 2)),
+  stateScenario('get 32 in flight', atMost('p50_ratio', 2), atLeast('rate_ratio', 1)),
+  stateScenario('update 32 in flight', atLeast('rate_ratio', 2)),
 ];

@@ -20,11 +20,13 @@ import type { Report } from './report.js';
 import { network } from './runtime/network.js';
 import { Process, scheduler } from './runtime/scheduler.js';
 import { startQueue, startRequests } from './services.js';
+import { startUpdates } from './updates.js';
 import { patienceMs, type Workload, type WorkloadContext } from './workload.js';
 
 const workloadStarters = {
   queue: startQueue,
   requests: startRequests,
+  updates: startUpdates,
   'acks-1': (context: WorkloadContext) => new LossyTopic('acks-1', context).start(),
   unclean: (context: WorkloadContext) => new LossyTopic('unclean', context).start(),
 };

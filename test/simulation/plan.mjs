@@ -85,7 +85,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {number} transactorsCount
  * @property {number} transactionPauseMs
  * @property {boolean} hasSingleNodeReaders Whether each node has a key reader that knows no other address.
- * @property {readonly typeof workloadNames[number][]} workloads
+ * @property {readonly (typeof workloadNames[number] | 'updates')[]} workloads
  */
 
 /**
@@ -160,7 +160,7 @@ export function planOf(seed) {
       transactorsCount: random.between(0, 2),
       transactionPauseMs: random.pick([500, 1500]),
       hasSingleNodeReaders: random.chance(0.4),
-      workloads,
+      workloads: seed % 2 === 1 ? [...workloads, 'updates'] : workloads,
     },
     episodes,
   };

@@ -26,7 +26,7 @@ export interface Outcome {
   /** The number of episodes that have begun. */
   readonly episodesCount: number;
   readonly branches: Readonly<Record<string, number>>;
-  readonly counts: Readonly<Record<'records' | 'commits' | 'transactions', number>>;
+  readonly counts: Readonly<Record<'records' | 'commits' | 'transactions', number> & Record<string, number>>;
 }
 
 type FindObstacle = () => Promise<string | undefined> | string | undefined;
@@ -61,12 +61,13 @@ export async function simulate(plan: Plan, print?: (line: string) => void): Prom
   await scheduler.runUntil(() => hasEnded || report.violations.length > 0 || isSilent());
   if (isSilent()) report.onViolation('stuck', `the run has made no progress for ${silenceMsMax / 1000} s`);
   for (const { disk } of run.nodes) disk.discard();
-  const { history, transactions } = run.clients;
+  const { history, transactions, workloads } = run.clients;
   const { digest, nowMs: simulatedMs, eventsCount } = scheduler;
   const counts = {
     records: history.acksCount,
     commits: history.commitsCount,
     transactions: transactions?.history.countOf('committed') ?? 0,
+    ...Object.fromEntries(workloads.flatMap((workload) => Object.entries(workload.counts?.() ?? {}))),
   };
   const { violations, branches } = report;
   return { violations, branches, digest, simulatedMs, eventsCount, episodesCount: run.episodesCount, counts };

@@ -24,6 +24,8 @@ export interface Workload {
   readonly progress: Progress;
   /** The topics whose replicas must be equal at the end. */
   readonly topics: readonly string[];
+  /** How many operations of each kind have completed, for a campaign's summary. */
+  counts?(): Readonly<Record<string, number>>;
   /** Describes what is still missing after the producers have stopped. */
   findUnfinished?(): Promise<string | undefined> | string | undefined;
 }

@@ -31,13 +31,15 @@ export function isProgramComplete() {
   return outputs.every(existsSync);
 }
 
-export async function buildProgram() {
+/** A test may build a changed program in another folder. @param {string} outdir @param {import('esbuild').Plugin[]} plugins */
+export async function buildProgram(outdir = dist, plugins = []) {
   const esbuild = await import('esbuild');
-  rmSync(programFolder, { recursive: true, force: true });
+  rmSync(join(outdir, 'program'), { recursive: true, force: true });
   /** @type {import('esbuild').BuildOptions} */
   const options = {
     absWorkingDir: root,
-    outdir: dist,
+    outdir,
+    plugins,
     bundle: true,
     conditions: [sourceCondition],
     format: 'esm',

@@ -54,6 +54,11 @@ export const optionalTools = {
     probe: ['sh', '-c', 'cd test/conformance/go && go list -m'],
     install: 'Go 1.26 or later, from go.dev or the distribution',
   },
+  // The linearizability checker is built from source, and an older Go than the clients' is enough for it.
+  porcupine: {
+    probe: ['sh', '-c', 'cd test/support/state/porcupine && go list -m'],
+    install: 'apt-get install golang-go, Go 1.19 or later',
+  },
   // The shells, other than bash, for which millrace has completion.
   shells: { probe: ['sh', '-c', 'zsh --version && fish --version'], install: 'apt-get install zsh fish' },
   // A Kafka client based on librdkafka.

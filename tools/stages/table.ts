@@ -120,7 +120,8 @@ const toolsByPath: readonly (readonly [RegExp, OptionalTool])[] = [
   [/fault\/disk\//, 'disks'],
   [/fault\/disk\/hung\.long/, 'clusterFaults'],
   [/fault\/network\//, 'tc'],
-  [/fault\/network\/broken-links/, 'clusterFaults'],
+  [/fault\/network\/(broken-links|linearizability)/, 'clusterFaults'],
+  [/linearizability/, 'porcupine'],
   [/fault\/network\/broken-links/, 'kcat'],
 ];
 
@@ -212,6 +213,7 @@ const mainClients: readonly Stage[] = [
 /** The clients that `npm test -- --extended` adds. */
 const extendedClients: readonly Stage[] = [
   conformanceStage('kafka-java', ['java'], 'jvm'),
+  conformanceStage('linearizability', ['linearizability']),
   // Here the third party is the server, and the connectors are its clients.
   conformanceStage('postgres', ['postgres-source', 'postgres-sink'], 'postgres'),
 ];

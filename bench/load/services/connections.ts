@@ -1,7 +1,8 @@
 // One interface to the JavaScript clients of Millrace and NATS, for the service scenarios.
 
 import * as sdk from '@millrace/client';
-import { DeliverPolicy, jetstream } from '@nats-io/jetstream';
+import { DeliverPolicy, JetStreamApiError, jetstream } from '@nats-io/jetstream';
+import { type KV, Kvm } from '@nats-io/kv';
 import { connect as connectToNats } from '@nats-io/transport-node';
 import { connectToNatsWebSocket, type Login } from '../../peers/nats.js';
 
@@ -22,10 +23,15 @@ export interface Connection {
   request(value: Uint8Array): Promise<Uint8Array | null>;
   /** Replies to every request with its own value. */
   serve(): Promise<unknown>;
+  get(key: string): Promise<Uint8Array | null | undefined>;
+  /** Changes the key's value, and tries again if another caller has changed it meanwhile. */
+  update(key: string, change: (old: Uint8Array | null | undefined) => Uint8Array): Promise<unknown>;
   close(): Promise<unknown>;
 }
 
 const timeout = 60_000;
+/** JetStream uses the second code while another write to the key is in flight. */
+const wrongRevisionCodes: readonly number[] = [10071, 10164];
 
 export const connect = (endpoint: Endpoint) => (endpoint.system === 'ours' ? millrace(endpoint) : nats(endpoint));
 
@@ -44,6 +50,8 @@ async function millrace({ address, topic, login, directConnections }: Endpoint):
     },
     request: async (value) => (await client.request({ topic, value })).value,
     serve: () => client.serve({ topic, group: topic }, ({ value }) => value).ready(),
+    get: async (key) => (await client.get(topic, key))?.value,
+    update: (key, change) => client.update(topic, key, change),
     close: () => client.close(),
   };
 }
@@ -53,6 +61,9 @@ async function nats({ system, address, topic, login }: Endpoint): Promise<Connec
     ? connectToNats({ servers: address, noAsyncTraces: true })
     : connectToNatsWebSocket(address, login));
   const stream = jetstream(client, { timeout });
+  // The bucket exists. Unlike `open`, `create` reads its settings, and so uses direct gets, which any replica answers.
+  let opening: Promise<KV> | undefined;
+  const bucket = () => (opening ??= new Kvm(stream).create(topic));
   return {
     send: (key, value) => stream.publish(key === undefined ? topic : `${topic}.${key}`, value),
     // An ordered push consumer needs no acknowledgements. It runs on a server of JetStream's choice.
@@ -66,6 +77,17 @@ async function nats({ system, address, topic, login }: Endpoint): Promise<Connec
     serve() {
       client.subscribe(topic, { queue: topic, callback: (_, message) => void message.respond(message.data) });
       return client.flush();
+    },
+    get: async (key) => (await (await bucket()).get(key))?.value,
+    async update(key, change) {
+      for (const store = await bucket(); ; ) {
+        const old = await store.get(key);
+        try {
+          return await (old ? store.update(key, change(old.value), old.revision) : store.create(key, change(undefined)));
+        } catch (error) {
+          if (!(error instanceof JetStreamApiError && wrongRevisionCodes.includes(error.code))) throw error;
+        }
+      }
     },
     close: () => client.close(),
   };

@@ -1,12 +1,14 @@
 // The producer, subscriber, caller or server of a service scenario. Every value has 100 B, and is checked on arrival.
 
 import assert from 'node:assert';
+import { randomInt } from 'node:crypto';
 import { startClientProcess } from '../../harness/client-process.js';
 import { sleep } from '../../harness/scenario.js';
 import { until } from '../cluster/until.js';
 import { type Connection, connect, type Endpoint } from './connections.js';
 
 const [keysCount, deliverySecondsMax] = [2000, 180];
+const counters = Array.from({ length: 1000 }, (_, index) => index);
 
 /** CLOCK_MONOTONIC, which all processes of a machine share. */
 const nowMs = () => Number(process.hrtime.bigint()) / 1e6;
@@ -17,6 +19,13 @@ function encodeValue(sequence: number, sentMs: number): Buffer {
   const value = Buffer.allocUnsafe(100).fill('x');
   value.writeUInt32LE(sequence, value.writeDoubleLE(sentMs));
   return value;
+}
+
+/** A counter's value has its count in place of the sequence, and its own number in place of the time. */
+function countIn(value: Uint8Array | null | undefined, counter: number): number {
+  const view = value && new DataView(value.buffer, value.byteOffset, value.length);
+  assert(view?.byteLength === 100 && view.getFloat64(0, true) === counter, 'a key has a wrong value');
+  return view.getUint32(8, true);
 }
 
 export const startServiceClient = () => startClientProcess(import.meta.url, ServiceClient);
@@ -76,14 +85,49 @@ export class ServiceClient {
   }
 
   /** Sends the next request whenever a reply arrives. Returns the round-trip times. */
-  async request(seconds: number, inFlightCount: number): Promise<readonly number[]> {
+  request(seconds: number, inFlightCount: number): Promise<readonly number[]> {
+    return this.#callRepeatedly(seconds, inFlightCount, async (startMs) => {
+      const value = encodeValue(this.#sequence++, startMs);
+      const reply = await this.#connection.request(value);
+      assert(reply !== null && value.equals(reply), 'a reply does not match its request');
+    });
+  }
+
+  /** Gives each counter the value 0. */
+  async createCounters(): Promise<void> {
+    for (const counter of counters) await this.#connection.update(`key-${counter}`, () => encodeValue(0, counter));
+  }
+
+  /** Reads random counters. */
+  get(seconds: number, inFlightCount: number): Promise<readonly number[]> {
+    return this.#callRepeatedly(seconds, inFlightCount, () => this.#read(randomInt(counters.length)));
+  }
+
+  /** Adds 1 to random counters. */
+  update(seconds: number, inFlightCount: number): Promise<readonly number[]> {
+    return this.#callRepeatedly(seconds, inFlightCount, () => {
+      const counter = randomInt(counters.length);
+      return this.#connection.update(`key-${counter}`, (old) => encodeValue(countIn(old, counter) + 1, counter));
+    });
+  }
+
+  async sumCounters(): Promise<number> {
+    let sum = 0;
+    for (const counter of counters) sum += await this.#read(counter);
+    return sum;
+  }
+
+  async #read(counter: number): Promise<number> {
+    return countIn(await this.#connection.get(`key-${counter}`), counter);
+  }
+
+  /** Starts the next call whenever one ends. Returns the time that each took. */
+  async #callRepeatedly(seconds: number, inFlightCount: number, call: (startMs: number) => Promise<unknown>) {
     const endMs = nowMs() + seconds * 1000;
     const callUntilEnd = async () => {
       for (let startMs = nowMs(); startMs < endMs; startMs = nowMs()) {
-        const value = encodeValue(this.#sequence++, startMs);
-        const reply = await this.#connection.request(value);
+        await call(startMs);
         this.#latenciesMs.push(nowMs() - startMs);
-        assert(reply !== null && value.equals(reply), 'a reply does not match its request');
       }
     };
     await Promise.all(Array.from({ length: inFlightCount }, callUntilEnd));

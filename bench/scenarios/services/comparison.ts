@@ -21,6 +21,8 @@ interface Sample {
 
 interface Load {
   run(seconds: number): Promise<Sample>;
+  /** Called after the last run. It rejects if the system's state is wrong. */
+  verify?(): Promise<unknown>;
   /** Called after the clients have disconnected. */
   cleanUp?(): Promise<unknown>;
 }
@@ -60,6 +62,7 @@ export async function compare(context: ScenarioContext, { scenario, warmUpCase, 
     }
     if (cases.includes(caseName)) {
       await interleave(trials, runCountOf(context), async ({ measure, runs }) => void runs.push(await measure(runSeconds)));
+      for (const { load } of trials) await load.verify?.();
       const usage = trials.map(({ name, runs }) => usageNumbers(name, runs, 'million', millionsIn));
       const numbers = Object.assign({ runs: runCountOf(context) }, numbersOf('', trials), numbersOf('fresh_', fresh), ...usage);
       printMeasurement(scenario, caseName, { ...labels, ...missingPeersOf([peer]), ...numbers });
@@ -94,6 +97,7 @@ const metrics = [
   ['p50', 'ms', ({ latenciesMs }: MeteredSample) => percentile(latenciesMs, 0.5)],
   ['p99', 'ms', ({ latenciesMs }: MeteredSample) => percentile(latenciesMs, 0.99)],
   ['max', 'ms', ({ latenciesMs }: MeteredSample) => percentile(latenciesMs, 1)],
+  ['rate', 'per_s', ({ sentCount, client }: MeteredSample) => sentCount / client.wallSeconds],
   ['cpu', 'per_million', (run: MeteredSample) => serverSeconds(run) / millionsIn(run)],
 ] as const;
 

@@ -1,14 +1,13 @@
 // What a visitor with two tables costs three secured nodes, counted for topics of 3 and of 96 partitions.
 
 import { once } from 'node:events';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
-import { join } from 'node:path';
 import { type Client, connect, text } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ProcessCluster } from '../../support/cluster-process.mjs';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import type { ProcessCluster } from '../../support/cluster-process.mjs';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { type MeteredCluster, startMeteredCluster } from '../../support/metered-cluster.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
 import { securityOptions } from '../../support/security/secured-node.js';
@@ -23,13 +22,10 @@ const sum = (counts: readonly number[]) => counts.reduce((a, b) => a + b, 0);
 
 let cluster: ProcessCluster;
 let admin: Client;
-let meterDirectory: string;
+let takeCalls: MeteredCluster['takeCalls'];
 
 beforeAll(async () => {
-  meterDirectory = await newDirectory();
-  const meter = new URL(`../../support/call-meter.mjs?directory=${meterDirectory}`, import.meta.url);
-  cluster = await ProcessCluster.plan(await newDirectory(), { options: await securityOptions() });
-  await Promise.all(cluster.nodeIds.map((nodeId) => cluster.start(nodeId, { env: { NODE_OPTIONS: `--import=${meter}` } })));
+  ({ cluster, takeCalls } = await startMeteredCluster(await securityOptions()));
   admin = await connect(cluster.gateways, { auth: userAuth('admin') });
   const producer = admin.producer();
   for (const partitions of [3, 96])
@@ -40,19 +36,6 @@ beforeAll(async () => {
     }
   return () => admin.destroy();
 }, 180_000);
-
-/** The calls in the gateways' modules on all nodes since the last call of this function. Metrics are published by a timer. */
-async function takeCalls(modules = /^ts\/gateway\/(?!metrics)/): Promise<number> {
-  for (const nodeId of cluster.nodeIds) process.kill(cluster.node(nodeId).pid, 'SIGUSR2');
-  const paths = () => readdirSync(meterDirectory).map((name) => join(meterDirectory, name));
-  const reports = () => paths().map((path) => readFileSync(path, 'utf8'));
-  const dataThreadsCount = 2 * cluster.nodeIds.length;
-  await expect.poll(() => reports().filter((report) => report.endsWith('\n')).length, patience).toBe(dataThreadsCount);
-  const lines = reports().flatMap((report) => report.split('\n').slice(0, -1));
-  for (const path of paths()) rmSync(path);
-  const calls = lines.flatMap((line) => Object.entries<number>(JSON.parse(line)));
-  return sum(calls.map(([path, count]) => (modules.test(path) ? count : 0)));
-}
 
 async function metric(name: string): Promise<number> {
   const { username, password } = userAuth('admin') as { username: string; password: string };

@@ -7,7 +7,6 @@ import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
-import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf } from '../../support/metrics.js';
@@ -16,6 +15,7 @@ import { batchOf } from '../../support/store.js';
 import { addressOf, type Block, between, Network, towards } from '../cluster/network.mjs';
 import { openLink } from './link.js';
 import { MixedLoad } from './mixed-load.js';
+import { NamespacedCluster } from './namespaced-cluster.js';
 
 const patience = { timeout: 40_000, interval: 200 };
 const nodeIds = [1, 2, 3];
@@ -28,16 +28,6 @@ beforeAll(async () => {
   await network.create(nodeIds);
 });
 
-class NamespacedCluster extends ProcessCluster {
-  override addressesOf(nodeId: number) {
-    return { kafka: addressOf(nodeId, 'kafka'), gateway: addressOf(nodeId, 'gateway'), peer: addressOf(nodeId, 'peer') };
-  }
-
-  override start(nodeId: number) {
-    return super.start(nodeId, { launcher: network.commandOn(nodeId, []).flat() });
-  }
-}
-
 async function clientOf(...ids: number[]) {
   const client = await connect(ids.map((nodeId) => addressOf(nodeId, 'gateway')));
   onTestFinished(() => client.destroy());
@@ -46,7 +36,7 @@ async function clientOf(...ids: number[]) {
 
 /** Each node leads one partition of each topic. `second` and `third` are the nodes that are not the controller. */
 async function startCluster(topics: readonly string[], options: readonly string[] = []) {
-  const cluster = new NamespacedCluster(await newDirectory(), '', { options: ['--insecure', ...options] });
+  const cluster = new NamespacedCluster(await newDirectory(), network, { options });
   onTestFinished(async () => {
     killAll();
     await Promise.all(nodeIds.map((nodeId) => cluster.node(nodeId).exited));
