@@ -204,6 +204,16 @@ describe('update', () => {
   });
 });
 
+test('updates whose requests time out while they wait for their turn get through afterwards', async () => {
+  const options = { auth: userAuth('admin'), requestTimeoutMs: 300, directConnections: false };
+  const impatient = await Promise.all(cluster.gateways.map((address) => connect(address, options)));
+  for (const client of impatient) onTestFinished(() => client.destroy());
+  // Each function outlasts the request timeout of the clients that wait for it.
+  const addSlowly = (old = 0) => new Promise<number>((resolve) => setTimeout(resolve, 700, old + 1));
+  await Promise.all(impatient.map((client) => client.update(stock, 'contended', addSlowly, { timeoutMs: 20_000 })));
+  expect(await stockOf('contended')).toBe(impatient.length);
+});
+
 test('keys expire together for open tables, new tables, get and conditions, and return if the TTL is raised', async () => {
   const online = defineTopic<number>('online', { kind: 'state', partitions: 6, configs: { 'key.ttl.ms': '3600000' } });
   await create(online);

@@ -24,6 +24,8 @@ interface Turn {
   readonly holder: unknown;
   /** `hold` must follow. It takes the function to call when the turn ends. */
   start(hold: (onEnd: () => void) => void): void;
+  /** Lets a later request of the same holder use this turn. */
+  share?(start: () => void): void;
 }
 
 /** A FIFO queue for each key that has a turn. */
@@ -34,6 +36,10 @@ class TurnQueues {
     const queue = this.#queues.get(key) ?? { turns: [] };
     this.#queues.set(key, queue);
     if (queue.turns.push(turn) === 1) this.#startFirst(key);
+  }
+
+  find(key: string, holder: unknown): Turn | undefined {
+    return this.#queues.get(key)?.turns.find((turn) => turn.holder === holder);
   }
 
   /** Does nothing unless it is this holder's turn. */
@@ -75,6 +81,11 @@ export class KeyTurns implements TurnHost {
   take(topic: TopicRoute, key: Uint8Array, connection: RequestQueue, holdMs: number, start: () => void): void {
     const { clock, routing } = this.#leaders;
     const call = { key: nameOf(topic, key), holder: `${routing.view.nodeId}/${this.#gateway}`, holdMs };
+    // A request that the client has given up on keeps its place. If each retry added a turn, the queue would grow without end.
+    const earlier = this.#ofClients.find(call.key, connection);
+    if (earlier !== undefined) return earlier.share?.(start);
+    let waiting: (() => void)[] | undefined = [start];
+    const share = (next: () => void) => (waiting === undefined ? queueMicrotask(next) : waiting.push(next));
     const end = () => this.#ofClients.end(call.key, connection);
     const askLeader: Turn['start'] = (hold) => {
       const found = this.#leaders.find(topic.name, partitionOfKey(key, topic.partitions.length));
@@ -85,12 +96,14 @@ export class KeyTurns implements TurnHost {
           for (const cancel of cancels) cancel();
           host?.turn({ ...call, holdMs: 0 }, () => undefined);
         });
-        start();
+        const starts = waiting ?? [];
+        waiting = undefined;
+        for (const each of starts) each();
       };
       if (host === undefined) queueMicrotask(onTurn);
       else host.turn(call, () => queueMicrotask(onTurn));
     };
-    this.#ofClients.add(call.key, { holder: connection, start: askLeader });
+    this.#ofClients.add(call.key, { holder: connection, start: askLeader, share });
   }
 
   /** Ends the connection's turn, if it has one. */
