@@ -83,7 +83,7 @@ export class KeyTurns implements TurnHost {
     const call = { key: nameOf(topic, key), holder: `${routing.view.nodeId}/${this.#gateway}`, holdMs };
     // A request that the client has given up on keeps its place. If each retry added a turn, the queue would grow without end.
     const earlier = this.#ofClients.find(call.key, connection);
-    if (earlier !== undefined) return earlier.share?.(start);
+    if (earlier !== undefined) return void earlier.share?.(start);
     let waiting: (() => void)[] | undefined = [start];
     const share = (next: () => void) => (waiting === undefined ? queueMicrotask(next) : waiting.push(next));
     const end = () => this.#ofClients.end(call.key, connection);

@@ -7,11 +7,10 @@
 import { appendTo } from '@millrace/common/collections';
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { FoundOffset, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { NativeCursors } from '../../native/cursors.js';
 import type { Leaders } from './leaders.js';
-import { callRemote } from './remote-calls.js';
+import { callRemote, type EndsQuery } from './remote-calls.js';
 
 export interface TopicEnds {
   readonly topic: TopicRoute;
@@ -19,14 +18,6 @@ export interface TopicEnds {
   readonly first: number;
   /** The log start and the last stable offset of each partition. Both are -1 if its leader has not reported them. */
   readonly offsets: Float64Array;
-}
-
-export interface EndsQuery {
-  readonly topicId: TopicId;
-  /** If absent, the query is for all partitions that the node leads. */
-  readonly partition?: number | undefined;
-  /** The asking node gives it, because the two may learn of a change at different times. */
-  readonly keyTtlMs?: number | undefined;
 }
 
 /** Four numbers for each partition: its index, leader epoch, log start and last stable offset. */

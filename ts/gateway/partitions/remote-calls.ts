@@ -1,12 +1,20 @@
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import type { GroupCall } from '../../model/groups/group-calls.js';
 import type { ShareCall, ShareHost } from '../../model/groups/share-records.js';
 import type { ShardPort, SubmitStatus } from '../../model/ports.js';
 import type { TransactionCall } from '../../model/transactions.js';
-import type { EndsQuery } from './ends.js';
 import type { RoutedPartition } from './routing.js';
+
+export interface EndsQuery {
+  readonly topicId: TopicId;
+  /** If absent, the query is for all partitions that the node leads. */
+  readonly partition?: number | undefined;
+  /** The asking node gives it, because the two may learn of a change at different times. */
+  readonly keyTtlMs?: number | undefined;
+}
 
 /** Waits for a thread's turn to update a key. A `holdMs` of 0 ends that turn. See ../operations/key-turns.ts. */
 export interface TurnCall {

@@ -43,8 +43,7 @@ import {
   union,
 } from '../../rpc/schema.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
-import type { EndsQuery } from '../partitions/ends.js';
-import type { ForwardedCall } from '../partitions/remote-calls.js';
+import type { EndsQuery, ForwardedCall } from '../partitions/remote-calls.js';
 import { groupCalls, groupOperationCalls } from './group-calls.js';
 import { fetchedSize, shareCalls } from './share-calls.js';
 import { coordinatorCalls, marker, openTransaction, transactionContext } from './transaction-calls.js';

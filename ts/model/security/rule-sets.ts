@@ -158,7 +158,7 @@ function mayCollide(one: Template, other: Template): boolean {
 }
 
 /** A claim by its whole name, or else by a path with dots, as in `app_metadata.teams`. */
-export function claimOf(claims: Claims, name: string): unknown {
+function claimOf(claims: Claims, name: string): unknown {
   const own = (value: unknown, field: string) => (isObject(value) && Object.hasOwn(value, field) ? value[field] : undefined);
   return own(claims, name) ?? name.split('.').reduce<unknown>(own, claims);
 }

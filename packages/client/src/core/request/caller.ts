@@ -7,10 +7,11 @@ import { repliesOf, withDeserializers } from '../declaration.js';
 import { closedError, LimitExceededError, RequestFailedError, TimeoutError, toMillraceError } from '../errors.js';
 import { Producer } from '../producer/producer.js';
 import { checkRecord, headerPairs, type ProducerRecord, serialize, serializeKey, serializeValue } from '../producer/record.js';
+import { randomId } from '../random-id.js';
 import { type Deserializer, deserializersOf, type Serializer } from '../serde.js';
 import { type Topic, withNames } from '../topic.js';
 import { aName } from '../transaction/options.js';
-import { decode, defaultReplyTopic, headerNames, headerText, randomId, sendWithRetries, withPermissionHint } from './protocol.js';
+import { decode, defaultReplyTopic, headerNames, headerText, sendWithRetries, withPermissionHint } from './protocol.js';
 import { defaultTimeoutMs } from './serve-options.js';
 import { ServerCheck } from './server-check.js';
 

@@ -10,7 +10,7 @@ import type { Context } from '../context.js';
 import { errorForName, type MillraceError, toMillraceError } from '../errors.js';
 import type { OwnedPartition } from '../group/owned-partition.js';
 import type { Ownership } from '../group/ownership.js';
-import { randomId } from './protocol.js';
+import { randomId } from '../random-id.js';
 
 /** A request from when it is read until its reply is acknowledged. */
 export class RunningRequest {

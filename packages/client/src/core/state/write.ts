@@ -8,7 +8,7 @@ import type { ReadPosition } from '@millrace/protocol/proto/generated/messages';
 import { type Context, withRetries } from '../context.js';
 import { ConflictError, deliveryUncertain, errorForName, isErrorName, type MillraceError } from '../errors.js';
 import type { EncodedRecord, RecordMetadata } from '../producer/record.js';
-import { randomId } from '../request/protocol.js';
+import { randomId } from '../random-id.js';
 import { readKey } from './get.js';
 
 export interface KeyWrite extends Omit<EncodedRecord, 'size'> {
