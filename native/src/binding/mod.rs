@@ -21,7 +21,7 @@ pub mod fast_path_reads;
 pub mod forwarding;
 pub mod handover;
 pub mod history;
-mod inspection;
+pub mod inspection;
 pub mod key_index;
 pub mod net;
 pub mod net_abi;

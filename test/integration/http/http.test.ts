@@ -233,7 +233,7 @@ describe.each(httpTransports)('%s', (transport) => {
     });
     expect(await headers('OPTIONS')).toMatchObject({
       status: 204,
-      'access-control-allow-headers': 'authorization, content-type',
+      'access-control-allow-headers': 'authorization, content-type, if-match, if-none-match',
     });
   });
 

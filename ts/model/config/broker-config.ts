@@ -241,7 +241,7 @@ export const brokerSettings = {
   },
   origins: {
     kind: 'origins',
-    help: 'Web origins allowed to use this node, besides the pages that it serves itself. Any scheme will do, as in capacitor://localhost, and a * in the first part of a name stands for any text without a dot, as in https://shop-*.vercel.app.',
+    help: 'Other web origins to allow, such as https://*.vercel.app or capacitor://localhost.',
   },
   'auto.create.topics.enable': {
     kind: 'flag',

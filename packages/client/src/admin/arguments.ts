@@ -127,17 +127,19 @@ function shapeOf({ properties = {}, required: names = [] }: JsonSchema): Readonl
   );
 }
 
-function ruleOf({ type, enum: choices, anyOf, properties, items, minItems = 0, minLength, minimum }: JsonSchema): Rule {
+function ruleOf(schema: JsonSchema): Rule {
+  const { type, enum: choices, anyOf, properties, additionalProperties, items, minItems = 0, minLength, minimum } = schema;
   if (choices !== undefined) return oneOf(...choices);
   if (anyOf !== undefined) {
     const rules = anyOf.map(ruleOf);
     return rule(rules.map(({ expected }) => expected).join(' or '), (value) => rules.some(({ test }) => test(value)));
   }
+  if (additionalProperties) return objectOf(ruleOf(additionalProperties));
   if (properties !== undefined) {
-    const fields = Object.entries(properties);
-    const test = (value: Fields) =>
-      Object.keys(value).length === fields.length && fields.every(([name, field]) => ruleOf(field).test(value[name]));
-    return rule(`{ ${Object.keys(properties).join(', ')} }`, (value) => test(Object(value)));
+    const isValid = (value: Fields) =>
+      (schema.required ?? []).every((name) => value[name] !== undefined) &&
+      Object.entries(value).every(([name, field]) => name in properties && (field === undefined || ruleOf(properties[name] ?? {}).test(field)));
+    return rule(`{ ${Object.keys(properties).join(', ')} }`, (value) => anObject.test(value) && isValid(value as Fields));
   }
   if (items !== undefined) {
     const item = items.properties ? anObject : ruleOf(items);

@@ -28,6 +28,8 @@ const otherMinima: Readonly<Record<string, string>> = { 'segment.bytes': '14' };
 test('defines the same topic configs as Kafka, plus those that Kafka lacks', () => {
   const added = [
     'key.index',
+    'key.partitioner',
+    'key.ttl.ms',
     'record.validation',
     'read.only',
     'confluent.key.schema.validation',
