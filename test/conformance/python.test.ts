@@ -36,7 +36,10 @@ test('the client has at most 300 lines', () => {
 test('hello returns the version, cluster, limits and a clock that does not go backwards', async () => {
   const { limits, ...rest } = (await runScenario('hello')) as { limits: Readonly<Record<string, number>> };
   expect(rest).toEqual({ version: 1, cluster: expect.stringMatching(/./), node: 1, clock: true });
-  expect(Object.entries(limits).filter(([, limit]) => !(limit > 0))).toEqual([['pace_ms', 0], ['batch_records_max', 0]]);
+  expect(Object.entries(limits).filter(([, limit]) => !(limit > 0))).toEqual([
+    ['pace_ms', 0],
+    ['batch_records_max', 0],
+  ]);
 });
 
 test('creates, describes and deletes a topic, and its subscription ends with one event', async () => {

@@ -165,7 +165,10 @@ test("a key-limited token cannot write a record that is too large for the backen
     writer.append(0, Buffer.from('ann'), Buffer.alloc(size));
     const batch = writer.finish();
     stampBatch(batch, crc32c);
-    const ports = { produce: { recordWork, clock: { rawWallMs: Date.now } }, quotaEnforcer: { recordsBucketOf: () => undefined } };
+    const ports = {
+      produce: { recordWork, clock: { rawWallMs: Date.now } },
+      quotaEnforcer: { recordsBucketOf: () => undefined },
+    };
     const result = visitorCheckOf(ports as never, access, noGrants)?.(batch, { name: 'carts', partitions: [{}] } as never, 0);
     return result?.ok ? undefined : result?.error.error;
   };

@@ -138,7 +138,9 @@ function ruleOf(schema: JsonSchema): Rule {
   if (properties !== undefined) {
     const isValid = (value: Fields) =>
       (schema.required ?? []).every((name) => value[name] !== undefined) &&
-      Object.entries(value).every(([name, field]) => name in properties && (field === undefined || ruleOf(properties[name] ?? {}).test(field)));
+      Object.entries(value).every(
+        ([name, field]) => Object.hasOwn(properties, name) && (field === undefined || ruleOf(properties[name] ?? {}).test(field)),
+      );
     return rule(`{ ${Object.keys(properties).join(', ')} }`, (value) => anObject.test(value) && isValid(value as Fields));
   }
   if (items !== undefined) {
