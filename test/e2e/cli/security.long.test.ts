@@ -47,13 +47,16 @@ function useAdminVariables(): void {
   for (const [name, value] of Object.entries(variables)) vi.stubEnv(`MILLRACE_${name}`, value);
 }
 
-test('the example in the --help of each user, acl and token command runs successfully', async () => {
+test('the example in the --help of each user, acl, visitor and token command runs successfully', async () => {
   const file = fileWith('alice.password', 'alice-secret\n');
-  const entries = registry.filter(({ commandName }) => /^(user|acl|token) /.test(commandName));
-  expect(entries).toHaveLength(10);
+  const entries = registry.filter(({ commandName }) => /^(user|acl|token|visitor) /.test(commandName));
+  expect(entries).toHaveLength(14);
   for (const { load } of entries) {
     const { example } = await load();
-    expect(await run(example.replace('millrace ', '').replace('alice.password', file))).not.toBe('');
+    let output: string[] = [];
+    for (const line of example.replaceAll("'", '').replace('alice.password', file).split(' | '))
+      output = [await millrace(...line.split(' ').slice(1), ...output)];
+    expect(output).not.toEqual(['']);
   }
   // For a later test, so that it need not wait.
   expect(await run('token revoke --all')).toBe('revoked all tokens\n');

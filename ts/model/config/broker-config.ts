@@ -241,7 +241,7 @@ export const brokerSettings = {
   },
   origins: {
     kind: 'origins',
-    help: 'Other web origins to allow, such as https://*.vercel.app or capacitor://localhost.',
+    help: 'Other web origins to allow, such as https://shop-*.vercel.app.',
   },
   'auto.create.topics.enable': {
     kind: 'flag',
