@@ -12,6 +12,9 @@
 //            client may not know that yet and may still be processing records, so the member keeps its partitions.
 //   leaving  The client has left or closed its connection, or its lease has run out. Only now is the coordinator asked to
 //            give the partitions to other members.
+//
+// A member can also move to another connection. It then goes to `leaving` without telling the coordinator, and the next node
+// continues with its ID and epoch. That is safe only because this node has promised never to send its leave.
 
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -28,11 +31,12 @@ import type { GroupResponse } from '../../model/groups/group-requests.js';
 import { type GroupRouting, groupFailure } from '../operations/group-routing.js';
 import { type Leave, leaveGroup } from '../operations/leave-group.js';
 import type { Deadline, Deadlines } from '../requests/deadlines.js';
-import { type MemberAssignment, Ownership } from './ownership.js';
+import { type MemberAssignment, type MovedMember, Ownership } from './ownership.js';
 
 export interface Join extends Omit<ConsumerHeartbeat, 'memberEpoch' | 'owned' | 'rebalanceTimeoutMs' | 'topics'> {
   readonly topics: readonly string[];
   readonly rebalanceTimeoutMs: number;
+  readonly moved?: MovedMember | undefined;
 }
 
 export type MemberEvent =
@@ -73,7 +77,8 @@ export const notMember: Failure = { error: 'unknown-member-id' };
 export class Member {
   readonly #join: Join;
   readonly #ports: MemberPorts;
-  readonly #ownership = new Ownership();
+  readonly #ownership: Ownership;
+  readonly #hasMoved: boolean;
   #phase: 'joining' | 'active' | 'ended' | 'leaving' = 'joining';
   #timing: MemberTiming = { sessionTimeoutMs: 0, heartbeatIntervalMs: 0 };
   /** The client's requests that await confirmation, oldest first. Only a heartbeat that was sent after one confirms it. */
@@ -87,7 +92,9 @@ export class Member {
   #retryAtMs = never;
   #timer: (Deadline & { tick: number }) | undefined;
 
-  constructor(join: Join, ports: MemberPorts) {
+  constructor({ moved, ...join }: Join, ports: MemberPorts) {
+    this.#ownership = new Ownership(moved, ports.clock.monotonicMs());
+    this.#hasMoved = moved !== undefined;
     this.#join = join;
     this.#ports = ports;
     this.#lastHeartbeatMs = ports.clock.monotonicMs();
@@ -147,9 +154,18 @@ export class Member {
     }
   }
 
+  /** Forgets the member, so that it can continue on another connection. */
+  move(): Result<MovedMember, Failure> {
+    if (this.#phase !== 'active') return failed(notMember);
+    this.#enter('leaving', { error: 'shutting-down' });
+    this.#ports.onGone();
+    return ok(this.#ownership.moved);
+  }
+
   /** Called when this node has closed the connection, which the client may not have noticed. */
   abandon(): void {
-    if (this.#phase === 'joining') this.leave(true);
+    if (this.#phase === 'joining' && this.#hasMoved) this.#defer(() => this.abandon());
+    else if (this.#phase === 'joining') this.leave(true);
     else if (this.#phase === 'active') this.#enter('ended', notMember);
   }
 
@@ -201,7 +217,7 @@ export class Member {
   #sendHeartbeat(pollReportedChange = false): void {
     const confirmedCount = this.#unconfirmed.length;
     const { latest, owned } = this.#ownership;
-    const memberEpoch = this.#phase === 'joining' ? memberEpochs.join : latest.memberEpoch;
+    const memberEpoch = this.#phase === 'joining' && !this.#hasMoved ? memberEpochs.join : latest.memberEpoch;
     const request = { ...this.#join, memberEpoch, owned, rebalanceTimeoutMs: coordinatorRebalanceTimeoutMs };
     this.#call = { kind: 'heartbeat' };
     this.#retryAtMs = never;
@@ -225,7 +241,7 @@ export class Member {
       this.#onConfirmed(response.value, 1, false);
     } else {
       const failure = groupFailure(response.error);
-      const mayHaveJoined = failure.error === 'coordinator-not-available';
+      const mayHaveJoined = failure.error === 'coordinator-not-available' && !this.#hasMoved;
       this.#enter(mayHaveJoined ? 'ended' : 'leaving', failure);
       if (mayHaveJoined) this.leave(true);
       else this.#ports.onGone();

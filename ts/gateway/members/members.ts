@@ -99,6 +99,11 @@ export class ConnectionMembers {
     else leaveGroup(this.#all.ports.groupRouting, leave, done);
   }
 
+  move({ groupId, memberId }: Leave): ReturnType<Member['move']> {
+    const member = this.#members.get(memberId);
+    return member?.groupId === groupId ? member.move() : failed(notMember);
+  }
+
   /** A client that did not close the connection itself may go on processing until its leases end. */
   close(isClosedByClient: boolean): void {
     for (const member of [...this.#members.values()]) {

@@ -16,6 +16,12 @@ interface Revocation {
   readonly topics: readonly TopicPartitions[];
 }
 
+/** A member's ownership on its way from one connection to another. */
+export interface MovedMember {
+  readonly latest: MemberAssignment;
+  readonly revocations: readonly Omit<Revocation, 'startedMs'>[];
+}
+
 /**
  * Tracks the partitions that a client may still be processing: those of its latest assignment, and those that were revoked
  * but not acknowledged. The client acknowledges by sequence number and not by listing its partitions, because such a list
@@ -25,6 +31,16 @@ export class Ownership {
   #latest: MemberAssignment = { memberEpoch: 0, sequence: 0, topics: [] };
   /** Oldest first. */
   #revocations: readonly Revocation[] = [];
+
+  constructor(moved?: MovedMember, startedMs = 0) {
+    if (moved === undefined) return;
+    this.#latest = moved.latest;
+    this.#revocations = moved.revocations.map((revocation) => ({ ...revocation, startedMs }));
+  }
+
+  get moved(): MovedMember {
+    return { latest: this.#latest, revocations: this.#revocations };
+  }
 
   get latest(): MemberAssignment {
     return this.#latest;

@@ -2,8 +2,10 @@ import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { shareLimits } from '@millrace/protocol/shares';
 import type {
+  Absence,
   DeliveredRange,
   FetchedShare,
+  KeepAlive,
   PartitionAcknowledgements,
   ShareCall,
   SharedPartition,
@@ -90,19 +92,19 @@ export class Shares {
     { groupId, memberId }: ShareMember,
     partitions: readonly SharedPartition[],
     done: () => void,
-    isSilent?: boolean,
+    absence?: Absence,
   ): void {
     mapBounded<SharedPartition, unknown>(
       partitions,
       ({ topicId, partition }, onDone) =>
-        this.#send({ operation: 'release', request: { groupId, memberId, topicId, partition, isSilent } }, onDone),
+        this.#send({ operation: 'release', request: { groupId, memberId, topicId, partition, absence } }, onDone),
       done,
     );
   }
 
   /** Tells the leaders that these members are alive, and returns the records that each still holds. */
-  keepAlive(held: readonly (ShareMember & SharedPartition)[], done: (results: readonly HeldRecords[]) => void): void {
-    mapBounded<ShareMember & SharedPartition, HeldRecords>(
+  keepAlive(held: readonly KeepAlive[], done: (results: readonly HeldRecords[]) => void): void {
+    mapBounded<KeepAlive, HeldRecords>(
       held,
       (request, onDone) => this.#send({ operation: 'keepAlive', request }, onDone as Done),
       done,
@@ -154,7 +156,9 @@ export class Shares {
   #send(call: Extract<ShareCall, { operation: 'acknowledge' | 'keepAlive' | 'release' }>, done: Done): void {
     const { partition } = call.request;
     const topic = this.#topicOf(call.request);
-    const attempt = (routed: RoutedPartition, onResult: Done) => this.hostOf(routed).send(call, onResult);
+    let attemptsCount = 0;
+    const attempt = (routed: RoutedPartition, onResult: Done) =>
+      this.hostOf(routed).send(attemptsCount++ === 0 ? call : asResent(call), onResult);
     if (topic === undefined) done(failed(unknownTopicId));
     else if (this.#fetchPorts.followsLeaders) this.#ports.leaders.withLeader({ topic: topic.name, partition }, attempt, done);
     else {
@@ -178,6 +182,12 @@ export class Shares {
     if (shard !== remoteShard) return this.#ports.hosts[shard] as ShareHost;
     return { send: (call, done) => callRemote(routed, { method: 'share', call }, done) };
   }
+}
+
+function asResent(call: ShareCall): ShareCall {
+  if (call.operation !== 'acknowledge') return call;
+  const acknowledgements = call.request.acknowledgements.map((each) => ({ ...each, isResent: true }));
+  return { ...call, request: { ...call.request, acknowledgements } };
 }
 
 function clamp(value: number, min: number, max: number): number {

@@ -5,7 +5,7 @@ import type { CommitGroupOffsets, FetchGroupOffsets, ForwardedOperation, GroupOf
 import { groupErrors } from '../../model/groups/group-errors.js';
 import type { GroupOperations, GroupRejection, ListedGroup, SkipRecordRequest } from '../../model/groups/group-requests.js';
 import { type CommitProgressRequest, type NextRequest, progressProblem } from '../../model/groups/request-progress.js';
-import { archiveCauses, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
+import { archiveCauses, type PageSummary, type ParkedPage, pageLimits, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
 import {
   anyText,
   array,
@@ -27,6 +27,7 @@ import {
   text,
   topicId,
   typed,
+  type Schema,
   unchecked,
 } from '../../rpc/schema.js';
 import { deliveredRange } from './share-calls.js';
@@ -91,7 +92,10 @@ const shareState = typed<ShareState>({
   unfinished: array(unfinishedRange),
   leaderEpoch: optional(int32),
   writtenAtMs: optional(count),
+  reclaimMs: optional(int32),
 });
+const pageId = between(1, 2 ** 31 - 1);
+const pageSummary = refine(array(count), ({ length }) => length === 3) as Schema<PageSummary>;
 
 const next = optional(typed<NextRequest>({ offset, leaderEpoch: optional(int32) }));
 
@@ -165,10 +169,11 @@ const operations: CallTable<Pick<GroupOperations, ForwardedOperation>> = {
   },
   openShareState: {
     request: typed({ ...group, ...partitionName, leaderEpoch: int32 }),
-    response: typed({ stateEpoch: count, state: optional(shareState) }),
+    response: typed({ stateEpoch: count, state: optional(shareState), pages: array(pageSummary) }),
   },
+  readSharePage: { request: typed({ ...group, ...partitionName, stateEpoch: count, id: pageId }), response: shareState },
   writeShareState: {
-    request: typed({ ...group, ...partitionName, stateEpoch: count, version: count, state: shareState }),
+    request: typed({ ...group, ...partitionName, stateEpoch: count, version: count, state: shareState, parked: optional(array(typed<ParkedPage>({ id: pageId, state: shareState }), pageLimits.perWriteMax)), unparkedIds: optional(array(pageId)) }),
     response: nothing,
   },
 };

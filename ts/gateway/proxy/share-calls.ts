@@ -4,14 +4,7 @@
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
-import type {
-  Acknowledgement,
-  DeliveredRange,
-  FetchedShare,
-  ShareCalls,
-  SharedPartition,
-  ShareMember,
-} from '../../model/groups/share-records.js';
+import { type Acknowledgement, absences, type DeliveredRange, type FetchedShare, type ShareCalls, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
 import {
   array,
   between,
@@ -33,7 +26,7 @@ import {
   typed,
   unchecked,
 } from '../../rpc/schema.js';
-import { acknowledgementsProblem, memberProblem } from '../operations/share-checks.js';
+import { acknowledgementsProblem, heldProblem, memberProblem } from '../operations/share-checks.js';
 
 interface FetchedHeader extends SharedPartition {
   readonly result: Result<{ readonly ranges: readonly DeliveredRange[]; readonly size: number }, Failure>;
@@ -53,6 +46,8 @@ const acknowledgements = refine(
       delayMs: unchecked,
       error: optional(text),
       isUnprocessed: optional(boolean),
+      deliveryCount: unchecked,
+      isResent: optional(boolean),
     }),
   ),
   (list) => acknowledgementsProblem(list) === undefined,
@@ -82,10 +77,10 @@ export const shareCalls: CallTable<Omit<ShareCalls, 'acquire'>> & {
   wait: { request: fromMember(typed({ ...partitions, waitMs: count })), response: boolean },
   acknowledge: { request: fromMember(typed({ ...member, ...partitionName, acknowledgements })), response: nothing },
   keepAlive: {
-    request: fromMember(typed({ ...member, ...partitionName })),
+    request: fromMember(typed({ ...member, ...partitionName, sessionTimeoutMs: count, ranges: refine(array(typed<DeliveredRange>(deliveredRange)), (list) => heldProblem(list) === undefined) })),
     response: array(typed<DeliveredRange>(deliveredRange)),
   },
-  release: { request: fromMember(typed({ ...member, ...partitionName, isSilent: optional(boolean) })), response: nothing },
+  release: { request: fromMember(typed({ ...member, ...partitionName, absence: optional(oneOf(...absences)) })), response: nothing },
 };
 
 /** The bytes of batches that must follow the header of an acquisition. */

@@ -36,7 +36,7 @@ export class ConnectionQueues {
     this.#members.set(memberId, member);
     this.#all.count += 1;
     if (sessionTimeoutMs !== undefined) {
-      const onExpired = () => void this.#remove(memberId, member, 'lapse');
+      const onExpired = () => void this.#remove(memberId, member, 'silent');
       this.#sessions.set(
         memberId,
         new SilenceWatch(this.#all.ports.deadlines, sessionTimeoutMs, onExpired, () => this.#onHeartbeatDue(memberId)),
@@ -82,7 +82,7 @@ export class ConnectionQueues {
   /** A node that shuts down releases nothing, so that a rolling restart does not repeat the work in progress. */
   close(): void {
     for (const [memberId, member] of this.#members)
-      void this.#remove(memberId, member, this.#ports.leaders.isDraining ? 'keep' : 'release');
+      void this.#remove(memberId, member, this.#ports.leaders.isDraining ? 'keep' : 'disconnected');
   }
 
   async #remove(memberId: string, member: QueueMember, records: Records, isLost = true): Promise<Failure | undefined> {

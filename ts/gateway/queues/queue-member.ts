@@ -10,7 +10,7 @@ import {
   type NamedPartitions,
 } from '../../model/groups/group-members.js';
 import type { GroupOperations, GroupResponse } from '../../model/groups/group-requests.js';
-import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
+import { type Absence, type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
 import { groupFailure } from '../operations/group-routing.js';
 import type { Operations } from '../operations/operations.js';
 import type { Start } from '../partitions/start.js';
@@ -29,8 +29,8 @@ export interface AcquireRequest {
   readonly waitMs: number;
 }
 
-/** What becomes of a leaving member's records. For `lapse`, see `InFlightWindow.release`. */
-export type Records = 'release' | 'keep' | 'lapse';
+/** What becomes of a leaving member's records. See `SharePartition.release`. */
+export type Records = 'release' | 'keep' | Absence;
 
 /** How many partitions a member reads besides its own, so that the records of a busy member do not wait for it. */
 const extraPartitionsMax = 64;
@@ -139,7 +139,8 @@ export class QueueMember {
     // The request to leave must not overtake the one to join, nor the release an acquisition.
     await Promise.all([this.#joining, this.#fetch?.done]);
     const held = records === 'keep' ? [] : [...this.#used.values()];
-    const released = new Promise<void>((resolve) => this.#ports.shares.release(this.#member, held, resolve, records === 'lapse'));
+    const absence = records === 'release' || records === 'keep' ? undefined : records;
+    const released = new Promise<void>((resolve) => this.#ports.shares.release(this.#member, held, resolve, absence));
     const [failure] = await Promise.all([leaveShareGroup(this.#ports, this.#member, isLost), released]);
     return failure;
   }

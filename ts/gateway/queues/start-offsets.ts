@@ -34,7 +34,7 @@ export async function ensureStartOffsets(
     topics.flatMap(split),
     async ({ topic, topicId, partitions }): Promise<Failure | undefined> => {
       const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) =>
-        listOffsets(leaders, { topic, partitions, at, isolation: config.shareIsolationLevel }, resolve),
+        listOffsets(leaders, { topic, partitions, at, isolation: config.workerIsolationLevel }, resolve),
       );
       if (!listed.ok) return listed.error;
       if (listed.value.topicId !== topicId) return { error: 'stale-topic-id' };

@@ -7,11 +7,12 @@ export interface AdmissionsTotal {
  * The members that have recently used one share partition.
  *
  * The coordinator does not announce that a group was reset or deleted. Both need an empty group, so a member that the share
- * partition has not seen gets records only after a write has confirmed the state epoch. The member is then *admitted*.
+ * partition has not seen gets records only after a write has confirmed the state epoch. The member is then *admitted*. That
+ * write also stores an SDK worker's session timeout, for the next leader.
  */
 export class Admissions {
   readonly #total: AdmissionsTotal;
-  readonly #members = new Map<string, { isAdmitted: boolean; isActive: boolean }>();
+  readonly #members = new Map<string, { isAdmitted: boolean; isActive: boolean; readonly sessionTimeoutMs: number }>();
 
   constructor(total: AdmissionsTotal) {
     this.#total = total;
@@ -19,6 +20,11 @@ export class Admissions {
 
   get memberIds(): readonly string[] {
     return [...this.#members.keys()];
+  }
+
+  /** 0 if no member is an SDK worker. */
+  get sessionTimeoutMsMax(): number {
+    return [...this.#members.values()].reduce((max, { sessionTimeoutMs }) => Math.max(max, sessionTimeoutMs), 0);
   }
 
   has(memberId: string): boolean {
@@ -29,15 +35,16 @@ export class Admissions {
     return this.#members.get(memberId)?.isAdmitted === true;
   }
 
-  /** Notes that the member is active, and returns whether it is new. */
-  touch(memberId: string): boolean {
+  /** Notes that the member is active, and returns whether it has to be admitted. */
+  touch(memberId: string, sessionTimeoutMs = 0): boolean {
     const member = this.#members.get(memberId);
-    if (member !== undefined) member.isActive = true;
-    else {
-      this.#members.set(memberId, { isAdmitted: false, isActive: true });
-      this.#total.count += 1;
+    if (member !== undefined && sessionTimeoutMs <= member.sessionTimeoutMs) {
+      member.isActive = true;
+      return false;
     }
-    return member === undefined;
+    if (member === undefined) this.#total.count += 1;
+    this.#members.set(memberId, { isAdmitted: false, isActive: true, sessionTimeoutMs });
+    return true;
   }
 
   /** Returns a function that admits these members. It does not admit one that was removed and has returned meanwhile. */

@@ -1,15 +1,17 @@
 import type { Clock } from '@millrace/common/clock';
+import { firstIndex } from '@millrace/common/collections';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { GroupConfig } from '../../model/config/group-config.js';
 import type { GroupRejection } from '../../model/groups/group-requests.js';
-import type { SharePartitionKey, ShareState } from '../../model/groups/share-requests.js';
+import { type PageSummary, type ParkedPage, pageLimits, type SharePartitionKey, type ShareState, summaryOf } from '../../model/groups/share-requests.js';
+import { countOf } from '../../model/groups/share-records.js';
 import type { GroupRouting } from '../operations/group-routing.js';
 import { isViewCurrent } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import { findCommonOffset, findStartWithin, type Start } from '../partitions/start.js';
-import type { InFlightWindow } from './window.js';
+import { type InFlightWindow, parking, unfinishedMax, unstoredMax } from './window.js';
 
 export type StateStore = Pick<GroupRouting, 'forward'>;
 type Done<T> = (result: Result<T, Failure>) => void;
@@ -31,13 +33,20 @@ export const coordinatorFull: Failure = {
  */
 const pacing = { rangesMin: 2_000, rangesPerMs: 100 };
 
+/** A parked page that the coordinator has. Its times are monotonic. */
+interface StoredPage {
+  readonly id: number;
+  readonly parkedMs: number;
+  readonly dueMs: number;
+}
+
 /**
  * A share partition's state at its group's coordinator. One write is in flight at a time, and carries the whole state. All
- * changes that happen meanwhile share the next one.
+ * changes that happen meanwhile share the next one. Parked pages are added and deleted by the write that changes the state.
  */
 export class DurableState {
   readonly #store: StateStore;
-  readonly #clock: Pick<Clock, 'after'>;
+  readonly #clock: Clock;
   readonly #key: SharePartitionKey;
   readonly #routed: RoutedPartition;
   #stateEpoch = 0;
@@ -46,8 +55,14 @@ export class DurableState {
   #abandonedFor: Failure | undefined;
   /** The callbacks of the next write. */
   #waiting: Done<undefined>[] = [];
+  /** The page that is due first is at the end. */
+  readonly #pages: StoredPage[] = [];
+  #nextPageId = 1;
+  /** The changes to pages that every write repeats until one has succeeded. */
+  #parked: readonly (ParkedPage & { readonly parkedMs: number })[] = [];
+  #unparkedIds: readonly number[] = [];
 
-  constructor(store: StateStore, clock: Pick<Clock, 'after'>, groupId: string, routed: RoutedPartition) {
+  constructor(store: StateStore, clock: Clock, groupId: string, routed: RoutedPartition) {
     const { topicId, partition } = routed.route;
     this.#store = store;
     this.#clock = clock;
@@ -60,14 +75,36 @@ export class DurableState {
     return this.#storedVersion;
   }
 
+  /** When `unpark` should be called next, on the monotonic clock. */
+  get nextUnparkMs(): number {
+    return (this.#pages.at(-1)?.dueMs ?? Number.POSITIVE_INFINITY) - parking.leadMs;
+  }
+
   /** Fences all earlier writers, and returns the state to continue from. */
   open(config: GroupConfig, wallMs: number, done: Done<ShareState>): void {
     this.#store.forward('openShareState', { ...this.#key, leaderEpoch: this.#routed.route.leaderEpoch }, (opened) => {
       if (!opened.ok) return done(failed(failureOf(opened.error, this.#key)));
-      const { stateEpoch, state } = opened.value;
+      const { stateEpoch, state, pages } = opened.value;
       this.#stateEpoch = stateEpoch;
+      for (const page of pages) this.#addPage(page, this.#clock.monotonicMs() - Math.max(0, this.#clock.wallMs() - page[1]));
       if (state === undefined) findInitialState(this.#routed, config, wallMs, done);
-      else truncateToLog(this.#routed, state, done);
+      else if (state.reclaimMs === undefined) truncateToLog(this.#routed, state, done);
+      else truncateToLog(this.#routed, withUnstored(state), done);
+    });
+  }
+
+  /** Reads the page that is due first, and returns its records to the window. Only one call may be in progress. */
+  unpark(window: InFlightWindow, done: Done<undefined>): void {
+    const page = this.#pages.at(-1) as StoredPage;
+    this.#store.forward('readSharePage', { ...this.#key, stateEpoch: this.#stateEpoch, id: page.id }, (read) => {
+      if (!read.ok) return done(failed(writeFailureOf(read.error, this.#key)));
+      truncateToLog(this.#routed, read.value, (state) => {
+        if (!state.ok) return done(state);
+        this.#pages.splice(this.#pages.lastIndexOf(page), 1);
+        this.#unparkedIds = [...this.#unparkedIds, page.id];
+        window.unpark(state.value, page.parkedMs);
+        done(ok(undefined));
+      });
     });
   }
 
@@ -89,16 +126,42 @@ export class DurableState {
     const waiting = this.#waiting;
     this.#waiting = [];
     this.#isWriting = true;
+    if (this.#parked.length === 0) this.#park(window);
     const { version } = window;
     const state = { ...window.state, leaderEpoch: this.#routed.route.leaderEpoch };
-    this.#store.forward('writeShareState', { ...this.#key, stateEpoch: this.#stateEpoch, version, state }, (written) => {
-      if (written.ok) this.#storedVersion = version;
+    const unparkedIds = this.#unparkedIds;
+    const pages = { parked: this.#parked.map(({ id, state }) => ({ id, state })), unparkedIds };
+    this.#store.forward('writeShareState', { ...this.#key, stateEpoch: this.#stateEpoch, version, state, ...pages }, (written) => {
+      if (written.ok) {
+        this.#storedVersion = version;
+        window.onStored(version, state.nextOffset);
+        this.#unparkedIds = this.#unparkedIds.slice(unparkedIds.length);
+        // More records may wait to be parked than one write carries.
+        if (this.#parked.length === pageLimits.perWriteMax) this.#waiting.push(...waiting.splice(0));
+        for (const page of this.#parked) this.#addPage(summaryOf(page), page.parkedMs);
+        this.#parked = [];
+      }
       const result = written.ok ? written : failed(writeFailureOf(written.error, this.#key));
       for (const done of waiting) done(result);
       const rangesCount = state.unfinished.length;
       if (rangesCount <= pacing.rangesMin) this.#startNext(window);
       else this.#clock.after(rangesCount / pacing.rangesPerMs, () => this.#startNext(window));
     });
+  }
+
+  #park(window: InFlightWindow): void {
+    if (this.#pages.length + pageLimits.perWriteMax > pageLimits.perPartitionMax) return;
+    const { leaderEpoch } = this.#routed.route;
+    const pages = window.park();
+    // Taken afterwards, so that no record is due too early.
+    const parkedMs = this.#clock.monotonicMs();
+    this.#parked = pages.map((state) => ({ id: this.#nextPageId++, state: { ...state, leaderEpoch }, parkedMs }));
+  }
+
+  #addPage([id, , delayMs]: PageSummary, parkedMs: number): void {
+    const dueMs = parkedMs + delayMs;
+    this.#pages.splice(firstIndex(this.#pages, (page) => page.dueMs < dueMs), 0, { id, parkedMs, dueMs });
+    this.#nextPageId = Math.max(this.#nextPageId, id + 1);
   }
 
   #startNext(window: InFlightWindow): void {
@@ -129,14 +192,27 @@ export function configuredStart({ shareAutoOffsetReset: reset }: GroupConfig, wa
   return { at: reset.kind === 'earliest' ? 'beginning' : 'end' };
 }
 
+/** Adds the records that the former leader may have delivered since its last write. */
+function withUnstored(state: ShareState): ShareState {
+  const { nextOffset, unfinished } = state;
+  // Leaders that follow each other without finishing anything must not let the state grow without limit.
+  const count = Math.min(unstoredMax, unfinishedMax + unstoredMax - countOf(unfinished));
+  if (count <= 0) return state;
+  const unstored = { first: nextOffset, last: (nextOffset + count - 1) as Offset, deliveryCount: 0 };
+  return { ...state, nextOffset: (nextOffset + count) as Offset, unfinished: [...unfinished, unstored] };
+}
+
 /** After an unclean election, offsets that the group has finished may belong to other records, which must be delivered. */
 function truncateToLog(routed: RoutedPartition, state: ShareState, done: Done<ShareState>): void {
   findCommonOffset(routed, state.nextOffset, state.leaderEpoch ?? routed.route.leaderEpoch, (common) => {
     if (!common.ok) return done(common);
-    const nextOffset = common.value;
-    const kept = state.unfinished.filter(({ first }) => first < nextOffset);
-    const unfinished = kept.map((each) => ({ ...each, last: Math.min(each.last, nextOffset - 1) as Offset }));
-    done(ok({ ...state, nextOffset, unfinished }));
+    routed.calls.describe(routed.route.handle, (log) => {
+      if (!log.ok) return done(log);
+      const nextOffset = Math.min(common.value, log.value.logEnd) as Offset;
+      const kept = state.unfinished.filter(({ first }) => first < nextOffset);
+      const unfinished = kept.map((each) => ({ ...each, last: Math.min(each.last, nextOffset - 1) as Offset }));
+      done(ok({ ...state, nextOffset, unfinished }));
+    });
   });
 }
 

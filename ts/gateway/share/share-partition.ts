@@ -1,9 +1,9 @@
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { Offset } from '@millrace/protocol/offset';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { GroupConfig } from '../../model/config/group-config.js';
-import type { Acknowledgement, AcquiredRecords, AcquireLimits, DeliveredRange } from '../../model/groups/share-records.js';
+import type { Absence, Acknowledgement, AcquiredRecords, AcquireLimits, DeliveredRange, KeepAlive } from '../../model/groups/share-records.js';
 import type { CopyInto, PartitionOffsets } from '../../model/ports.js';
 import { visibleEndOf } from '../partitions/isolation.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -101,6 +101,8 @@ export const reviewIntervalMs = 10_000;
 const retryDelayMs = 500;
 const archiveRetryDelayMs = { min: 100, max: 5_000 };
 const internal: Failure = { error: 'internal' };
+/** An SDK worker repeats its call after this, and can then reclaim its records. */
+const notLoaded: Failure = { error: 'coordinator-not-available', message: "the partition's leader is loading the group's state" };
 
 export function notHeld(offset: number): Failure {
   const message = `the member does not hold offset ${offset}: its lock has expired, or the partition has a new leader`;
@@ -123,16 +125,19 @@ export class SharePartition implements TailFollower {
   readonly #reader: LogReader;
   readonly #expiryAlarm: Alarm;
   readonly #reviewAlarm: Alarm;
+  readonly #unparkAlarm: Alarm;
   readonly #members: Admissions;
   readonly #errors: ErrorsTotal;
   /** Session timers by member ID, for the members that lose their record locks when their heartbeats stop. */
-  readonly #sessions = new Map<string, SilenceWatch>();
+  readonly #sessions = new Map<string, { readonly watch: SilenceWatch; readonly timeoutMs: number }>();
   /** Members acquire in turn, because concurrent reads would all return the same batches. */
   readonly #acquirers: Acquirer[] = [];
   /** Absent until the state has been loaded, and after the close. */
   #window: InFlightWindow | undefined;
   #onStarted: (() => void) | undefined;
   #expiryAlarmMs = Number.POSITIVE_INFINITY;
+  /** When the alarm for the next parked page rings. Negative infinity while a page is being read. */
+  #unparkAlarmMs = Number.POSITIVE_INFINITY;
   #isReading = false;
   /** True from the start of an attempt to write dead letters until the next one may start. */
   #isArchiving = false;
@@ -150,6 +155,7 @@ export class SharePartition implements TailFollower {
     this.waiters = new Waiters(ports.deadlines, (memberId) => this.#hasRecordsFor(memberId));
     this.#expiryAlarm = new Alarm(ports.deadlines, () => this.#expire());
     this.#reviewAlarm = new Alarm(ports.deadlines, () => this.#review());
+    this.#unparkAlarm = new Alarm(ports.deadlines, () => this.#unpark());
   }
 
   /** Calls back when the first attempt to load and store the state has ended. */
@@ -191,14 +197,14 @@ export class SharePartition implements TailFollower {
   }
 
   /** Whether `acquire` would return records or a failure. Starts to admit the member if it is new. */
-  isReadyFor(memberId: string): boolean {
-    if (!this.#isClosed && this.#members.touch(memberId)) this.#admit([memberId]);
+  isReadyFor(memberId: string, sessionTimeoutMs?: number): boolean {
+    if (!this.#isClosed && this.#members.touch(memberId, sessionTimeoutMs)) this.#admit([memberId]);
     return this.#isClosed || this.#hasRecordsFor(memberId);
   }
 
   /** The result is `undefined` if no record is available to the member now. */
   acquire(memberId: string, limits: AcquireLimits, done: Acquirer['done']): void {
-    if (!this.isReadyFor(memberId)) done(ok(undefined));
+    if (!this.isReadyFor(memberId, limits.sessionTimeoutMs)) done(ok(undefined));
     else {
       this.#acquirers.push({ memberId, limits, done });
       this.#serveAcquirers();
@@ -206,30 +212,51 @@ export class SharePartition implements TailFollower {
   }
 
   /** Succeeds once the outcome is durable. Renewed locks are never durable, so they need no write. */
-  acknowledge(memberId: string, acknowledgements: readonly Acknowledgement[], done: Done<undefined>): void {
+  acknowledge(memberId: string, acknowledgements: readonly Acknowledgement[], respond: Done<undefined>): void {
     const window = this.#window;
+    const canReclaim = acknowledgements.some(({ deliveryCount }) => deliveryCount !== undefined);
+    if (window === undefined && canReclaim) return respond(failed(this.failure ?? notLoaded));
+    const done: Done<undefined> = (result) => respond(canReclaim && !result.ok && result.error === fenced ? failed(notLoaded) : result);
     const version = window?.version;
-    const lock = this.#newLock(memberId);
+    const lock = this.#newLock(memberId, canReclaim);
     const applied = this.#guard('acknowledge', () => {
       const offset = window === undefined ? acknowledgements[0]?.first : window.acknowledge(acknowledgements, lock, this.#config);
       return offset === undefined ? ok(undefined) : failed(notHeld(offset));
     });
     if (!applied.ok) done(applied);
-    else if (window?.version !== version) this.#onChanged(done);
+    else if (window?.version !== version || acknowledgements.some(({ isResent }) => isResent)) this.#onChanged(done);
     else done(ok(undefined));
     const postpones = acknowledgements.some(({ delayMs = 0 }) => delayMs > 0);
     this.#watchExpiry(postpones && window !== undefined ? window.nextExpiryMs : lock.endMs);
   }
 
-  keepAlive(memberId: string): readonly DeliveredRange[] {
-    const session = this.#sessions.get(memberId);
-    session?.restart();
-    return (session && this.#window?.heldBy(memberId)) ?? [];
+  /** Returns the records that the worker holds, after it has reclaimed what it can. */
+  keepAlive({ memberId, sessionTimeoutMs, ranges }: KeepAlive): Result<readonly DeliveredRange[], Failure> {
+    const window = this.#window;
+    if (window === undefined) return failed(this.failure ?? notLoaded);
+    const lock = this.#newLock(memberId, true);
+    for (const range of ranges) window.reclaim(range, lock);
+    const held = window.heldBy(memberId);
+    if (held.length === 0) return ok(held);
+    this.#renewSession(memberId, sessionTimeoutMs);
+    this.#watchExpiry(lock.endMs);
+    if (this.#members.touch(memberId, sessionTimeoutMs)) this.#admit([memberId]);
+    return ok(held);
   }
 
-  /** Makes all of the member's records available to others. See `InFlightWindow.release`. */
-  release(memberId: string, done: Done<undefined>, isSilent = false): void {
-    this.#sessions.get(memberId)?.cancel();
+  /**
+   * Makes all of the member's records available to others. See `InFlightWindow.release`. A worker that has lost its connection
+   * first gets half of its session timeout to send a heartbeat on another.
+   */
+  release(memberId: string, done: Done<undefined>, absence?: Absence): void {
+    const session = this.#sessions.get(memberId);
+    session?.watch.cancel();
+    if (absence === 'disconnected' && session !== undefined) {
+      const watch = new SilenceWatch(this.#ports.deadlines, session.timeoutMs / 2, () => this.release(memberId, () => undefined));
+      this.#sessions.set(memberId, { ...session, watch });
+      return done(ok(undefined));
+    }
+    const isSilent = absence === 'silent';
     this.#sessions.delete(memberId);
     // A session also ends when its member just holds no more records here.
     if (!isSilent) this.#members.remove(memberId);
@@ -245,11 +272,12 @@ export class SharePartition implements TailFollower {
     this.failure = failure;
     this.#window?.close();
     this.#window = undefined;
-    for (const session of this.#sessions.values()) session.cancel();
+    for (const { watch } of this.#sessions.values()) watch.cancel();
     this.#sessions.clear();
     this.#members.clear();
     this.#expiryAlarm.cancel();
     this.#reviewAlarm.cancel();
+    this.#unparkAlarm.cancel();
     this.#ports.tails.unfollow(this.#routed, this);
     this.#onClosed();
     this.#endStart();
@@ -277,24 +305,28 @@ export class SharePartition implements TailFollower {
     return this.#ports.configOf(this.#groupId);
   }
 
-  #visibleEnd({ shareIsolationLevel }: GroupConfig): Offset {
+  #isolation(config: GroupConfig): Isolation {
+    return this.#window?.hasSdkWorkers === true ? config.workerIsolationLevel : config.shareIsolationLevel;
+  }
+
+  #visibleEnd(config: GroupConfig): Offset {
     const ends = this.#ports.tails.ends(this.#routed);
-    return ends === undefined ? (0 as Offset) : visibleEndOf(ends, shareIsolationLevel);
+    return ends === undefined ? (0 as Offset) : visibleEndOf(ends, this.#isolation(config));
   }
 
   #firstAvailable(config = this.#config): Offset | undefined {
     return this.#window?.firstAvailable(this.#visibleEnd(config), config);
   }
 
-  #newLock(memberId: string): Lock {
+  #newLock(memberId: string, isOfSdkWorker: boolean): Lock {
     const endMs = this.#ports.clock.monotonicMs() + this.#config.shareRecordLockDurationMs;
-    return { memberId, endMs, isOfSdkWorker: this.#sessions.has(memberId) };
+    return { memberId, endMs, isOfSdkWorker };
   }
 
   #renewSession(memberId: string, timeoutMs: number): void {
-    const onExpired = () => this.release(memberId, () => undefined, true);
-    this.#sessions.get(memberId)?.cancel();
-    if (!this.#isClosed) this.#sessions.set(memberId, new SilenceWatch(this.#ports.deadlines, timeoutMs, onExpired));
+    const onExpired = () => this.release(memberId, () => undefined, 'silent');
+    this.#sessions.get(memberId)?.watch.cancel();
+    if (!this.#isClosed) this.#sessions.set(memberId, { watch: new SilenceWatch(this.#ports.deadlines, timeoutMs, onExpired), timeoutMs });
   }
 
   #hasRecordsFor(memberId: string): boolean {
@@ -304,11 +336,10 @@ export class SharePartition implements TailFollower {
   /** The first write also makes the start offset durable before any record is delivered. */
   #admit(memberIds: readonly string[]): void {
     const admit = this.#members.prepare(memberIds);
+    this.#window?.setReclaimMs(this.#members.sessionTimeoutMsMax);
     this.#write((written) => {
       this.#endStart();
       if (written.ok) admit();
-      else if (!this.#isClosed) this.#reviewAlarm.set(retryDelayMs);
-      this.#wakeNext();
     });
   }
 
@@ -329,17 +360,18 @@ export class SharePartition implements TailFollower {
     const { version } = window;
     const claim = () => {
       if (limits.sessionTimeoutMs !== undefined) this.#renewSession(memberId, limits.sessionTimeoutMs);
-      const lock = this.#newLock(memberId);
+      const lock = this.#newLock(memberId, limits.sessionTimeoutMs !== undefined);
       this.#watchExpiry(lock.endMs);
       return { ...limits, lock };
     };
-    const read = { ...limits, window, from, end: this.#visibleEnd(config), isolation: config.shareIsolationLevel };
+    const read = { ...limits, window, from, end: this.#visibleEnd(config), isolation: this.#isolation(config) };
     this.#reader.acquire({ ...read, rules: config, claim, guard: (change) => this.#guard('acquire', change) }, (result) => {
       // The shard's reply holds a lease until this callback returns, and the next read takes one of its own.
       queueMicrotask(() => {
         this.#isReading = false;
         // Skipped offsets become durable with the acknowledgement of the records beside them, if there are any.
-        if (result.ok && result.value === undefined && window.version !== version) this.#write(() => undefined);
+        const mustWrite = result.ok && (result.value === undefined || window.isFarAhead);
+        if (mustWrite && window.version !== version) this.#write(() => undefined);
         done(this.#isClosed ? this.#nothing() : result);
         this.#serveAcquirers();
         this.#wakeNext();
@@ -399,6 +431,34 @@ export class SharePartition implements TailFollower {
       // A window that cannot be stored would go on growing, so the next one starts from the last state that was.
       if (!written.ok && written.error === coordinatorFull) this.close(coordinatorFull);
       done(written);
+      if (this.#isClosed) return;
+      // Admissions, unparked records and invariant 5 of the window all wait for a write.
+      if (written.ok) this.#wakeNext();
+      else this.#reviewAlarm.set(retryDelayMs);
+      this.#watchPages();
+    });
+  }
+
+  #watchPages(earliestMs = 0): void {
+    const atMs = Math.max(earliestMs, this.#durable.nextUnparkMs);
+    if (atMs >= this.#unparkAlarmMs || this.#window?.hasRoomForPage !== true) return;
+    this.#unparkAlarmMs = atMs;
+    const delayMs = atMs - this.#ports.clock.monotonicMs();
+    if (delayMs > 0) this.#unparkAlarm.set(delayMs);
+    else this.#unpark();
+  }
+
+  #unpark(): void {
+    const window = this.#window;
+    if (window === undefined) return;
+    this.#unparkAlarm.cancel();
+    this.#unparkAlarmMs = Number.NEGATIVE_INFINITY;
+    this.#durable.unpark(window, (result) => {
+      this.#unparkAlarmMs = Number.POSITIVE_INFINITY;
+      if (!result.ok && result.error === fenced) this.close(undefined);
+      if (!result.ok) return this.#watchPages(this.#ports.clock.monotonicMs() + retryDelayMs);
+      this.#watchExpiry(window.nextExpiryMs);
+      this.#write(() => undefined);
     });
   }
 
@@ -422,6 +482,7 @@ export class SharePartition implements TailFollower {
   #review(): void {
     for (const memberId of this.waiters.memberIds) this.#members.touch(memberId);
     this.#members.removeIdle();
+    this.#window?.setReclaimMs(this.#members.sessionTimeoutMsMax);
     const isStored = this.#window?.version === this.#durable.storedVersion;
     if (this.#members.memberIds.length === 0 && isStored && this.#window?.isIdle === true) {
       this.close(undefined);

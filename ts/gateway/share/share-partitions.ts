@@ -4,6 +4,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { shareLimits } from '@millrace/protocol/shares';
 import {
   countOf,
+  type DeliveredRange,
   type FetchedShare,
   partitionKeyOf,
   type ShareCall,
@@ -96,8 +97,7 @@ export class SharePartitions implements ShareHost {
     else if (call.operation === 'acquire') this.#run(call.request, this.#acquire(call.request, done));
     else if (call.operation === 'wait') this.#run(call.request, this.#wait(call.request, done));
     else if (call.operation === 'acknowledge') this.#acknowledge(call.request, done);
-    else if (call.operation === 'keepAlive')
-      done(ok(this.#find(call.request.groupId, call.request)?.keepAlive(call.request.memberId) ?? []));
+    else if (call.operation === 'keepAlive') done(this.#keepAlive(call.request));
     else this.#release(call.request, done);
   }
 
@@ -126,7 +126,7 @@ export class SharePartitions implements ShareHost {
     for (const key of partitions) {
       const found = this.#open({ groupId, memberId }, key);
       if (!found.ok) fail(key, found.error);
-      else if (found.value.isReadyFor(memberId)) ready.push({ key, partition: found.value });
+      else if (found.value.isReadyFor(memberId, limits.sessionTimeoutMs)) ready.push({ key, partition: found.value });
       if (isEndOfStep()) yield;
     }
     let { recordsMax, sizeMax } = limits;
@@ -185,17 +185,31 @@ export class SharePartitions implements ShareHost {
   }
 
   #acknowledge({ groupId, memberId, acknowledgements, ...key }: Request<'acknowledge'>, done: Done<undefined>): void {
-    const partition = this.#find(groupId, key);
+    const canReclaim = acknowledgements.some(({ deliveryCount }) => deliveryCount !== undefined);
+    const found = this.#findOrOpen({ groupId, memberId }, key, canReclaim);
+    if (!found.ok) return done(found);
+    const partition = found.value;
     const renews = acknowledgements.some(({ type }) => type === 'renew');
     if (renews && !this.#ports.configOf(groupId).shareRenewAcknowledgeEnable) done(failed(renewDisabled));
     else if (partition === undefined) done(failed(notHeld(acknowledgements[0]?.first ?? 0)));
     else partition.acknowledge(memberId, acknowledgements, done);
   }
 
-  #release({ groupId, memberId, isSilent, ...key }: Request<'release'>, done: Done<undefined>): void {
+  #keepAlive(request: Request<'keepAlive'>): Result<readonly DeliveredRange[], Failure> {
+    const found = this.#findOrOpen(request, request, request.ranges.length > 0);
+    return found.ok ? (found.value?.keepAlive(request) ?? ok([])) : found;
+  }
+
+  /** A new leader may first hear of a group from a worker that is busy with its predecessor's records. */
+  #findOrOpen(member: ShareMember, key: SharedPartition, canReclaim: boolean): Result<SharePartition | undefined, Failure> {
+    const partition = this.#find(member.groupId, key);
+    return partition === undefined && canReclaim ? this.#open(member, key) : ok(partition);
+  }
+
+  #release({ groupId, memberId, absence, ...key }: Request<'release'>, done: Done<undefined>): void {
     const partition = this.#find(groupId, key);
     if (partition === undefined) done(ok(undefined));
-    else partition.release(memberId, done, isSilent);
+    else partition.release(memberId, done, absence);
   }
 
   #find(groupId: string, shared: SharedPartition): SharePartition | undefined {

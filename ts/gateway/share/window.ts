@@ -1,9 +1,9 @@
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
-import { firstIndex } from '@millrace/common/collections';
+import { firstIndex, slicesOf } from '@millrace/common/collections';
 import type { Offset } from '@millrace/protocol/offset';
 import { type Acknowledgement, type AcquireLimits, countOf, type DeliveredRange } from '../../model/groups/share-records.js';
-import { type ArchiveCause, remainingDelayMs, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
+import { type ArchiveCause, pageLimits, remainingDelayMs, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
 
 /**
  * The events that the metrics count. A record at its delivery limit counts as `discarded`, and also as `released` or `expired`.
@@ -73,8 +73,11 @@ interface Range {
   readonly last: number;
   readonly deliveryCount: number;
   readonly lock?: Lock | undefined;
-  /** Monotonic time until which the records are postponed. */
+  /** Monotonic time until which the records are postponed, or in doubt. */
   readonly dueMs?: number | undefined;
+  readonly isInDoubt?: boolean | undefined;
+  /** The records have returned from a parked page, and are not delivered until this version is stored. */
+  readonly unparkedIn?: number | undefined;
   readonly archiveCause?: ArchiveCause | undefined;
   readonly error?: string | undefined;
   /** The first lock that ended because its member was silent. See `release`. */
@@ -83,6 +86,13 @@ interface Range {
 
 /** The most unfinished records, so that the state always fits in one record and in one message between nodes. */
 export const unfinishedMax = 10_000;
+/** With SDK workers, no record is delivered that is this far beyond the stored next offset. */
+export const unstoredMax = 2_000;
+/**
+ * Once `countMin` records are postponed for more than `delayMsMin`, they are parked. A page returns `leadMs` before its first
+ * record is due, unless `waitingMax` records already wait in the window.
+ */
+export const parking = { countMin: 1_000, delayMsMin: 2_000, leadMs: 1_000, waitingMax: 5_000 } as const;
 /** Due times are rounded up to a multiple of this, so that neighboring records that are postponed together share a range. */
 const dueStepMs = 100;
 /**
@@ -109,6 +119,12 @@ const noErrorGiven = {
  * reached its delivery limit, and waits for its dead letter to be written. The start offset is that of the oldest unfinished
  * record.
  *
+ * Locks are not stored. A new leader therefore holds back every record that its predecessor may have given to an SDK worker.
+ * These are *in doubt* until a worker reclaims them, or the state's `reclaimMs` has passed.
+ *
+ * Records that are postponed for long leave the window in *parked* pages, and return when the first of a page is almost due.
+ * Pages are cut by due time, so records that are parked again end up in pages that span ever shorter times.
+ *
  * Invariants:
  * 1. A record is finished only because it was accepted, has a dead letter, is reported to `onSkipped`, or has no deliverable
  *    record in the log.
@@ -117,32 +133,40 @@ const noErrorGiven = {
  *    measures the time between storing a state and loading it.
  * 4. `sharePartitionMaxRecordLocks` bounds only the locked records, so slow, postponed and archiving records do not hold up the
  *    ones after them. With `unfinishedMax` unfinished records, no record is delivered for the first time.
+ * 5. With SDK workers, a delivered record is unfinished in the stored state, or less than `unstoredMax` beyond its next offset.
  */
 export class InFlightWindow {
   readonly #ports: WindowPorts;
   /** The unfinished records, in order of offset and all below `#nextOffset`. */
-  readonly #ranges: Range[];
+  #ranges: Range[];
   #nextOffset: number;
   #unfinishedCount = 0;
   #lockedCount = 0;
   #archivingCount = 0;
+  #postponedCount = 0;
+  #inDoubtCount = 0;
   #errorsLength = 0;
   #version = 1;
+  #reclaimMs: number;
+  #stored = { version: 0, nextOffset: 0 };
 
   constructor(state: ShareState, ports: WindowPorts) {
     const nowMs = ports.clock.monotonicMs();
     const wallMs = ports.clock.wallMs();
     this.#ports = ports;
     this.#nextOffset = state.nextOffset;
+    this.#reclaimMs = state.reclaimMs ?? 0;
     this.#ranges = state.unfinished.map((stored) => {
       const { first, last, deliveryCount, archiveCause, error } = stored;
       const delayMs = remainingDelayMs(state, stored, wallMs);
+      if (delayMs === 0 && archiveCause === undefined && this.#reclaimMs > 0)
+        return { first, last, deliveryCount, dueMs: nowMs + this.#reclaimMs, isInDoubt: true };
       return { first, last, deliveryCount, archiveCause, error, dueMs: delayMs > 0 ? nowMs + delayMs : undefined };
     });
     for (const range of this.#ranges) this.#addToCounts(range, 1);
   }
 
-  /** Increases with every change that must become durable. Acquiring a record is no such change. */
+  /** Increases with every change that must become durable. Acquiring a record is one only for invariant 5. */
   get version(): number {
     return this.#version;
   }
@@ -154,7 +178,8 @@ export class InFlightWindow {
     const ranges: Range[] = [];
     for (const range of this.#ranges) {
       const { first, last, deliveryCount, lock } = range;
-      append(ranges, lock === undefined ? range : { first, last, deliveryCount: deliveryCount - 1 });
+      if (range.isInDoubt) append(ranges, { first, last, deliveryCount });
+      else append(ranges, lock === undefined ? range : { first, last, deliveryCount: deliveryCount - 1 });
     }
     let room = errorsLengthMax.state;
     const unfinished = ranges.map(({ first, last, deliveryCount, dueMs = nowMs, archiveCause, error }): UnfinishedRange => {
@@ -163,8 +188,21 @@ export class InFlightWindow {
       room -= error?.length ?? 0;
       return archiveCause === undefined ? range : { ...range, archiveCause, ...(error !== undefined && room >= 0 && { error }) };
     });
-    const state = { nextOffset: this.#nextOffset as Offset, unfinished };
+    const state = { nextOffset: this.#nextOffset as Offset, unfinished, ...(this.#reclaimMs > 0 && { reclaimMs: this.#reclaimMs }) };
     return unfinished.some(({ delayMs }) => delayMs !== undefined) ? { ...state, writtenAtMs: clock.wallMs() } : state;
+  }
+
+  get hasSdkWorkers(): boolean {
+    return this.#reclaimMs > 0;
+  }
+
+  /** Whether deliveries will soon have to wait for a write. */
+  get isFarAhead(): boolean {
+    return this.hasSdkWorkers && this.#nextOffset >= this.#stored.nextOffset + unstoredMax / 2;
+  }
+
+  get hasRoomForPage(): boolean {
+    return !this.isFull && this.#unfinishedCount - this.#lockedCount - this.#archivingCount < parking.waitingMax;
   }
 
   /** When the next lock or delay ends. Infinite if no record is locked or postponed. */
@@ -174,9 +212,9 @@ export class InFlightWindow {
     return endMs;
   }
 
-  /** True if no record is locked or archiving. The stored state then holds everything that matters until the next fetch. */
+  /** True if the stored state holds everything that matters until the next fetch. */
   get isIdle(): boolean {
-    return this.#lockedCount === 0 && this.#archivingCount === 0;
+    return this.#lockedCount + this.#archivingCount + this.#inDoubtCount === 0;
   }
 
   get isFull(): boolean {
@@ -200,6 +238,66 @@ export class InFlightWindow {
     this.#ports.errors.length -= this.#errorsLength;
   }
 
+  onStored(version: number, nextOffset: number): void {
+    this.#stored = { version, nextOffset };
+  }
+
+  /** Takes the longest session timeout of the current SDK workers, or 0. Those of the former leader count until their time is up. */
+  setReclaimMs(timeoutMs: number): void {
+    const reclaimMs = this.#inDoubtCount > 0 ? Math.max(this.#reclaimMs, timeoutMs) : timeoutMs;
+    if (reclaimMs !== this.#reclaimMs) this.#version += 1;
+    this.#reclaimMs = reclaimMs;
+  }
+
+  /** Locks those of the records that are in doubt, unless the stored state shows that this delivery has ended. */
+  reclaim({ first, last, deliveryCount = 0 }: Pick<Acknowledgement, keyof DeliveredRange>, lock: Lock): void {
+    if (this.#inDoubtCount === 0) return;
+    this.#rewrite(first, last, (range) =>
+      range.isInDoubt && deliveryCount > range.deliveryCount ? { first: range.first, last: range.last, deliveryCount, lock } : range,
+    );
+  }
+
+  /** Removes records that are postponed for long, if there are enough of them, and returns them as pages. */
+  park(): readonly ShareState[] {
+    if (this.#postponedCount < parking.countMin) return [];
+    const { clock } = this.#ports;
+    const nowMs = clock.monotonicMs();
+    const isParkable = ({ first, dueMs = nowMs, isInDoubt }: Range) =>
+      dueMs > nowMs + parking.delayMsMin && !isInDoubt && this.#nextOffset - first < 2 ** 31;
+    const parkable = this.#ranges.filter(isParkable);
+    if (countOf(parkable) < parking.countMin) return [];
+    const byDueTime = parkable.flatMap(singles).sort((a, b) => (b.dueMs ?? 0) - (a.dueMs ?? 0));
+    const count = Math.min(Math.floor(byDueTime.length / pageLimits.recordsMax), pageLimits.perWriteMax) * pageLimits.recordsMax;
+    const parked = byDueTime.splice(0, count);
+    this.#replaceAll([...this.#ranges.filter((range) => !isParkable(range)), ...byDueTime]);
+    return Array.from(slicesOf(parked, pageLimits.recordsMax), (records) => ({
+      nextOffset: this.#nextOffset as Offset,
+      writtenAtMs: clock.wallMs(),
+      unfinished: inOrder(records).map(({ first, last, deliveryCount, dueMs = nowMs }) => ({
+        first: first as Offset,
+        last: last as Offset,
+        deliveryCount,
+        delayMs: Math.ceil(dueMs - nowMs),
+      })),
+    }));
+  }
+
+  /** Takes the records of a page back. Their delays count from the monotonic time `parkedMs`. */
+  unpark({ unfinished }: ShareState, parkedMs: number): void {
+    const unparkedIn = this.#version + 1;
+    const records = unfinished
+      .flatMap(({ delayMs = 0, ...range }) => singles({ ...range, dueMs: parkedMs + delayMs, unparkedIn }))
+      .filter(({ first }) => first < this.#nextOffset && (this.#ranges[this.#indexOf(first)]?.first ?? first + 1) > first);
+    this.#replaceAll([...this.#ranges, ...records]);
+  }
+
+  #replaceAll(ranges: readonly Range[]): void {
+    for (const range of this.#ranges) this.#addToCounts(range, -1);
+    this.#ranges = inOrder(ranges);
+    for (const range of this.#ranges) this.#addToCounts(range, 1);
+    this.#version += 1;
+  }
+
   /** The lowest offset below `end` that can be acquired. */
   firstAvailable(end: number, rules: WindowRules): Offset | undefined {
     return this.#availableIn(0, end - 1, rules)?.first as Offset | undefined;
@@ -215,6 +313,7 @@ export class InFlightWindow {
       at = last + 1;
     }
     this.#ports.count('acquired', acquisition.count);
+    if (this.isFarAhead) this.#version += 1;
     return acquisition.ranges;
   }
 
@@ -258,21 +357,20 @@ export class InFlightWindow {
    */
   acknowledge(acknowledgements: readonly Acknowledgement[], lock: Lock, rules: WindowRules): number | undefined {
     for (const acknowledgement of acknowledgements) {
+      this.reclaim(acknowledgement, lock);
       const notHeld = this.#firstNotHeld(acknowledgement, lock.memberId);
       if (notHeld !== undefined) return notHeld;
     }
     for (const acknowledgement of acknowledgements) {
       const { first, last, type, error } = acknowledgement;
-      if (type === 'renew') this.#rewrite(first, last, (range) => ({ ...range, lock }));
-      else if (type === 'release')
-        this.#rewrite(first, last, (range) => this.#unlocked(range, 'released', rules, acknowledgement));
-      else {
-        this.#rewrite(first, last, (range) =>
-          type === 'reject' ? this.#givenUp(range, 'rejected', rules, errorOf(range, 'released', error)) : undefined,
-        );
+      this.#rewrite(first, last, (range) => {
+        if (!this.#isHeld(range, type, lock.memberId)) return range;
+        if (type === 'renew') return { ...range, lock };
+        if (type === 'release') return this.#unlocked(range, 'released', rules, acknowledgement);
         this.#version += 1;
-        if (type !== 'gap') this.#ports.count(type === 'accept' ? 'accepted' : 'rejected', last - first + 1);
-      }
+        if (type !== 'gap') this.#ports.count(type === 'accept' ? 'accepted' : 'rejected', range.last - range.first + 1);
+        return type === 'reject' ? this.#givenUp(range, 'rejected', rules, errorOf(range, 'released', error)) : undefined;
+      });
     }
     return undefined;
   }
@@ -296,7 +394,7 @@ export class InFlightWindow {
     const nowMs = this.#ports.clock.monotonicMs();
     this.#rewrite(0, this.#nextOffset, (range) => {
       if (range.lock !== undefined && range.lock.endMs <= nowMs) return this.#unlocked(range, 'expired', rules);
-      return range.dueMs !== undefined && range.dueMs <= nowMs ? { ...range, dueMs: undefined } : range;
+      return range.dueMs !== undefined && range.dueMs <= nowMs ? { ...range, dueMs: undefined, isInDoubt: undefined } : range;
     });
   }
 
@@ -324,10 +422,12 @@ export class InFlightWindow {
       const range = this.#ranges[index] as Range;
       if (range.first > last) return undefined;
       if (range.lock !== undefined || range.dueMs !== undefined || range.archiveCause !== undefined) continue;
+      if ((range.unparkedIn ?? 0) > this.#stored.version) continue;
       const from = Math.max(first, range.first);
       return { ...range, first: from, last: Math.min(last, range.last, from + locksLeft - 1) };
     }
-    const room = Math.min(locksLeft, unfinishedMax - this.#unfinishedCount);
+    const unstoredLeft = this.hasSdkWorkers ? this.#stored.nextOffset + unstoredMax - this.#nextOffset : locksLeft;
+    const room = Math.min(locksLeft, unstoredLeft, unfinishedMax - this.#unfinishedCount);
     if (room <= 0 || this.#nextOffset > last) return undefined;
     return { first: this.#nextOffset, last: Math.min(last, this.#nextOffset + room - 1), deliveryCount: 0 };
   }
@@ -376,23 +476,31 @@ export class InFlightWindow {
     return undefined;
   }
 
-  #addToCounts({ first, last, lock, archiveCause, error = '' }: Range, sign: 1 | -1): void {
+  #addToCounts({ first, last, lock, dueMs, isInDoubt, archiveCause, error = '' }: Range, sign: 1 | -1): void {
     const count = sign * (last - first + 1);
     this.#unfinishedCount += count;
     if (lock !== undefined) this.#lockedCount += count;
     if (archiveCause !== undefined) this.#archivingCount += count;
+    if (isInDoubt) this.#inDoubtCount += count;
+    else if (dueMs !== undefined) this.#postponedCount += count;
     this.#errorsLength += count * error.length;
     this.#ports.errors.length += count * error.length;
   }
 
-  #firstNotHeld({ first, last, type }: Acknowledgement, memberId: string): number | undefined {
-    const isHeld = ({ lock, lapsed }: Range) =>
-      lock?.memberId === memberId ||
-      (type === 'accept' && lapsed?.memberId === memberId && lapsed.endMs > this.#ports.clock.monotonicMs());
+  #isHeld({ lock, lapsed }: Range, type: Acknowledgement['type'], memberId: string): boolean {
+    if (lock?.memberId === memberId) return true;
+    return type === 'accept' && lapsed?.memberId === memberId && lapsed.endMs > this.#ports.clock.monotonicMs();
+  }
+
+  #firstNotHeld({ first, last, type, isResent = false }: Acknowledgement, memberId: string): number | undefined {
+    const mayBeApplied = isResent && type !== 'renew';
     let at: number = first;
     for (let index = this.#indexOf(first); at <= last; index++) {
       const range = this.#ranges[index];
-      if (range === undefined || range.first > at || !isHeld(range)) return at;
+      if (range === undefined || range.first > last) return mayBeApplied && last < this.#nextOffset ? undefined : at;
+      if (range.first > at && !mayBeApplied) return at;
+      const isApplied = mayBeApplied && (type === 'release' || (type === 'reject' && range.archiveCause !== undefined));
+      if (!isApplied && !this.#isHeld(range, type, memberId)) return Math.max(at, range.first);
       at = range.last + 1;
     }
     return undefined;
@@ -437,6 +545,16 @@ function isLastAttempt({ deliveryCount }: Range, { shareDeliveryCountLimit }: Wi
   return shareDeliveryCountLimit > 2 && deliveryCount + 1 >= shareDeliveryCountLimit;
 }
 
+function singles(range: Range): Range[] {
+  return Array.from({ length: range.last - range.first + 1 }, (_, at) => ({ ...range, first: range.first + at, last: range.first + at }));
+}
+
+function inOrder(ranges: readonly Range[]): Range[] {
+  const merged: Range[] = [];
+  for (const range of [...ranges].sort((a, b) => a.first - b.first)) append(merged, range);
+  return merged;
+}
+
 /** Adds a range at the end, or extends the last one if only their offsets differ. */
 function append(ranges: Range[], range: Range): void {
   const previous = ranges.at(-1);
@@ -447,6 +565,8 @@ function append(ranges: Range[], range: Range): void {
     previous.lapsed === range.lapsed &&
     previous.error === range.error &&
     previous.dueMs === range.dueMs &&
+    previous.isInDoubt === range.isInDoubt &&
+    previous.unparkedIn === range.unparkedIn &&
     previous.archiveCause === range.archiveCause;
   if (continues) ranges[ranges.length - 1] = { ...previous, last: range.last };
   else ranges.push(range);

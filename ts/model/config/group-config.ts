@@ -24,6 +24,8 @@ export interface GroupConfig {
   readonly sharePartitionMaxRecordLocks: number;
   readonly shareRenewAcknowledgeEnable: boolean;
   readonly shareIsolationLevel: 'read_uncommitted' | 'read_committed';
+  /** Applies instead while a partition has an SDK worker. It differs only in its default. */
+  readonly workerIsolationLevel: GroupConfig['shareIsolationLevel'];
   readonly shareAutoOffsetReset: ShareOffsetReset;
   readonly deadLetterTopic: string | undefined;
   readonly deadLettersCopyRecords: boolean;
@@ -106,7 +108,7 @@ const texts = {
   'share.isolation.level': {
     type: 'string',
     default: 'read_uncommitted',
-    doc: 'With read_committed, a share group receives the records of a transaction only after it is committed. With read_uncommitted, it receives all records.',
+    doc: 'With read_committed, a share group receives the records of a transaction only after it is committed. With read_uncommitted, it receives all records. While this is not set, partitions that have an SDK worker use read_committed.',
     expected: 'read_uncommitted or read_committed',
     isValid: (value) => value === 'read_uncommitted' || value === 'read_committed',
   },
@@ -230,6 +232,7 @@ export function effectiveGroupConfig(configs: GroupConfigs, settings: GroupConfi
     sharePartitionMaxRecordLocks: number('share.partition.max.record.locks'),
     shareRenewAcknowledgeEnable: textOf(configs, 'share.renew.acknowledge.enable') === 'true',
     shareIsolationLevel: textOf(configs, 'share.isolation.level') as GroupConfig['shareIsolationLevel'],
+    workerIsolationLevel: configs['share.isolation.level'] === 'read_uncommitted' ? 'read_uncommitted' : 'read_committed',
     shareAutoOffsetReset: offsetResetOf(textOf(configs, 'share.auto.offset.reset')) ?? { kind: 'latest' },
     deadLetterTopic: textOf(configs, 'errors.deadletterqueue.topic.name') || undefined,
     deadLettersCopyRecords: textOf(configs, 'errors.deadletterqueue.copy.record.enable') === 'true',

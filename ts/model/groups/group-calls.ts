@@ -43,6 +43,7 @@ export type ForwardedOperation =
   | 'describeShareOffsets'
   | 'alterShareOffsets'
   | 'openShareState'
+  | 'readSharePage'
   | 'writeShareState';
 
 /** Its result is the coordinator's response, even if that is a rejection. */

@@ -27,6 +27,10 @@ export interface Acknowledgement {
   readonly error?: string | undefined;
   /** The application has not seen the released records, so this delivery does not count. */
   readonly isUnprocessed?: boolean | undefined;
+  /** Set by SDK workers, so that a new leader can give them their locks back. See `InFlightWindow.reclaim`. */
+  readonly deliveryCount?: number | undefined;
+  /** An earlier attempt may have been applied. Records that already have this outcome are then no error. */
+  readonly isResent?: boolean | undefined;
 }
 
 export interface PartitionAcknowledgements extends SharedPartition {
@@ -80,6 +84,17 @@ interface MemberPartitions extends ShareMember {
   readonly partitions: readonly SharedPartition[];
 }
 
+/** An SDK worker's heartbeat in one partition. */
+export interface KeepAlive extends ShareMember, SharedPartition {
+  readonly sessionTimeoutMs: number;
+  /** The records that the worker believes it holds. */
+  readonly ranges: readonly DeliveredRange[];
+}
+
+/** Why a member's records are released although it has not left. In both cases it may still be working. */
+export const absences = ['silent', 'disconnected'] as const;
+export type Absence = (typeof absences)[number];
+
 /** The calls to the thread that leads some partitions. Requests are plain JSON. */
 export interface ShareCalls {
   /** Never waits for records. */
@@ -91,10 +106,9 @@ export interface ShareCalls {
   readonly wait: { readonly request: MemberPartitions & { readonly waitMs: number }; readonly response: boolean };
   readonly acknowledge: { readonly request: ShareMember & PartitionAcknowledgements; readonly response: undefined };
   /** Responds with the records that the member holds. */
-  readonly keepAlive: { readonly request: ShareMember & SharedPartition; readonly response: readonly DeliveredRange[] };
-  /** `isSilent` says that the member has missed its heartbeats, and may still be working. */
+  readonly keepAlive: { readonly request: KeepAlive; readonly response: readonly DeliveredRange[] };
   readonly release: {
-    readonly request: ShareMember & SharedPartition & { readonly isSilent?: boolean | undefined };
+    readonly request: ShareMember & SharedPartition & { readonly absence?: Absence | undefined };
     readonly response: undefined;
   };
 }

@@ -3,7 +3,7 @@
 
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import { countOf, type DeliveredRange, type SharedPartition } from './share-records.js';
+import type { DeliveredRange, SharedPartition } from './share-records.js';
 
 /** One partition as consumed by one share group. */
 export interface SharePartitionKey extends SharedPartition {
@@ -37,20 +37,31 @@ export interface ShareState {
   readonly writtenAtMs?: number | undefined;
   /** The leader epoch of the log that the offsets refer to. Absent after a reset. */
   readonly leaderEpoch?: number | undefined;
+  /** The longest session timeout of the partition's SDK workers, if it has any. A new leader waits this long for them. */
+  readonly reclaimMs?: number | undefined;
 }
 
-/** Kafka's share-partition start offset: every record below it is finished. */
-export function startOffsetOf({ nextOffset, unfinished }: ShareState): Offset {
-  return unfinished[0]?.first ?? nextOffset;
+/** Postponed records that are stored apart from the partition's state, so that writing that does not repeat them. */
+export interface ParkedPage {
+  /** From 1. */
+  readonly id: number;
+  /** All of its ranges have a delay. */
+  readonly state: ShareState;
+}
+
+/** When the first record of a parked page is due: `delayMs` after `writtenAtMs`. */
+export type PageSummary = readonly [id: number, writtenAtMs: number, delayMs: number];
+
+/** The records in one parked page, and the pages in one write and in one partition. */
+export const pageLimits = { recordsMax: 250, perWriteMax: 8, perPartitionMax: 10_000 } as const;
+
+export function summaryOf({ id, state }: ParkedPage): PageSummary {
+  return [id, state.writtenAtMs ?? 0, Math.min(...state.unfinished.map(({ delayMs = 0 }) => delayMs))];
 }
 
 /** How much of a range's delay is left. A clock that is behind the writer's cannot make the delay longer than the stored one. */
 export function remainingDelayMs({ writtenAtMs = 0 }: ShareState, { delayMs = 0 }: UnfinishedRange, wallMs: number): number {
   return Math.max(0, delayMs - Math.max(0, wallMs - writtenAtMs));
-}
-
-export function postponedCountOf(state: ShareState, wallMs: number): number {
-  return countOf(state.unfinished.filter((range) => remainingDelayMs(state, range, wallMs) > 0));
 }
 
 /** Makes the caller the only writer of the state. It fails if a leader with a later epoch has opened the state. */
@@ -63,6 +74,7 @@ export interface OpenedShareState {
   readonly stateEpoch: number;
   /** Absent if the group has no start offset in this partition yet. */
   readonly state?: ShareState | undefined;
+  readonly pages: readonly PageSummary[];
 }
 
 export interface WriteShareStateRequest extends SharePartitionKey {
@@ -70,6 +82,14 @@ export interface WriteShareStateRequest extends SharePartitionKey {
   /** Numbers the states of one state epoch, from 1. A write that is not newer than the stored one succeeds without effect. */
   readonly version: number;
   readonly state: ShareState;
+  /** The pages whose records have left `state`, and those whose records have returned to it. */
+  readonly parked?: readonly ParkedPage[] | undefined;
+  readonly unparkedIds?: readonly number[] | undefined;
+}
+
+export interface ReadSharePageRequest extends SharePartitionKey {
+  readonly stateEpoch: number;
+  readonly id: number;
 }
 
 export interface ShareOffset {
@@ -105,5 +125,6 @@ export interface ShareOperations {
     readonly response: readonly TopicId[];
   };
   readonly openShareState: { readonly request: OpenShareStateRequest; readonly response: OpenedShareState };
+  readonly readSharePage: { readonly request: ReadSharePageRequest; readonly response: ShareState };
   readonly writeShareState: { readonly request: WriteShareStateRequest; readonly response: undefined };
 }

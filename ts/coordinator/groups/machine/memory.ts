@@ -42,6 +42,9 @@ export function addsToGroup(request: GroupRequest, group: Group | undefined): bo
     case 'openShareState':
       return group !== undefined && shares?.get(request) === undefined;
     case 'writeShareState':
+      if ((request.parked?.length ?? 0) > (request.unparkedIds?.length ?? 0)) return true;
+      // Records that return from a page must be able to finish, because that frees memory.
+      if (shares?.hasPages(request) === true) return false;
       return request.state.unfinished.length > (shares?.get(request)?.state?.unfinished.length ?? 0);
     case 'alterShareOffsets':
       return group === undefined || request.offsets.some((each) => shares?.get(each) === undefined);

@@ -23,6 +23,7 @@ export function responseForMissingGroup(request: GroupRequest): GroupResponse | 
     case 'alterShareOffsets':
       return undefined;
     case 'openShareState':
+    case 'readSharePage':
     case 'writeShareState':
     case 'describeShareOffsets':
     case 'deleteShareOffsets':

@@ -200,6 +200,7 @@ function handleRequest(context: StepContext, requestId: RequestId, request: Grou
       context.reply(requestId, modernHeartbeat(context, 'share', request, freshId));
       break;
     case 'openShareState':
+    case 'readSharePage':
     case 'writeShareState':
     case 'describeShareOffsets':
     case 'alterShareOffsets':

@@ -2,7 +2,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import { int8, int32, int64, rows, string, topicId } from '@millrace/protocol/kafka/field';
 import { isOffset, type Offset } from '@millrace/protocol/offset';
 import { shareLimits } from '@millrace/protocol/shares';
-import { archiveCauses, type SharePartitionKey, type ShareState } from '../../../model/groups/share-requests.js';
+import { archiveCauses, pageLimits, type SharePartitionKey, type ShareState } from '../../../model/groups/share-requests.js';
 import { VersionedCodec } from './stored.js';
 
 // The state of a share partition. Kafka keeps this in a topic of its own, so the record type is ours. It lies far above
@@ -21,13 +21,15 @@ export interface StoredShare {
 
 export interface ShareStateRecord extends SharePartitionKey {
   readonly kind: 'share-state';
+  /** The ID of a parked page, or 0 for the partition's own state. */
+  readonly page: number;
   /** `undefined` for a tombstone. */
   readonly stored: StoredShare | undefined;
 }
 
 export const shareStateType = 1000;
 
-const keyCodec = new VersionedCodec('share state key', { groupId: string, topicId, partition: int32 }, { last: shareStateType });
+const keyCodec = new VersionedCodec('share state key', { groupId: string, topicId, partition: int32, page: int32 }, { last: shareStateType });
 const valueCodec = new VersionedCodec(
   'share state',
   {
@@ -46,12 +48,13 @@ const valueCodec = new VersionedCodec(
       error: string.tagged(2).default(''),
     }),
     writtenAtMs: int64.tagged(0).default(0),
+    reclaimMs: int32.tagged(1).default(0),
   },
   { last: 0, flexibleFrom: 0 },
 );
 
 export function encodeShareState({ stored, ...key }: ShareStateRecord): { key: Uint8Array; value: Uint8Array | undefined } {
-  const { nextOffset = -1, leaderEpoch: logEpoch = -1, unfinished: ranges = [], writtenAtMs = 0 } = stored?.state ?? {};
+  const { nextOffset = -1, leaderEpoch: logEpoch = -1, unfinished: ranges = [], writtenAtMs = 0, reclaimMs = 0 } = stored?.state ?? {};
   const unfinished = ranges.map(({ first, last, deliveryCount, delayMs = 0, archiveCause, error = '' }) => ({
     error,
     first,
@@ -62,14 +65,14 @@ export function encodeShareState({ stored, ...key }: ShareStateRecord): { key: U
   }));
   return {
     key: keyCodec.encode(shareStateType, key),
-    value: stored && valueCodec.encode(0, { ...stored, nextOffset, logEpoch, unfinished, writtenAtMs }),
+    value: stored && valueCodec.encode(0, { ...stored, nextOffset, logEpoch, unfinished, writtenAtMs, reclaimMs }),
   };
 }
 
 export function decodeShareState(keyBytes: Uint8Array, value: Uint8Array | undefined): Result<ShareStateRecord, string> {
   const key = { kind: 'share-state', ...keyCodec.decode(keyBytes) } as const;
   if (value === undefined) return ok({ ...key, stored: undefined });
-  const { nextOffset, logEpoch, unfinished: ranges, writtenAtMs, ...fences } = valueCodec.decode(value);
+  const { nextOffset, logEpoch, unfinished: ranges, writtenAtMs, reclaimMs, ...fences } = valueCodec.decode(value);
   if (nextOffset === -1) return ok({ ...key, stored: { ...fences, state: undefined } });
   const unfinished = ranges.map(({ first, count, deliveryCount, delayMs, archiveCause, error }) => ({
     first: first as Offset,
@@ -84,6 +87,7 @@ export function decodeShareState(keyBytes: Uint8Array, value: Uint8Array | undef
     unfinished,
     leaderEpoch: logEpoch < 0 ? undefined : logEpoch,
     ...(writtenAtMs !== 0 && { writtenAtMs }),
+    ...(reclaimMs !== 0 && { reclaimMs }),
   };
   if (!isValidShareState(state)) return failed(`invalid share state for partition ${key.partition} of topic ${key.topicId}`);
   return ok({ ...key, stored: { ...fences, state } });
@@ -95,7 +99,7 @@ export const storedRangeSize = 23;
 /** Whether a count fits in the record's 32 signed bits. A message from another node can carry more. */
 export const isStorableCount = (count: number): boolean => count >= 0 && count === (count | 0);
 
-export function isValidShareState({ nextOffset, unfinished, leaderEpoch = 0 }: ShareState): boolean {
+export function isValidShareState({ nextOffset, unfinished, leaderEpoch = 0, reclaimMs = 0 }: ShareState): boolean {
   const isInOrder = unfinished.every(({ first, last }, index) => first > (unfinished[index - 1]?.last ?? -1) && last >= first);
   const fits = unfinished.every(
     ({ first, last, deliveryCount, delayMs = 0, error = '' }) =>
@@ -105,6 +109,12 @@ export function isValidShareState({ nextOffset, unfinished, leaderEpoch = 0 }: S
       isStorableCount(delayMs),
   );
   return (
-    isOffset(nextOffset) && isStorableCount(leaderEpoch) && isInOrder && fits && (unfinished.at(-1)?.last ?? -1) < nextOffset
+    isOffset(nextOffset) && isStorableCount(leaderEpoch) && isStorableCount(reclaimMs) && isInOrder && fits && (unfinished.at(-1)?.last ?? -1) < nextOffset
   );
+}
+
+export function isValidPage(state: ShareState): boolean {
+  const { nextOffset, unfinished } = state;
+  const first = unfinished[0]?.first ?? -1;
+  return isValidShareState(state) && first >= 0 && isStorableCount(nextOffset - first) && unfinished.length <= pageLimits.recordsMax;
 }

@@ -4,18 +4,13 @@
 import { failed, ok } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { GroupRejection, GroupRequest, GroupResponse } from '../../../model/groups/group-requests.js';
-import { countOf, partitionKeyOf, type SharedPartition } from '../../../model/groups/share-records.js';
-import {
-  type DescribedShareOffset,
-  postponedCountOf,
-  type ShareOperations,
-  startOffsetOf,
-} from '../../../model/groups/share-requests.js';
+import { partitionKeyOf, type SharedPartition } from '../../../model/groups/share-records.js';
+import type { DescribedShareOffset, ShareOperations } from '../../../model/groups/share-requests.js';
 import { hasMembers, typeOf, wrongType } from '../machine/group.js';
 import { offsetsMaxOf } from '../machine/settings.js';
 import type { StepContext } from '../machine/step-context.js';
 import { ensureModernGroup } from '../modern/creation.js';
-import { isStorableCount, isValidShareState, type StoredShare, storedRangeSize } from '../records/share-state.js';
+import { isStorableCount, isValidPage, isValidShareState, type StoredShare, storedRangeSize } from '../records/share-state.js';
 
 type Operation = keyof ShareOperations;
 type Request<V extends Operation> = ShareOperations[V]['request'];
@@ -31,6 +26,8 @@ export function handleShareRequest(context: StepContext, request: ShareRequest):
   switch (request.operation) {
     case 'openShareState':
       return open(context, request);
+    case 'readSharePage':
+      return readPage(context, request);
     case 'writeShareState':
       return write(context, request);
     case 'describeShareOffsets':
@@ -59,18 +56,28 @@ function open(context: StepContext, request: Request<'openShareState'>): GroupRe
   const stateEpoch = nextStateEpoch(context, stored);
   const state = stored?.state;
   store(context, request, { leaderEpoch, stateEpoch, version: 0, state });
-  return ok({ stateEpoch, state });
+  return ok({ stateEpoch, state, pages: context.group.stored.shares.pageSummaries(request) });
+}
+
+function readPage({ group }: StepContext, request: Request<'readSharePage'>): GroupResponse<'readSharePage'> {
+  const { shares } = group.stored;
+  const page = shares.get(request)?.stateEpoch === request.stateEpoch ? shares.page(request, request.id) : undefined;
+  return page === undefined ? failed({ error: 'fenced-state-epoch' }) : ok(page);
 }
 
 /** A call may be repeated, and the first attempt may then arrive after a later write. */
 function write(context: StepContext, request: Request<'writeShareState'>): GroupResponse<'writeShareState'> {
-  const { stateEpoch, version, state } = request;
+  const { stateEpoch, version, state, parked = [], unparkedIds = [] } = request;
   const stored = context.group.stored.shares.get(request);
   if (stored?.stateEpoch !== stateEpoch) return failed({ error: 'fenced-state-epoch' });
-  if (!isValidShareState(state))
+  if (!isValidShareState(state) || !parked.every((page) => isValidPage(page.state)))
     return failed({ error: 'invalid-request', message: 'The state has ranges out of order, or a number out of range.' });
   if (state.unfinished.length * storedRangeSize > context.settings.groupSizeMax) return failed(tooManyRanges);
-  if (version > stored.version) store(context, request, { ...stored, version, state });
+  if (version <= stored.version) return ok(undefined);
+  // In this order, every prefix of the log has each unfinished record in the state or in a page.
+  for (const page of parked) store(context, request, { ...stored, state: page.state }, page.id);
+  store(context, request, { ...stored, version, state });
+  for (const id of unparkedIds) store(context, request, undefined, id);
   return ok(undefined);
 }
 
@@ -86,6 +93,7 @@ function alterOffsets(
     const stored = context.group.stored.shares.get(offset);
     if (isOnlyMissing && stored?.state !== undefined) continue;
     const fences = { leaderEpoch: stored?.leaderEpoch ?? -1, stateEpoch: nextStateEpoch(context, stored), version: 0 };
+    for (const [id] of context.group.stored.shares.pageSummaries(offset)) store(context, offset, undefined, id);
     store(context, offset, { ...fences, state: { nextOffset: offset.startOffset, unfinished: [], leaderEpoch: undefined } });
   }
   return ok(undefined);
@@ -93,15 +101,9 @@ function alterOffsets(
 
 /** Omits a deleted topic whose state is left over, because the coordinator was moving at the time. */
 function describeOffsets({ group, cluster, now }: StepContext): readonly DescribedShareOffset[] {
-  const offsets = group.stored.shares.records.flatMap(({ topicId, partition, stored }) => {
-    const topic = cluster.topicById(topicId)?.name;
-    if (topic === undefined || stored?.state === undefined) return [];
-    const { state, leaderEpoch } = stored;
-    const startOffset = startOffsetOf(state);
-    const finishedCount = state.nextOffset - startOffset - countOf(state.unfinished);
-    const postponedCount = postponedCountOf(state, now.wallMs);
-    const archivingCount = countOf(state.unfinished.filter(({ archiveCause }) => archiveCause !== undefined));
-    return [{ topic, topicId, partition, startOffset, leaderEpoch, finishedCount, postponedCount, archivingCount }];
+  const offsets = group.stored.shares.progress(now.wallMs).flatMap(({ nextOffset, unfinishedCount, ...progress }) => {
+    const topic = cluster.topicById(progress.topicId)?.name;
+    return topic === undefined ? [] : [{ topic, ...progress, finishedCount: nextOffset - progress.startOffset - unfinishedCount }];
   });
   return offsets.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
 }
@@ -123,6 +125,6 @@ function nextStateEpoch({ now }: StepContext, stored: StoredShare | undefined): 
   return Math.max((stored?.stateEpoch ?? 0) + 1, now.wallMs);
 }
 
-function store(context: StepContext, { topicId, partition }: SharedPartition, stored: StoredShare): void {
-  context.record({ kind: 'share-state', groupId: context.group.groupId, topicId, partition, stored });
+function store(context: StepContext, { topicId, partition }: SharedPartition, stored: StoredShare | undefined, page = 0): void {
+  context.record({ kind: 'share-state', groupId: context.group.groupId, topicId, partition, page, stored });
 }

@@ -1,9 +1,11 @@
-import { topicIdBytes } from '@millrace/protocol/ids';
-import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
+import type { GroupAssignment, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { excludeInternalPrefix } from '../../../model/groups/group-cluster.js';
+import type { TopicPartitions } from '../../../model/groups/group-members.js';
 import { ofVisibleTopics } from '../../authorization/web-rules.js';
 import type { MemberEvent, OnConfirmed } from '../../members/member.js';
+import type { MemberAssignment } from '../../members/ownership.js';
 import { clientName } from '../../requests/client-name.js';
 import { type MessageContext, type MessageHandler, wireError } from './handler.js';
 
@@ -15,7 +17,7 @@ export function clientHostOf({ transport }: MessageContext): string {
 }
 
 export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body, access) => {
-  const { groupId, memberId, topics, pattern } = body;
+  const { groupId, memberId, topics, pattern, moved } = body;
   if (topics.length === 0 && pattern === '')
     return context.fail(requestId, { error: 'invalid-request', message: 'a member needs topics or a pattern' });
   const join = {
@@ -31,6 +33,7 @@ export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body,
     sessionTimeoutMs: body.sessionTimeoutMs || undefined,
     clientId: clientName(body.clientId) || (context.client ?? ''),
     clientHost: clientHostOf(context),
+    moved: moved?.latest ? { latest: assignmentOf(moved.latest), revocations: moved.revocations.map(assignmentOf) } : undefined,
   };
   const onJoined: OnConfirmed = (lease) => {
     if (lease.ok) context.respondImmediately(requestId, { joinGroup: { leaseMs: lease.value } });
@@ -46,7 +49,14 @@ export const groupHeartbeat: MessageHandler<'groupHeartbeat'> = (context, reques
   });
 };
 
-export const leaveGroup: MessageHandler<'leaveGroup'> = (context, requestId, { groupId, memberId, instanceId }) => {
+export const leaveGroup: MessageHandler<'leaveGroup'> = (context, requestId, { groupId, memberId, instanceId, isMoving }) => {
+  if (isMoving) {
+    const result = context.members.move({ groupId, memberId });
+    if (!result.ok) return context.fail(requestId, result.error);
+    const { latest, revocations } = result.value;
+    const moved = { latest: wireAssignment(latest), revocations: revocations.map(wireAssignment) };
+    return context.respond(requestId, { leaveGroup: { moved } });
+  }
   context.members.leave({ groupId, memberId, instanceId: instanceId || undefined }, (result) => {
     if (result.ok) context.respond(requestId, { leaveGroup: {} });
     else context.fail(requestId, result.error);
@@ -56,7 +66,17 @@ export const leaveGroup: MessageHandler<'leaveGroup'> = (context, requestId, { g
 export function wireMemberEvent(memberId: string, event: MemberEvent): Draft<ServerMessage> {
   if (event.kind === 'heartbeat-due') return { groupHeartbeatDue: { memberId } };
   if (event.kind === 'ended') return { groupMemberEnded: { memberId, error: wireError(event.failure) } };
-  const { memberEpoch, sequence } = event.assignment;
-  const topics = event.assignment.topics.map((each) => ({ ...each, topicId: topicIdBytes(each.topicId) }));
-  return { groupAssignment: { memberId, memberEpoch, sequence, topics } };
+  return { groupAssignment: { memberId, ...wireAssignment(event.assignment) } };
+}
+
+function wireAssignment<T extends { readonly topics: readonly TopicPartitions[] }>(assignment: T) {
+  return { ...assignment, topics: assignment.topics.map((each) => ({ ...each, topicId: topicIdBytes(each.topicId) })) };
+}
+
+function assignmentOf({ memberEpoch, sequence, topics }: GroupAssignment): MemberAssignment {
+  const known = topics.flatMap(({ topic, partitions, topicId: bytes }) => {
+    const topicId = topicIdOf(bytes);
+    return topicId === undefined ? [] : { topic, topicId, partitions };
+  });
+  return { memberEpoch, sequence, topics: known };
 }

@@ -1,13 +1,9 @@
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
+import { sessionTimeouts } from '@millrace/protocol/services';
 import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
-import {
-  type PartitionAcknowledgements,
-  partitionKeyOf,
-  type SharedPartition,
-  type ShareMember,
-} from '../../../model/groups/share-records.js';
-import { memberProblem } from '../../operations/share-checks.js';
+import { type DeliveredRange, type KeepAlive, type PartitionAcknowledgements, partitionKeyOf, type ShareMember } from '../../../model/groups/share-records.js';
+import { heldProblem, memberProblem } from '../../operations/share-checks.js';
 import { ensureDeadLetterTopic } from '../../queues/dead-letter-topic.js';
 import { clientHostOf } from './group-members.js';
 import { type MessageContext, type MessageHandler, wireError } from './handler.js';
@@ -83,9 +79,10 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
         error: 'invalid-request',
         message: 'a range needs a topic id of 16 bytes and a type from 0 to 4',
       });
-    const { first, last, delayMs, error, isUnprocessed } = range;
+    const { first, last, delayMs, error, isUnprocessed, isResent } = range;
+    const deliveryCount = range.deliveryCount || undefined;
     const acknowledgements = [
-      { first: first as Offset, last: last as Offset, type, delayMs, error: error || undefined, isUnprocessed },
+      { first: first as Offset, last: last as Offset, type, delayMs, error: error || undefined, isUnprocessed, deliveryCount, isResent },
     ];
     partitions.push({ topicId, partition: range.partition, acknowledgements });
   }
@@ -96,27 +93,32 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
   );
 };
 
-export const queueHeartbeat: MessageHandler<'queueHeartbeat'> = (context, requestId, { groupId, memberId, partitions }) => {
+export const queueHeartbeat: MessageHandler<'queueHeartbeat'> = (context, requestId, body) => {
+  const { groupId, memberId, partitions } = body;
   const { shares } = context.operations;
+  const { minMs, defaultMs, maxMs } = sessionTimeouts;
+  const sessionTimeoutMs = Math.max(minMs, Math.min(body.sessionTimeoutMs || defaultMs, maxMs));
   const unreceived = context.queues.heartbeat({ groupId, memberId });
   if (partitions.length > shareLimits.recordsMax)
     return context.fail(requestId, {
       error: 'limit-exceeded',
       message: `a request may contain at most ${shareLimits.recordsMax} partitions`,
     });
-  const held = new Map<string, ShareMember & SharedPartition>();
-  const add = (each: Omit<ShareMember, 'groupId'> & SharedPartition) =>
-    held.set(`${partitionKeyOf(each)} ${each.memberId}`, { groupId, ...each });
+  const held = new Map<string, KeepAlive>();
+  const keyOf = (each: KeepAlive) => `${partitionKeyOf(each)} ${each.memberId}`;
   for (const [index, each] of partitions.entries()) {
     const topicId = topicIdOf(each.topicId);
+    const ranges = each.ranges as readonly DeliveredRange[];
     if (rejectsMember(context, requestId, { groupId, memberId: each.memberId })) return;
-    if (topicId === undefined || add({ memberId: each.memberId, topicId, partition: each.partition }).size === index)
-      return context.fail(requestId, {
-        error: 'invalid-request',
-        message: 'a partition needs a topic id of 16 bytes, and may be listed once',
-      });
+    const request = topicId && { groupId, memberId: each.memberId, topicId, partition: each.partition, sessionTimeoutMs, ranges };
+    const isListedOnce = request !== undefined && held.set(keyOf(request), request).size > index;
+    const message = isListedOnce ? heldProblem(ranges) : 'a partition needs a topic id of 16 bytes, and may be listed once';
+    if (message !== undefined) return context.fail(requestId, { error: 'invalid-request', message });
   }
-  for (const each of unreceived) add({ memberId, ...each });
+  for (const each of unreceived) {
+    const request = { groupId, memberId, ...each, sessionTimeoutMs, ranges: [] };
+    if (!held.has(keyOf(request))) held.set(keyOf(request), request);
+  }
   shares.keepAlive([...held.values()], (all) => {
     const results = all
       .slice(0, partitions.length)

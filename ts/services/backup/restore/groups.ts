@@ -79,11 +79,7 @@ function committedOffsetsOf({ offsets }: StoredGroup, topics: ReadonlyMap<string
 
 /** A share group resumes at its oldest unfinished record. */
 function startOffsetsOf({ shares }: StoredGroup, topics: ReadonlyMap<string, TopicBackup>): RestoredOffset[] {
-  return shares.records.flatMap(({ topicId, partition, stored }) => {
-    if (stored?.state === undefined) return [];
-    const { unfinished, nextOffset } = stored.state;
-    return withinLog(topics.get(topicId), partition, unfinished[0]?.first ?? nextOffset, '');
-  });
+  return shares.progress(0).flatMap(({ topicId, partition, startOffset }) => withinLog(topics.get(topicId), partition, startOffset, ''));
 }
 
 function withinLog(topic: TopicBackup | undefined, partition: number, offset: number, metadata: string): RestoredOffset[] {

@@ -95,8 +95,10 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#deliveries = new Deliveries({
       context,
       stuckHandlers: this.#stuckHandlers,
-      renewLease: () =>
-        settings.sessionTimeoutMs ? this.#membership.current?.member.renewLeaseBelow(leaseFractionMin) : undefined,
+      renewLease: () => {
+        const member = this.#membership.current?.member;
+        return member?.moving ?? (settings.sessionTimeoutMs ? member?.renewLeaseBelow(leaseFractionMin) : undefined);
+      },
       checkLease: () => this.#membership.current?.member.checkLease(),
       onFailed,
     });

@@ -1,6 +1,7 @@
 import { deferred } from '@millrace/common/async';
-import type { ClientMessage, GroupAssignment, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { ClientMessage, GroupAssignment, MovedMember, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { timerMsMax } from '../arguments.js';
 import type { Body, Reply } from '../connection/connection.js';
 import { type Context, withRetries } from '../context.js';
 import { connectionLost, fromWireError, type MillraceError, TimeoutError, toMillraceError } from '../errors.js';
@@ -19,7 +20,8 @@ const handoverMs = 5_000;
 const retryTimeoutMs = 30_000;
 
 /**
- * One membership in a group, from its join to its end, on one connection. A consumer that joins again is a new member.
+ * One membership in a group, from its join to its end. A consumer that joins again is a new member. A membership ends with
+ * its connection, unless it has left that with `move`.
  *
  * The lease is the time during which the coordinator cannot have expired the member. It counts from when the last confirmed
  * heartbeat was sent, because the coordinator's session timer started later than that.
@@ -47,6 +49,10 @@ export class Member {
   /** The earliest of the lease's end and the deadlines. */
   #expiresAt = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => undefined;
+  #joining: Promise<unknown> = Promise.resolve();
+  #moving: Promise<void> | undefined;
+  /** True while no node knows the member, so that losing a connection cannot make one send its leave. */
+  #isBetweenNodes = false;
 
   constructor(context: Context, settings: GroupSettings, listener: MemberListener) {
     const { connection, clock, random } = context;
@@ -58,7 +64,7 @@ export class Member {
     this.#stopListening = connection.listen({
       onNotification: (message) => this.#handleNotification(message),
       onGoodbye: () => listener.onGoodbye(),
-      onLost: () => this.end(connectionLost(connection.lastFailure)),
+      onLost: () => this.#isBetweenNodes || this.end(connectionLost(connection.lastFailure)),
     });
     this.#join().catch((error: unknown) => this.end(toMillraceError(error)));
   }
@@ -74,6 +80,40 @@ export class Member {
 
   get hasEnded(): boolean {
     return this.#endReason !== undefined;
+  }
+
+  /** Set from `move` until the member has arrived on the next connection, or has ended. */
+  get moving(): Promise<void> | undefined {
+    return this.#moving;
+  }
+
+  /** Takes the membership to the next connection. Resolves once the present one is no longer needed. */
+  async move(): Promise<void> {
+    await this.#joining;
+    if (this.hasEnded || this.#isBetweenNodes) return;
+    const leaveGroup = { groupId: this.#settings.group, memberId: this.id, isMoving: true };
+    const left = this.#context.connection.requestUntilLost({ leaveGroup }, 'leaveGroup');
+    const moving = Promise.race([left.then(({ moved }) => this.#arrive(moved)), this.ended])
+      .catch((error: unknown) => this.end(toMillraceError(error)))
+      .then(() => {
+        if (this.#moving === moving) this.#moving = undefined;
+      });
+    this.#moving = moving;
+    await left.catch(() => undefined);
+  }
+
+  #arrive(moved: MovedMember | null): Promise<void> {
+    this.#isBetweenNodes = true;
+    const join = async () => {
+      await this.#context.connection.opened(retryTimeoutMs);
+      if (this.#endReason !== undefined) throw this.#endReason;
+      this.#isBetweenNodes = false;
+      await this.#join(moved, ({ code }) => {
+        this.#isBetweenNodes = code === 'coordinator-not-available' || code === 'shutting-down';
+      });
+    };
+    // The lease limits the attempts.
+    return withRetries(this.#context, timerMsMax, join, () => this.#isBetweenNodes && !this.hasEnded && !this.#context.connection.isClosed);
   }
 
   /** Ends the membership if its time is up. Call it before starting any work: after a pause of the process, timers fire late. */
@@ -134,6 +174,7 @@ export class Member {
 
   /** Sends a request on the member's connection. */
   async request<Name extends Body>(body: Draft<ClientMessage>, name: Name): Promise<Reply<Name>> {
+    while (this.#moving !== undefined) await this.#moving;
     if (this.#endReason !== undefined) throw this.#endReason;
     try {
       return await this.#context.connection.requestUntilLost(body, name);
@@ -161,7 +202,7 @@ export class Member {
     return this.#context.connection.requestUntilLost({ leaveGroup: { groupId, memberId: this.id, instanceId } }, 'leaveGroup');
   }
 
-  async #join(): Promise<void> {
+  async #join(moved: MovedMember | null = null, onFailed?: (error: MillraceError) => void): Promise<void> {
     const { group, groupInstanceId: instanceId, topics, pattern, assignor } = this.#settings;
     // The member stops waiting for its handlers after the rebalance timeout, and then still has to commit.
     const rebalanceTimeoutMs = Math.ceil(this.#settings.rebalanceTimeoutMs + handoverMs);
@@ -175,11 +216,14 @@ export class Member {
       assignor,
       rebalanceTimeoutMs,
       sessionTimeoutMs,
+      moved,
     };
     const sentAt = this.#now();
     // The lease must be known before the first assignment, which can be the very next message.
-    await this.#context.connection.request({ joinGroup }, 'joinGroup', undefined, ({ leaseMs }) => this.#renew(sentAt, leaseMs));
-    this.#context.observe('group.join', { group, memberId: this.id });
+    const joined = this.#context.connection.request({ joinGroup }, 'joinGroup', undefined, ({ leaseMs }) => this.#renew(sentAt, leaseMs));
+    this.#joining = joined.catch((error: unknown) => onFailed?.(toMillraceError(error)));
+    await joined;
+    if (moved === null) this.#context.observe('group.join', { group, memberId: this.id });
   }
 
   async #heartbeat(): Promise<void> {

@@ -29,7 +29,7 @@ export interface OwnershipHost {
   onFailed(error: unknown): void;
 }
 
-/** How long handlers may take when the node shuts down. It keeps the connection for 3 s. */
+/** How long a member that leaves at its node's shutdown waits for handlers. The node keeps the connection for 3 s. */
 const goodbyeTimeoutMs = 1_500;
 
 /**
@@ -54,7 +54,8 @@ export class Ownership {
     this.#host = host;
     this.member = new Member(context, settings, {
       onAssignment: (assignment) => void this.#enqueue(() => this.#apply(assignment)),
-      onGoodbye: () => this.leave(goodbyeTimeoutMs),
+      // A request server's handlers outlive its membership, so it loses nothing by leaving.
+      onGoodbye: () => (settings.outlivesLease || this.#isLeaving ? this.leave(goodbyeTimeoutMs) : this.#move()),
       onEnd: (reason) => this.#handleEnd(reason),
     });
     this.committer = new Committer(context, settings.group, this.member);
@@ -86,6 +87,14 @@ export class Ownership {
   endIfRecreated({ topic, topicId }: OwnedPartition, read: Position): boolean {
     if (read.topicId !== topicId) this.member.end(errorForName('stale-topic-id', `topic '${topic}' was recreated`));
     return read.topicId !== topicId;
+  }
+
+  /** The commit comes first, because the cluster may stay unreachable for longer than the lease. */
+  async #move(): Promise<void> {
+    const { autoCommit, isAtMostOnce } = this.#host.settings;
+    const committed = autoCommit && !isAtMostOnce ? this.#commitProgress() : undefined;
+    await Promise.race([committed, sleep(this.#host.context.clock, goodbyeTimeoutMs)]);
+    await this.member.move();
   }
 
   #enqueue(step: () => Promise<void>): Promise<void> {
@@ -221,9 +230,12 @@ export class Ownership {
     const { context, settings } = this.#host;
     this.#cancelAutoCommit = context.clock.after(settings.autoCommitIntervalMs, () => {
       this.#scheduleAutoCommit();
-      if (this.committer.busy === undefined)
-        void this.#autoCommit([...this.partitions.values()].filter((owned) => owned.phase === 'reading' && owned.hasProgress));
+      if (this.committer.busy === undefined) void this.#commitProgress();
     });
+  }
+
+  #commitProgress(): Promise<void> {
+    return this.#autoCommit([...this.partitions.values()].filter((owned) => owned.phase === 'reading' && owned.hasProgress));
   }
 
   /** Commits what has finished. A failure is reported, not thrown: it only means that records may be repeated. */

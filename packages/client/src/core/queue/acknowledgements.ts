@@ -1,7 +1,8 @@
+import { sleep } from '@millrace/common/async';
 import type { AcknowledgedRange } from '@millrace/protocol/proto/generated/messages';
 import { type AcknowledgeType, acknowledgeTypes } from '@millrace/protocol/shares';
-import { type Context, withRetries } from '../context.js';
-import { fromWireError } from '../errors.js';
+import { type Context, retryDelayMs } from '../context.js';
+import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 
 /** Records of one partition whose locks end together, so that an acknowledgement succeeds or fails for all of them. */
 export interface Lock {
@@ -15,7 +16,7 @@ export interface Lock {
   readonly requestedAt: number;
 }
 
-export type Details = Partial<Pick<AcknowledgedRange, 'delayMs' | 'error' | 'isUnprocessed'>>;
+export type Details = Partial<Pick<AcknowledgedRange, 'delayMs' | 'error' | 'isUnprocessed' | 'deliveryCount'>>;
 
 interface Range {
   readonly lock: Lock;
@@ -24,12 +25,15 @@ interface Range {
   readonly type: AcknowledgeType;
   readonly details: Details;
   readonly done: Promise<void>;
+  /** When the first attempt failed, on the monotonic clock. */
+  failedAt?: number;
   settle(error?: unknown): void;
 }
 
 /** A range counts as three elements, and `quota.request.element.rate` throttles requests with more than 1,000. */
 const rangesPerRequestMax = 300;
-const detailNames = ['delayMs', 'error', 'isUnprocessed'] as const;
+const retryDelayMsMax = 500;
+const detailNames = ['delayMs', 'error', 'isUnprocessed', 'deliveryCount'] as const;
 
 /** Sends a queue's acknowledgements, one request at a time. The locked records bound how many can wait. */
 export class Acknowledgements {
@@ -49,6 +53,7 @@ export class Acknowledgements {
     if (
       previous?.lock === lock &&
       previous.type === type &&
+      previous.failedAt === undefined &&
       detailNames.every((name) => previous.details[name] === details[name]) &&
       previous.last + 1 === first
     ) {
@@ -71,31 +76,42 @@ export class Acknowledgements {
   }
 
   async #sendAll(): Promise<void> {
+    let failuresCount = 0;
     for (let oldest = this.#waiting[0]; oldest !== undefined; oldest = this.#waiting[0]) {
-      const { memberId, durationMs } = oldest.lock;
+      const { memberId } = oldest.lock;
       const other = this.#waiting.findIndex(({ lock }, index) => lock.memberId !== memberId || index === rangesPerRequestMax);
       const sent = this.#waiting.splice(0, other < 0 ? rangesPerRequestMax : other);
-      const ranges = sent.map(({ lock: { topicId, partition }, first, last, type, details }) => ({
-        topicId,
-        partition,
-        first,
-        last,
-        type: acknowledgeTypes.indexOf(type),
-        ...details,
-      }));
-      const body = { acknowledge: { groupId: this.#groupId, memberId, ranges } };
-      try {
-        const { results } = await withRetries(this.#context, durationMs, (ms) =>
-          this.#context.connection.call(body, 'acknowledge', ms),
-        );
-        for (const [index, { settle }] of sent.entries()) {
-          const error = results[index]?.error;
-          settle(error ? fromWireError(error) : undefined);
-        }
-      } catch (error) {
-        for (const { settle } of sent) settle(error);
-      }
+      const errors = await this.#send(oldest.lock, sent).catch((error: unknown) => sent.map(() => toMillraceError(error)));
+      const now = this.#context.clock.monotonicMs();
+      const retried = sent.filter((range, index) => {
+        const error = errors[index];
+        if (error?.retriable) range.failedAt ??= now;
+        const isRetried = error?.retriable === true && now < (range.failedAt ?? now) + range.lock.durationMs;
+        if (!isRetried) range.settle(error);
+        return isRetried;
+      });
+      // The next request also carries the later ranges, so a partition without a leader does not hold up the others for long.
+      this.#waiting.unshift(...retried);
+      const retriable = errors.find((error) => error?.retriable);
+      failuresCount = retried.length === 0 ? 0 : failuresCount + 1;
+      if (retriable !== undefined && retried.length > 0)
+        await sleep(this.#context.clock, Math.min(retryDelayMs(this.#context, retriable, failuresCount - 1), retryDelayMsMax));
     }
     this.#sending = undefined;
+  }
+
+  async #send({ memberId, durationMs }: Lock, sent: readonly Range[]): Promise<readonly (MillraceError | undefined)[]> {
+    const ranges = sent.map(({ lock: { topicId, partition }, first, last, type, details, failedAt }) => ({
+      topicId,
+      partition,
+      first,
+      last,
+      type: acknowledgeTypes.indexOf(type),
+      isResent: failedAt !== undefined,
+      ...details,
+    }));
+    const body = { acknowledge: { groupId: this.#groupId, memberId, ranges } };
+    const { results } = await this.#context.connection.call(body, 'acknowledge', durationMs);
+    return results.map(({ error }) => (error ? fromWireError(error) : undefined));
   }
 }

@@ -1,5 +1,5 @@
 import { appendTo, firstIndex } from '@millrace/common/collections';
-import type { HeldRecords as Confirmed } from '@millrace/protocol/proto/generated/messages';
+import type { AcquiredRange, HeldRecords as Confirmed } from '@millrace/protocol/proto/generated/messages';
 import type { Context } from '../context.js';
 import { connectionLost, errorForName, type MillraceError, toMillraceError } from '../errors.js';
 import type { Lock } from './acknowledgements.js';
@@ -7,6 +7,7 @@ import type { Lock } from './acknowledgements.js';
 /** A record from when it is acquired until its acknowledgement has ended. */
 export interface Held {
   readonly offset: number;
+  readonly deliveryCount: number;
   lock: Lock;
   /** On the monotonic clock. */
   lockedUntil: number;
@@ -18,11 +19,11 @@ export interface Held {
 /** One more than the node expects, so that it has to ask only a client whose timers are late. */
 const beatsPerSession = 5;
 
-const expired = () => errorForName('invalid-record-state', 'it has expired, or the partition has a new leader');
+const expired = () => errorForName('invalid-record-state', 'it has expired, or the group was reset');
 
 /**
  * Tracks the records that a queue holds, and sends its heartbeats. A heartbeat keeps the membership and the locks from ending
- * after the session timeout, and its response shows which locks are lost.
+ * after the session timeout, and lets a new leader restore the locks. Its response shows which locks are lost.
  */
 export class HeldRecords {
   readonly all = new Set<Held>();
@@ -109,8 +110,9 @@ export class HeldRecords {
   };
 
   #send(lists: readonly (readonly Held[])[]): void {
-    const partitions = lists.flatMap(([first]) => first?.lock ?? []);
-    const queueHeartbeat = { groupId: this.#groupId, memberId: this.#memberId(), partitions };
+    const partitions = lists.map((list) => ({ ...list[0]?.lock, ranges: rangesOf(list) }));
+    const sessionTimeoutMs = this.#sessionTimeoutMs;
+    const queueHeartbeat = { groupId: this.#groupId, memberId: this.#memberId(), partitions, sessionTimeoutMs };
     const onConfirmed = ({ error, ranges }: Confirmed, index: number) => {
       for (const held of error ? [] : (lists[index] ?? [])) {
         const range = ranges[firstIndex(ranges, ({ last }) => last >= held.offset)];
@@ -126,4 +128,15 @@ export class HeldRecords {
       () => undefined,
     );
   }
+}
+
+/** An offset is listed twice if the worker has acquired it again while its release is unconfirmed. The later delivery counts. */
+function rangesOf(list: readonly Held[]): readonly AcquiredRange[] {
+  const ranges: { first: number; last: number; deliveryCount: number }[] = [];
+  for (const { offset, deliveryCount } of [...list].sort((a, b) => a.offset - b.offset || b.deliveryCount - a.deliveryCount)) {
+    const previous = ranges.at(-1);
+    if (previous?.last === offset - 1 && previous.deliveryCount === deliveryCount) previous.last = offset;
+    else if (previous?.last !== offset) ranges.push({ first: offset, last: offset, deliveryCount });
+  }
+  return ranges;
 }

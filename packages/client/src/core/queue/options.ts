@@ -121,7 +121,7 @@ export const retryDelays = { firstMs: 5_000, factor: 5 };
 export const recordsMax = 5_000;
 
 const isolationHelp =
-  "queue: isolation is set for the whole group; call admin.alterGroupConfigs(group, { 'share.isolation.level': 'read_committed' }) or run millrace group alter";
+  "queue: a worker reads committed records; to change that for the whole group, call admin.alterGroupConfigs(group, { 'share.isolation.level': 'read_uncommitted' }) or run millrace group alter";
 
 /** Checks the options, and applies their defaults. */
 export function queueSettings<Key, Value>(options: QueueOptions<Key, Value>) {

@@ -223,7 +223,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     const reason = await this.#drain.wait(finish());
     for (const held of this.#held.all) {
       this.#held.lose(held, reason ?? closedError('the queue'));
-      void this.#acknowledgements.add(held.lock, held.offset, held.offset, 'release');
+      void this.#acknowledgements.add(held.lock, held.offset, held.offset, 'release', { deliveryCount: held.deliveryCount });
     }
     this.#hasLeft = true;
     this.#held.close();
@@ -295,7 +295,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
           const { topicId, partition, ranges } = acquired;
           const key = `${memberId} ${topicId} ${partition}`;
           const lock = { memberId, topicId, partition, key, durationMs: lockMs, requestedAt };
-          const held = { offset: ranges[0]?.first ?? 0, lock, lockedUntil };
+          const held = { offset: ranges[0]?.first ?? 0, deliveryCount: ranges[0]?.deliveryCount ?? 0, lock, lockedUntil };
           if (ranges.length > 0) this.#held.add(held);
           return [acquired, held] as const;
         });
@@ -386,8 +386,8 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     };
     const send = (type: AcknowledgeType, details?: Details): Promise<void> => {
       if (this.#hasLeft) return Promise.reject(closedError('the record was released: the queue'));
-      const { lock, offset } = source;
-      return this.#acknowledgements.add(lock, offset, offset, type, details).catch((thrown) => {
+      const { lock, offset, deliveryCount } = source;
+      return this.#acknowledgements.add(lock, offset, offset, type, { ...details, deliveryCount }).catch((thrown) => {
         const cause = toMillraceError(thrown);
         throw new RecordError(cause.code, rawOf(source), `the acknowledgement '${type}' failed`, {
           cause,
@@ -444,10 +444,10 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /** Releases a record that the application has not seen. */
   #giveBack(held: Held): void {
-    const { lock, offset, lockedUntil } = held;
+    const { lock, offset, deliveryCount, lockedUntil } = held;
     // After its lock has expired, this member may have acquired the record again.
     if (this.#held.all.delete(held) && this.#context.clock.monotonicMs() < lockedUntil)
-      void this.#acknowledgements.add(lock, offset, offset, 'release', { isUnprocessed: true });
+      void this.#acknowledgements.add(lock, offset, offset, 'release', { isUnprocessed: true, deliveryCount });
   }
 
   #report(error: unknown): void {
