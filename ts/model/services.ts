@@ -3,7 +3,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { methodProxy } from './method-proxy.js';
 
 /** The features that run on a worker thread of their own in every node. See docs/internals/services.md. */
-export type ServiceName = 'registry' | 'mirror' | 'backup' | 'tier';
+export type ServiceName = 'registry' | 'mirror' | 'backup' | 'tier' | 'scheduler';
 
 /**
  * A service's methods as a gateway calls them. A call fails if the method throws, or if the service is overloaded or restarts.

@@ -36,7 +36,7 @@ export interface ServiceContext {
   /** Creates a service topic, unless it exists. `StateTopic` does this before its first write. */
   createServiceTopic(name: string): Promise<void>;
   /**
-   * Returns the methods of a service of this node, or of the backup service of another node. A failed call throws a
+   * Returns the methods of a service of this node, or of the backup service or scheduler of another node. A failed call throws a
    * `MillraceError`.
    */
   serviceOn<Api>(nodeId: number, service: ServiceName): Api;

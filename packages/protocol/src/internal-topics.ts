@@ -6,8 +6,10 @@ export const transactionsTopic = '__transaction_state';
 export const auditTopic = '__audit_log';
 /** The service topic that lists what tiered storage holds. */
 export const remoteSegmentsTopic = '__remote_segments';
+/** The service topic that stores the jobs that are not yet due. */
+export const scheduleTopic = '__scheduled_jobs';
 
-export const serviceTopics: ReadonlySet<string> = new Set(['__schemas', '__mirrors', '__backups', remoteSegmentsTopic]);
+export const serviceTopics: ReadonlySet<string> = new Set(['__schemas', '__mirrors', '__backups', remoteSegmentsTopic, scheduleTopic]);
 
 const names: ReadonlySet<string> = new Set([
   offsetsTopic,

@@ -23,6 +23,8 @@ const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
 
   backup: async () => (await import('../../services/backup/service/service.js')).startBackupService,
 
+  scheduler: async () => (await import('../../services/scheduler/service.js')).startScheduler,
+
   tier: async () => (await import('./tier-start.js')).tierStarter(shards, deletedTopics),
 };
 

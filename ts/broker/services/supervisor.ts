@@ -5,7 +5,7 @@ import { counter, gauge, type MetricDefinitions } from '@millrace/common/metrics
 import { backupsTopic } from '@millrace/protocol/admin/backup';
 import { mirrorsTopic } from '@millrace/protocol/admin/mirror';
 import type { TopicId } from '@millrace/protocol/ids';
-import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
+import { remoteSegmentsTopic, scheduleTopic } from '@millrace/protocol/internal-topics';
 import { changedTopics, type StaticViewInfo, type ViewChange, type ViewedCluster, type ViewedTopic } from '../../cluster/view.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { schemasTopic } from '../../model/schema-registry.js';
@@ -13,6 +13,7 @@ import type { ServiceName } from '../../model/services.js';
 import { backupMetrics } from '../../services/backup/service/metrics.js';
 import { mirrorMetrics } from '../../services/mirror/metrics.js';
 import { registryMetrics } from '../../services/registry/metrics.js';
+import { schedulerMetrics } from '../../services/scheduler/metrics.js';
 import type { ServiceLog } from '../../services/service.js';
 import { tierMetrics } from '../../services/tiering/metrics.js';
 import type { SharedTime } from '../clock.js';
@@ -62,7 +63,13 @@ const tier: ServiceDefinition = {
   heapMiBMax: 1024,
 };
 
-const serviceDefinitions: Readonly<Record<ServiceName, ServiceDefinition>> = { registry, mirror, backup, tier };
+const scheduler: ServiceDefinition = {
+  isNeededFor: ({ route }) => route.name === scheduleTopic,
+  metrics: schedulerMetrics,
+  heapMiBMax: 1024,
+};
+
+const serviceDefinitions: Readonly<Record<ServiceName, ServiceDefinition>> = { registry, mirror, backup, tier, scheduler };
 
 export interface SupervisorPorts {
   readonly config: BrokerConfig;

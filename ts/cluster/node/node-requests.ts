@@ -78,7 +78,7 @@ export const historyCall = { name: 'history', request: anything, response: anyth
 
 const serviceCall = {
   name: 'service',
-  request: typed<ServiceCall>({ service: oneOf('backup'), method: text, args: array(anything) }),
+  request: typed<ServiceCall>({ service: oneOf('backup', 'scheduler'), method: text, args: array(anything) }),
   response: result(anything, failure),
 };
 

@@ -1,4 +1,6 @@
 import type { Clock, Random } from '@millrace/common/clock';
+import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import type { Admin } from '../admin/methods.js';
 import { connectedAdmin } from './admin.js';
@@ -20,7 +22,7 @@ import {
 } from './arguments.js';
 import { invokeCallback, warn } from './callbacks.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
-import { Connection } from './connection/connection.js';
+import { type Body, Connection, type Reply } from './connection/connection.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
 import { gatewayUrls, shuffled } from './connection/gateway-url.js';
 import { anSslOption, type SslOptions } from './connection/ssl.js';
@@ -43,6 +45,7 @@ import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
 import type { QueueOptions } from './queue/options.js';
 import { Queue } from './queue/queue.js';
+import { type ScheduledJob, type ScheduledRecord, type ScheduleOptions, Schedules } from './queue/schedule.js';
 import { RecentTopics } from './recent-topics.js';
 import { Caller, type RequestOptions, type RequestRecord } from './request/caller.js';
 import type { RequestHandler, ServeOptions } from './request/serve-options.js';
@@ -167,6 +170,7 @@ export class Client {
   /** Only the request servers among them have a `topic`. */
   readonly #groupConsumers = new Set<{ readonly topic?: string; close(): Promise<void> }>();
   readonly #updates: Updates;
+  readonly #schedules: Schedules;
   #caller: Caller | undefined;
   #isClosed = false;
 
@@ -216,6 +220,7 @@ export class Client {
     this.admin = connectedAdmin(this.#context, options.requestTimeoutMs);
     this.#tableLink = new TableLink(this.#context, runtime.messages);
     this.#updates = new Updates(this.#context);
+    this.#schedules = new Schedules(this.#context, this.admin);
     this.#removeWakeListener = runtime.onWake(() => connection.wake());
   }
 
@@ -336,6 +341,26 @@ export class Client {
     return queue;
   }
 
+  /** Has the cluster append a record to its topic when it is due. Resolves once the job is stored. */
+  async schedule<Value = Bytes, T extends Topic = string>(
+    record: ScheduledRecord<NoInfer<Value>, T>,
+    options: ScheduleOptions<Value>,
+  ): Promise<ScheduledJob> {
+    this.#checkOpen();
+    return this.#schedules.schedule(record as ScheduledRecord<unknown, Topic>, options);
+  }
+
+  /** Resolves with true if the job was scheduled and will not be sent again, or with false if it is unknown or has been sent. */
+  async cancel(topic: Topic, id: string): Promise<boolean> {
+    this.#checkOpen();
+    return this.#schedules.cancel(topic, id);
+  }
+
+  /** @internal Sends one message of the protocol, for the node's services. */
+  call<Name extends Body>(body: Draft<ClientMessage>, responseType: Name): Promise<Reply<Name>> {
+    return this.#context.connection.call(body, responseType, this.#context.requestTimeoutMs);
+  }
+
   /**
    * Sends a request to the servers of its topic, and resolves with the reply. Rejects with a `RequestFailedError` if the handler
    * threw, with a `NoServerError` if the topic has no server, and with a `TimeoutError` if no reply arrived in time.
@@ -454,7 +479,7 @@ export class Client {
     // Group members go first, because the handlers that they wait for may still produce.
     if (this.#groupConsumers.size > 0) await Promise.all([...this.#groupConsumers].map((member) => member.close()));
     // They share the connection, so wait for all of them even if one fails.
-    const results = await Promise.allSettled([this.#updates, ...this.#consumers, ...this.#producers].map((one) => one.close()));
+    const results = await Promise.allSettled([this.#updates, this.#schedules, ...this.#consumers, ...this.#producers].map((one) => one.close()));
     this.#disconnect();
     let failure: MillraceError | undefined;
     for (const result of results) if (result.status === 'rejected') failure = moreSevere(failure, toMillraceError(result.reason));

@@ -17,6 +17,7 @@ import { historyHandlers } from './history.js';
 import { mirrorHandlers } from './mirrors.js';
 import { recordHandlers } from './records.js';
 import { replicaHandlers } from './replicas.js';
+import { scheduleHandlers } from './schedule.js';
 import { securityHandlers } from './security.js';
 import { settingHandlers } from './settings.js';
 import { topicHandlers } from './topics.js';
@@ -30,6 +31,7 @@ const handlers: AdminHandlers = {
   ...driveHandlers,
   ...topicHandlers,
   ...recordHandlers,
+  ...scheduleHandlers,
   ...groupHandlers,
   ...followingHandlers,
   ...mirrorHandlers,

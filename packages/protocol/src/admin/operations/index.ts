@@ -7,6 +7,7 @@ import { historyOperations } from './history.js';
 import { mirrorOperations } from './mirrors.js';
 import { recordOperations } from './records.js';
 import { replicaOperations } from './replicas.js';
+import { scheduleOperations } from './schedule.js';
 import type { AdminOperations } from './schema.js';
 import { securityOperations } from './security.js';
 import { settingOperations } from './settings.js';
@@ -21,6 +22,7 @@ export const adminOperations: AdminOperations = {
   ...driveOperations,
   ...topicOperations,
   ...recordOperations,
+  ...scheduleOperations,
   ...groupOperations,
   ...followingOperations,
   ...transactionOperations,

@@ -1,0 +1,149 @@
+import { latin1Of } from '@millrace/common/bytes';
+import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
+import { errorOf, namingTopic } from '../../admin/errors.js';
+import type { Admin } from '../../admin/methods.js';
+import { aCount, aFunction, checkArgument, checkOptions, checkTopicName, rule, type Shape } from '../arguments.js';
+import type { Context } from '../context.js';
+import { errorForName, invalidArgument, type MillraceError } from '../errors.js';
+import { checkRecord, headerPairs, headersOf, type ProducerRecord, serialize, serializeKey, serializeValue } from '../producer/record.js';
+import { randomId } from '../random-id.js';
+import type { Bytes, Serializer } from '../serde.js';
+import type { Topic } from '../topic.js';
+
+export type ScheduledRecord<Value = Bytes, T = string> = Omit<ProducerRecord<Bytes, Value, T>, 'timestamp' | 'ifOffset'>;
+
+export interface ScheduleOptions<Value = Bytes> {
+  /**
+   * Names the job within its topic. The same call again changes nothing, up to an hour after the job was sent. A different record
+   * or time replaces the job. Default: a random ID.
+   */
+  readonly id?: string | undefined;
+  /** When the job is due, by the cluster's clock: a Date, or milliseconds since the Unix epoch. */
+  readonly at?: Date | number | undefined;
+  readonly delayMs?: number | undefined;
+  /** Repeats the job until it is cancelled. Without `at` or `delayMs`, it is first due after one interval. */
+  readonly everyMs?: number | undefined;
+  readonly valueSerializer?: Serializer<Value>;
+}
+
+export interface ScheduledJob {
+  readonly id: string;
+  /** When the job is due, or was, in milliseconds since the Unix epoch. */
+  readonly at: number;
+  /** False if the same job was scheduled before, and this call changed nothing. */
+  readonly isNew: boolean;
+}
+
+type Job = NonNullable<AdminRequest<'changeSchedule'>['jobs']>[number];
+
+interface Call {
+  readonly id: string;
+  /** Absent for `cancel`. */
+  readonly job?: Job;
+  readonly size: number;
+  resolve(result: unknown): void;
+  reject(error: unknown): void;
+}
+
+const between = (min: number, max: number) =>
+  rule(`a number from ${min} to ${max}`, (value) => typeof value === 'number' && value >= min && value <= max);
+const aTime = between(0, 9_999_999_999_999);
+const anId = rule('a string of 1 to 256 characters', (value) => typeof value === 'string' && /^\P{Surrogate}{1,256}$/u.test(value) && value.length <= 256);
+const scheduleShape: Shape<ScheduleOptions<never>> = {
+  id: anId,
+  at: rule('a Date, or milliseconds since the Unix epoch', (value) => aTime.test(value instanceof Date ? Number(value) : value)),
+  delayMs: between(0, 3e12),
+  everyMs: between(10, 3e12),
+  valueSerializer: aFunction,
+};
+
+/** An admin request may have 1 MiB. */
+const request = { countMax: 1000, sizeMax: 1000 << 10 };
+
+const base64 = (bytes: Uint8Array | null) => bytes && btoa(latin1Of(bytes));
+const rounded = (time: Date | number | undefined) => (time === undefined ? undefined : Math.ceil(Number(time)));
+
+/** Sends the calls of `schedule` and `cancel`. Those of one topic take effect in their order, and share requests. */
+export class Schedules {
+  readonly #context: Context;
+  readonly #admin: Admin;
+  readonly #topics = new Map<string, { readonly calls: Call[]; readonly sent: Promise<void> }>();
+
+  constructor(context: Context, admin: Admin) {
+    this.#context = context;
+    this.#admin = admin;
+  }
+
+  schedule(record: ScheduledRecord<unknown, Topic>, options: ScheduleOptions<never>): Promise<ScheduledJob> {
+    checkRecord('schedule', record);
+    checkOptions('schedule', options, scheduleShape);
+    const { id = randomId(), at, delayMs, everyMs } = options;
+    const { topic, partition } = record;
+    const name = checkTopicName('schedule', topic);
+    if ('timestamp' in record || 'ifOffset' in record) throw invalidArgument('schedule: a job cannot have a timestamp or ifOffset');
+    if (at === undefined ? (delayMs ?? everyMs) === undefined : delayMs !== undefined)
+      throw invalidArgument('schedule: give at, delayMs or everyMs, but not both at and delayMs');
+    if (partition !== undefined) checkArgument('schedule', 'partition', partition, aCount);
+    const pairs = this.#context.tracing?.create(name, headerPairs(record.headers)) ?? headerPairs(record.headers);
+    const headers = Object.fromEntries(headersOf(pairs).map(({ value }, index) => [pairs[index]?.[0], base64(value)]));
+    if (Object.keys(headers).length < pairs.length) throw invalidArgument('schedule: two headers have the same name');
+    const [key, value] = [serialize(serializeKey, record.key, name), serializeValue(topic, record.value, options.valueSerializer)];
+    const encoded = { encoding: 'base64', key: base64(key), value: base64(value), headers, partition };
+    const job = { id, record: encoded, atMs: rounded(at), delayMs: rounded(delayMs), everyMs: rounded(everyMs) };
+    const size = JSON.stringify(job).length + 2 * id.length;
+    if (size > request.sizeMax)
+      throw errorForName('batch-too-large', 'a scheduled job may have at most 700 KiB; store its data elsewhere, and name it in the job');
+    return new Promise((resolve, reject) => this.#enqueue(topic, name, { id, job, size, resolve, reject }));
+  }
+
+  cancel(topic: Topic, id: string): Promise<boolean> {
+    const name = checkTopicName('cancel', topic);
+    checkArgument('cancel', 'the id', id, anId);
+    return new Promise((resolve, reject) => this.#enqueue(topic, name, { id, size: 6 * id.length + 3, resolve, reject }));
+  }
+
+  /** Waits for the calls that have been made. */
+  async close(): Promise<void> {
+    await Promise.all([...this.#topics.values()].map(({ sent }) => sent));
+  }
+
+  #enqueue(topic: Topic, name: string, call: Call): void {
+    const calls = this.#topics.get(name)?.calls ?? [];
+    calls.push(call);
+    if (!this.#topics.has(name)) this.#topics.set(name, { calls, sent: Promise.resolve().then(() => this.#sendAll(topic, name, calls)) });
+  }
+
+  async #sendAll(topic: Topic, name: string, calls: Call[]): Promise<void> {
+    while (calls.length > 0) {
+      const ids = new Set<string>();
+      let size = 0;
+      for (const call of calls) {
+        size += call.size;
+        if (ids.has(call.id) || ids.size === request.countMax || size > request.sizeMax) break;
+        ids.add(call.id);
+      }
+      const sent = calls.splice(0, ids.size);
+      await this.#send(topic, name, sent).catch((error: MillraceError) => {
+        // After an outage as long as the timeout, the later calls have waited that long too.
+        for (const { reject } of error.retriable ? [...sent, ...calls.splice(0)] : sent) reject(error);
+      });
+    }
+    this.#topics.delete(name);
+  }
+
+  async #send(topic: Topic, name: string, calls: readonly Call[]): Promise<void> {
+    const [scheduled, cancelled] = [calls.filter(({ job }) => job), calls.filter(({ job }) => !job)];
+    const change = { topic: name, jobs: scheduled.map(({ job }) => job as Job), cancel: cancelled.map(({ id }) => id), requestId: randomId().slice(0, 16) };
+    const response = await this.#admin.changeSchedule(change).catch(async (error: MillraceError) => {
+      if (error.code !== 'unknown-topic') throw error;
+      await findOrCreate(this.#context, topic);
+      return this.#admin.changeSchedule(change);
+    });
+    for (const [index, { id, resolve, reject }] of scheduled.entries()) {
+      const { atMs: at, isNew, error } = response.jobs[index] ?? {};
+      if (error === undefined) resolve({ id, at, isNew });
+      else reject(namingTopic(errorOf(error), name));
+    }
+    for (const [index, { resolve }] of cancelled.entries()) resolve(response.cancelled[index]);
+  }
+}

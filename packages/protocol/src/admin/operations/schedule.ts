@@ -1,0 +1,55 @@
+import { actions } from '../../security/actions.js';
+import * as is from './schema.js';
+
+/** The scheduler's keys have 44 bits for a time. */
+const timeMax = 9_999_999_999_999;
+const delayMax = 3_000_000_000_000;
+const jobId = is.string('Unique within the topic', { minLength: 1, maxLength: 256 });
+const ofTopic = { parameters: { topic: is.topicName }, errors: { 404: 'The topic does not exist' }, timeoutMs: 30_000 };
+
+/** `record` is as in a request that produces records, but has no timestamp. */
+const job = is.object({
+  id: jobId,
+  record: is.anyObject,
+  atMs: is.optional(is.between(0, timeMax, 'When the job is due, in milliseconds since the Unix epoch')),
+  delayMs: is.optional(is.between(0, delayMax, 'In place of atMs: how long after the request the job is due')),
+  everyMs: is.optional(is.between(10, delayMax, 'Repeats the job at this interval, which is also the default delay')),
+});
+
+export const scheduleOperations: is.AdminOperations = {
+  changeSchedule: {
+    ...ofTopic,
+    route: 'POST /api/v1/topics/{topic}/schedule',
+    summary: 'Schedule records to be appended to a topic later, or cancel them',
+    access: ({ topic = '' }) => [actions.produce(topic)],
+    isForApplications: true,
+    isRepeatable: true,
+    body: is.object({
+      jobs: is.optional(is.array(job, 'A request may name 1,000 IDs, each of them once')),
+      cancel: is.optional(is.array(jobId)),
+      requestId: is.optional(is.string('A request that is sent again with this ID gets the same response', { maxLength: 32 })),
+    }),
+    response: is.object({
+      jobs: is.array(
+        is.object({
+          atMs: is.optional(is.integer('When the job is due, or was. Absent with an error')),
+          isNew: is.optional(is.boolean('False if the same job is scheduled already, or was sent within the last hour')),
+          error: is.optional(is.failure),
+        }),
+      ),
+      cancelled: is.array(is.boolean(), 'False for a job that is unknown, or has already been sent'),
+    }),
+  },
+  describeSchedule: {
+    ...ofTopic,
+    route: 'GET /api/v1/topics/{topic}/schedule',
+    summary: "Count a topic's scheduled jobs, and list the next ones",
+    access: ({ topic = '' }) => [actions.consume(topic)],
+    isForApplications: true,
+    response: is.named('Schedule', {
+      count: is.integer(),
+      next: is.array(is.object({ id: is.string(), atMs: is.integer() }), 'Up to 100 jobs, the earliest first'),
+      problem: is.optional(is.string('Why due jobs cannot be appended to the topic')),
+    }),
+  },
+};

@@ -1,0 +1,63 @@
+import { randomBytes } from 'node:crypto';
+import { bufferOf } from '@millrace/common/bytes';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
+import type { Failure } from '@millrace/protocol/errors';
+import { isInternalTopic, scheduleTopic } from '@millrace/protocol/internal-topics';
+import { batchOf } from '@millrace/protocol/records/build';
+import { partitionOfKey } from '@millrace/protocol/records/murmur2';
+import type { TopicRoute } from '../../../model/ports.js';
+import type { NewJob, SchedulerService } from '../../../model/schedule.js';
+import { remoteService } from '../../../model/services.js';
+import { parseRecord } from '../new-records.js';
+import { errorJson } from '../responses.js';
+import { type AdminContext, type AdminHandlers, invalid, mapped } from './handler.js';
+
+type RequestedJob = NonNullable<AdminRequest<'changeSchedule'>['jobs']>[number];
+
+const idsMax = 1000;
+
+const scheduler = ({ operations }: AdminContext) => remoteService<SchedulerService>(operations.services, 'scheduler');
+const base64 = (bytes: Uint8Array | null) => bytes && bufferOf(bytes).toString('base64');
+
+/** Applies the topic's rules now, while the caller can still learn that its record breaks one. */
+async function checkJob({ operations }: AdminContext, topic: TopicRoute, job: RequestedJob): Promise<Result<NewJob, Failure>> {
+  const { atMs, delayMs, everyMs } = job;
+  if (atMs === undefined ? (delayMs ?? everyMs) === undefined : delayMs !== undefined)
+    return invalid('a job needs a time, a delay or an interval, and cannot have both a time and a delay');
+  if ('timestamp' in job.record) return invalid("a job cannot have a timestamp; it gets the time at which it is sent");
+  const parsed = parseRecord(job.record, Math.floor(operations.clock.wallMs()));
+  if (!parsed.ok) return invalid(parsed.error);
+  const { record, partition } = parsed.value;
+  const { key, value, headers = [] } = record;
+  const home = partition ?? (key === null ? 0 : partitionOfKey(key, topic.partitions.length));
+  const failure = await operations.produce.check(topic, home, batchOf([record]));
+  if (failure !== undefined) return failed(failure);
+  const pairs = headers.map((header) => [bufferOf(header.name).toString(), base64(header.value)] as const);
+  return ok({ ...job, record: { key: base64(key), value: base64(value), headers: pairs, partition } });
+}
+
+export const scheduleHandlers = {
+  async changeSchedule({ topic: name, jobs = [], cancel = [], requestId = randomBytes(9).toString('base64') }, context) {
+    if (isInternalTopic(name)) return failed({ error: 'invalid-topic', message: `${name} is an internal topic` });
+    const topic = context.operations.routing.topic(name);
+    if (topic === undefined) return failed({ error: 'unknown-topic' });
+    const ids = [...jobs.map(({ id }) => id), ...cancel];
+    if (ids.length > idsMax || new Set(ids).size < ids.length)
+      return invalid(`a request may name at most ${idsMax} IDs, each of them once`);
+    if (ids.some((id) => /\p{Surrogate}/u.test(id))) return invalid('an ID has an unpaired surrogate');
+    const checked = await Promise.all(jobs.map((job) => checkJob(context, topic, job)));
+    const change = { requestId, jobs: checked.flatMap((job) => (job.ok ? [job.value] : [])), cancel };
+    return mapped(scheduler(context).change({ name, topicId: topic.topicId }, change), ({ jobs: stored, cancelled }) => {
+      let next = 0;
+      return { jobs: checked.map((job) => (job.ok ? { ...stored[next++] } : { error: errorJson(job.error) })), cancelled };
+    });
+  },
+  describeSchedule({ topic: name }, context) {
+    const { routing } = context.operations;
+    const topic = routing.topic(name);
+    if (topic === undefined) return failed({ error: 'unknown-topic' });
+    if (routing.topic(scheduleTopic) === undefined) return ok({ count: 0, next: [] });
+    return scheduler(context).describe({ name, topicId: topic.topicId });
+  },
+} satisfies Partial<AdminHandlers>;

@@ -1,0 +1,172 @@
+// The rows of __scheduled_jobs, a compacted topic with one partition. They are read through the key index, so the scheduler's
+// memory and its start do not grow with the number of jobs.
+//
+// | Key                    | Header `row` (JSON) | Value                                          |
+// | topics                 | the topics          |                                                |
+// | topic/TOPIC_ID         | `TopicRow`          |                                                |
+// | job/TOPIC_ID/ID        | `JobRow`            | the `JobRecord`, or a tombstone once it is over |
+// | due/TOPIC_ID/POSITION  | the ID and the size |                                                |
+// | sending/TOPIC_ID       |                     | the `OutgoingBatch`es                          |
+
+import { type Client, type KeyFilter, text } from '@millrace/client';
+import { bufferOf, concatBytes } from '@millrace/common/bytes';
+import type { TopicId } from '@millrace/protocol/ids';
+import { scheduleTopic } from '@millrace/protocol/internal-topics';
+import type { Offset } from '@millrace/protocol/offset';
+import { filterLimits } from '@millrace/protocol/record-filter';
+import { batchOf, type NewRecord } from '@millrace/protocol/records/build';
+import { hexOf, type Position, parseHex, prefixesOf, type RangeRead, rangeRecordsMax, type Timer } from './timers.js';
+
+export interface TopicRow {
+  readonly count: number;
+  /** No timer is below this position. */
+  readonly from: string;
+}
+
+export interface JobRow {
+  readonly position: string;
+  readonly everyMs?: number | undefined;
+  /** A hash of the record and the times as they were requested. A cancelled job has none. */
+  readonly hash?: string | undefined;
+  /** The latest requests that have changed the job. Any of them may arrive again. */
+  readonly requestIds: readonly string[];
+}
+
+export interface Row<Fields> {
+  readonly fields: Fields;
+  readonly isDeleted: boolean;
+  readonly timestamp: number;
+  /** Only read on request. */
+  readonly value?: string | undefined;
+}
+
+export const keys = {
+  topics: 'topics',
+  topic: (topicId: TopicId) => `topic/${topicId}`,
+  job: (topicId: TopicId, id: string) => `job/${topicId}/${id}`,
+  due: (topicId: TopicId, hex: string) => `due/${topicId}/${hex}`,
+  sending: (topicId: TopicId) => `sending/${topicId}`,
+};
+
+const header = Buffer.from('row');
+/** A lookup reads the whole batch of each row, so batches are kept small. */
+const batchSize = 16 << 10;
+
+export type LogClient = Pick<Client, 'history'> & { readonly admin: Pick<Client['admin'], 'listOffsets' | 'importBatches'> };
+
+/** Reads rows, and appends changes only if no other writer has done so since `open`. After an error it is of no further use. */
+export class Rows {
+  readonly #client: LogClient;
+  /** The offset of the first change that has not been stored. */
+  #storedEnd: number;
+  #batches: Uint8Array[] = [];
+  #records: NewRecord[] = [];
+  #size = 0;
+  #nextOffset: number;
+
+  static async open(client: LogClient): Promise<Rows> {
+    const [end] = await client.admin.listOffsets(scheduleTopic, 'end', [0]);
+    if (end === undefined || end.error !== undefined) throw end?.error;
+    return new Rows(client, end.offset);
+  }
+
+  private constructor(client: LogClient, end: number) {
+    this.#client = client;
+    this.#storedEnd = end;
+    this.#nextOffset = end;
+  }
+
+  get nextOffset(): number {
+    return this.#nextOffset;
+  }
+
+  get isBatchFull(): boolean {
+    return this.#size >= batchSize;
+  }
+
+  /** A `value` of null deletes the row. Its fields can then still be read, until compaction removes the tombstone. */
+  put(key: string, fields: unknown, value: string | null, timestamp: number): void {
+    const json = JSON.stringify(fields);
+    const headers = fields === undefined ? [] : [{ name: header, value: Buffer.from(json) }];
+    this.#records.push({ timestamp, key: Buffer.from(key), value: value === null ? null : Buffer.from(value), headers });
+    this.#size += key.length + (json?.length ?? 0) + (value?.length ?? 0);
+    this.#nextOffset += 1;
+  }
+
+  /** The changes of a batch are stored together or not at all. */
+  endBatch(): void {
+    const baseOffset = (this.#nextOffset - this.#records.length) as Offset;
+    if (this.#records.length > 0) this.#batches.push(batchOf(this.#records, { baseOffset }));
+    this.#records = [];
+    this.#size = 0;
+  }
+
+  async store(): Promise<void> {
+    this.endBatch();
+    if (this.#batches.length === 0) return;
+    const batches = concatBytes(this.#batches.splice(0));
+    await this.#client.admin.importBatches({ topic: scheduleTopic, partition: 0, expectedEndOffset: this.#storedEnd, batches });
+    this.#storedEnd = this.#nextOffset;
+  }
+
+  /** Returns the latest stored row of each key that has one. */
+  async read<Fields>(wanted: Iterable<string>, needsValue = (_key: string) => true): Promise<Map<string, Row<Fields>>> {
+    const rows = new Map<string, Row<Fields>>();
+    for (const missing of keyFilters(wanted)) {
+      // A key leaves the filter once it is found, so its older versions are not read.
+      for (let before: string | undefined; missing.size > 0; ) {
+        const page = await this.#page<Fields>({ keys: [...missing] }, before, 2 * missing.size, needsValue);
+        for (const [key, row] of page.rows) if (missing.delete(key)) rows.set(key, row);
+        before = page.before;
+        if (before === undefined) break;
+      }
+    }
+    return rows;
+  }
+
+  async readTimers(topicId: TopicId, from: Position, until: Position): Promise<RangeRead> {
+    const keyPrefixes = prefixesOf(from, until).map((prefix) => keys.due(topicId, prefix));
+    const [timers, seen, known] = [[] as Timer[], [] as Position[], new Set<string>()];
+    let before: string | undefined;
+    do {
+      const page = await this.#page<[string, number]>({ keyPrefixes }, before, rangeRecordsMax - seen.length, () => false);
+      for (const [key, { fields, isDeleted }] of page.rows) {
+        const position = parseHex(key.slice(key.lastIndexOf('/') + 1));
+        if (!isDeleted && !known.has(key)) timers.push({ position, id: fields[0], size: fields[1] });
+        known.add(key);
+        seen.push(position);
+      }
+      before = page.before;
+    } while (before !== undefined && seen.length < rangeRecordsMax);
+    return { timers, seen };
+  }
+
+  putTimer(topicId: TopicId, position: Position, timer: Timer | undefined, timestamp: number): void {
+    this.put(keys.due(topicId, hexOf(position)), timer && [timer.id, timer.size], timer ? '' : null, timestamp);
+  }
+
+  /** The newest row is first. */
+  async #page<Fields>(filter: KeyFilter, before: string | undefined, limit: number, needsValue: (key: string) => boolean) {
+    const page = await this.#client.history(scheduleTopic, { filter, before, limit, keyDeserializer: text.deserialize });
+    const rows = page.records.reverse().map(({ key, value, headers, timestamp }): [string, Row<Fields>] => {
+      const json = headers[0]?.value;
+      const fields = json && JSON.parse(bufferOf(json).toString());
+      const content = value !== null && needsValue(key as string) ? bufferOf(value).toString() : undefined;
+      return [key as string, { fields, isDeleted: value === null, timestamp, value: content }];
+    });
+    return { rows, before: page.before };
+  }
+}
+
+function* keyFilters(wanted: Iterable<string>): Generator<Set<string>> {
+  let [filter, size] = [new Set<string>(), 0];
+  for (const key of new Set(wanted)) {
+    if (filter.size === filterLimits.keysMax || size + filterLimits.keySizeMax > filterLimits.keysSizeMax) {
+      yield filter;
+      [filter, size] = [new Set(), 0];
+    }
+    filter.add(key);
+    size += Buffer.byteLength(key);
+  }
+  yield filter;
+}

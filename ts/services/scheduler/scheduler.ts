@@ -1,0 +1,251 @@
+// Runs on the node that leads __scheduled_jobs, and works in turns. A turn reads the rows of the waiting requests and of the due
+// jobs, decides, and appends the changes. Only then does it respond, and send the jobs. See decision 0195.
+//
+// Invariants:
+//
+// 1. An append succeeds only if the log has not grown since the last one, so a deposed scheduler changes nothing.
+// 2. After every batch, each scheduled job has one `job` row and one `due` row, and the `topic` row counts them.
+// 3. The batch that ends or advances a due job also has the `sending` row with its record. That row stays until the job's topic has
+//    acknowledged it. A job is therefore either cancelled or sent, and never lost.
+// 4. Any error ends the scheduler. The next one starts from the stored rows.
+
+import { setMaxListeners } from 'node:events';
+import { MillraceError } from '@millrace/client';
+import { deferred, unlessAborted } from '@millrace/common/async';
+import type { Schedule } from '@millrace/protocol/admin/generated/api';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { JobTopic, ScheduleChange, ScheduleChanged, SchedulerService } from '../../model/schedule.js';
+import { type JobRow, keys, type LogClient, Rows, type TopicRow } from './rows.js';
+import { type OutgoingBatch, routeOf, Sender, type SenderPorts } from './sender.js';
+import { type Timer, timeOf } from './timers.js';
+import { TopicJobs, type Turn } from './topic-jobs.js';
+
+export type SchedulerPorts = SenderPorts & { readonly client: LogClient };
+
+interface Request {
+  readonly topic: JobTopic;
+  readonly change: ScheduleChange;
+  readonly size: number;
+  respond(changed: ScheduleChanged): void;
+}
+
+/** Applies to a turn's requests, and again to its due jobs. A turn ends with what has reached it. */
+const turnSize = 512 << 10;
+/** What a job adds to a size, apart from its record. */
+const jobSize = 512;
+const waitingSizeMax = 64 << 20;
+/** The wall clock can jump, so the scheduler looks at it this often. */
+const sleepMsMax = 1000;
+const listedCountMax = 100;
+
+export class Scheduler implements SchedulerService {
+  readonly #ports: SchedulerPorts;
+  readonly #stop = new AbortController();
+  /** The topics that have ever had a job. The one whose jobs have waited longest for a turn is first. */
+  readonly #topics = new Map<TopicId, TopicJobs>();
+  readonly #requests: Request[] = [];
+  /** Resolves when the next turn has ended. */
+  #turnEnded = deferred();
+  #wakeUp = deferred();
+  #waitingSize = 0;
+
+  constructor(ports: SchedulerPorts) {
+    this.#ports = ports;
+    // Each waiting request listens.
+    setMaxListeners(0, this.#stop.signal);
+  }
+
+  /** Resolves after `stop`, and rejects after any error. */
+  async run(): Promise<void> {
+    const { signal } = this.#stop;
+    try {
+      const rows = await this.#open();
+      while (!signal.aborted) {
+        this.#wakeUp = deferred();
+        const ended = this.#turnEnded;
+        this.#turnEnded = deferred();
+        const hasLoaded = await this.#load(rows);
+        await this.#turn(rows);
+        ended.resolve();
+        if (signal.aborted) break;
+        const cancel = this.#ports.clock.after(this.#sleepMs(), this.#wakeUp.resolve);
+        if (!hasLoaded && this.#requests.length === 0) await this.#wakeUp.promise;
+        cancel();
+      }
+    } finally {
+      this.stop();
+    }
+  }
+
+  stop(): void {
+    if (this.#stop.signal.aborted) return;
+    this.#stop.abort(new MillraceError('timed-out', 'the scheduler has stopped; the request may or may not have been applied', true));
+    this.#wakeUp.resolve();
+    for (const name of ['jobs', 'overdue']) this.#ports.metrics.gauge(name).set(0);
+  }
+
+  async change(topic: JobTopic, change: ScheduleChange): Promise<ScheduleChanged> {
+    const size = change.jobs.reduce((sum, { record }) => sum + jobSize + (record.value?.length ?? 0), jobSize * change.cancel.length);
+    if (routeOf(this.#ports, topic) === undefined) throw new MillraceError('unknown-topic', `topic ${topic.name} is unknown`, true);
+    if (this.#waitingSize + size > waitingSizeMax)
+      throw new MillraceError('overloaded', `${waitingSizeMax} bytes of jobs wait for the scheduler; retry later`, true);
+    this.#waitingSize += size;
+    const response = new Promise<ScheduleChanged>((respond) => this.#requests.push({ topic, change, size, respond }));
+    this.#wakeUp.resolve();
+    const changed = await this.#unlessStopped(response);
+    // A repeat of a cancelled job may be on its way, and must not arrive after the response.
+    if (changed.cancelled.includes(true)) await this.#unlessStopped(this.#topics.get(topic.topicId)?.sending);
+    return changed;
+  }
+
+  async describe({ topicId }: JobTopic): Promise<Schedule> {
+    for (;;) {
+      const ended = this.#turnEnded.promise;
+      this.#wakeUp.resolve();
+      await this.#unlessStopped(ended);
+      const jobs = this.#topics.get(topicId);
+      const next = jobs?.timers.loaded.slice(0, listedCountMax).map(({ id, position }) => ({ id, atMs: timeOf(position) })) ?? [];
+      if (next.length === listedCountMax || !jobs?.timers.needsLoad) return { count: jobs?.count ?? 0, next, problem: jobs?.sender.problem };
+    }
+  }
+
+  #unlessStopped<T>(promise: Promise<T> | T): Promise<T> {
+    return unlessAborted(Promise.resolve(promise), this.#stop.signal);
+  }
+
+  get #nowMs(): number {
+    return Math.floor(this.#ports.clock.wallMs());
+  }
+
+  async #open(): Promise<Rows> {
+    const rows = await Rows.open(this.#ports.client);
+    const topics = (await rows.read<readonly JobTopic[]>([keys.topics])).get(keys.topics)?.fields ?? [];
+    const stored = await rows.read<TopicRow>(topics.flatMap(({ topicId }) => [keys.topic(topicId), keys.sending(topicId)]));
+    // This append shows that what was read is current, and fences the previous scheduler.
+    rows.put(keys.topics, topics, '', this.#nowMs);
+    await rows.store();
+    for (const topic of topics) {
+      const [row, sending] = [stored.get(keys.topic(topic.topicId)), stored.get(keys.sending(topic.topicId))?.value];
+      const jobs = this.#addTopic(rows, topic, row?.fields, sending !== undefined);
+      if (sending !== undefined) this.#send(jobs, JSON.parse(sending));
+    }
+    return rows;
+  }
+
+  #addTopic(rows: Rows, topic: JobTopic, stored?: TopicRow, hasSendingRow?: boolean): TopicJobs {
+    const jobs = new TopicJobs(topic, rows, new Sender(this.#ports, topic, this.#stop.signal), stored, hasSendingRow);
+    this.#topics.set(topic.topicId, jobs);
+    return jobs;
+  }
+
+  /** Reads more timers of the topic that needs them soonest. Returns false if none does. */
+  async #load(rows: Rows): Promise<boolean> {
+    const needy = [...this.#topics.values()].filter(({ timers }) => timers.needsLoad);
+    const [jobs] = needy.sort((a, b) => Number(a.timers.until - b.timers.until));
+    await jobs?.timers.load((from, until) => rows.readTimers(jobs.topic.topicId, from, until));
+    return jobs !== undefined;
+  }
+
+  async #turn(rows: Rows): Promise<void> {
+    const requests = this.#takeRequests();
+    const due = this.#takeDue();
+    const dueKeys = new Set(due.flatMap(([{ topic }, timers]) => timers.map(({ id }) => keys.job(topic.topicId, id))));
+    const requestedKeys = requests.flatMap(({ topic, change }) =>
+      [...change.jobs.map(({ id }) => id), ...change.cancel].map((id) => keys.job(topic.topicId, id)),
+    );
+    const [found] = await Promise.all([
+      rows.read<JobRow>([...dueKeys, ...requestedKeys], (key) => dueKeys.has(key)),
+      ...due.map(([{ sender }]) => sender.prepare()),
+    ]);
+    const turn = { nowMs: this.#nowMs, jobs: found };
+    const responses = requests.map((request) => this.#apply(rows, turn, request));
+    const claimed = new Map(due.map(([jobs, timers]) => [jobs, this.#claim(rows, turn, jobs, timers)]));
+    for (const jobs of this.#topics.values()) {
+      if (jobs.sending !== undefined || claimed.get(jobs)?.length) continue;
+      jobs.deleteSendingRow(turn.nowMs);
+      if (jobs.count === 0 && routeOf(this.#ports, jobs.topic) === undefined) {
+        this.#topics.delete(jobs.topic.topicId);
+        this.#putTopics(rows, turn);
+      }
+    }
+    this.#stop.signal.throwIfAborted();
+    await rows.store();
+    for (const [jobs, batches] of claimed) if (batches.length > 0) this.#send(jobs, batches);
+    for (const [index, { respond }] of requests.entries()) respond(responses[index] as ScheduleChanged);
+  }
+
+  #takeRequests(): readonly Request[] {
+    let [count, size] = [0, 0];
+    while (count < this.#requests.length && size < turnSize) size += this.#requests[count++]?.size ?? 0;
+    this.#waitingSize -= size;
+    return this.#requests.splice(0, count);
+  }
+
+  #takeDue(): readonly (readonly [TopicJobs, readonly Timer[]])[] {
+    const due: [TopicJobs, readonly Timer[]][] = [];
+    let size = 0;
+    for (const jobs of [...this.#topics.values()]) {
+      const timers = size < turnSize ? jobs.due(routeOf(this.#ports, jobs.topic), this.#nowMs) : [];
+      if (timers.length === 0) continue;
+      due.push([jobs, timers]);
+      size += timers.reduce((sum, timer) => sum + jobSize + timer.size, 0);
+      this.#topics.delete(jobs.topic.topicId);
+      this.#topics.set(jobs.topic.topicId, jobs);
+    }
+    return due;
+  }
+
+  #apply(rows: Rows, turn: Turn, { topic, change }: Request): ScheduleChanged {
+    const known = this.#topics.get(topic.topicId);
+    const jobs = known ?? this.#addTopic(rows, topic);
+    if (known === undefined) this.#putTopics(rows, turn);
+    const step = <T>(result: T) => {
+      if (!rows.isBatchFull) return result;
+      jobs.putTopicRow(turn.nowMs);
+      rows.endBatch();
+      return result;
+    };
+    const changed = {
+      jobs: change.jobs.map((job) => step(jobs.schedule(turn, job, change.requestId))),
+      cancelled: change.cancel.map((id) => step(jobs.cancel(turn, id, change.requestId))),
+    };
+    jobs.putTopicRow(turn.nowMs);
+    return changed;
+  }
+
+  #claim(rows: Rows, turn: Turn, jobs: TopicJobs, timers: readonly Timer[]): readonly OutgoingBatch[] {
+    rows.endBatch();
+    const batches = jobs.claim(turn, timers, routeOf(this.#ports, jobs.topic));
+    jobs.putTopicRow(turn.nowMs);
+    return batches;
+  }
+
+  #putTopics(rows: Rows, { nowMs }: Turn): void {
+    rows.put(keys.topics, [...this.#topics.values()].map(({ topic }) => topic), '', nowMs);
+  }
+
+  #send(jobs: TopicJobs, batches: readonly OutgoingBatch[]): void {
+    jobs.sending = jobs.sender.send(batches).then(() => {
+      jobs.sending = undefined;
+      this.#wakeUp.resolve();
+    });
+  }
+
+  /** Also updates the gauges. */
+  #sleepMs(): number {
+    const { metrics } = this.#ports;
+    const nowMs = this.#nowMs;
+    let [count, earliestMs, nextMs] = [0, nowMs, nowMs + sleepMsMax];
+    for (const jobs of this.#topics.values()) {
+      const [first] = jobs.timers.loaded;
+      count += jobs.count;
+      if (first === undefined) continue;
+      const dueMs = routeOf(this.#ports, jobs.topic) === undefined ? nowMs : timeOf(first.position);
+      earliestMs = Math.min(earliestMs, dueMs);
+      if (jobs.sending === undefined) nextMs = Math.min(nextMs, dueMs);
+    }
+    metrics.gauge('jobs').set(count);
+    metrics.gauge('overdue').set((nowMs - earliestMs) / 1000);
+    return Math.max(0, nextMs - nowMs);
+  }
+}

@@ -1,0 +1,144 @@
+// Appends due jobs to their topics. A batch is stored in __scheduled_jobs with its producer ID and sequence number before it is
+// sent. The next scheduler sends the same bytes, so the partition recognizes a batch that it already has.
+
+import type { Client, MillraceError } from '@millrace/client';
+import { type Outcome, outcomeOf } from '@millrace/client/internal/core/producer/outcome';
+import { assert } from '@millrace/common/assert';
+import { backoffMs, sleep } from '@millrace/common/async';
+import { bufferOf } from '@millrace/common/bytes';
+import { appendTo } from '@millrace/common/collections';
+import { acks } from '@millrace/protocol/proto/enums';
+import { batchOf, type NewRecord } from '@millrace/protocol/records/build';
+import { readHeader, recordsOf } from '@millrace/protocol/records/header';
+import { iterateRecords } from '@millrace/protocol/records/iterate';
+import { partitionOfKey } from '@millrace/protocol/records/murmur2';
+import type { TopicRoute } from '../../model/ports.js';
+import type { JobRecord, JobTopic } from '../../model/schedule.js';
+import type { ServiceContext } from '../service.js';
+
+export interface OutgoingBatch {
+  readonly partition: number;
+  readonly count: number;
+  /** In base64. */
+  readonly batch: string;
+}
+
+export type SenderPorts = Pick<ServiceContext, 'cluster' | 'clock' | 'log' | 'metrics'> & {
+  readonly client: Pick<Client, 'call'>;
+};
+
+const backoff = { initialMs: 20, maxMs: 1000 };
+/** Any other failure concerns the whole topic, and may end. */
+const batchErrors = [
+  'invalid-batch',
+  'batch-too-large',
+  'invalid-timestamp',
+  'out-of-order-sequence',
+  'unknown-producer',
+  'producer-fenced',
+];
+
+const bytesOf = (base64: string | null) => (base64 === null ? null : Buffer.from(base64, 'base64'));
+
+/** Returns undefined once the topic has been deleted. */
+export function routeOf({ cluster }: Pick<SenderPorts, 'cluster'>, { name, topicId }: JobTopic): TopicRoute | undefined {
+  const route = cluster.view.topic(name);
+  return route?.topicId === topicId ? route : undefined;
+}
+
+/** The idempotent producer of one topic. It has one `send` in flight at most. */
+export class Sender {
+  /** Why the last attempt failed. */
+  problem: string | undefined;
+  readonly #ports: SenderPorts;
+  readonly #topic: JobTopic;
+  readonly #signal: AbortSignal;
+  #producer: { readonly id: bigint; readonly sequences: Map<number, number> } | undefined;
+  #rotation = 0;
+
+  constructor(ports: SenderPorts, topic: JobTopic, signal: AbortSignal) {
+    this.#ports = ports;
+    this.#topic = topic;
+    this.#signal = signal;
+  }
+
+  /** Must have resolved since the last `send` before `batchesOf` is called. */
+  async prepare(): Promise<void> {
+    if (this.#producer !== undefined) return;
+    const { producerId } = await this.#ports.client.call({ allocateProducer: {} }, 'allocateProducer');
+    this.#producer = { id: BigInt(producerId), sequences: new Map() };
+  }
+
+  batchesOf(jobs: readonly JobRecord[], { partitions }: TopicRoute, timestamp: number): readonly OutgoingBatch[] {
+    assert(this.#producer !== undefined, 'a sender must be prepared before it builds batches');
+    const { id: producerId, sequences } = this.#producer;
+    const led = partitions.filter(({ leader }) => leader !== undefined);
+    const anyPartition = led[this.#rotation++ % led.length]?.partition ?? 0;
+    const byPartition = new Map<number, NewRecord[]>();
+    for (const job of jobs) {
+      const key = bytesOf(job.key);
+      const headers = job.headers.map(([name, value]) => ({ name: Buffer.from(name), value: bytesOf(value) }));
+      const partition = job.partition ?? (key === null ? anyPartition : partitionOfKey(key, partitions.length));
+      appendTo(byPartition, partition, { timestamp, key, value: bytesOf(job.value), headers });
+    }
+    return [...byPartition].map(([partition, records]) => {
+      const baseSequence = sequences.get(partition) ?? 0;
+      sequences.set(partition, (baseSequence + records.length) % 2 ** 31);
+      return outgoing(partition, records, { producerId, producerEpoch: 0, baseSequence });
+    });
+  }
+
+  /** Resolves when every job is stored or rejected, when the topic is gone, or when the scheduler has stopped. */
+  async send(batches: readonly OutgoingBatch[]): Promise<void> {
+    const { clock, log, metrics } = this.#ports;
+    const rejected = await this.#produce(batches);
+    if (rejected.length === 0) return;
+    // One job may have spoiled its batch, so each gets another attempt on its own.
+    this.#producer = undefined;
+    const timestamp = Math.floor(clock.wallMs());
+    const singles = rejected.flatMap(([{ partition, batch }]) =>
+      recordsIn(batch).map((record) => outgoing(partition, [{ ...record, timestamp }])),
+    );
+    const lost = await this.#produce(singles);
+    if (lost.length === 0) return;
+    metrics.counter('rejected').add(lost.length);
+    const fields = { topic: this.#topic.name, count: lost.length, reason: lost[0]?.[1].message };
+    log.error(fields, "scheduled jobs were dropped, because the topic's rules have changed since they were accepted");
+  }
+
+  /** Retries until each batch is stored or rejected, and returns the rejected ones. */
+  async #produce(batches: readonly OutgoingBatch[]) {
+    const { client, clock, log, metrics } = this.#ports;
+    const topic = this.#topic.name;
+    const rejected: [OutgoingBatch, MillraceError][] = [];
+    for (let attempt = 0, left = batches; left.length > 0; attempt++) {
+      if (attempt > 0) await sleep(clock, backoffMs(backoff, attempt - 1));
+      if (attempt === 10) log.warn({ topic, reason: this.problem }, 'due jobs cannot be appended to their topic; retrying');
+      if (this.#signal.aborted || routeOf(this.#ports, this.#topic) === undefined) return [];
+      const entries = left.map(({ partition, batch }) => ({ topic, partition, batch: Buffer.from(batch, 'base64') }));
+      const outcomes = await client.call({ produce: { acks: acks.all, entries } }, 'produce').then(
+        ({ results }) => results.map((result) => outcomeOf(result)),
+        (error: MillraceError) => entries.map((): Outcome => ({ kind: 'retry', isMaybeStored: true, error })),
+      );
+      this.problem = undefined;
+      left = left.filter((batch, index) => {
+        const outcome = outcomes[index] as Outcome;
+        if (outcome.kind === 'stored') metrics.counter('sent').add(batch.count);
+        else if (batchErrors.includes(outcome.error.code)) rejected.push([batch, outcome.error]);
+        else this.problem = outcome.error.message;
+        return outcome.kind !== 'stored' && rejected.at(-1)?.[0] !== batch;
+      });
+    }
+    return rejected;
+  }
+}
+
+function outgoing(partition: number, ...[records, options]: Parameters<typeof batchOf>): OutgoingBatch {
+  return { partition, count: records.length, batch: bufferOf(batchOf(records, options)).toString('base64') };
+}
+
+function recordsIn(base64: string): readonly NewRecord[] {
+  const batch = Buffer.from(base64, 'base64');
+  const header = readHeader(batch);
+  return header.ok ? [...iterateRecords(header.value, recordsOf(batch, header.value))].flatMap((each) => (each.ok ? [each.value] : [])) : [];
+}

@@ -1,0 +1,155 @@
+import { hash } from 'node:crypto';
+import type { TopicRoute } from '../../model/ports.js';
+import type { JobRecord, JobTopic, NewJob } from '../../model/schedule.js';
+import { type JobRow, keys, type Row, type Rows, type TopicRow } from './rows.js';
+import type { OutgoingBatch, Sender } from './sender.js';
+import { endPosition, hexOf, type Position, parseHex, positionOf, type Timer, Timers, timeOf } from './timers.js';
+
+/** The rows of the jobs that one turn concerns, with that turn's changes. */
+export interface Turn {
+  readonly nowMs: number;
+  readonly jobs: Map<string, Row<JobRow>>;
+}
+
+/** How long an ID is remembered after its job was sent or cancelled. Less than the topic's `delete.retention.ms`. */
+const rememberedMs = 3_600_000;
+const claim = { countMax: 500, sizeMax: 512 << 10 };
+const batchHeaderSize = 61;
+/** These differ between two calls that schedule the same job. */
+const traceHeaders = ['traceparent', 'tracestate', 'baggage'];
+
+/** Decides what changes in the rows of one topic's jobs. It changes its memory at once, before the rows are stored. */
+export class TopicJobs {
+  readonly topic: JobTopic;
+  readonly sender: Sender;
+  /** Set while claimed jobs are being sent. */
+  sending: Promise<void> | undefined;
+  readonly #rows: Rows;
+  #timers: Timers;
+  #count: number;
+  #isChanged = false;
+  #hasSendingRow: boolean;
+
+  constructor(topic: JobTopic, rows: Rows, sender: Sender, stored?: TopicRow, hasSendingRow = false) {
+    this.topic = topic;
+    this.sender = sender;
+    this.#rows = rows;
+    this.#count = stored?.count ?? 0;
+    this.#timers = new Timers(stored === undefined ? endPosition : parseHex(stored.from));
+    this.#hasSendingRow = hasSendingRow;
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  get timers(): Timers {
+    return this.#timers;
+  }
+
+  /** Returns the timers for the next `claim`. Those of a deleted topic are all due. */
+  due(route: TopicRoute | undefined, nowMs: number): readonly Timer[] {
+    const due: Timer[] = [];
+    let sizeLeft = Math.min(claim.sizeMax, route?.batchSizeMax ?? claim.sizeMax) - batchHeaderSize;
+    for (const timer of this.sending === undefined ? this.#timers.loaded : []) {
+      sizeLeft -= timer.size;
+      if (route !== undefined && timeOf(timer.position) > nowMs) break;
+      if (due.length === claim.countMax || (sizeLeft < 0 && due.length > 0)) break;
+      due.push(timer);
+    }
+    return due;
+  }
+
+  schedule(turn: Turn, { id, record, atMs, delayMs, everyMs }: NewJob, requestId: string) {
+    const { nowMs } = turn;
+    const headers = record.headers.filter(([name]) => !traceHeaders.includes(name));
+    const digest = hash('sha256', JSON.stringify([{ ...record, headers }, atMs, delayMs, everyMs]), 'base64').slice(0, 16);
+    const old = this.#find(turn, id);
+    const isResent = old?.fields.requestIds.includes(requestId) === true;
+    if (old !== undefined && (isResent || old.fields.hash === digest))
+      return { atMs: timeOf(parseHex(old.fields.position)), isNew: isResent };
+    if (old?.isDeleted === false) this.#removeTimer(parseHex(old.fields.position), nowMs);
+    // The clock is rounded down, so a delay needs one more millisecond.
+    const firstMs = atMs ?? nowMs + 1 + (delayMs ?? everyMs ?? 0);
+    const dueMs = firstMs >= nowMs ? firstMs : everyMs === undefined ? nowMs : nextRepeat(firstMs, everyMs, nowMs);
+    this.#add(turn, id, { everyMs, hash: digest, requestIds: requestIdsAfter(old, requestId) }, JSON.stringify(record), dueMs);
+    return { atMs: dueMs, isNew: true };
+  }
+
+  cancel(turn: Turn, id: string, requestId: string): boolean {
+    const old = this.#find(turn, id);
+    if (old?.fields.requestIds.includes(requestId)) return true;
+    if (old === undefined || old.isDeleted) return false;
+    const { position } = old.fields;
+    this.#removeTimer(parseHex(position), turn.nowMs);
+    this.#putJob(turn, id, { position, requestIds: requestIdsAfter(old, requestId) }, undefined);
+    return true;
+  }
+
+  /** Ends or advances the due jobs, and returns their batches. From then on, they cannot be cancelled. */
+  claim(turn: Turn, due: readonly Timer[], route: TopicRoute | undefined): readonly OutgoingBatch[] {
+    const { nowMs } = turn;
+    const records: JobRecord[] = [];
+    for (const { id, position } of due) {
+      const { fields, value } = this.#find(turn, id) ?? {};
+      // A request of this turn may have replaced or cancelled the job.
+      if (fields?.position !== hexOf(position) || value === undefined) continue;
+      records.push(JSON.parse(value));
+      this.#removeTimer(position, nowMs);
+      if (fields.everyMs === undefined || route === undefined) this.#putJob(turn, id, fields, undefined);
+      else this.#add(turn, id, fields, value, nextRepeat(timeOf(position), fields.everyMs, nowMs));
+    }
+    if (route === undefined || records.length === 0) return [];
+    const batches = this.sender.batchesOf(records, route, nowMs);
+    this.#rows.put(keys.sending(this.topic.topicId), undefined, JSON.stringify(batches), nowMs);
+    this.#hasSendingRow = true;
+    return batches;
+  }
+
+  /** Call this only while nothing is claimed or being sent. */
+  deleteSendingRow(nowMs: number): void {
+    if (this.#hasSendingRow) this.#rows.put(keys.sending(this.topic.topicId), undefined, null, nowMs);
+    this.#hasSendingRow = false;
+  }
+
+  /** Must be called before a batch with changes of this topic ends. */
+  putTopicRow(nowMs: number): void {
+    if (!this.#isChanged) return;
+    this.#isChanged = false;
+    if (this.#count === 0) this.#timers = new Timers(endPosition);
+    const row: TopicRow = { count: this.#count, from: hexOf(this.#timers.from) };
+    this.#rows.put(keys.topic(this.topic.topicId), row, this.#count === 0 ? null : '', nowMs);
+  }
+
+  #find({ jobs, nowMs }: Turn, id: string): Row<JobRow> | undefined {
+    const row = jobs.get(keys.job(this.topic.topicId, id));
+    return row?.isDeleted && row.timestamp < nowMs - rememberedMs ? undefined : row;
+  }
+
+  #add(turn: Turn, id: string, fields: Omit<JobRow, 'position'>, value: string, dueMs: number): void {
+    const timer = { position: positionOf(dueMs, this.#rows.nextOffset), id, size: Buffer.byteLength(value) };
+    this.#putJob(turn, id, { ...fields, position: hexOf(timer.position) }, value);
+    this.#rows.putTimer(this.topic.topicId, timer.position, timer, turn.nowMs);
+    this.#timers.add(timer);
+    this.#count += 1;
+    this.#isChanged = true;
+  }
+
+  #removeTimer(position: Position, nowMs: number): void {
+    this.#rows.putTimer(this.topic.topicId, position, undefined, nowMs);
+    this.#timers.remove(position);
+    this.#count -= 1;
+    this.#isChanged = true;
+  }
+
+  #putJob({ jobs, nowMs }: Turn, id: string, fields: JobRow, value: string | undefined): void {
+    const key = keys.job(this.topic.topicId, id);
+    jobs.set(key, { fields, isDeleted: value === undefined, timestamp: nowMs, value });
+    this.#rows.put(key, fields, value ?? null, nowMs);
+  }
+}
+
+const requestIdsAfter = (old: Row<JobRow> | undefined, requestId: string) => [...(old?.fields.requestIds.slice(-3) ?? []), requestId];
+
+/** The first repeat after `nowMs`. Those that were missed in an outage are skipped. */
+const nextRepeat = (dueMs: number, everyMs: number, nowMs: number) => dueMs + everyMs * (Math.floor((nowMs - dueMs) / everyMs) + 1);
