@@ -9,7 +9,13 @@ export const remoteSegmentsTopic = '__remote_segments';
 /** The service topic that stores the jobs that are not yet due. */
 export const scheduleTopic = '__scheduled_jobs';
 
-export const serviceTopics: ReadonlySet<string> = new Set(['__schemas', '__mirrors', '__backups', remoteSegmentsTopic, scheduleTopic]);
+export const serviceTopics: ReadonlySet<string> = new Set([
+  '__schemas',
+  '__mirrors',
+  '__backups',
+  remoteSegmentsTopic,
+  scheduleTopic,
+]);
 
 const names: ReadonlySet<string> = new Set([
   offsetsTopic,

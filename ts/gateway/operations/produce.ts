@@ -13,6 +13,7 @@ import type {
   RecordProcessor,
   StoredBatch,
   SystemClock,
+  TopicRoute,
   TransactionContext,
 } from '../../model/ports.js';
 import type { VisitorCheck } from '../authorization/visitor-writes.js';
@@ -149,6 +150,18 @@ export class Produce {
   /** Like `start`, but may pause. The caller must keep the batches valid, and start no later request meanwhile. */
   startStepwise(request: ProduceRequest, done: (results: readonly ProduceResult[]) => void): Stepwise {
     return new PendingProduce(this, request, inRequest(done)).start();
+  }
+
+  /** Applies the topic's rules to a batch without storing it. The partition need not have a leader. */
+  async check(topic: TopicRoute, partition: number, batch: Uint8Array): Promise<Failure | undefined> {
+    const route = topic.partitions[partition];
+    if (route === undefined) return { error: 'invalid-request', message: `topic ${topic.name} has no partition ${partition}` };
+    if (batch.length > topic.batchSizeMax) return tooLarge(batch, topic.name, topic.batchSizeMax);
+    const errors = new RecordErrorBudget(0);
+    const failure =
+      checkWritable({ topic, route }) ?? validateRecords(batch, { topic, route }, this, new ExpansionBudget(), errors);
+    if (failure !== undefined || topic.rules.schemaIds === undefined) return failure;
+    return new Promise((resolve) => this.schemas.check(topic, partition, batch, errors, resolve));
   }
 }
 

@@ -24,7 +24,9 @@ export function heldProblem(ranges: readonly Pick<Acknowledgement, keyof Deliver
       return `the delivery count ${deliveryCount} is out of range`;
     next = last + 1;
   }
-  return ranges.length > shareLimits.acknowledgementsMax ? `a partition may have ${shareLimits.acknowledgementsMax} ranges` : undefined;
+  return ranges.length > shareLimits.acknowledgementsMax
+    ? `a partition may have ${shareLimits.acknowledgementsMax} ranges`
+    : undefined;
 }
 
 export function acknowledgementsProblem(acknowledgements: readonly Acknowledgement[]): string | undefined {

@@ -88,12 +88,7 @@ export class Shares {
   }
 
   /** Gives back all records that the member holds in these partitions. If that fails, their locks expire. */
-  release(
-    { groupId, memberId }: ShareMember,
-    partitions: readonly SharedPartition[],
-    done: () => void,
-    absence?: Absence,
-  ): void {
+  release({ groupId, memberId }: ShareMember, partitions: readonly SharedPartition[], done: () => void, absence?: Absence): void {
     mapBounded<SharedPartition, unknown>(
       partitions,
       ({ topicId, partition }, onDone) =>

@@ -15,7 +15,7 @@ export interface ImportTerms {
   readonly topicId?: TopicId | undefined;
 }
 
-export function checkWritable({ topic, route }: RoutedPartition): Failure | undefined {
+export function checkWritable({ topic, route }: Pick<RoutedPartition, 'topic' | 'route'>): Failure | undefined {
   if (!isReadOnlyEpoch(route.leaderEpoch)) return undefined;
   const message = `topic ${topic.name} is read-only (read.only=true); promote its mirror, or wait until its restore has finished`;
   return { error: 'read-only-topic', message };

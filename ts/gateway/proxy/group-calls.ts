@@ -5,7 +5,14 @@ import type { CommitGroupOffsets, FetchGroupOffsets, ForwardedOperation, GroupOf
 import { groupErrors } from '../../model/groups/group-errors.js';
 import type { GroupOperations, GroupRejection, ListedGroup, SkipRecordRequest } from '../../model/groups/group-requests.js';
 import { type CommitProgressRequest, type NextRequest, progressProblem } from '../../model/groups/request-progress.js';
-import { archiveCauses, type PageSummary, type ParkedPage, pageLimits, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
+import {
+  archiveCauses,
+  type PageSummary,
+  type ParkedPage,
+  pageLimits,
+  type ShareState,
+  type UnfinishedRange,
+} from '../../model/groups/share-requests.js';
 import {
   anyText,
   array,
@@ -24,10 +31,10 @@ import {
   partitionName,
   refine,
   result,
+  type Schema,
   text,
   topicId,
   typed,
-  type Schema,
   unchecked,
 } from '../../rpc/schema.js';
 import { deliveredRange } from './share-calls.js';
@@ -173,7 +180,15 @@ const operations: CallTable<Pick<GroupOperations, ForwardedOperation>> = {
   },
   readSharePage: { request: typed({ ...group, ...partitionName, stateEpoch: count, id: pageId }), response: shareState },
   writeShareState: {
-    request: typed({ ...group, ...partitionName, stateEpoch: count, version: count, state: shareState, parked: optional(array(typed<ParkedPage>({ id: pageId, state: shareState }), pageLimits.perWriteMax)), unparkedIds: optional(array(pageId)) }),
+    request: typed({
+      ...group,
+      ...partitionName,
+      stateEpoch: count,
+      version: count,
+      state: shareState,
+      parked: optional(array(typed<ParkedPage>({ id: pageId, state: shareState }), pageLimits.perWriteMax)),
+      unparkedIds: optional(array(pageId)),
+    }),
     response: nothing,
   },
 };

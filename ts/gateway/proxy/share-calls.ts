@@ -4,7 +4,15 @@
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
-import { type Acknowledgement, absences, type DeliveredRange, type FetchedShare, type ShareCalls, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
+import {
+  type Acknowledgement,
+  absences,
+  type DeliveredRange,
+  type FetchedShare,
+  type ShareCalls,
+  type SharedPartition,
+  type ShareMember,
+} from '../../model/groups/share-records.js';
 import {
   array,
   between,
@@ -77,10 +85,20 @@ export const shareCalls: CallTable<Omit<ShareCalls, 'acquire'>> & {
   wait: { request: fromMember(typed({ ...partitions, waitMs: count })), response: boolean },
   acknowledge: { request: fromMember(typed({ ...member, ...partitionName, acknowledgements })), response: nothing },
   keepAlive: {
-    request: fromMember(typed({ ...member, ...partitionName, sessionTimeoutMs: count, ranges: refine(array(typed<DeliveredRange>(deliveredRange)), (list) => heldProblem(list) === undefined) })),
+    request: fromMember(
+      typed({
+        ...member,
+        ...partitionName,
+        sessionTimeoutMs: count,
+        ranges: refine(array(typed<DeliveredRange>(deliveredRange)), (list) => heldProblem(list) === undefined),
+      }),
+    ),
     response: array(typed<DeliveredRange>(deliveredRange)),
   },
-  release: { request: fromMember(typed({ ...member, ...partitionName, absence: optional(oneOf(...absences)) })), response: nothing },
+  release: {
+    request: fromMember(typed({ ...member, ...partitionName, absence: optional(oneOf(...absences)) })),
+    response: nothing,
+  },
 };
 
 /** The bytes of batches that must follow the header of an acquisition. */

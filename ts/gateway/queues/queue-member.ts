@@ -10,7 +10,13 @@ import {
   type NamedPartitions,
 } from '../../model/groups/group-members.js';
 import type { GroupOperations, GroupResponse } from '../../model/groups/group-requests.js';
-import { type Absence, type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
+import {
+  type Absence,
+  type FetchedShare,
+  partitionKeyOf,
+  type SharedPartition,
+  type ShareMember,
+} from '../../model/groups/share-records.js';
 import { groupFailure } from '../operations/group-routing.js';
 import type { Operations } from '../operations/operations.js';
 import type { Start } from '../partitions/start.js';

@@ -5,8 +5,15 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { GroupConfig } from '../../model/config/group-config.js';
 import type { GroupRejection } from '../../model/groups/group-requests.js';
-import { type PageSummary, type ParkedPage, pageLimits, type SharePartitionKey, type ShareState, summaryOf } from '../../model/groups/share-requests.js';
 import { countOf } from '../../model/groups/share-records.js';
+import {
+  type PageSummary,
+  type ParkedPage,
+  pageLimits,
+  type SharePartitionKey,
+  type ShareState,
+  summaryOf,
+} from '../../model/groups/share-requests.js';
 import type { GroupRouting } from '../operations/group-routing.js';
 import { isViewCurrent } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -131,22 +138,26 @@ export class DurableState {
     const state = { ...window.state, leaderEpoch: this.#routed.route.leaderEpoch };
     const unparkedIds = this.#unparkedIds;
     const pages = { parked: this.#parked.map(({ id, state }) => ({ id, state })), unparkedIds };
-    this.#store.forward('writeShareState', { ...this.#key, stateEpoch: this.#stateEpoch, version, state, ...pages }, (written) => {
-      if (written.ok) {
-        this.#storedVersion = version;
-        window.onStored(version, state.nextOffset);
-        this.#unparkedIds = this.#unparkedIds.slice(unparkedIds.length);
-        // More records may wait to be parked than one write carries.
-        if (this.#parked.length === pageLimits.perWriteMax) this.#waiting.push(...waiting.splice(0));
-        for (const page of this.#parked) this.#addPage(summaryOf(page), page.parkedMs);
-        this.#parked = [];
-      }
-      const result = written.ok ? written : failed(writeFailureOf(written.error, this.#key));
-      for (const done of waiting) done(result);
-      const rangesCount = state.unfinished.length;
-      if (rangesCount <= pacing.rangesMin) this.#startNext(window);
-      else this.#clock.after(rangesCount / pacing.rangesPerMs, () => this.#startNext(window));
-    });
+    this.#store.forward(
+      'writeShareState',
+      { ...this.#key, stateEpoch: this.#stateEpoch, version, state, ...pages },
+      (written) => {
+        if (written.ok) {
+          this.#storedVersion = version;
+          window.onStored(version, state.nextOffset);
+          this.#unparkedIds = this.#unparkedIds.slice(unparkedIds.length);
+          // More records may wait to be parked than one write carries.
+          if (this.#parked.length === pageLimits.perWriteMax) this.#waiting.push(...waiting.splice(0));
+          for (const page of this.#parked) this.#addPage(summaryOf(page), page.parkedMs);
+          this.#parked = [];
+        }
+        const result = written.ok ? written : failed(writeFailureOf(written.error, this.#key));
+        for (const done of waiting) done(result);
+        const rangesCount = state.unfinished.length;
+        if (rangesCount <= pacing.rangesMin) this.#startNext(window);
+        else this.#clock.after(rangesCount / pacing.rangesPerMs, () => this.#startNext(window));
+      },
+    );
   }
 
   #park(window: InFlightWindow): void {
@@ -160,7 +171,11 @@ export class DurableState {
 
   #addPage([id, , delayMs]: PageSummary, parkedMs: number): void {
     const dueMs = parkedMs + delayMs;
-    this.#pages.splice(firstIndex(this.#pages, (page) => page.dueMs < dueMs), 0, { id, parkedMs, dueMs });
+    this.#pages.splice(
+      firstIndex(this.#pages, (page) => page.dueMs < dueMs),
+      0,
+      { id, parkedMs, dueMs },
+    );
     this.#nextPageId = Math.max(this.#nextPageId, id + 1);
   }
 

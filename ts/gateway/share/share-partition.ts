@@ -3,7 +3,14 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { GroupConfig } from '../../model/config/group-config.js';
-import type { Absence, Acknowledgement, AcquiredRecords, AcquireLimits, DeliveredRange, KeepAlive } from '../../model/groups/share-records.js';
+import type {
+  Absence,
+  Acknowledgement,
+  AcquiredRecords,
+  AcquireLimits,
+  DeliveredRange,
+  KeepAlive,
+} from '../../model/groups/share-records.js';
 import type { CopyInto, PartitionOffsets } from '../../model/ports.js';
 import { visibleEndOf } from '../partitions/isolation.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -216,7 +223,8 @@ export class SharePartition implements TailFollower {
     const window = this.#window;
     const canReclaim = acknowledgements.some(({ deliveryCount }) => deliveryCount !== undefined);
     if (window === undefined && canReclaim) return respond(failed(this.failure ?? notLoaded));
-    const done: Done<undefined> = (result) => respond(canReclaim && !result.ok && result.error === fenced ? failed(notLoaded) : result);
+    const done: Done<undefined> = (result) =>
+      respond(canReclaim && !result.ok && result.error === fenced ? failed(notLoaded) : result);
     const version = window?.version;
     const lock = this.#newLock(memberId, canReclaim);
     const applied = this.#guard('acknowledge', () => {
@@ -326,7 +334,8 @@ export class SharePartition implements TailFollower {
   #renewSession(memberId: string, timeoutMs: number): void {
     const onExpired = () => this.release(memberId, () => undefined, 'silent');
     this.#sessions.get(memberId)?.watch.cancel();
-    if (!this.#isClosed) this.#sessions.set(memberId, { watch: new SilenceWatch(this.#ports.deadlines, timeoutMs, onExpired), timeoutMs });
+    if (!this.#isClosed)
+      this.#sessions.set(memberId, { watch: new SilenceWatch(this.#ports.deadlines, timeoutMs, onExpired), timeoutMs });
   }
 
   #hasRecordsFor(memberId: string): boolean {

@@ -3,7 +3,13 @@ import type { Clock } from '@millrace/common/clock';
 import { firstIndex, slicesOf } from '@millrace/common/collections';
 import type { Offset } from '@millrace/protocol/offset';
 import { type Acknowledgement, type AcquireLimits, countOf, type DeliveredRange } from '../../model/groups/share-records.js';
-import { type ArchiveCause, pageLimits, remainingDelayMs, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
+import {
+  type ArchiveCause,
+  pageLimits,
+  remainingDelayMs,
+  type ShareState,
+  type UnfinishedRange,
+} from '../../model/groups/share-requests.js';
 
 /**
  * The events that the metrics count. A record at its delivery limit counts as `discarded`, and also as `released` or `expired`.
@@ -188,7 +194,11 @@ export class InFlightWindow {
       room -= error?.length ?? 0;
       return archiveCause === undefined ? range : { ...range, archiveCause, ...(error !== undefined && room >= 0 && { error }) };
     });
-    const state = { nextOffset: this.#nextOffset as Offset, unfinished, ...(this.#reclaimMs > 0 && { reclaimMs: this.#reclaimMs }) };
+    const state = {
+      nextOffset: this.#nextOffset as Offset,
+      unfinished,
+      ...(this.#reclaimMs > 0 && { reclaimMs: this.#reclaimMs }),
+    };
     return unfinished.some(({ delayMs }) => delayMs !== undefined) ? { ...state, writtenAtMs: clock.wallMs() } : state;
   }
 
@@ -253,7 +263,9 @@ export class InFlightWindow {
   reclaim({ first, last, deliveryCount = 0 }: Pick<Acknowledgement, keyof DeliveredRange>, lock: Lock): void {
     if (this.#inDoubtCount === 0) return;
     this.#rewrite(first, last, (range) =>
-      range.isInDoubt && deliveryCount > range.deliveryCount ? { first: range.first, last: range.last, deliveryCount, lock } : range,
+      range.isInDoubt && deliveryCount > range.deliveryCount
+        ? { first: range.first, last: range.last, deliveryCount, lock }
+        : range,
     );
   }
 
@@ -546,7 +558,11 @@ function isLastAttempt({ deliveryCount }: Range, { shareDeliveryCountLimit }: Wi
 }
 
 function singles(range: Range): Range[] {
-  return Array.from({ length: range.last - range.first + 1 }, (_, at) => ({ ...range, first: range.first + at, last: range.first + at }));
+  return Array.from({ length: range.last - range.first + 1 }, (_, at) => ({
+    ...range,
+    first: range.first + at,
+    last: range.first + at,
+  }));
 }
 
 function inOrder(ranges: readonly Range[]): Range[] {

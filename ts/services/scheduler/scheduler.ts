@@ -79,14 +79,20 @@ export class Scheduler implements SchedulerService {
 
   stop(): void {
     if (this.#stop.signal.aborted) return;
-    this.#stop.abort(new MillraceError('timed-out', 'the scheduler has stopped; the request may or may not have been applied', true));
+    this.#stop.abort(
+      new MillraceError('timed-out', 'the scheduler has stopped; the request may or may not have been applied', true),
+    );
     this.#wakeUp.resolve();
     for (const name of ['jobs', 'overdue']) this.#ports.metrics.gauge(name).set(0);
   }
 
   async change(topic: JobTopic, change: ScheduleChange): Promise<ScheduleChanged> {
-    const size = change.jobs.reduce((sum, { record }) => sum + jobSize + (record.value?.length ?? 0), jobSize * change.cancel.length);
-    if (routeOf(this.#ports, topic) === undefined) throw new MillraceError('unknown-topic', `topic ${topic.name} is unknown`, true);
+    const size = change.jobs.reduce(
+      (sum, { record }) => sum + jobSize + (record.value?.length ?? 0),
+      jobSize * change.cancel.length,
+    );
+    if (routeOf(this.#ports, topic) === undefined)
+      throw new MillraceError('unknown-topic', `topic ${topic.name} is unknown`, true);
     if (this.#waitingSize + size > waitingSizeMax)
       throw new MillraceError('overloaded', `${waitingSizeMax} bytes of jobs wait for the scheduler; retry later`, true);
     this.#waitingSize += size;
@@ -105,7 +111,8 @@ export class Scheduler implements SchedulerService {
       await this.#unlessStopped(ended);
       const jobs = this.#topics.get(topicId);
       const next = jobs?.timers.loaded.slice(0, listedCountMax).map(({ id, position }) => ({ id, atMs: timeOf(position) })) ?? [];
-      if (next.length === listedCountMax || !jobs?.timers.needsLoad) return { count: jobs?.count ?? 0, next, problem: jobs?.sender.problem };
+      if (next.length === listedCountMax || !jobs?.timers.needsLoad)
+        return { count: jobs?.count ?? 0, next, problem: jobs?.sender.problem };
     }
   }
 
@@ -221,7 +228,12 @@ export class Scheduler implements SchedulerService {
   }
 
   #putTopics(rows: Rows, { nowMs }: Turn): void {
-    rows.put(keys.topics, [...this.#topics.values()].map(({ topic }) => topic), '', nowMs);
+    rows.put(
+      keys.topics,
+      [...this.#topics.values()].map(({ topic }) => topic),
+      '',
+      nowMs,
+    );
   }
 
   #send(jobs: TopicJobs, batches: readonly OutgoingBatch[]): void {

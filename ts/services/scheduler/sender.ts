@@ -9,7 +9,7 @@ import { bufferOf } from '@millrace/common/bytes';
 import { appendTo } from '@millrace/common/collections';
 import { acks } from '@millrace/protocol/proto/enums';
 import { batchOf, type NewRecord } from '@millrace/protocol/records/build';
-import { readHeader, recordsOf } from '@millrace/protocol/records/header';
+import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { iterateRecords } from '@millrace/protocol/records/iterate';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { TopicRoute } from '../../model/ports.js';
@@ -139,6 +139,8 @@ function outgoing(partition: number, ...[records, options]: Parameters<typeof ba
 
 function recordsIn(base64: string): readonly NewRecord[] {
   const batch = Buffer.from(base64, 'base64');
-  const header = readHeader(batch);
-  return header.ok ? [...iterateRecords(header.value, recordsOf(batch, header.value))].flatMap((each) => (each.ok ? [each.value] : [])) : [];
+  const header = BatchHeader.parse(batch);
+  return header.ok
+    ? [...iterateRecords(header.value, recordsOf(batch, header.value))].flatMap((each) => (each.ok ? [each.value] : []))
+    : [];
 }

@@ -149,7 +149,11 @@ export class TopicJobs {
   }
 }
 
-const requestIdsAfter = (old: Row<JobRow> | undefined, requestId: string) => [...(old?.fields.requestIds.slice(-3) ?? []), requestId];
+const requestIdsAfter = (old: Row<JobRow> | undefined, requestId: string) => [
+  ...(old?.fields.requestIds.slice(-3) ?? []),
+  requestId,
+];
 
 /** The first repeat after `nowMs`. Those that were missed in an outage are skipped. */
-const nextRepeat = (dueMs: number, everyMs: number, nowMs: number) => dueMs + everyMs * (Math.floor((nowMs - dueMs) / everyMs) + 1);
+const nextRepeat = (dueMs: number, everyMs: number, nowMs: number) =>
+  dueMs + everyMs * (Math.floor((nowMs - dueMs) / everyMs) + 1);

@@ -479,7 +479,9 @@ export class Client {
     // Group members go first, because the handlers that they wait for may still produce.
     if (this.#groupConsumers.size > 0) await Promise.all([...this.#groupConsumers].map((member) => member.close()));
     // They share the connection, so wait for all of them even if one fails.
-    const results = await Promise.allSettled([this.#updates, this.#schedules, ...this.#consumers, ...this.#producers].map((one) => one.close()));
+    const results = await Promise.allSettled(
+      [this.#updates, this.#schedules, ...this.#consumers, ...this.#producers].map((one) => one.close()),
+    );
     this.#disconnect();
     let failure: MillraceError | undefined;
     for (const result of results) if (result.status === 'rejected') failure = moreSevere(failure, toMillraceError(result.reason));

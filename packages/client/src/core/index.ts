@@ -94,6 +94,7 @@ export type { Producer } from './producer/producer.js';
 export type { ProducerRecord, RecordMetadata } from './producer/record.js';
 export type { QueueOptions, QueueRecord, QueueRunOptions, ReleaseOptions } from './queue/options.js';
 export type { Queue } from './queue/queue.js';
+export type { ScheduledJob, ScheduledRecord, ScheduleOptions } from './queue/schedule.js';
 export type { RequestOptions, RequestRecord } from './request/caller.js';
 export type { RequestHandler, ServeOptions } from './request/serve-options.js';
 export type { RequestServer } from './request/server.js';

@@ -29,7 +29,11 @@ export interface ShareStateRecord extends SharePartitionKey {
 
 export const shareStateType = 1000;
 
-const keyCodec = new VersionedCodec('share state key', { groupId: string, topicId, partition: int32, page: int32 }, { last: shareStateType });
+const keyCodec = new VersionedCodec(
+  'share state key',
+  { groupId: string, topicId, partition: int32, page: int32 },
+  { last: shareStateType },
+);
 const valueCodec = new VersionedCodec(
   'share state',
   {
@@ -54,7 +58,13 @@ const valueCodec = new VersionedCodec(
 );
 
 export function encodeShareState({ stored, ...key }: ShareStateRecord): { key: Uint8Array; value: Uint8Array | undefined } {
-  const { nextOffset = -1, leaderEpoch: logEpoch = -1, unfinished: ranges = [], writtenAtMs = 0, reclaimMs = 0 } = stored?.state ?? {};
+  const {
+    nextOffset = -1,
+    leaderEpoch: logEpoch = -1,
+    unfinished: ranges = [],
+    writtenAtMs = 0,
+    reclaimMs = 0,
+  } = stored?.state ?? {};
   const unfinished = ranges.map(({ first, last, deliveryCount, delayMs = 0, archiveCause, error = '' }) => ({
     error,
     first,
@@ -109,12 +119,19 @@ export function isValidShareState({ nextOffset, unfinished, leaderEpoch = 0, rec
       isStorableCount(delayMs),
   );
   return (
-    isOffset(nextOffset) && isStorableCount(leaderEpoch) && isStorableCount(reclaimMs) && isInOrder && fits && (unfinished.at(-1)?.last ?? -1) < nextOffset
+    isOffset(nextOffset) &&
+    isStorableCount(leaderEpoch) &&
+    isStorableCount(reclaimMs) &&
+    isInOrder &&
+    fits &&
+    (unfinished.at(-1)?.last ?? -1) < nextOffset
   );
 }
 
 export function isValidPage(state: ShareState): boolean {
   const { nextOffset, unfinished } = state;
   const first = unfinished[0]?.first ?? -1;
-  return isValidShareState(state) && first >= 0 && isStorableCount(nextOffset - first) && unfinished.length <= pageLimits.recordsMax;
+  return (
+    isValidShareState(state) && first >= 0 && isStorableCount(nextOffset - first) && unfinished.length <= pageLimits.recordsMax
+  );
 }

@@ -103,7 +103,9 @@ function alterOffsets(
 function describeOffsets({ group, cluster, now }: StepContext): readonly DescribedShareOffset[] {
   const offsets = group.stored.shares.progress(now.wallMs).flatMap(({ nextOffset, unfinishedCount, ...progress }) => {
     const topic = cluster.topicById(progress.topicId)?.name;
-    return topic === undefined ? [] : [{ topic, ...progress, finishedCount: nextOffset - progress.startOffset - unfinishedCount }];
+    return topic === undefined
+      ? []
+      : [{ topic, ...progress, finishedCount: nextOffset - progress.startOffset - unfinishedCount }];
   });
   return offsets.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
 }

@@ -32,7 +32,12 @@ class PackedPage {
     this.count = countOf(unfinished);
     this.#fields = fields;
     this.#rows = new Uint32Array(
-      unfinished.flatMap(({ first, last, deliveryCount, delayMs = 0 }) => [first - base, last - first + 1, deliveryCount, delayMs]),
+      unfinished.flatMap(({ first, last, deliveryCount, delayMs = 0 }) => [
+        first - base,
+        last - first + 1,
+        deliveryCount,
+        delayMs,
+      ]),
     );
   }
 
@@ -143,7 +148,9 @@ export class StoredShares {
   tombstones(topicIds?: ReadonlySet<TopicId>): readonly ShareStateRecord[] {
     return [...this.#records.values()]
       .filter(({ topicId }) => topicIds?.has(topicId) ?? true)
-      .flatMap((record) => [...this.pageSummaries(record).map(([id]) => id), 0].map((page) => ({ ...record, page, stored: undefined })));
+      .flatMap((record) =>
+        [...this.pageSummaries(record).map(([id]) => id), 0].map((page) => ({ ...record, page, stored: undefined })),
+      );
   }
 
   #pagesOf(partition: SharedPartition): readonly PackedPage[] {

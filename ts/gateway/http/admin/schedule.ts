@@ -25,7 +25,7 @@ async function checkJob({ operations }: AdminContext, topic: TopicRoute, job: Re
   const { atMs, delayMs, everyMs } = job;
   if (atMs === undefined ? (delayMs ?? everyMs) === undefined : delayMs !== undefined)
     return invalid('a job needs a time, a delay or an interval, and cannot have both a time and a delay');
-  if ('timestamp' in job.record) return invalid("a job cannot have a timestamp; it gets the time at which it is sent");
+  if ('timestamp' in job.record) return invalid('a job cannot have a timestamp; it gets the time at which it is sent');
   const parsed = parseRecord(job.record, Math.floor(operations.clock.wallMs()));
   if (!parsed.ok) return invalid(parsed.error);
   const { record, partition } = parsed.value;

@@ -2,7 +2,13 @@ import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { sessionTimeouts } from '@millrace/protocol/services';
 import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
-import { type DeliveredRange, type KeepAlive, type PartitionAcknowledgements, partitionKeyOf, type ShareMember } from '../../../model/groups/share-records.js';
+import {
+  type DeliveredRange,
+  type KeepAlive,
+  type PartitionAcknowledgements,
+  partitionKeyOf,
+  type ShareMember,
+} from '../../../model/groups/share-records.js';
 import { heldProblem, memberProblem } from '../../operations/share-checks.js';
 import { ensureDeadLetterTopic } from '../../queues/dead-letter-topic.js';
 import { clientHostOf } from './group-members.js';
@@ -82,7 +88,16 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
     const { first, last, delayMs, error, isUnprocessed, isResent } = range;
     const deliveryCount = range.deliveryCount || undefined;
     const acknowledgements = [
-      { first: first as Offset, last: last as Offset, type, delayMs, error: error || undefined, isUnprocessed, deliveryCount, isResent },
+      {
+        first: first as Offset,
+        last: last as Offset,
+        type,
+        delayMs,
+        error: error || undefined,
+        isUnprocessed,
+        deliveryCount,
+        isResent,
+      },
     ];
     partitions.push({ topicId, partition: range.partition, acknowledgements });
   }

@@ -79,7 +79,9 @@ function committedOffsetsOf({ offsets }: StoredGroup, topics: ReadonlyMap<string
 
 /** A share group resumes at its oldest unfinished record. */
 function startOffsetsOf({ shares }: StoredGroup, topics: ReadonlyMap<string, TopicBackup>): RestoredOffset[] {
-  return shares.progress(0).flatMap(({ topicId, partition, startOffset }) => withinLog(topics.get(topicId), partition, startOffset, ''));
+  return shares
+    .progress(0)
+    .flatMap(({ topicId, partition, startOffset }) => withinLog(topics.get(topicId), partition, startOffset, ''));
 }
 
 function withinLog(topic: TopicBackup | undefined, partition: number, offset: number, metadata: string): RestoredOffset[] {

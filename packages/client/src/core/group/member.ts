@@ -113,7 +113,12 @@ export class Member {
       });
     };
     // The lease limits the attempts.
-    return withRetries(this.#context, timerMsMax, join, () => this.#isBetweenNodes && !this.hasEnded && !this.#context.connection.isClosed);
+    return withRetries(
+      this.#context,
+      timerMsMax,
+      join,
+      () => this.#isBetweenNodes && !this.hasEnded && !this.#context.connection.isClosed,
+    );
   }
 
   /** Ends the membership if its time is up. Call it before starting any work: after a pause of the process, timers fire late. */
@@ -220,7 +225,9 @@ export class Member {
     };
     const sentAt = this.#now();
     // The lease must be known before the first assignment, which can be the very next message.
-    const joined = this.#context.connection.request({ joinGroup }, 'joinGroup', undefined, ({ leaseMs }) => this.#renew(sentAt, leaseMs));
+    const joined = this.#context.connection.request({ joinGroup }, 'joinGroup', undefined, ({ leaseMs }) =>
+      this.#renew(sentAt, leaseMs),
+    );
     this.#joining = joined.catch((error: unknown) => onFailed?.(toMillraceError(error)));
     await joined;
     if (moved === null) this.#context.observe('group.join', { group, memberId: this.id });

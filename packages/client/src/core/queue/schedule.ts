@@ -4,9 +4,20 @@ import { errorOf, namingTopic } from '../../admin/errors.js';
 import type { Admin } from '../../admin/methods.js';
 import { aCount, aFunction, checkArgument, checkOptions, checkTopicName, rule, type Shape } from '../arguments.js';
 import type { Context } from '../context.js';
+import { type Context, withRetries } from '../context.js';
 import { errorForName, invalidArgument, type MillraceError } from '../errors.js';
-import { checkRecord, headerPairs, headersOf, type ProducerRecord, serialize, serializeKey, serializeValue } from '../producer/record.js';
+import {
+  checkRecord,
+  headerPairs,
+  headersOf,
+  type ProducerRecord,
+  serialize,
+  serializeKey,
+  serializeValue,
+} from '../producer/record.js';
+import { findOrCreate } from '../producer/topics.js';
 import { randomId } from '../random-id.js';
+import { topicWaitMs } from '../recent-topics.js';
 import type { Bytes, Serializer } from '../serde.js';
 import type { Topic } from '../topic.js';
 
@@ -48,7 +59,10 @@ interface Call {
 const between = (min: number, max: number) =>
   rule(`a number from ${min} to ${max}`, (value) => typeof value === 'number' && value >= min && value <= max);
 const aTime = between(0, 9_999_999_999_999);
-const anId = rule('a string of 1 to 256 characters', (value) => typeof value === 'string' && /^\P{Surrogate}{1,256}$/u.test(value) && value.length <= 256);
+const anId = rule(
+  'a string of 1 to 256 characters',
+  (value) => typeof value === 'string' && /^\P{Surrogate}{1,256}$/u.test(value) && value.length <= 256,
+);
 const scheduleShape: Shape<ScheduleOptions<never>> = {
   id: anId,
   at: rule('a Date, or milliseconds since the Unix epoch', (value) => aTime.test(value instanceof Date ? Number(value) : value)),
@@ -80,19 +94,26 @@ export class Schedules {
     const { id = randomId(), at, delayMs, everyMs } = options;
     const { topic, partition } = record;
     const name = checkTopicName('schedule', topic);
-    if ('timestamp' in record || 'ifOffset' in record) throw invalidArgument('schedule: a job cannot have a timestamp or ifOffset');
+    if ('timestamp' in record || 'ifOffset' in record)
+      throw invalidArgument('schedule: a job cannot have a timestamp or ifOffset');
     if (at === undefined ? (delayMs ?? everyMs) === undefined : delayMs !== undefined)
       throw invalidArgument('schedule: give at, delayMs or everyMs, but not both at and delayMs');
     if (partition !== undefined) checkArgument('schedule', 'partition', partition, aCount);
     const pairs = this.#context.tracing?.create(name, headerPairs(record.headers)) ?? headerPairs(record.headers);
     const headers = Object.fromEntries(headersOf(pairs).map(({ value }, index) => [pairs[index]?.[0], base64(value)]));
     if (Object.keys(headers).length < pairs.length) throw invalidArgument('schedule: two headers have the same name');
-    const [key, value] = [serialize(serializeKey, record.key, name), serializeValue(topic, record.value, options.valueSerializer)];
+    const [key, value] = [
+      serialize(serializeKey, record.key, name),
+      serializeValue(topic, record.value, options.valueSerializer),
+    ];
     const encoded = { encoding: 'base64', key: base64(key), value: base64(value), headers, partition };
     const job = { id, record: encoded, atMs: rounded(at), delayMs: rounded(delayMs), everyMs: rounded(everyMs) };
     const size = JSON.stringify(job).length + 2 * id.length;
     if (size > request.sizeMax)
-      throw errorForName('batch-too-large', 'a scheduled job may have at most 700 KiB; store its data elsewhere, and name it in the job');
+      throw errorForName(
+        'batch-too-large',
+        'a scheduled job may have at most 700 KiB; store its data elsewhere, and name it in the job',
+      );
     return new Promise((resolve, reject) => this.#enqueue(topic, name, { id, job, size, resolve, reject }));
   }
 
@@ -110,7 +131,8 @@ export class Schedules {
   #enqueue(topic: Topic, name: string, call: Call): void {
     const calls = this.#topics.get(name)?.calls ?? [];
     calls.push(call);
-    if (!this.#topics.has(name)) this.#topics.set(name, { calls, sent: Promise.resolve().then(() => this.#sendAll(topic, name, calls)) });
+    if (!this.#topics.has(name))
+      this.#topics.set(name, { calls, sent: Promise.resolve().then(() => this.#sendAll(topic, name, calls)) });
   }
 
   async #sendAll(topic: Topic, name: string, calls: Call[]): Promise<void> {
@@ -133,11 +155,16 @@ export class Schedules {
 
   async #send(topic: Topic, name: string, calls: readonly Call[]): Promise<void> {
     const [scheduled, cancelled] = [calls.filter(({ job }) => job), calls.filter(({ job }) => !job)];
-    const change = { topic: name, jobs: scheduled.map(({ job }) => job as Job), cancel: cancelled.map(({ id }) => id), requestId: randomId().slice(0, 16) };
-    const response = await this.#admin.changeSchedule(change).catch(async (error: MillraceError) => {
-      if (error.code !== 'unknown-topic') throw error;
-      await findOrCreate(this.#context, topic);
-      return this.#admin.changeSchedule(change);
+    const change = {
+      topic: name,
+      jobs: scheduled.map(({ job }) => job as Job),
+      cancel: cancelled.map(({ id }) => id),
+      requestId: randomId().slice(0, 16),
+    };
+    const send = () => this.#admin.changeSchedule(change);
+    const response = await send().catch((error: MillraceError) => {
+      if (error.code !== 'unknown-topic' || scheduled.length === 0) throw error;
+      return withRetries(this.#context, topicWaitMs, (remainingMs) => findOrCreate(this.#context, topic, remainingMs).then(send));
     });
     for (const [index, { id, resolve, reject }] of scheduled.entries()) {
       const { atMs: at, isNew, error } = response.jobs[index] ?? {};

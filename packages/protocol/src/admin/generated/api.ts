@@ -758,6 +758,17 @@ export interface TopicVolume {
   readonly countedPartitions: number;
 }
 
+export interface Schedule {
+  readonly count: number;
+  /** Up to 100 jobs, the earliest first. */
+  readonly next: ReadonlyArray<{
+    readonly id: string;
+    readonly atMs: number;
+  }>;
+  /** Why due jobs cannot be appended to the topic. */
+  readonly problem?: string | undefined;
+}
+
 export interface GroupSummary {
   readonly groupId: string;
   readonly type: 'classic' | 'consumer' | 'share';
@@ -1738,6 +1749,42 @@ export interface AdminCalls<Topic = string> {
     /** By default, all. */
     readonly partition?: number | undefined;
   }): Promise<TopicVolume>;
+  /** Schedule records to be appended to a topic later, or cancel them. */
+  changeSchedule(request: {
+    /** Name of the topic. */
+    readonly topic: Topic;
+  } & {
+    /** A request may name 1,000 IDs, each of them once. */
+    readonly jobs?: ReadonlyArray<{
+      /** Unique within the topic. */
+      readonly id: string;
+      readonly record: Readonly<Record<string, unknown>>;
+      /** When the job is due, in milliseconds since the Unix epoch. */
+      readonly atMs?: number | undefined;
+      /** In place of atMs: how long after the request the job is due. */
+      readonly delayMs?: number | undefined;
+      /** Repeats the job at this interval, which is also the default delay. */
+      readonly everyMs?: number | undefined;
+    }> | undefined;
+    readonly cancel?: ReadonlyArray<string> | undefined;
+    /** A request that is sent again with this ID gets the same response. */
+    readonly requestId?: string | undefined;
+  }): Promise<{
+    readonly jobs: ReadonlyArray<{
+      /** When the job is due, or was. Absent with an error. */
+      readonly atMs?: number | undefined;
+      /** False if the same job is scheduled already, or was sent within the last hour. */
+      readonly isNew?: boolean | undefined;
+      readonly error?: ErrorDetails | undefined;
+    }>;
+    /** False for a job that is unknown, or has already been sent. */
+    readonly cancelled: ReadonlyArray<boolean>;
+  }>;
+  /** Count a topic's scheduled jobs, and list the next ones. */
+  describeSchedule(request: {
+    /** Name of the topic. */
+    readonly topic: Topic;
+  }): Promise<Schedule>;
   /** List the cluster's groups. */
   listGroups(request?: Readonly<Record<string, never>>): Promise<{
     readonly groups: ReadonlyArray<GroupSummary>;
@@ -2661,6 +2708,8 @@ export const adminRoutes: Readonly<Record<keyof AdminCalls, AdminRoute>> = {
   deleteTopic: {"method":"DELETE","path":"/api/v1/topics/{topic}","arguments":["topic"],"result":null,"checks":{"type":"object","properties":{"topic":{"type":"string"}},"required":["topic"]}},
   searchRecords: {"method":"POST","path":"/api/v1/topics/{topic}/search","timeoutMs":30000,"hasBody":true,"isRepeatable":true},
   describeTopicVolume: {"method":"GET","path":"/api/v1/topics/{topic}/volume","timeoutMs":30000,"query":["partition"],"isRepeatable":true},
+  changeSchedule: {"method":"POST","path":"/api/v1/topics/{topic}/schedule","timeoutMs":30000,"hasBody":true,"isRepeatable":true},
+  describeSchedule: {"method":"GET","path":"/api/v1/topics/{topic}/schedule","timeoutMs":30000,"isRepeatable":true},
   listGroups: {"method":"GET","path":"/api/v1/groups","isRepeatable":true,"result":"groups","checks":{"type":"object","properties":{}}},
   describeGroup: {"method":"GET","path":"/api/v1/groups/{group}","undefinedFields":["deadLetterTopic","members.instanceId","partitions.offset","partitions.highWatermark","partitions.lag","partitions.postponed","partitions.archiving"],"isRepeatable":true,"arguments":["group"],"checks":{"type":"object","properties":{"group":{"type":"string","minLength":1}},"required":["group"]}},
   deleteGroup: {"method":"DELETE","path":"/api/v1/groups/{group}","arguments":["group"],"result":null,"checks":{"type":"object","properties":{"group":{"type":"string","minLength":1}},"required":["group"]}},
