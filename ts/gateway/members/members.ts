@@ -99,7 +99,7 @@ export class ConnectionMembers {
     else leaveGroup(this.#all.ports.groupRouting, leave, done);
   }
 
-  move({ groupId, memberId }: Leave): ReturnType<Member['move']> {
+  move(groupId: string, memberId: string): ReturnType<Member['move']> {
     const member = this.#members.get(memberId);
     return member?.groupId === groupId ? member.move() : failed(notMember);
   }

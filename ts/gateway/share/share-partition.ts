@@ -222,7 +222,10 @@ export class SharePartition implements TailFollower {
   acknowledge(memberId: string, acknowledgements: readonly Acknowledgement[], respond: Done<undefined>): void {
     const window = this.#window;
     const canReclaim = acknowledgements.some(({ deliveryCount }) => deliveryCount !== undefined);
-    if (window === undefined && canReclaim) return respond(failed(this.failure ?? notLoaded));
+    if (window === undefined && canReclaim) {
+ respond(failed(this.failure ?? notLoaded));
+return;
+}
     const done: Done<undefined> = (result) =>
       respond(canReclaim && !result.ok && result.error === fenced ? failed(notLoaded) : result);
     const version = window?.version;
@@ -262,7 +265,8 @@ export class SharePartition implements TailFollower {
     if (absence === 'disconnected' && session !== undefined) {
       const watch = new SilenceWatch(this.#ports.deadlines, session.timeoutMs / 2, () => this.release(memberId, () => undefined));
       this.#sessions.set(memberId, { ...session, watch });
-      return done(ok(undefined));
+      done(ok(undefined));
+return;
     }
     const isSilent = absence === 'silent';
     this.#sessions.delete(memberId);

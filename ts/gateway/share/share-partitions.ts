@@ -187,12 +187,11 @@ export class SharePartitions implements ShareHost {
   #acknowledge({ groupId, memberId, acknowledgements, ...key }: Request<'acknowledge'>, done: Done<undefined>): void {
     const canReclaim = acknowledgements.some(({ deliveryCount }) => deliveryCount !== undefined);
     const found = this.#findOrOpen({ groupId, memberId }, key, canReclaim);
-    if (!found.ok) return done(found);
-    const partition = found.value;
     const renews = acknowledgements.some(({ type }) => type === 'renew');
-    if (renews && !this.#ports.configOf(groupId).shareRenewAcknowledgeEnable) done(failed(renewDisabled));
-    else if (partition === undefined) done(failed(notHeld(acknowledgements[0]?.first ?? 0)));
-    else partition.acknowledge(memberId, acknowledgements, done);
+    if (!found.ok) done(found);
+    else if (renews && !this.#ports.configOf(groupId).shareRenewAcknowledgeEnable) done(failed(renewDisabled));
+    else if (found.value === undefined) done(failed(notHeld(acknowledgements[0]?.first ?? 0)));
+    else found.value.acknowledge(memberId, acknowledgements, done);
   }
 
   #keepAlive(request: Request<'keepAlive'>): Result<readonly DeliveredRange[], Failure> {

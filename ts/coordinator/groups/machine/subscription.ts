@@ -19,7 +19,7 @@ export function isSubscribed(group: Group, cluster: GroupCluster): (topic: strin
 export function readsTopic(group: Group, cluster: GroupCluster, topic: string): boolean {
   const { offsets, shares, modern } = group.stored;
   const topicId = cluster.topic(topic)?.topicId;
-  if (offsets.has(topic) || shares.records.some((record) => record.topicId === topicId)) return true;
+  if (offsets.has(topic) || shares.hasTopic(topicId)) return true;
   // The subscriptions of a classic group are not known during a rebalance.
   return (modern !== undefined || group.state.name === 'Stable') && isSubscribed(group, cluster)(topic);
 }

@@ -84,6 +84,10 @@ export class StoredShares {
     return this.#records.get(partitionKeyOf(partition))?.stored;
   }
 
+  hasTopic(topicId: TopicId | undefined): boolean {
+    return [...this.#records.values()].some((record) => record.topicId === topicId);
+  }
+
   hasPages(partition: SharedPartition): boolean {
     return this.#pages.has(partitionKeyOf(partition));
   }

@@ -51,7 +51,7 @@ export const groupHeartbeat: MessageHandler<'groupHeartbeat'> = (context, reques
 
 export const leaveGroup: MessageHandler<'leaveGroup'> = (context, requestId, { groupId, memberId, instanceId, isMoving }) => {
   if (isMoving) {
-    const result = context.members.move({ groupId, memberId });
+    const result = context.members.move(groupId, memberId);
     if (!result.ok) return context.fail(requestId, result.error);
     const { latest, revocations } = result.value;
     const moved = { latest: wireAssignment(latest), revocations: revocations.map(wireAssignment) };

@@ -3,7 +3,6 @@ import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
 import { errorOf, namingTopic } from '../../admin/errors.js';
 import type { Admin } from '../../admin/methods.js';
 import { aCount, aFunction, checkArgument, checkOptions, checkTopicName, rule, type Shape } from '../arguments.js';
-import type { Context } from '../context.js';
 import { type Context, withRetries } from '../context.js';
 import { errorForName, invalidArgument, type MillraceError } from '../errors.js';
 import {
