@@ -7,7 +7,7 @@ import { root } from '#paths';
 
 /** The order in which `millrace --help` lists the commands, by their first word. Other words take the place of `*`. */
 const firstWords = (
-  'start init certificate profile topic produce consume table get group txn streams mirror connect connector schema user acl visitor token ' +
+  'start init certificate profile topic produce consume table get set job group txn streams mirror connect connector schema user acl visitor token ' +
   'quota cluster reassignment shard backup * doctor tune qualify load log completion'
 ).split(' ');
 

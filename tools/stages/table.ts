@@ -227,6 +227,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('kafka-codec', ['kafka-codec'], 'jvm'),
   conformanceStage('kafka-platformatic', ['platformatic'], 'kcat'),
   conformanceStage('compaction', ['compaction', 'imports'], 'kcat'),
+  conformanceStage('bun-and-deno', ['runtimes']),
   conformanceStage('live-data', ['live-data'], 'kcat'),
   conformanceStage('health-indicators', ['health-indicators'], 'jvm'),
   conformanceStage('request-reply', ['request-reply'], 'jvm'),

@@ -21,6 +21,10 @@ const withNode = [
   'consume',
   'table',
   'get',
+  'set',
+  'job schedule',
+  'job list',
+  'job cancel',
   'group alter',
   'group reset',
   'group list',
@@ -88,7 +92,7 @@ const elsewhere = [
   'tune',
   'qualify',
   'reassignment start',
-  ...registry.map(({ commandName }) => commandName).filter((name) => /^((user|acl|token) |load)/.test(name)),
+  ...registry.map(({ commandName }) => commandName).filter((name) => /^((user|acl|token|visitor) |load)/.test(name)),
 ];
 /**
  * CLI commands that need several nodes. Their --help examples run in cluster-resize.test.ts, recover.long.test.ts and

@@ -10,7 +10,8 @@ import {
   type OffsetChange,
   type ResetTarget,
 } from '@millrace/client';
-import { parseCount } from '@millrace/common/quantities';
+import { countJobs, type JobCounts } from '@millrace/client/internal/core/queue/job-counts';
+import { durationText, parseCount } from '@millrace/common/quantities';
 import { assignmentText, ownersIn, type PartitionSelection, totalLagOf } from '@millrace/protocol/admin/group-status';
 import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
@@ -77,10 +78,11 @@ export const groupDescribe = defineCommand({
         if (error instanceof GroupError && error.code === 'group-id-not-found' && own.length > 0) return undefined;
         throw error;
       });
-      if (options.json) terminal.out(`${JSON.stringify({ groupId, ...status, configs })}\n`);
+      const jobs = status?.type === 'share' && !options.tsv ? await countJobs(client, status) : undefined;
+      if (options.json) terminal.out(`${JSON.stringify({ groupId, ...status, jobs, configs })}\n`);
       else if (options.tsv) terminal.out(plainRows(status === undefined ? [] : partitionRows(status)));
       else if (status === undefined) terminal.out(`group ${printable(groupId)} does not exist, but has configs\n${configTable}`);
-      else terminal.out(format(status) + configTable);
+      else terminal.out(format(status, jobs) + configTable);
       return 'done';
     });
   },
@@ -94,7 +96,13 @@ function readableConfigs(client: Client, groupId: string): Promise<readonly Grou
   });
 }
 
-function format(status: GroupStatus): string {
+function jobsText({ oldestAt, nextAt: _, problem, ...counts }: JobCounts): string {
+  const facts = Object.entries(counts).flatMap(([name, count]) => (count === undefined ? [] : `${count} ${name}`));
+  const age = oldestAt === undefined ? '' : `; the oldest due job is ${durationText(Math.max(0, Date.now() - oldestAt))} old`;
+  return `jobs: ${facts.join(', ')}${age}\n${problem === undefined ? '' : `scheduled jobs are overdue: ${printable(problem)}\n`}`;
+}
+
+function format(status: GroupStatus, jobs: JobCounts | undefined): string {
   const { groupId, type, state, assignor, coordinatorId, members, partitions, deadLetterTopic } = status;
   const lag = totalLagOf(partitions);
   const facts = [
@@ -119,7 +127,7 @@ function format(status: GroupStatus): string {
     ...(type === 'share' ? ['postponed', 'archiving'] : []),
   ];
   return [
-    `${printable(`${type} group ${groupId}: ${facts.join(', ')}`)}\n`,
+    `${printable(`${type} group ${groupId}: ${facts.join(', ')}`)}\n${jobs === undefined ? '' : jobsText(jobs)}`,
     ...(members.length === 0 ? [] : [columns(['member', 'instance', 'client', 'host', 'partitions'], memberRows)]),
     ...(partitions.length === 0 ? [] : [columns(partitionHeading, partitionRows(status))]),
   ].join('\n');
@@ -138,7 +146,7 @@ function partitionRows(status: GroupStatus) {
 
 export const groupAlter = defineCommand({
   summary: "Change a group's configs; the group need not exist yet",
-  example: 'millrace group alter mailers --config share.isolation.level=read_committed',
+  example: 'millrace group alter mailers --config share.delivery.count.limit=10',
   positionals: [{ name: 'GROUP', help: 'group id' }],
   options: {
     config: {

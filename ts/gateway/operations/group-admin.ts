@@ -26,7 +26,10 @@ import type { Operations } from './operations.js';
 
 // The operator's view of groups of all types, for the WebSocket and REST handlers. Any node serves it for the whole cluster.
 
-export type GroupAdminPorts = Pick<Operations, 'routing' | 'leaders' | 'clock' | 'groups' | 'groupRouting' | 'groupOffsets'>;
+export type GroupAdminPorts = Pick<
+  Operations,
+  'routing' | 'leaders' | 'clock' | 'groups' | 'groupRouting' | 'groupOffsets' | 'shares'
+>;
 export type Outcome<T> = Promise<Result<T, Failure>>;
 
 /** A group's offset in one partition. */
@@ -34,6 +37,7 @@ interface Progress extends TopicPartition {
   readonly offset: number;
   /** The offsets above `offset` that a share group has already finished. */
   readonly finishedCount?: number;
+  readonly dueOffset?: number;
   readonly postponedCount?: number;
   readonly archivingCount?: number;
 }
@@ -142,7 +146,8 @@ async function describeNow(ports: GroupAdminPorts, groupId: string): Outcome<Gro
   const progress = await progressOf(ports, { groupId, type }, true);
   if (!progress.ok) return progress;
   const members = overview.value.members.map(memberOf).sort((a, b) => compare(a.memberId, b.memberId));
-  const partitions = await withLags(ports, members, progress.value);
+  const lagging = await withLags(ports, members, progress.value);
+  const partitions = type === 'share' ? await mapBoundedAsync(lagging, (each) => withLocked(ports, groupId, each)) : lagging;
   const coordinatorId = ports.groups.routeOf(groupId)?.leader ?? 0;
   const deadLetterTopic = type === 'share' ? ports.routing.view.groupConfigOf(groupId).deadLetterTopic : undefined;
   return ok({ groupId, type, state, coordinatorId, assignor, members, partitions, deadLetterTopic });
@@ -187,7 +192,7 @@ async function withLags(
   const topics = [...new Set(Array.from(all.values(), ({ topic }) => topic))];
   const usages = new Map(await mapBoundedAsync(topics, async (topic) => [topic, await usageOf(ports, topic)] as const));
   return [...all.values()].sort(byPartition).map((each) => {
-    const { topic, partition, offset, postponedCount, archivingCount } = each;
+    const { topic, partition, offset, dueOffset, postponedCount, archivingCount } = each;
     const highWatermark = usages.get(topic)?.get(partition)?.highWatermark;
     return {
       topic,
@@ -195,10 +200,17 @@ async function withLags(
       offset,
       highWatermark,
       lag: lagOf(each, highWatermark),
+      dueOffset,
       postponed: postponedCount,
       archiving: archivingCount,
     };
   });
+}
+
+async function withLocked({ routing, shares }: GroupAdminPorts, groupId: string, status: GroupPartitionStatus) {
+  const { topic, partition, lag } = status;
+  const topicId = routing.topic(topic)?.topicId;
+  return { ...status, locked: lag && topicId ? await shares.countLocked(groupId, { topicId, partition }) : lag };
 }
 
 function lagOf({ offset, finishedCount = 0 }: Partial<Progress>, highWatermark: number | undefined): number | undefined {

@@ -107,6 +107,12 @@ export class Shares {
     );
   }
 
+  /** Resolves with undefined if the partition's leader does not respond. */
+  countLocked(groupId: string, { topicId, partition }: SharedPartition): Promise<number | undefined> {
+    const call = { operation: 'countLocked', request: { groupId, topicId, partition } } as const;
+    return new Promise((resolve) => this.#send(call, (result) => resolve(result.ok ? (result.value as number) : undefined)));
+  }
+
   /** Called at shutdown. Ends all waiting fetches. */
   drain(): void {
     for (const fetch of [...this.#fetches]) fetch.stopWaiting();
@@ -148,7 +154,7 @@ export class Shares {
     return [...byShard.values()];
   }
 
-  #send(call: Extract<ShareCall, { operation: 'acknowledge' | 'keepAlive' | 'release' }>, done: Done): void {
+  #send(call: Exclude<ShareCall, { operation: 'acquire' | 'wait' }>, done: Done): void {
     const { partition } = call.request;
     const topic = this.#topicOf(call.request);
     let attemptsCount = 0;

@@ -165,6 +165,7 @@ const operations: CallTable<Pick<GroupOperations, ForwardedOperation>> = {
         ...shareOffset,
         leaderEpoch: unchecked,
         finishedCount: count,
+        dueOffset: offset,
         postponedCount: count,
         archivingCount: count,
       }),

@@ -95,6 +95,7 @@ export const shareCalls: CallTable<Omit<ShareCalls, 'acquire'>> & {
     ),
     response: array(typed<DeliveredRange>(deliveredRange)),
   },
+  countLocked: { request: typed({ groupId: text, ...partitionName }), response: count },
   release: {
     request: fromMember(typed({ ...member, ...partitionName, absence: optional(oneOf(...absences)) })),
     response: nothing,

@@ -165,6 +165,10 @@ export class SharePartition implements TailFollower {
     this.#unparkAlarm = new Alarm(ports.deadlines, () => this.#unpark());
   }
 
+  get lockedCount(): number {
+    return this.#window?.lockedCount ?? 0;
+  }
+
   /** Calls back when the first attempt to load and store the state has ended. */
   start(onStarted: () => void): void {
     this.#onStarted = onStarted;
@@ -223,9 +227,9 @@ export class SharePartition implements TailFollower {
     const window = this.#window;
     const canReclaim = acknowledgements.some(({ deliveryCount }) => deliveryCount !== undefined);
     if (window === undefined && canReclaim) {
- respond(failed(this.failure ?? notLoaded));
-return;
-}
+      respond(failed(this.failure ?? notLoaded));
+      return;
+    }
     const done: Done<undefined> = (result) =>
       respond(canReclaim && !result.ok && result.error === fenced ? failed(notLoaded) : result);
     const version = window?.version;
@@ -266,7 +270,7 @@ return;
       const watch = new SilenceWatch(this.#ports.deadlines, session.timeoutMs / 2, () => this.release(memberId, () => undefined));
       this.#sessions.set(memberId, { ...session, watch });
       done(ok(undefined));
-return;
+      return;
     }
     const isSilent = absence === 'silent';
     this.#sessions.delete(memberId);

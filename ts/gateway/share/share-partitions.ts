@@ -98,6 +98,7 @@ export class SharePartitions implements ShareHost {
     else if (call.operation === 'wait') this.#run(call.request, this.#wait(call.request, done));
     else if (call.operation === 'acknowledge') this.#acknowledge(call.request, done);
     else if (call.operation === 'keepAlive') done(this.#keepAlive(call.request));
+    else if (call.operation === 'countLocked') done(ok(this.#find(call.request.groupId, call.request)?.lockedCount ?? 0));
     else this.#release(call.request, done);
   }
 

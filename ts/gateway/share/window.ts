@@ -202,6 +202,10 @@ export class InFlightWindow {
     return unfinished.some(({ delayMs }) => delayMs !== undefined) ? { ...state, writtenAtMs: clock.wallMs() } : state;
   }
 
+  get lockedCount(): number {
+    return this.#lockedCount;
+  }
+
   get hasSdkWorkers(): boolean {
     return this.#reclaimMs > 0;
   }

@@ -107,6 +107,8 @@ export interface ShareCalls {
   readonly acknowledge: { readonly request: ShareMember & PartitionAcknowledgements; readonly response: undefined };
   /** Responds with the records that the member holds. */
   readonly keepAlive: { readonly request: KeepAlive; readonly response: readonly DeliveredRange[] };
+  /** Responds with the number of records that the group's members hold. */
+  readonly countLocked: { readonly request: SharedPartition & { readonly groupId: string }; readonly response: number };
   readonly release: {
     readonly request: ShareMember & SharedPartition & { readonly absence?: Absence | undefined };
     readonly response: undefined;

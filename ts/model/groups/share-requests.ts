@@ -104,6 +104,8 @@ export interface DescribedShareOffset extends ShareOffset {
   readonly leaderEpoch: number;
   /** The number of finished offsets above the start offset. The lag is the end offset minus both. */
   readonly finishedCount: number;
+  /** Every record below it is finished, postponed or archiving. */
+  readonly dueOffset: Offset;
   /** The numbers of unfinished records that are postponed and archiving. */
   readonly postponedCount: number;
   readonly archivingCount: number;

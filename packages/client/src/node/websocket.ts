@@ -33,7 +33,8 @@ function open(url: string, events: Parameters<Dial>[1], hello: Uint8Array | unde
   let failure = '';
   let stream: Socket | undefined;
   socket.on('upgrade', (response) => {
-    stream = response.socket;
+    // Bun and Deno imitate `ws` and node:http, and the response's socket is not the connection.
+    if (!('bun' in process.versions || 'deno' in process.versions)) stream = response.socket;
   });
   let refused: CloseInfo | undefined;
   socket.on('unexpected-response', (_, response) => {

@@ -1,9 +1,10 @@
 import type { Client, GroupStatus } from '@millrace/client';
+import { countJobs } from '@millrace/client/internal/core/queue/job-counts';
 import { assignmentText, ownersIn, totalLagOf } from '@millrace/protocol/admin/group-status';
 import { useSignal } from '@preact/signals';
-import { useEffect, useMemo } from 'preact/hooks';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { count } from '../format/numbers.js';
-import { duration } from '../format/times.js';
+import { dateTime, duration } from '../format/times.js';
 import { GroupMonitor } from '../live/group-monitor.js';
 import { loading } from '../live/loaded.js';
 import { Empty, Fact, LoadStatus } from '../parts/basics.js';
@@ -18,6 +19,7 @@ import { RecordLink } from './record-context.js';
 import { ResetOffsets } from './reset-offsets.js';
 import { GroupSettings } from './settings-tab.js';
 import { SkipRecord, type SkipTarget } from './skip-record.js';
+import { useLoaded } from './use-loaded.js';
 
 /** Confirmation dialog for deleting a group. */
 function DeleteGroup({ client, groupId }: { readonly client: Client; readonly groupId: string }) {
@@ -81,8 +83,9 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
       )}
       {client && watch && status && (
         <>
+          {status.type === 'share' && <Jobs client={client} status={status} />}
           <dl class="facts">
-            <Fact name="Lag" value={count(totalLagOf(status.partitions) ?? Number.NaN)} />
+            {status.type !== 'share' && <Fact name="Lag" value={count(totalLagOf(status.partitions) ?? Number.NaN)} />}
             <Fact name="Type" value={status.type} />
             <Fact name="Members" value={count(status.members.length)} />
             <Fact name="Assignor" value={status.assignor || '–'} />
@@ -90,10 +93,10 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
             {status.type === 'share' && <Fact name="Dead-letter topic" value={deadLetterLink(status)} />}
           </dl>
           <GroupLagChart group={groupId} lag={totalLagOf(status.partitions)} />
-          {status.partitions.length > 0 && <Partitions client={client} status={status} watch={watch} />}
           {status.deadLetterTopic !== undefined && (
             <DeadLetters key={status.deadLetterTopic} client={client} status={status} topic={status.deadLetterTopic} />
           )}
+          {status.partitions.length > 0 && <Partitions client={client} status={status} watch={watch} />}
           {isActive && <Members status={status} />}
           <GroupSettings client={client} groupId={groupId} isQueue={status.type === 'share'} />
           {app.dialog.value === 'reset' && <ResetOffsets client={client} status={status} onReset={() => void watch.refresh()} />}
@@ -101,6 +104,27 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
         </>
       )}
     </section>
+  );
+}
+
+function Jobs({ client, status }: { readonly client: Client; readonly status: GroupStatus }) {
+  const latest = useRef(status);
+  latest.current = status;
+  const loaded = useLoaded(() => countJobs(client, latest.current), [client, status.groupId], undefined, 2_000);
+  if (loaded.is !== 'ready') return <LoadStatus loaded={loaded} what="jobs" />;
+  const { waiting, running, postponed, scheduled, dead, oldestAt, nextAt, problem } = loaded.value;
+  const counts = { Waiting: waiting, Running: running, Postponed: postponed, Scheduled: scheduled, Dead: dead };
+  return (
+    <>
+      <dl class="facts" aria-label="Jobs">
+        {Object.entries(counts).map(([name, value]) => (
+          <Fact key={name} name={name} value={count(value ?? Number.NaN)} />
+        ))}
+        <Fact name="Oldest due job" value={oldestAt === undefined ? '–' : duration(Math.max(0, Date.now() - oldestAt))} />
+        <Fact name="Next scheduled" value={nextAt === undefined ? '–' : dateTime(nextAt)} />
+      </dl>
+      {problem && <p class="state warning">Scheduled jobs are overdue: {problem}</p>}
+    </>
   );
 }
 

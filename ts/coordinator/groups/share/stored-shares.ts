@@ -1,7 +1,13 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { countOf, partitionKeyOf, type SharedPartition } from '../../../model/groups/share-records.js';
-import { type PageSummary, remainingDelayMs, type ShareState, summaryOf } from '../../../model/groups/share-requests.js';
+import {
+  type PageSummary,
+  remainingDelayMs,
+  type ShareState,
+  summaryOf,
+  type UnfinishedRange,
+} from '../../../model/groups/share-requests.js';
 import type { ShareStateRecord, StoredShare } from '../records/share-state.js';
 
 /** How far a share group has come in one partition. The counts include the parked pages. */
@@ -10,6 +16,8 @@ export interface ShareProgress extends SharedPartition {
   /** Kafka's share-partition start offset: every record below it is finished. */
   readonly startOffset: Offset;
   readonly nextOffset: Offset;
+  /** Every record below it is finished, postponed or archiving. */
+  readonly dueOffset: Offset;
   readonly unfinishedCount: number;
   readonly postponedCount: number;
   readonly archivingCount: number;
@@ -108,16 +116,22 @@ export class StoredShares {
       const { nextOffset, unfinished } = state;
       let startOffset = unfinished[0]?.first ?? nextOffset;
       let unfinishedCount = countOf(unfinished);
-      let postponedCount = countOf(unfinished.filter((range) => remainingDelayMs(state, range, wallMs) > 0));
+      const isPostponed = (range: UnfinishedRange) => remainingDelayMs(state, range, wallMs) > 0;
+      let postponedCount = countOf(unfinished.filter(isPostponed));
+      let dueOffset = unfinished.find((range) => !isPostponed(range) && range.archiveCause === undefined)?.first ?? nextOffset;
       for (const page of this.#pagesOf({ topicId, partition })) {
         startOffset = Math.min(startOffset, page.first) as Offset;
         unfinishedCount += page.count;
-        postponedCount += page.postponedCountAt(wallMs);
+        const postponed = page.postponedCountAt(wallMs);
+        postponedCount += postponed;
+        if (postponed < page.count) dueOffset = Math.min(dueOffset, page.first) as Offset;
       }
       // After an unclean election, a page may still count offsets that the log has lost.
       unfinishedCount = Math.min(unfinishedCount, nextOffset - startOffset);
       const archivingCount = countOf(unfinished.filter(({ archiveCause }) => archiveCause !== undefined));
-      return [{ topicId, partition, leaderEpoch, startOffset, nextOffset, unfinishedCount, postponedCount, archivingCount }];
+      return [
+        { topicId, partition, leaderEpoch, startOffset, nextOffset, dueOffset, unfinishedCount, postponedCount, archivingCount },
+      ];
     });
   }
 

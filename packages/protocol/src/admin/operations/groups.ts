@@ -23,6 +23,8 @@ const groupPartition = is.named('GroupPartitionStatus', {
   offset: is.optional(is.integer("The committed offset, or a share group's start offset")),
   highWatermark: is.optional(is.integer("Absent if the partition's leader did not respond")),
   lag: is.optional(is.integer()),
+  dueOffset: is.optional(is.integer("A share group's first unfinished offset that is neither postponed nor archiving")),
+  locked: is.optional(is.integer("Records in a share group's lag that its members hold")),
   postponed: is.optional(is.integer("Records in a share group's lag that are postponed")),
   archiving: is.optional(is.integer("Records in a share group's lag whose dead letters are not written yet")),
 });
@@ -100,7 +102,7 @@ export const groupOperations: is.AdminOperations = {
     undefinedFields: [
       'deadLetterTopic',
       'members.instanceId',
-      ...['offset', 'highWatermark', 'lag', 'postponed', 'archiving'].map((name) => `partitions.${name}`),
+      ...['offset', 'highWatermark', 'lag', 'dueOffset', 'locked', 'postponed', 'archiving'].map((name) => `partitions.${name}`),
     ],
   },
   deleteGroup: {
