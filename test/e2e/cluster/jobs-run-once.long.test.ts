@@ -68,7 +68,7 @@ test('a rolling restart, an election and a reassignment repeat nothing, and a ki
   await cli.out(['cluster', 'elect-leaders']);
   await untilProgress();
   for (const replicas of ['2,3', '1,2,3']) {
-    await cli.out(['reassignment', 'start', 'jobs', '--partition', '0', '--replicas', replicas, '--wait']);
+    await cli.out(['reassignment', 'start', '--topic', 'jobs', '--partition', '0', '--replicas', replicas]);
     await untilProgress();
   }
   console.log(`the slowest request took ${Math.round(slowestMs)} ms`);

@@ -797,6 +797,10 @@ export interface GroupPartitionStatus {
   /** Absent if the partition's leader did not respond. */
   readonly highWatermark?: number | undefined;
   readonly lag?: number | undefined;
+  /** A share group's first unfinished offset that is neither postponed nor archiving. */
+  readonly dueOffset?: number | undefined;
+  /** Records in a share group's lag that its members hold. */
+  readonly locked?: number | undefined;
   /** Records in a share group's lag that are postponed. */
   readonly postponed?: number | undefined;
   /** Records in a share group's lag whose dead letters are not written yet. */
@@ -2711,7 +2715,7 @@ export const adminRoutes: Readonly<Record<keyof AdminCalls, AdminRoute>> = {
   changeSchedule: {"method":"POST","path":"/api/v1/topics/{topic}/schedule","timeoutMs":30000,"hasBody":true,"isRepeatable":true},
   describeSchedule: {"method":"GET","path":"/api/v1/topics/{topic}/schedule","timeoutMs":30000,"isRepeatable":true},
   listGroups: {"method":"GET","path":"/api/v1/groups","isRepeatable":true,"result":"groups","checks":{"type":"object","properties":{}}},
-  describeGroup: {"method":"GET","path":"/api/v1/groups/{group}","undefinedFields":["deadLetterTopic","members.instanceId","partitions.offset","partitions.highWatermark","partitions.lag","partitions.postponed","partitions.archiving"],"isRepeatable":true,"arguments":["group"],"checks":{"type":"object","properties":{"group":{"type":"string","minLength":1}},"required":["group"]}},
+  describeGroup: {"method":"GET","path":"/api/v1/groups/{group}","undefinedFields":["deadLetterTopic","members.instanceId","partitions.offset","partitions.highWatermark","partitions.lag","partitions.dueOffset","partitions.locked","partitions.postponed","partitions.archiving"],"isRepeatable":true,"arguments":["group"],"checks":{"type":"object","properties":{"group":{"type":"string","minLength":1}},"required":["group"]}},
   deleteGroup: {"method":"DELETE","path":"/api/v1/groups/{group}","arguments":["group"],"result":null,"checks":{"type":"object","properties":{"group":{"type":"string","minLength":1}},"required":["group"]}},
   resetGroupOffsets: {"method":"POST","path":"/api/v1/groups/{group}/reset","undefinedFields":["changes.before"],"hasBody":true,"arguments":["group"],"result":"changes","checks":{"type":"object","properties":{"group":{"type":"string","minLength":1},"to":{"anyOf":[{"enum":["earliest","latest"]},{"type":"object","properties":{"offset":{"type":"integer","minimum":0}},"required":["offset"]},{"type":"object","properties":{"timestamp":{"type":"integer","minimum":0}},"required":["timestamp"]},{"type":"object","properties":{"shift":{"type":"integer","minimum":-9007199254740991}},"required":["shift"]}]},"topics":{"type":"array","minItems":1,"items":{"type":"object","properties":{"topic":{"type":"string"},"partitions":{"type":"array","minItems":1,"items":{"type":"integer","minimum":0}}},"required":["topic"]}},"dryRun":{"type":"boolean"}},"required":["group","to"]}},
   describeGroupConfigs: {"method":"GET","path":"/api/v1/groups/{group}/configs","isRepeatable":true},
