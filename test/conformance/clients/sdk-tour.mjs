@@ -10,7 +10,7 @@ const sizes = [];
 for (const compression of /** @type {const} */ (['none', 'gzip', 'snappy', 'lz4', 'zstd'])) {
   const producer = client.producer({ compression });
   for (const size of [10, 65_536, 900_000]) {
-    const { offset } = await producer.send({ topic: name, value: 'x'.repeat(size) });
+    const { offset = 0 } = await producer.send({ topic: name, value: 'x'.repeat(size) });
     for await (const { value } of client.read({ topic: name, partition: 0, from: { offset } })) sizes.push(value?.length);
   }
 }
@@ -26,7 +26,7 @@ const { value: job } = await client.queue({ group: name, topics: [jobs], from: '
 await job.acknowledge();
 
 await client.admin.createTopic(`${name}-echo`);
-await client.serve(`${name}-echo`, ({ value }) => value).ready();
+await client.serve({ topic: `${name}-echo`, group: `${name}-echo` }, ({ value }) => value).ready();
 const reply = await client.request({ topic: `${name}-echo`, value: 'hello' }, { valueDeserializer: text.deserialize });
 
 console.log(JSON.stringify({ sizes, counter: table.get('a'), job: job.value, reply: reply.value }));

@@ -26,7 +26,7 @@ test('a rolling restart, an election and a reassignment repeat nothing, and a ki
   const client = clients[0] as Client;
   await Promise.all([client.admin.ensureTopic(jobs), client.admin.ensureTopic(events), client.admin.ensureTopic('echo')]);
   const [started, consumed, errors] = [[] as number[], [] as number[], [] as string[]];
-  const onError = (error: Error) => void errors.push(error.message);
+  const onError = (error: unknown) => void errors.push(String(error));
   const runs = clients.flatMap((each) => [
     each.queue({ group: 'workers', topics: [jobs], from: 'beginning', onError }).run({
       concurrency: 50,
@@ -36,7 +36,7 @@ test('a rolling restart, an election and a reassignment repeat nothing, and a ki
       eachMessage: ({ value }) => setTimeout(100, consumed.push(value)),
     }),
   ]);
-  await Promise.all(clients.map((each) => each.serve('echo', ({ value }) => value).ready()));
+  await Promise.all(clients.map((each) => each.serve({ topic: 'echo', group: 'echo' }, ({ value }) => value).ready()));
 
   const producer = client.producer();
   const pending: Promise<unknown>[] = [];

@@ -73,7 +73,7 @@ test('behind a million scheduled jobs, and across kills, no job is early, lost, 
   };
   for (let round = 0; round < 5; round++) {
     await untilProgress();
-    const leader = (await client.admin.describeTopic('__scheduled_jobs')).partitions[0]?.leader ?? 0;
+    const leader = (await client.admin.describeTopic('__scheduled_jobs')).partitions[0]?.leaderId ?? 0;
     await cli.out(['cluster', 'ok-to-stop', String(leader), '--wait']);
     await Promise.all([cluster.node(leader).kill('SIGKILL'), worker.destroy()]);
     worker = await startWorker();

@@ -101,7 +101,7 @@ test('the job commands schedule, list and cancel, and group describe counts the 
   const cli = commandsAt(cluster.addressesOf(2).gateway);
   const schedule = ['job', 'schedule', 'cli', 'later', '--id', 'a', '--at', '2100-01-01T00:00:00Z'];
   expect(await cli.out(schedule)).toBe('scheduled a for 2100-01-01T00:00:00.000Z\n');
-  const queue = queueOf(client, 'cli', { prefetch: 0, deadLetterTopic: 'dlq.cli' });
+  const queue = queueOf(client, 'cli', { deadLetterTopic: 'dlq.cli' });
   await (await next(queue)).release({ delayMs: hourMs });
   await (await next(queue)).reject();
   await next(queue);
@@ -117,14 +117,14 @@ test('the job commands schedule, list and cancel, and group describe counts the 
 test('a worker skips the jobs of an aborted transaction', async () => {
   await client.admin.createTopic('aborted', { partitions: 1 });
   const producer = client.producer({ transactionalId: 'aborted' });
-  await producer.initTransactions();
-  for (const end of ['abortTransaction', 'commitTransaction'] as const) {
-    producer.beginTransaction();
-    await producer.send({ topic: 'aborted', value: end });
-    await producer[end]();
-  }
+  const aborted = producer.transaction(async (tx) => {
+    await tx.send({ topic: 'aborted', value: 'aborted' });
+    throw new Error('changed my mind');
+  });
+  await expect(aborted).rejects.toThrow('changed my mind');
+  await producer.transaction((tx) => tx.send({ topic: 'aborted', value: 'committed' }));
   const queue = queueOf(client, 'aborted');
-  expect((await next(queue)).value).toBe('commitTransaction');
+  expect((await next(queue)).value).toBe('committed');
   await queue.close();
 });
 

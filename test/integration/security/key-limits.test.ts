@@ -167,7 +167,9 @@ test("a key-limited token cannot write a record that is too large for the backen
     stampBatch(batch, crc32c);
     const ports = {
       produce: { recordWork, clock: { rawWallMs: Date.now } },
-      quotaEnforcer: { recordsBucketOf: () => ({ capacity: 1, debtMs: 0, charge() {}, tokensOf() {}, tryTake() {} }) },
+      quotaEnforcer: {
+        recordsBucketOf: () => ({ capacity: 1, debtMs: 0, charge: () => 0, tokensOf: () => 0, tryTake: () => false }),
+      },
     };
     const result = visitorCheckOf(ports as never, access, noGrants)?.(batch, { name: 'carts', partitions: [{}] } as never, 0);
     return result?.ok ? undefined : result?.error.error;

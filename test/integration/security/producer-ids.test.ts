@@ -12,7 +12,9 @@ const ports = {
   commands: { allocateProducer: async () => ok({ producerId: 7, producerEpoch: 0 }) },
   routing: { view: { security: { tables: { secrets: new Map([[secretNames.voucherKey, 'c2VjcmV0']]) } } } },
   produce: { recordWork: { rebuildForVisitor: ok }, clock: { rawWallMs: () => 0 } },
-  quotaEnforcer: { recordsBucketOf: () => ({ capacity: 1, debtMs: 0, charge() {}, tokensOf() {}, tryTake() {} }) },
+  quotaEnforcer: {
+    recordsBucketOf: () => ({ capacity: 1, debtMs: 0, charge: () => 0, tokensOf: () => 0, tryTake: () => false }),
+  },
 } as never;
 
 async function allocate(principal: Principal) {
