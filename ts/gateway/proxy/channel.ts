@@ -140,7 +140,12 @@ export class Channel {
     this.#events.onFrame?.();
     if (frame.length === 0) return;
     this.#ports.count.bytes('received', frame.length);
-    if (!this.#deliver(frame)) this.close('the other node sent a malformed or unexpected message');
+    if (this.#deliver(frame)) return;
+    this.#ports.log.error?.(
+      { size: frame.length },
+      'closing a proxy connection: the other node sent a malformed or unexpected message',
+    );
+    this.close('the other node sent a malformed or unexpected message');
   }
 
   #deliver(frame: Buffer): boolean {

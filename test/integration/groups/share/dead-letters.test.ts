@@ -204,7 +204,7 @@ describe('postponed records', () => {
       first: offset(at),
       last: offset(at),
       type: 'release' as const,
-      delayMs: hourMs + 100 * at,
+      delayMs: at % 2 === 0 ? 500 : 1000,
     }));
     world.leader.shares.acknowledge(
       { groupId, memberId: 'one' },

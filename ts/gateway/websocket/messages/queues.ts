@@ -123,7 +123,8 @@ export const queueHeartbeat: MessageHandler<'queueHeartbeat'> = (context, reques
   const keyOf = (each: KeepAlive) => `${partitionKeyOf(each)} ${each.memberId}`;
   for (const [index, each] of partitions.entries()) {
     const topicId = topicIdOf(each.topicId);
-    const ranges = each.ranges as readonly DeliveredRange[];
+    // A decoded message inherits the fields that are 0, so they would be missing from the JSON for another node.
+    const ranges = each.ranges.map(({ first, last, deliveryCount }) => ({ first, last, deliveryCount }) as DeliveredRange);
     if (rejectsMember(context, requestId, { groupId, memberId: each.memberId })) return;
     const request = topicId && { groupId, memberId: each.memberId, topicId, partition: each.partition, sessionTimeoutMs, ranges };
     const isListedOnce = request !== undefined && held.set(keyOf(request), request).size > index;
