@@ -23,6 +23,7 @@ import { exitCodes } from '#ts/model/exit-codes';
 import { backupMetrics } from '#ts/services/backup/service/metrics';
 import { metricsByMirror, mirrorMetrics } from '#ts/services/mirror/metrics';
 import { registryMetrics } from '#ts/services/registry/metrics';
+import { schedulerMetrics } from '#ts/services/scheduler/metrics';
 import { tierMetrics } from '#ts/services/tiering/metrics';
 import { shardMetrics } from '#ts/shard/metrics';
 import { adminReference, adminTypes } from './admin-api.js';
@@ -86,6 +87,7 @@ export const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   Services: serviceMetrics,
   Threads: threadMetrics,
   Mirroring: { ...mirrorMetrics, ...metricsByMirror },
+  'Scheduled jobs': schedulerMetrics,
   Machine: machineMetrics,
   Gateways: gatewayMetricDefinitions,
   Shards: shardMetrics,

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { benchFolder } from '../harness/bench-folder.js';
@@ -45,6 +45,15 @@ async function install(name: string, pinned: string, build: (home: string) => Pr
   const outdated = (await readdir(builds)).filter((each) => each.startsWith(`${name}-`) && !each.startsWith(pinned));
   await Promise.all(outdated.map((each) => rm(join(builds, each), { recursive: true, force: true })));
   return home;
+}
+
+/** Installs the packages pinned by a folder's package-lock.json. Returns the directory that has their `node_modules`. */
+export function installedNpmPackages(folder: string): Promise<string> {
+  const pins = ['package.json', 'package-lock.json'].map((name) => join(folder, name));
+  return installed(basename(folder), pins, async (draft) => {
+    for (const pin of pins) await copyFile(pin, join(draft, basename(pin)));
+    await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: draft });
+  });
 }
 
 /** Installs the jars pinned by a folder's pom.xml and checksums.txt. */

@@ -39,7 +39,7 @@ const stateScenario = (name: string, ...goals: Goal[]): Scenario => ({
   remarks: [remark('ours_p50_ms', 'ms p50'), remark('nats_p50_ms', 'NATS'), remark('cpu_ratio', 'of the CPU')],
 });
 
-/** Latency through the SDK, against NATS. */
+/** What an application gets through the SDK, against NATS and BullMQ. */
 export const serviceScenarios: readonly Scenario[] = [
   ...sendToArrival.map(
     ({ names, goals }): Scenario => ({
@@ -73,4 +73,13 @@ export const serviceScenarios: readonly Scenario[] = [
   stateScenario('get 1 in flight', atMost('p50_ratio', 2)),
   stateScenario('get 32 in flight', atMost('p50_ratio', 2), atLeast('rate_ratio', 1)),
   stateScenario('update 32 in flight', atLeast('rate_ratio', 2)),
+  {
+    ...shared,
+    name: 'jobs',
+    program: 'jobs.js',
+    cases: cases('10 in flight', '100 in flight'),
+    headline: { ours: 'ours_rate_per_s', peer: 'bullmq_rate_per_s', unit: 'jobs/s' },
+    goals: [atLeast('rate_ratio', 3)],
+    remarks: [remark('cpu_ratio', 'of the CPU')],
+  },
 ];

@@ -1,12 +1,8 @@
-import { execFile } from 'node:child_process';
-import { copyFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import { installed } from '../../bench/peers/installed.js';
+import { installedNpmPackages } from '../../bench/peers/installed.js';
 import { Driver } from '../support/driver.mjs';
 
-const run = promisify(execFile);
 const folder = fileURLToPath(new URL('clients', import.meta.url));
 
 /**
@@ -23,9 +19,5 @@ export async function openOidcServer(): Promise<Driver> {
 }
 
 export function installedPackages(source: string): Promise<string> {
-  const pins = ['package.json', 'package-lock.json'].map((name) => join(folder, '..', source, name));
-  return installed(source, pins, async (draft) => {
-    for (const pin of pins) await copyFile(pin, join(draft, basename(pin)));
-    await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: draft });
-  });
+  return installedNpmPackages(join(folder, '..', source));
 }

@@ -1,9 +1,13 @@
 // One interface to the JavaScript clients of Millrace and NATS, for the service scenarios.
 
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import * as sdk from '@millrace/client';
 import { DeliverPolicy, JetStreamApiError, jetstream } from '@nats-io/jetstream';
 import { type KV, Kvm } from '@nats-io/kv';
 import { connect as connectToNats } from '@nats-io/transport-node';
+import { benchFolder } from '../../harness/bench-folder.js';
+import { installedNpmPackages } from '../../peers/installed.js';
 import { connectToNatsWebSocket, type Login } from '../../peers/nats.js';
 
 export interface Endpoint {
@@ -90,5 +94,48 @@ async function nats({ system, address, topic, login }: Endpoint): Promise<Connec
       }
     },
     close: () => client.close(),
+  };
+}
+
+export interface JobQueue {
+  add(): Promise<unknown>;
+  /** Calls `onJob` for every job, with this many at once. */
+  work(concurrency: number, onJob: () => void): Promise<unknown>;
+  /** The jobs whose end the server has not stored. */
+  countUnfinished(): Promise<number>;
+  close(): Promise<unknown>;
+}
+
+export async function millraceQueue(address: string): Promise<JobQueue> {
+  const client = await sdk.connect(address);
+  const [producer, topic] = [client.producer(), sdk.defineTopic<object>('jobs', { kind: 'jobs' })];
+  await client.admin.ensureTopic(topic);
+  return {
+    add: () => producer.send({ topic, value: {} }),
+    work(concurrency, eachMessage) {
+      const queue = client.queue({ group: 'workers', topics: [topic] });
+      void queue.run({ concurrency, eachMessage });
+      return queue.ready();
+    },
+    countUnfinished: async () =>
+      (await client.admin.describeGroup('workers')).partitions.reduce((sum, { lag = 1 }) => sum + lag, 0),
+    close: () => client.close(),
+  };
+}
+
+export async function bullQueue(address: string): Promise<JobQueue> {
+  const { Queue, Worker } = createRequire(`${await installedNpmPackages(join(benchFolder, 'peers/bullmq'))}/`)('bullmq');
+  const [host, port] = address.split(':');
+  const connection = { host, port: Number(port) };
+  const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: true } });
+  const open = [queue];
+  return {
+    add: () => queue.add('job', {}),
+    work(concurrency, onJob) {
+      open.unshift(new Worker('jobs', async () => onJob(), { connection, concurrency }));
+      return open[0].waitUntilReady();
+    },
+    countUnfinished: () => queue.getJobCountByTypes('waiting', 'active'),
+    close: () => Promise.all(open.map((each) => each.close())),
   };
 }

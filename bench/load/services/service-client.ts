@@ -5,7 +5,7 @@ import { randomInt } from 'node:crypto';
 import { startClientProcess } from '../../harness/client-process.js';
 import { sleep } from '../../harness/scenario.js';
 import { until } from '../cluster/until.js';
-import { type Connection, connect, type Endpoint } from './connections.js';
+import { bullQueue, type Connection, connect, type Endpoint, type JobQueue, millraceQueue } from './connections.js';
 
 const [keysCount, deliverySecondsMax] = [2000, 180];
 const counters = Array.from({ length: 1000 }, (_, index) => index);
@@ -33,6 +33,7 @@ export const startServiceClient = () => startClientProcess(import.meta.url, Serv
 /** @public The child process imports this class by its name. */
 export class ServiceClient {
   #connection!: Connection;
+  #queue: JobQueue | undefined;
   /** The number of the next record that this connection sends or expects. */
   #sequence = 0;
   #latenciesMs: number[] = [];
@@ -43,7 +44,24 @@ export class ServiceClient {
   }
 
   async close(): Promise<void> {
-    await this.#connection.close();
+    await (this.#queue ?? this.#connection).close();
+  }
+
+  /** With a concurrency, this process is the worker. */
+  async openQueue(system: 'ours' | 'bullmq', address: string, concurrency?: number): Promise<void> {
+    this.#queue = await (system === 'ours' ? millraceQueue : bullQueue)(address);
+    this.#sequence = 0;
+    if (concurrency !== undefined) await this.#queue.work(concurrency, () => this.#sequence++);
+  }
+
+  addJobs(seconds: number, inFlightCount: number): Promise<readonly number[]> {
+    return this.#callRepeatedly(seconds, inFlightCount, async () => this.#queue?.add());
+  }
+
+  /** Waits until the server has no unfinished job, and checks that each has run once. */
+  async finishJobs(addedCount: number): Promise<void> {
+    while (this.#sequence < addedCount || (await this.#queue?.countUnfinished()) !== 0) await sleep(5);
+    assert.equal(this.#sequence, addedCount, 'a job ran twice');
   }
 
   /** Sends in an open loop and waits for the acknowledgements. Returns the number of records sent since `connect`. */

@@ -1,4 +1,4 @@
-// Measures the cases that share one pair of freshly started systems, Millrace and NATS.
+// Measures the cases that share one pair of freshly started systems, Millrace and a peer.
 //
 // 1. Each system in turn gets 20 s of the warm-up case. Its first ten seconds are reported with that case, as `fresh_` metrics.
 // 2. Each case then gets one unmeasured second, followed by interleaved runs.

@@ -24,10 +24,11 @@ async function watch(topic: string) {
   return { seen, values: () => seen.map(({ value }) => value) };
 }
 
-test('a job becomes an ordinary record with its key and headers, and not before it is due', async () => {
+test('a job becomes an ordinary record with its key and headers, not before it is due, and waits for the first worker', async () => {
   const mails = defineTopic<{ to: string }>('mails', { kind: 'jobs' });
   const job = await client.schedule({ topic: mails, key: 'k', value: { to: 'ann' }, headers: { a: 'b' } }, { delayMs: 300 });
-  const queue = client.queue({ group: 'mails', topics: [mails], from: 'beginning' });
+  await expect.poll(async () => (await client.admin.describeSchedule({ topic: 'mails' })).count, patience).toBe(0);
+  const queue = client.queue({ group: 'mails', topics: [mails] });
   const { value: record } = await queue[Symbol.asyncIterator]().next();
   expect(record).toMatchObject({ key: 'k', value: { to: 'ann' }, headers: [{ name: 'a' }] });
   expect(record.timestamp).toBeGreaterThanOrEqual(job.at);

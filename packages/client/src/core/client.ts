@@ -36,7 +36,7 @@ import { type RangeOptions, readPartition } from './consumer/range.js';
 import { type ScanListener, type ScanOptions, StreamScan } from './consumer/stream-scan.js';
 import { Subscriptions } from './consumer/subscriptions.js';
 import type { Context } from './context.js';
-import { resolveTopics, withDeserializers } from './declaration.js';
+import { resolveTopics, withDeserializers, withQueueStart } from './declaration.js';
 import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
 import { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, isMemberOption } from './group/options.js';
@@ -334,7 +334,7 @@ export class Client {
   queue<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
     options: QueueOptions<Key, Value, T>,
   ): Queue<KeyOf<T, Key>, ValueOf<T, Value>> {
-    const queue: Queue<KeyOf<T, Key>, ValueOf<T, Value>> = new Queue(this.#context, resolveTopics(options), () =>
+    const queue: Queue<KeyOf<T, Key>, ValueOf<T, Value>> = new Queue(this.#context, resolveTopics(withQueueStart(options)), () =>
       this.#groupConsumers.delete(queue),
     );
     this.#groupConsumers.add(queue);

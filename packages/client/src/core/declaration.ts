@@ -144,3 +144,10 @@ export function topicsOf(options: unknown): readonly unknown[] {
 export function resolveTopics<Named>(options: object): Named {
   return withNames(withDeserializers(options, topicsOf(options)));
 }
+
+/** The jobs that were added before the first worker started are not skipped. */
+export function withQueueStart(options: { readonly from?: unknown }): object {
+  const topics = topicsOf(options);
+  const areJobs = topics.length > 0 && topics.every((topic) => Object(topic).kind === 'jobs');
+  return areJobs ? { ...options, from: options.from ?? 'beginning' } : options;
+}
