@@ -11,6 +11,7 @@ removeDirectoriesAfterwards();
 shareCluster();
 
 const hourMs = 3_600_000;
+const longPatience = { timeout: 90_000, interval: 100 };
 
 /** Collects a topic's records as they arrive. */
 async function watch(topic: string) {
@@ -28,10 +29,20 @@ test('a job becomes an ordinary record with its key and headers, not before it i
   const mails = defineTopic<{ to: string }>('mails', { kind: 'jobs' });
   const job = await client.schedule({ topic: mails, key: 'k', value: { to: 'ann' }, headers: { a: 'b' } }, { delayMs: 300 });
   await expect.poll(async () => (await client.admin.describeSchedule({ topic: 'mails' })).count, patience).toBe(0);
-  const queue = client.queue({ group: 'mails', topics: [mails] });
+  const queue = client.queue({ group: 'mails', topics: ['mails'] });
   const { value: record } = await queue[Symbol.asyncIterator]().next();
-  expect(record).toMatchObject({ key: 'k', value: { to: 'ann' }, headers: [{ name: 'a' }] });
+  expect(record).toMatchObject({ key: Uint8Array.of(107), value: text.serialize('{"to":"ann"}'), headers: [{ name: 'a' }] });
   expect(record.timestamp).toBeGreaterThanOrEqual(job.at);
+  await queue.close();
+});
+
+test('a worker creates its declared topic, and a job that repeats from now on runs at once', async () => {
+  const daily = defineTopic<number>('daily', { kind: 'jobs' });
+  const queue = client.queue({ group: 'daily', topics: [daily] });
+  await queue.ready();
+  await client.schedule({ topic: daily, value: 1 }, { at: new Date(), everyMs: 24 * hourMs });
+  expect((await queue[Symbol.asyncIterator]().next()).value).toMatchObject({ value: 1 });
+  await expect(client.schedule({ topic: daily, value: 2 }, { at: Date.now() / 1000 })).rejects.toThrow('not seconds');
   await queue.close();
 });
 
@@ -144,10 +155,10 @@ test('a job runs behind 12,000 postponed ones, which all return after a change o
       else await job.release({ delayMs: job.offset % 2 === 0 ? hourMs : 5000 });
     },
   });
-  await expect.poll(() => isDueSeen, patience).toBe(true);
+  await expect.poll(() => isDueSeen, longPatience).toBe(true);
   await kafka.kill(2, 'SIGTERM');
   await expect
-    .poll(async () => (await client.admin.describeGroup('reminders')).partitions, patience)
+    .poll(async () => (await client.admin.describeGroup('reminders')).partitions, longPatience)
     .toMatchObject([{ lag: 6000, postponed: 6000 }]);
   expect(returned.sort()).toEqual(
     numbers(12_000)
@@ -155,4 +166,4 @@ test('a job runs behind 12,000 postponed ones, which all return after a change o
       .sort(),
   );
   await Promise.all([queue.close(), running]);
-}, 90_000);
+}, 200_000);

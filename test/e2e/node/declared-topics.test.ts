@@ -229,3 +229,13 @@ test("a visitor's token is issued for declarations, and its table warns too", as
   expect(warnings()).toEqual([expect.stringContaining("the rows of topic 'news' expire")]);
   await Promise.all([ann.close(), backend.close()]);
 });
+
+test('update neither transforms a value twice nor resolves with one that it has not stored', async () => {
+  const prices = defineTopic('cents', { kind: 'state', schema: z.object({ price: z.number().transform((each) => each * 100) }) });
+  await client.producer().send({ topic: prices, key: 'a', value: { price: 1 } });
+  await expect(client.update(prices, 'a', (old) => old)).rejects.toThrow('transform the value a second time');
+  const counts = defineTopic('defaults', { kind: 'state', schema: z.object({ count: z.number().default(1) }) });
+  await client.update(counts, 'a', () => ({}));
+  const unchanged = await client.update(counts, 'a', (old) => void Object.assign(old ?? {}, { count: 0 }));
+  expect(unchanged?.value).toEqual({ count: 1 });
+});

@@ -29,10 +29,10 @@ export async function ensureStartOffsets(
 ): Promise<EnsuredOffsets> {
   const ready: SharedPartition[] = [];
   const config = routing.view.groupConfigOf(groupId);
-  const at = start ?? configuredStart(config, clock.wallMs());
   const failures = await mapBoundedAsync(
     topics.flatMap(split),
     async ({ topic, topicId, partitions }): Promise<Failure | undefined> => {
+      const at = start ?? configuredStart(config, routing.topic(topic), clock.wallMs());
       const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) =>
         listOffsets(leaders, { topic, partitions, at, isolation: config.workerIsolationLevel }, resolve),
       );

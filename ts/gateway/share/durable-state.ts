@@ -14,6 +14,7 @@ import {
   type ShareState,
   summaryOf,
 } from '../../model/groups/share-requests.js';
+import type { TopicRoute } from '../../model/ports.js';
 import type { GroupRouting } from '../operations/group-routing.js';
 import { isViewCurrent } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -189,7 +190,7 @@ export class DurableState {
 function findInitialState(routed: RoutedPartition, config: GroupConfig, wallMs: number, done: Done<ShareState>): void {
   const lookup = {
     routed,
-    start: configuredStart(config, wallMs),
+    start: configuredStart(config, routed.topic, wallMs),
     isolation: config.shareIsolationLevel,
     checkView: isViewCurrent,
   };
@@ -202,7 +203,12 @@ function findInitialState(routed: RoutedPartition, config: GroupConfig, wallMs: 
 }
 
 /** Returns a group's start position in a partition for which it has no state, from `share.auto.offset.reset`. */
-export function configuredStart({ shareAutoOffsetReset: reset }: GroupConfig, wallMs: number): Start {
+export function configuredStart(
+  { shareAutoOffsetReset: reset }: GroupConfig,
+  topic: TopicRoute | undefined,
+  wallMs: number,
+): Start {
+  if (reset === undefined) return { at: topic?.kind === 'jobs' ? 'beginning' : 'end' };
   if (reset.kind === 'by_duration') return { at: 'timestamp', timestampMs: Math.max(0, wallMs - reset.durationMs) };
   return { at: reset.kind === 'earliest' ? 'beginning' : 'end' };
 }

@@ -26,7 +26,8 @@ export interface GroupConfig {
   readonly shareIsolationLevel: 'read_uncommitted' | 'read_committed';
   /** Applies instead while a partition has an SDK worker. It differs only in its default. */
   readonly workerIsolationLevel: GroupConfig['shareIsolationLevel'];
-  readonly shareAutoOffsetReset: ShareOffsetReset;
+  /** Undefined unless the group sets it. See `configuredStart`. */
+  readonly shareAutoOffsetReset: ShareOffsetReset | undefined;
   readonly deadLetterTopic: string | undefined;
   readonly deadLettersCopyRecords: boolean;
   /** The broker setting `errors.deadletterqueue.topic.name.prefix`. A group cannot override it. */
@@ -101,7 +102,7 @@ const texts = {
   'share.auto.offset.reset': {
     type: 'string',
     default: 'latest',
-    doc: 'Where a share group starts in a partition that it has not read before: latest, earliest, or by_duration: followed by an ISO 8601 duration, such as by_duration:PT1H.',
+    doc: 'Where a share group starts in a partition that it has not read before: latest, earliest, or by_duration: followed by an ISO 8601 duration, such as by_duration:PT1H. While this is not set, a topic of the kind jobs is read from its beginning.',
     expected: 'latest, earliest or by_duration:PnDTnHnMn.nS',
     isValid: (value) => offsetResetOf(value) !== undefined,
   },
@@ -233,7 +234,7 @@ export function effectiveGroupConfig(configs: GroupConfigs, settings: GroupConfi
     shareRenewAcknowledgeEnable: textOf(configs, 'share.renew.acknowledge.enable') === 'true',
     shareIsolationLevel: textOf(configs, 'share.isolation.level') as GroupConfig['shareIsolationLevel'],
     workerIsolationLevel: configs['share.isolation.level'] === 'read_uncommitted' ? 'read_uncommitted' : 'read_committed',
-    shareAutoOffsetReset: offsetResetOf(textOf(configs, 'share.auto.offset.reset')) ?? { kind: 'latest' },
+    shareAutoOffsetReset: offsetResetOf(configs['share.auto.offset.reset'] ?? ''),
     deadLetterTopic: textOf(configs, 'errors.deadletterqueue.topic.name') || undefined,
     deadLettersCopyRecords: textOf(configs, 'errors.deadletterqueue.copy.record.enable') === 'true',
     deadLetterTopicPrefix: settings['errors.deadletterqueue.topic.name.prefix'],

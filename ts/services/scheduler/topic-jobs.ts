@@ -13,6 +13,8 @@ export interface Turn {
 
 /** How long an ID is remembered after its job was sent or cancelled. Less than the topic's `delete.retention.ms`. */
 const rememberedMs = 3_600_000;
+/** A job that repeats from a time further in the past starts with its next repeat. */
+const lateMsMax = 60_000;
 const claim = { countMax: 500, sizeMax: 512 << 10 };
 const batchHeaderSize = 61;
 /** These differ between two calls that schedule the same job. */
@@ -71,7 +73,8 @@ export class TopicJobs {
     if (old?.isDeleted === false) this.#removeTimer(parseHex(old.fields.position), nowMs);
     // The clock is rounded down, so a delay needs one more millisecond.
     const firstMs = atMs ?? nowMs + 1 + (delayMs ?? everyMs ?? 0);
-    const dueMs = firstMs >= nowMs ? firstMs : everyMs === undefined ? nowMs : nextRepeat(firstMs, everyMs, nowMs);
+    const repeatMs = everyMs === undefined ? nowMs : nextRepeat(firstMs, everyMs, nowMs);
+    const dueMs = firstMs >= nowMs - lateMsMax ? firstMs : repeatMs;
     this.#add(turn, id, { everyMs, hash: digest, requestIds: requestIdsAfter(old, requestId) }, JSON.stringify(record), dueMs);
     return { atMs: dueMs, isNew: true };
   }

@@ -36,17 +36,18 @@ import { type RangeOptions, readPartition } from './consumer/range.js';
 import { type ScanListener, type ScanOptions, StreamScan } from './consumer/stream-scan.js';
 import { Subscriptions } from './consumer/subscriptions.js';
 import type { Context } from './context.js';
-import { resolveTopics, withDeserializers, withQueueStart } from './declaration.js';
+import { resolveTopics, withDeserializers } from './declaration.js';
 import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
 import { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, isMemberOption } from './group/options.js';
 import type { Observer } from './observer.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
+import { findOrCreate } from './producer/topics.js';
 import type { QueueOptions } from './queue/options.js';
 import { Queue } from './queue/queue.js';
 import { type ScheduledJob, type ScheduledRecord, type ScheduleOptions, Schedules } from './queue/schedule.js';
-import { RecentTopics } from './recent-topics.js';
+import { RecentTopics, topicWaitMs } from './recent-topics.js';
 import { Caller, type RequestOptions, type RequestRecord } from './request/caller.js';
 import type { RequestHandler, ServeOptions } from './request/serve-options.js';
 import { RequestServer } from './request/server.js';
@@ -56,7 +57,7 @@ import { type UpdateOptions, type Updater, Updates } from './state/update.js';
 import { TableLink } from './table/link.js';
 import type { TableKey, TableOptions } from './table/options.js';
 import { Table } from './table/table.js';
-import { type KeyOf, type Topic, type TypeOf, type ValueOf, withNames } from './topic.js';
+import { isDeclared, type KeyOf, type Topic, type TypeOf, type ValueOf, withNames } from './topic.js';
 import type { Tracing } from './tracing.js';
 import type { TransactionalProducerOptions } from './transaction/options.js';
 import { TransactionalProducer } from './transaction/transactional-producer.js';
@@ -334,10 +335,13 @@ export class Client {
   queue<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
     options: QueueOptions<Key, Value, T>,
   ): Queue<KeyOf<T, Key>, ValueOf<T, Value>> {
-    const queue: Queue<KeyOf<T, Key>, ValueOf<T, Value>> = new Queue(this.#context, resolveTopics(withQueueStart(options)), () =>
+    const queue: Queue<KeyOf<T, Key>, ValueOf<T, Value>> = new Queue(this.#context, resolveTopics(options), () =>
       this.#groupConsumers.delete(queue),
     );
     this.#groupConsumers.add(queue);
+    // A worker may start before the first producer. If it cannot create a topic, the queue reports that it is missing.
+    for (const topic of options.topics)
+      if (isDeclared(topic)) findOrCreate(this.#context, topic, topicWaitMs).catch(() => undefined);
     return queue;
   }
 

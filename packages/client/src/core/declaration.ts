@@ -97,6 +97,17 @@ export function serializeDeclared(topic: DeclaredTopic, value: unknown): Uint8Ar
   return encodeUtf8(document);
 }
 
+/** Throws if writing back a value that was read would change it, as with a transform that multiplies by 100. */
+export function checkWritableAgain(topic: Topic, output: unknown): void {
+  if (!isDeclared(topic) || topic.schema === undefined) return;
+  const document = (value: unknown) => JSON.stringify(value, (_, each) => (typeof each === 'bigint' ? String(each) : each));
+  const again = topic.schema['~standard'].validate(topic.valueSerializer ? output : JSON.parse(document(output) ?? 'null'));
+  if ('value' in again && again.issues === undefined && document(again.value) !== document(output))
+    throw invalidArgument(
+      `update: the schema of topic '${topic.name}' would transform the value a second time; use one without that transform`,
+    );
+}
+
 type DeserializerOptions = Partial<Record<`${RecordPart}Deserializer`, Deserializer<unknown>>>;
 
 function valueDeserializerOf(topic: DeclaredTopic): Deserializer<unknown> {
@@ -143,11 +154,4 @@ export function topicsOf(options: unknown): readonly unknown[] {
 /** Turns a reader's options into ones with only names and deserializers. */
 export function resolveTopics<Named>(options: object): Named {
   return withNames(withDeserializers(options, topicsOf(options)));
-}
-
-/** The jobs that were added before the first worker started are not skipped. */
-export function withQueueStart(options: { readonly from?: unknown }): object {
-  const topics = topicsOf(options);
-  const areJobs = topics.length > 0 && topics.every((topic) => Object(topic).kind === 'jobs');
-  return areJobs ? { ...options, from: options.from ?? 'beginning' } : options;
 }

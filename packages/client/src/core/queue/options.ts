@@ -23,8 +23,8 @@ export interface QueueOptions<Key, Value, T = string> {
   readonly group: string;
   readonly topics: readonly T[];
   /**
-   * The group's start position in a partition that it has never read. Default: the beginning if the topics are declared
-   * as `jobs`, and otherwise the group's `share.auto.offset.reset`, which is the end.
+   * The group's start position in a partition that it has never read. Default: the group's `share.auto.offset.reset`, or
+   * else the beginning of a topic of the kind `jobs`, and the end of any other.
    */
   readonly from?: 'beginning' | 'end' | { readonly time: number | Date };
   /** How many records to acquire at once. Their locks run while they wait to be processed. Default: 1. */

@@ -57,14 +57,17 @@ interface Call {
 
 const between = (min: number, max: number) =>
   rule(`a number from ${min} to ${max}`, (value) => typeof value === 'number' && value >= min && value <= max);
-const aTime = between(0, 9_999_999_999_999);
+/** A smaller number is most likely in seconds. */
+const aTime = between(1e11, 9_999_999_999_999);
 const anId = rule(
   'a string of 1 to 256 characters',
   (value) => typeof value === 'string' && /^\P{Surrogate}{1,256}$/u.test(value) && value.length <= 256,
 );
 const scheduleShape: Shape<ScheduleOptions<never>> = {
   id: anId,
-  at: rule('a Date, or milliseconds since the Unix epoch', (value) => aTime.test(value instanceof Date ? Number(value) : value)),
+  at: rule('a valid Date after 1973, or milliseconds (not seconds) since the Unix epoch', (value) =>
+    aTime.test(value instanceof Date ? Number(value) : value),
+  ),
   delayMs: between(0, 3e12),
   everyMs: between(10, 3e12),
   valueSerializer: aFunction,

@@ -14,7 +14,7 @@ import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { aKey, bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
-import { withDeserializers } from '../declaration.js';
+import { checkWritableAgain, withDeserializers } from '../declaration.js';
 import { ConflictError, UnknownTopicError } from '../errors.js';
 import { headersOf, type ProducerRecord, serializeValue } from '../producer/record.js';
 import { findOrCreate } from '../producer/topics.js';
@@ -105,9 +105,11 @@ export class Updates {
       let value: Uint8Array | null | undefined;
       try {
         old = await recordOf(context, topic, read, readOptions);
+        if (old !== undefined) checkWritableAgain(given, old.value);
         const next = await change(old?.value as never);
         signal?.throwIfAborted();
-        if (next === undefined || (next === null && old === undefined)) return old;
+        // `change` may have modified the old value.
+        if (next === undefined || (next === null && old === undefined)) return await recordOf(context, topic, read, readOptions);
         value = serializeValue(given, next, valueSerializer);
       } finally {
         if (value === undefined) connection.request({ writeRecord: { topic, key } }, 'writeRecord').catch(() => undefined);
