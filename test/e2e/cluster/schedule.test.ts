@@ -31,7 +31,7 @@ test('a job becomes an ordinary record with its key and headers, not before it i
   await expect.poll(async () => (await client.admin.describeSchedule({ topic: 'mails' })).count, patience).toBe(0);
   const queue = client.queue({ group: 'mails', topics: ['mails'] });
   const { value: record } = await queue[Symbol.asyncIterator]().next();
-  expect(record).toMatchObject({ key: Uint8Array.of(107), value: text.serialize('{"to":"ann"}'), headers: [{ name: 'a' }] });
+  expect(record).toMatchObject({ key: Uint8Array.of(107), value: new TextEncoder().encode('{"to":"ann"}'), headers: [{ name: 'a' }] });
   expect(record.timestamp).toBeGreaterThanOrEqual(job.at);
   await queue.close();
 });
