@@ -65,7 +65,7 @@ test('the group commands show a group, refuse to change it while it is active, a
   ]);
   expect(list).toContain('cli\tshare\tStable\t1\t3\n');
   expect(described).toMatch(
-    /^share group cli: Stable, 1 member, lag 3, .*\n\nmember .*\n\w+ .* cli:0\n\ntopic .*\ncli +0 +1 +4 +3 +\w+ +0 +0\n$/,
+    /^share group cli: Stable, 1 member, lag 3, .*\njobs: .*\n\nmember .*\n\w+ .* cli:0\n\ntopic .*\ncli +0 +1 +4 +3 +\w+ +0 +0\n$/,
   );
   expect([active, missing, wrong, noPartition]).toMatchObject([
     { status: 1, stderr: expect.stringContaining('is active') },

@@ -175,7 +175,7 @@ test('a record whose lock expires goes to another member, and its first member c
   await Promise.all([slow.close(), other.close()]);
 });
 
-test('a read_committed group skips aborted transactions, and by default a group gets them without their markers', async () => {
+test('a worker skips aborted transactions, and in a read_uncommitted group gets them without their markers', async () => {
   await fill('aborted', []);
   const producer = client.producer({ transactionalId: 'aborted' });
   for (const value of ['x', 'a', 'y']) {
@@ -186,10 +186,10 @@ test('a read_committed group skips aborted transactions, and by default a group 
     await (value === 'a' ? ended : expect(ended).rejects.toThrow('abort'));
   }
   await expect.poll(async () => (await client.admin.describeTopic('aborted')).usage[0]?.highWatermark, patience).toBe(6);
-  expect(await drain('aborted', 1)).toEqual(['x', 'a', 'y']);
-  await client.admin.deleteGroup('aborted');
-  await configure('aborted', 'share.isolation.level', 'read_committed');
   expect(await drain('aborted', 1)).toEqual(['a']);
+  await client.admin.deleteGroup('aborted');
+  await configure('aborted', 'share.isolation.level', 'read_uncommitted');
+  expect(await drain('aborted', 1)).toEqual(['x', 'a', 'y']);
 });
 
 test('an operator lists a queue, and resets and deletes it once it has no members', async () => {

@@ -31,7 +31,11 @@ test('a job becomes an ordinary record with its key and headers, not before it i
   await expect.poll(async () => (await client.admin.describeSchedule({ topic: 'mails' })).count, patience).toBe(0);
   const queue = client.queue({ group: 'mails', topics: ['mails'] });
   const { value: record } = await queue[Symbol.asyncIterator]().next();
-  expect(record).toMatchObject({ key: Uint8Array.of(107), value: new TextEncoder().encode('{"to":"ann"}'), headers: [{ name: 'a' }] });
+  expect(record).toMatchObject({
+    key: Uint8Array.of(107),
+    value: new TextEncoder().encode('{"to":"ann"}'),
+    headers: [{ name: 'a' }],
+  });
   expect(record.timestamp).toBeGreaterThanOrEqual(job.at);
   await queue.close();
 });
@@ -123,20 +127,6 @@ test('the job commands schedule, list and cancel, and group describe counts the 
     .toMatch(/\njobs: 1 waiting, 1 running, 1 postponed, 1 scheduled, 1 dead; the oldest due job is \d+ s old\n/);
   expect(await cli.out(['job', 'cancel', 'cli', 'a'])).toBe('cancelled a\n');
   expect(await cli.run(['job', 'cancel', 'cli', 'a'])).toMatchObject({ status: 5 });
-  await queue.close();
-});
-
-test('a worker skips the jobs of an aborted transaction', async () => {
-  await client.admin.createTopic('aborted', { partitions: 1 });
-  const producer = client.producer({ transactionalId: 'aborted' });
-  const aborted = producer.transaction(async (tx) => {
-    await tx.send({ topic: 'aborted', value: 'aborted' });
-    throw new Error('changed my mind');
-  });
-  await expect(aborted).rejects.toThrow('changed my mind');
-  await producer.transaction((tx) => tx.send({ topic: 'aborted', value: 'committed' }));
-  const queue = queueOf(client, 'aborted');
-  expect((await next(queue)).value).toBe('committed');
   await queue.close();
 });
 

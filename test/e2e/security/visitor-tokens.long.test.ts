@@ -299,7 +299,7 @@ async function writeAs(socket: Socket, producerId: number, topic: string, key: s
 
 test("a visitor's retry is still a duplicate after another visitor has written with 16,400 producer IDs", async () => {
   const gateway = gatewayOf(await createTopic('crowded'));
-  const limits = { requestPercentage: 100, producerByteRate: 1 << 24 };
+  const limits = { requestPercentage: 100, producerByteRate: 1 << 24, producerRecordRate: 100_000 };
   const ann = await logIn(gateway, await tokenOf('ann', 'crowded'));
   const eve = await logIn(gateway, await tokenOf('eve', 'crowded', { limits }));
   const id = await allocate(ann);

@@ -25,7 +25,7 @@ export function installCommandWrapper(folder: string, port: number): void {
   const script = `#!/bin/sh
 case "$1" in
   start) exec "${process.execPath}" "${main}" "$@" --gateway 127.0.0.1:${port} --kafka 127.0.0.1:0 ;;
-  topic | schema | produce | consume | table | get | group | txn | streams | connector | reassignment | shard | drive | quota | cluster) exec "${process.execPath}" "${main}" "$@" --bootstrap 127.0.0.1:${port} ;;
+  topic | schema | produce | consume | table | get | set | job | group | txn | streams | connector | reassignment | shard | drive | quota | cluster) exec "${process.execPath}" "${main}" "$@" --bootstrap 127.0.0.1:${port} ;;
   load) [ "$2" = compare ] || set -- "$@" --bootstrap 127.0.0.1:${port}; exec "${process.execPath}" "${main}" "$@" ;;
   *) exec "${process.execPath}" "${main}" "$@" ;;
 esac

@@ -251,6 +251,8 @@ export function httpCases(resources: Resources): readonly WebCase[] {
     { ...posting(`POST ${path}/search`, {}, read), isNarrowedToKeys: true },
     posting(`POST ${path}/search`, { query: 'key=other' }, read),
     needing(`GET ${path}/volume`, read),
+    posting(`POST ${path}/schedule`, { cancel: ['job'] }, write),
+    needing(`GET ${path}/schedule`, read),
     needing(`GET ${path}/latest?key=other`, read),
     posting('POST /api/v1/transactions', { transactionalId, records: [{ topic }] }, transact, write),
     listing('GET /api/v1/transactions?idle=true', transactionalId, describeTransaction),
