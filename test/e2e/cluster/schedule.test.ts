@@ -100,6 +100,32 @@ test("a job that breaks its topic's rules is rejected at once, and its neighbour
   await expect(client.schedule({ topic: '__consumer_offsets', value: '' }, { delayMs: 0 })).rejects.toThrow('internal topic');
 });
 
+test('an ID that is too long is rejected, and one request ID can schedule a job and cancel it', async () => {
+  await client.admin.createTopic('rest');
+  const change = { topic: 'rest', requestId: 'order-1' };
+  await expect(client.admin.changeSchedule({ ...change, cancel: ['😀'.repeat(256)] })).rejects.toThrow('UTF-16');
+  await client.admin.changeSchedule({ ...change, jobs: [{ id: 'a', record: { value: '' }, delayMs: hourMs }] });
+  for (const _ of ['first', 'resent'])
+    expect(await client.admin.changeSchedule({ ...change, cancel: ['a'] })).toMatchObject({ cancelled: [true] });
+  expect(await client.admin.describeSchedule({ topic: 'rest' })).toMatchObject({ count: 0 });
+});
+
+test('while due jobs cannot be appended, others can be cancelled, and a new rule drops only the job that breaks it', async () => {
+  const { values } = await watch('changed');
+  const at = Date.now() + hourMs;
+  const schedule = (id: string, key: string | null, time: number) =>
+    client.schedule({ topic: 'changed', partition: 0, key, value: id }, { id, at: time });
+  await schedule('later', 'k', at);
+  const soon = Date.now() + 3000;
+  await Promise.all([schedule('a', 'a', soon), schedule('keyless', null, soon), schedule('b', 'b', soon)]);
+  await client.admin.alterTopicConfigs('changed', { 'read.only': 'true', 'cleanup.policy': 'compact' });
+  const described = () => client.admin.describeSchedule({ topic: 'changed' });
+  await expect.poll(described, patience).toMatchObject({ problem: expect.stringContaining('read-only') });
+  expect(await client.cancel('changed', 'later')).toBe(true);
+  await client.admin.alterTopicConfigs('changed', { 'read.only': 'false' });
+  await expect.poll(values, patience).toEqual(['a', 'b']);
+});
+
 test('a topic that is created again has none of the jobs of its predecessor', async () => {
   await client.admin.createTopic('again');
   await client.schedule({ topic: 'again', value: 'old' }, { id: 'a', delayMs: hourMs });

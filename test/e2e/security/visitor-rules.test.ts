@@ -242,3 +242,12 @@ test.each([
 ])('the origin %s gets status %i', async (origin, status) => {
   expect((await fetch(`${node.url}/api/v1/identity`, { headers: { origin } })).status).toBe(status);
 });
+
+test('a visitor that may write a whole topic can neither schedule, list nor cancel its jobs', async () => {
+  const { token } = await backend.admin.issueToken({ subject: 'eve', readTopics: ['notes'], writeTopics: ['notes'] });
+  const eve = await open(token);
+  await eve.producer().send({ topic: 'notes', key: 'a', value: '' });
+  await expect(eve.schedule({ topic: 'notes', key: 'a', value: '' }, { everyMs: 10 })).rejects.toMatchObject(denied);
+  await expect(eve.cancel('notes', 'digest')).rejects.toMatchObject(denied);
+  await expect(eve.admin.describeSchedule({ topic: 'notes' })).rejects.toMatchObject(denied);
+});

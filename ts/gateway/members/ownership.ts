@@ -75,8 +75,12 @@ export class Ownership {
 }
 
 function byTopic(topics: readonly TopicPartitions[]): ReadonlyMap<TopicId, ReadonlySet<number>> {
-  const merged = new Map<TopicId, ReadonlySet<number>>();
-  for (const { topicId, partitions } of topics) merged.set(topicId, new Set([...(merged.get(topicId) ?? []), ...partitions]));
+  const merged = new Map<TopicId, Set<number>>();
+  for (const { topicId, partitions } of topics) {
+    const all = merged.get(topicId) ?? new Set();
+    for (const partition of partitions) all.add(partition);
+    merged.set(topicId, all);
+  }
   return merged;
 }
 

@@ -6,7 +6,7 @@
 // | topic/TOPIC_ID         | `TopicRow`          |                                                |
 // | job/TOPIC_ID/ID        | `JobRow`            | the `JobRecord`, or a tombstone once it is over |
 // | due/TOPIC_ID/POSITION  | the ID and the size |                                                |
-// | sending/TOPIC_ID       |                     | the `OutgoingBatch`es                          |
+// | sending/TOPIC_ID       |                     | `SendingRow`                                   |
 
 import { type Client, type KeyFilter, text } from '@millrace/client';
 import { bufferOf, concatBytes } from '@millrace/common/bytes';

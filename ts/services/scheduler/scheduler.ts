@@ -18,7 +18,7 @@ import type { JobTopic, ScheduleChange, ScheduleChanged, SchedulerService } from
 import { type JobRow, keys, type LogClient, Rows, type TopicRow } from './rows.js';
 import { type OutgoingBatch, routeOf, Sender, type SenderPorts } from './sender.js';
 import { type Timer, timeOf } from './timers.js';
-import { TopicJobs, type Turn } from './topic-jobs.js';
+import { type SendingRow, TopicJobs, type Turn } from './topic-jobs.js';
 
 export type SchedulerPorts = SenderPorts & { readonly client: LogClient };
 
@@ -48,6 +48,7 @@ export class Scheduler implements SchedulerService {
   #turnEnded = deferred();
   #wakeUp = deferred();
   #waitingSize = 0;
+  #error: unknown;
 
   constructor(ports: SchedulerPorts) {
     this.#ports = ports;
@@ -72,13 +73,16 @@ export class Scheduler implements SchedulerService {
         if (!hasLoaded && this.#requests.length === 0) await this.#wakeUp.promise;
         cancel();
       }
+      if (this.#error !== undefined) throw this.#error;
     } finally {
       this.stop();
     }
   }
 
-  stop(): void {
+  /** With an error, `run` rejects. */
+  stop(error?: unknown): void {
     if (this.#stop.signal.aborted) return;
+    this.#error = error;
     this.#stop.abort(
       new MillraceError('timed-out', 'the scheduler has stopped; the request may or may not have been applied', true),
     );
@@ -88,7 +92,7 @@ export class Scheduler implements SchedulerService {
 
   async change(topic: JobTopic, change: ScheduleChange): Promise<ScheduleChanged> {
     const size = change.jobs.reduce(
-      (sum, { record }) => sum + jobSize + (record.value?.length ?? 0),
+      (sum, { record }) => sum + jobSize + Buffer.byteLength(JSON.stringify(record)),
       jobSize * change.cancel.length,
     );
     if (routeOf(this.#ports, topic) === undefined)
@@ -100,20 +104,24 @@ export class Scheduler implements SchedulerService {
     this.#wakeUp.resolve();
     const changed = await this.#unlessStopped(response);
     // A repeat of a cancelled job may be on its way, and must not arrive after the response.
-    if (changed.cancelled.includes(true)) await this.#unlessStopped(this.#topics.get(topic.topicId)?.sending);
+    const jobs = this.#topics.get(topic.topicId);
+    if (change.cancel.some((id) => jobs?.repeatIds.includes(id))) await this.#unlessStopped(jobs?.sending);
     return changed;
   }
 
   async describe({ topicId }: JobTopic): Promise<Schedule> {
     for (;;) {
-      const ended = this.#turnEnded.promise;
-      this.#wakeUp.resolve();
-      await this.#unlessStopped(ended);
+      await this.#nextTurn();
       const jobs = this.#topics.get(topicId);
       const next = jobs?.timers.loaded.slice(0, listedCountMax).map(({ id, position }) => ({ id, atMs: timeOf(position) })) ?? [];
       if (next.length === listedCountMax || !jobs?.timers.needsLoad)
         return { count: jobs?.count ?? 0, next, problem: jobs?.sender.problem };
     }
+  }
+
+  #nextTurn(): Promise<void> {
+    this.#wakeUp.resolve();
+    return this.#unlessStopped(this.#turnEnded.promise);
   }
 
   #unlessStopped<T>(promise: Promise<T> | T): Promise<T> {
@@ -132,9 +140,13 @@ export class Scheduler implements SchedulerService {
     rows.put(keys.topics, topics, '', this.#nowMs);
     await rows.store();
     for (const topic of topics) {
-      const [row, sending] = [stored.get(keys.topic(topic.topicId)), stored.get(keys.sending(topic.topicId))?.value];
+      const row = stored.get(keys.topic(topic.topicId));
+      const sending = stored.get(keys.sending(topic.topicId))?.value;
       const jobs = this.#addTopic(rows, topic, row?.fields, sending !== undefined);
-      if (sending !== undefined) this.#send(jobs, JSON.parse(sending));
+      if (sending === undefined) continue;
+      const { batches, repeatIds }: SendingRow = JSON.parse(sending);
+      jobs.repeatIds = repeatIds;
+      this.#send(jobs, batches);
     }
     return rows;
   }
@@ -168,6 +180,7 @@ export class Scheduler implements SchedulerService {
     const responses = requests.map((request) => this.#apply(rows, turn, request));
     const claimed = new Map(due.map(([jobs, timers]) => [jobs, this.#claim(rows, turn, jobs, timers)]));
     for (const jobs of this.#topics.values()) {
+      jobs.putReplacement(turn.nowMs);
       if (jobs.sending !== undefined || claimed.get(jobs)?.length) continue;
       jobs.deleteSendingRow(turn.nowMs);
       if (jobs.count === 0 && routeOf(this.#ports, jobs.topic) === undefined) {
@@ -237,10 +250,15 @@ export class Scheduler implements SchedulerService {
   }
 
   #send(jobs: TopicJobs, batches: readonly OutgoingBatch[]): void {
-    jobs.sending = jobs.sender.send(batches).then(() => {
+    const replace = (others: readonly OutgoingBatch[]) => {
+      jobs.replacement = others;
+      return this.#nextTurn();
+    };
+    const onEnded = () => {
       jobs.sending = undefined;
       this.#wakeUp.resolve();
-    });
+    };
+    jobs.sending = jobs.sender.send(batches, replace).then(onEnded, (error) => this.stop(error));
   }
 
   /** Also updates the gauges. */

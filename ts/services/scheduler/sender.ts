@@ -19,6 +19,8 @@ import type { ServiceContext } from '../service.js';
 export interface OutgoingBatch {
   readonly partition: number;
   readonly count: number;
+  /** Set for a job that is sent on its own, after its batch was rejected. */
+  readonly isLastAttempt?: true;
   /** In base64. */
   readonly batch: string;
 }
@@ -65,8 +67,11 @@ export class Sender {
   /** Must have resolved since the last `send` before `batchesOf` is called. */
   async prepare(): Promise<void> {
     if (this.#producer !== undefined) return;
-    const { producerId } = await this.#ports.client.call({ allocateProducer: {} }, 'allocateProducer');
-    this.#producer = { id: BigInt(producerId), sequences: new Map() };
+    this.#producer = { id: await this.#newProducerId(), sequences: new Map() };
+  }
+
+  async #newProducerId(): Promise<bigint> {
+    return BigInt((await this.#ports.client.call({ allocateProducer: {} }, 'allocateProducer')).producerId);
   }
 
   batchesOf(jobs: readonly JobRecord[], { partitions }: TopicRoute, timestamp: number): readonly OutgoingBatch[] {
@@ -88,22 +93,32 @@ export class Sender {
     });
   }
 
-  /** Resolves when every job is stored or rejected, when the topic is gone, or when the scheduler has stopped. */
-  async send(batches: readonly OutgoingBatch[]): Promise<void> {
+  /**
+   * Resolves when every job is stored or rejected, when the topic is gone, or when the scheduler has stopped. `replace` stores
+   * other batches in place of these.
+   */
+  async send(batches: readonly OutgoingBatch[], replace: (batches: readonly OutgoingBatch[]) => Promise<void>): Promise<void> {
     const { clock, log, metrics } = this.#ports;
     const rejected = await this.#produce(batches);
-    if (rejected.length === 0) return;
-    // One job may have spoiled its batch, so each gets another attempt on its own.
+    const [first] = rejected;
+    if (first === undefined) return;
+    if (first[0].isLastAttempt) {
+      metrics.counter('rejected').add(rejected.length);
+      const fields = { topic: this.#topic.name, count: rejected.length, reason: first[1].message };
+      return log.error(fields, "scheduled jobs were dropped, because the topic's rules have changed since they were accepted");
+    }
+    // One job may have spoiled its batch, so each gets another attempt. Each is its own producer, so a rejection leaves no gap.
     this.#producer = undefined;
     const timestamp = Math.floor(clock.wallMs());
-    const singles = rejected.flatMap(([{ partition, batch }]) =>
-      recordsIn(batch).map((record) => outgoing(partition, [{ ...record, timestamp }])),
-    );
-    const lost = await this.#produce(singles);
-    if (lost.length === 0) return;
-    metrics.counter('rejected').add(lost.length);
-    const fields = { topic: this.#topic.name, count: lost.length, reason: lost[0]?.[1].message };
-    log.error(fields, "scheduled jobs were dropped, because the topic's rules have changed since they were accepted");
+    const singleOf = async (partition: number, record: NewRecord): Promise<OutgoingBatch> => {
+      const producer = { producerId: await this.#newProducerId(), producerEpoch: 0, baseSequence: 0 };
+      return { ...outgoing(partition, [{ ...record, timestamp }], producer), isLastAttempt: true };
+    };
+    const singles: OutgoingBatch[] = [];
+    for (const [{ partition, batch }] of rejected)
+      for (const record of recordsIn(batch)) singles.push(await singleOf(partition, record));
+    await replace(singles);
+    await this.send(singles, replace);
   }
 
   /** Retries until each batch is stored or rejected, and returns the rejected ones. */

@@ -11,6 +11,11 @@ export interface Turn {
   readonly jobs: Map<string, Row<JobRow>>;
 }
 
+export interface SendingRow {
+  readonly batches: readonly OutgoingBatch[];
+  readonly repeatIds: readonly string[];
+}
+
 /** How long an ID is remembered after its job was sent or cancelled. Less than the topic's `delete.retention.ms`. */
 const rememberedMs = 3_600_000;
 /** A job that repeats from a time further in the past starts with its next repeat. */
@@ -26,6 +31,10 @@ export class TopicJobs {
   readonly sender: Sender;
   /** Set while claimed jobs are being sent. */
   sending: Promise<void> | undefined;
+  /** The jobs of the latest claim that repeat. Only they can be cancelled while they are being sent. */
+  repeatIds: readonly string[] = [];
+  /** The batches that the next turn stores in place of those that are being sent. */
+  replacement: readonly OutgoingBatch[] | undefined;
   readonly #rows: Rows;
   #timers: Timers;
   #count: number;
@@ -79,7 +88,9 @@ export class TopicJobs {
     return { atMs: dueMs, isNew: true };
   }
 
-  cancel(turn: Turn, id: string, requestId: string): boolean {
+  cancel(turn: Turn, id: string, givenId: string): boolean {
+    // A caller may use one request ID to schedule a job and to cancel it.
+    const requestId = `cancel ${givenId}`;
     const old = this.#find(turn, id);
     if (old?.fields.requestIds.includes(requestId)) return true;
     if (old === undefined || old.isDeleted) return false;
@@ -93,20 +104,33 @@ export class TopicJobs {
   claim(turn: Turn, due: readonly Timer[], route: TopicRoute | undefined): readonly OutgoingBatch[] {
     const { nowMs } = turn;
     const records: JobRecord[] = [];
+    const repeatIds: string[] = [];
     for (const { id, position } of due) {
       const { fields, value } = this.#find(turn, id) ?? {};
       // A request of this turn may have replaced or cancelled the job.
       if (fields?.position !== hexOf(position) || value === undefined) continue;
       records.push(JSON.parse(value));
+      if (fields.everyMs !== undefined) repeatIds.push(id);
       this.#removeTimer(position, nowMs);
       if (fields.everyMs === undefined || route === undefined) this.#putJob(turn, id, fields, undefined);
       else this.#add(turn, id, fields, value, nextRepeat(timeOf(position), fields.everyMs, nowMs));
     }
     if (route === undefined || records.length === 0) return [];
     const batches = this.sender.batchesOf(records, route, nowMs);
-    this.#rows.put(keys.sending(this.topic.topicId), undefined, JSON.stringify(batches), nowMs);
-    this.#hasSendingRow = true;
+    this.repeatIds = repeatIds;
+    this.#putSendingRow(batches, nowMs);
     return batches;
+  }
+
+  putReplacement(nowMs: number): void {
+    if (this.replacement !== undefined) this.#putSendingRow(this.replacement, nowMs);
+    this.replacement = undefined;
+  }
+
+  #putSendingRow(batches: readonly OutgoingBatch[], nowMs: number): void {
+    const row: SendingRow = { batches, repeatIds: this.repeatIds };
+    this.#rows.put(keys.sending(this.topic.topicId), undefined, JSON.stringify(row), nowMs);
+    this.#hasSendingRow = true;
   }
 
   /** Call this only while nothing is claimed or being sent. */

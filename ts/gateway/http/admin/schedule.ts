@@ -16,6 +16,15 @@ import { type AdminContext, type AdminHandlers, invalid, mapped } from './handle
 type RequestedJob = NonNullable<AdminRequest<'changeSchedule'>['jobs']>[number];
 
 const idsMax = 1000;
+/** In UTF-16 code units. The schema counts code points, and would let the key of a row exceed its limit. */
+const idLengthMax = 256;
+/** A job that repeats would outlast the visitor's limits and its revocation, and a topic's IDs are not separated by subject. */
+const notForVisitors: Failure = {
+  error: 'topic-authorization-failed',
+  message: 'a visitor cannot use scheduled jobs; ask a backend to',
+};
+
+const isVisitor = ({ access }: AdminContext) => access.requester.principal.visitor !== undefined;
 
 const scheduler = ({ operations }: AdminContext) => remoteService<SchedulerService>(operations.services, 'scheduler');
 const base64 = (bytes: Uint8Array | null) => bytes && bufferOf(bytes).toString('base64');
@@ -39,13 +48,15 @@ async function checkJob({ operations }: AdminContext, topic: TopicRoute, job: Re
 
 export const scheduleHandlers = {
   async changeSchedule({ topic: name, jobs = [], cancel = [], requestId = randomBytes(9).toString('base64') }, context) {
+    if (isVisitor(context)) return failed(notForVisitors);
     if (isInternalTopic(name)) return failed({ error: 'invalid-topic', message: `${name} is an internal topic` });
     const topic = context.operations.routing.topic(name);
     if (topic === undefined) return failed({ error: 'unknown-topic' });
     const ids = [...jobs.map(({ id }) => id), ...cancel];
     if (ids.length > idsMax || new Set(ids).size < ids.length)
       return invalid(`a request may name at most ${idsMax} IDs, each of them once`);
-    if (ids.some((id) => /\p{Surrogate}/u.test(id))) return invalid('an ID has an unpaired surrogate');
+    if (ids.some((id) => id.length > idLengthMax || /\p{Surrogate}/u.test(id)))
+      return invalid(`an ID may have ${idLengthMax} UTF-16 code units, and no unpaired surrogate`);
     const checked = await Promise.all(jobs.map((job) => checkJob(context, topic, job)));
     const change = { requestId, jobs: checked.flatMap((job) => (job.ok ? [job.value] : [])), cancel };
     return mapped(scheduler(context).change({ name, topicId: topic.topicId }, change), ({ jobs: stored, cancelled }) => {
@@ -54,6 +65,7 @@ export const scheduleHandlers = {
     });
   },
   describeSchedule({ topic: name }, context) {
+    if (isVisitor(context)) return failed(notForVisitors);
     const { routing } = context.operations;
     const topic = routing.topic(name);
     if (topic === undefined) return failed({ error: 'unknown-topic' });

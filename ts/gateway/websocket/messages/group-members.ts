@@ -16,8 +16,16 @@ export function clientHostOf({ transport }: MessageContext): string {
   return `/${transport.host}`;
 }
 
+/** Each costs a pass over the assignment. A member has more than a few only while it does not acknowledge them. */
+const movedRevocationsMax = 100;
+
 export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body, access) => {
   const { groupId, memberId, topics, pattern, moved } = body;
+  if ((moved?.revocations.length ?? 0) > movedRevocationsMax)
+    return context.fail(requestId, {
+      error: 'invalid-request',
+      message: `moved has more than ${movedRevocationsMax} revocations`,
+    });
   if (topics.length === 0 && pattern === '')
     return context.fail(requestId, { error: 'invalid-request', message: 'a member needs topics or a pattern' });
   const join = {
