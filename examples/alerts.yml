@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: "Some replicas are not in sync. A node is down or cannot keep up."
           runbook: docs/OPERATING.md#millraceunderreplicated
+      - alert: MillraceSingleReplica
+        expr: max by (job) (millrace_health_problem{problem="SingleReplica"})
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Some topics have one replica, and are lost with its drive. See millrace cluster status."
+          runbook: docs/OPERATING.md#millracesinglereplica
       - alert: MillraceNodeFenced
         expr: max by (job) (millrace_health_problem{problem="NodeFenced"})
         for: 5m
@@ -201,41 +208,19 @@ groups:
         annotations:
           summary: "The node rejects clients, because it has reached connections-max or its open file limit."
           runbook: docs/OPERATING.md#millraceconnectionsrejected
-      - alert: MillraceConsumerStuck
-        expr: max by (job, group, topic) (millrace_health_problem{problem="ConsumerStuck"})
+      - alert: MillraceConsumerLag
+        expr: max by (job, group, topic) (millrace_health_problem{problem="ConsumerLag"})
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "Group {{ $labels.group }} has members, but makes no progress on topic {{ $labels.topic }}."
-          runbook: docs/OPERATING.md#millraceconsumerstuck
-      - alert: MillraceConsumerGone
-        expr: max by (job, group, topic) (millrace_health_problem{problem="ConsumerGone"})
-        for: 5m
-        labels: { severity: ticket }
-        annotations:
-          summary: "Group {{ $labels.group }} has lost its last member, and records wait on topic {{ $labels.topic }}."
-          runbook: docs/OPERATING.md#millraceconsumergone
-      - alert: MillraceConsumerLag
-        expr: max by (job, group, topic) (millrace_health_problem{problem="ConsumerLag"})
-        for: 20m
-        labels: { severity: ticket }
-        annotations:
-          summary: "Group {{ $labels.group }} has high lag on topic {{ $labels.topic }}."
+          summary: "Group {{ $labels.group }} is further behind on topic {{ $labels.topic }} than its lag.max.ms allows."
           runbook: docs/OPERATING.md#millraceconsumerlag
-      - alert: MillraceConsumerDelayed
-        expr: max by (job, group, topic) (millrace_health_problem{problem="ConsumerDelayed"})
-        for: 20m
+      - alert: MillraceRecordsLost
+        expr: max by (job, group, topic) (millrace_health_problem{problem="RecordsLost"})
         labels: { severity: ticket }
         annotations:
-          summary: "Group {{ $labels.group }} is more than 15 minutes behind on topic {{ $labels.topic }}."
-          runbook: docs/OPERATING.md#millraceconsumerdelayed
-      - alert: MillraceConsumerLagMissing
-        expr: max by (job, reason) (millrace_health_problem{problem="ConsumerLagMissing"})
-        for: 15m
-        labels: { severity: ticket }
-        annotations:
-          summary: "The lag of some groups is not reported, so their alerts cannot fire: {{ $labels.reason }}."
-          runbook: docs/OPERATING.md#millraceconsumerlagmissing
+          summary: "Records of topic {{ $labels.topic }} were deleted before group {{ $labels.group }} had committed them."
+          runbook: docs/OPERATING.md#millracerecordslost
       - alert: MillraceQueueSkipping
         expr: max by (job, group, topic, reason) (millrace_health_problem{problem="QueueSkipping"})
         labels: { severity: ticket }
@@ -256,6 +241,13 @@ groups:
         annotations:
           summary: "A transaction is not ending, and blocks read_committed consumers. See millrace txn list."
           runbook: docs/OPERATING.md#millracetransactionstuck
+      - alert: MillraceMemoryNearlyFull
+        expr: millrace_health_problem{problem="MemoryNearlyFull"}
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The node is close to the memory limit of its host or cgroup."
+          runbook: docs/OPERATING.md#millracememorynearlyfull
       - alert: MillraceBusy
         expr: millrace_health_problem{problem="Busy"}
         for: 15m

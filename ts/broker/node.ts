@@ -281,6 +281,7 @@ export class Node {
       history: this.#history,
       metricsBuffers: threads[0]?.metricsBuffers ?? [],
       stalledDrives: () => this.#stallDetector.stalledDrives(drivePaths),
+      memory: () => this.#machine.memory(),
       ask: (otherId) => this.#controlPlane.ask(otherId, 'health'),
       onChange: () => this.#health.broadcast(),
     });

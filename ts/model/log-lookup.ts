@@ -2,9 +2,10 @@
 
 import type { PartitionName } from '@millrace/protocol/ids';
 
-/** Asks for a partition's high watermark or, with `offset`, for the timestamp of the first record from that offset on. */
+/** Asks for a partition's high watermark or its log start, or for the timestamp of the first record from `offset` on. */
 export interface LogLookup extends PartitionName {
   readonly offset?: number | undefined;
+  readonly isStart?: boolean | undefined;
 }
 
 /** Null if the node cannot tell, for example because it no longer leads the partition. */

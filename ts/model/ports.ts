@@ -90,6 +90,8 @@ export interface TopicRoute {
   readonly kind?: DescribedKind;
   /** See `losesRows`. */
   readonly losesRows?: true;
+  /** Present if the topic sets `min.insync.replicas=1` itself, which says that a single replica is intended. */
+  readonly acceptsOneReplica?: true;
   /** Present if the topic has tiered storage. */
   readonly isTiered?: true;
   /** Present if the topic is compacted. */

@@ -19,7 +19,7 @@ import { addressOf, clientHost, ipOf } from './network.mjs';
 
 const rackOf = (/** @type {number} */ nodeId) => 'abc'.charAt((nodeId - 1) % 3);
 const commandMsMax = 180_000;
-/** A group that has stopped near the start of a topic. The alert's threshold is a lag of 100,000 records. */
+/** A group that has stopped near the start of a topic. It has a limit, and so raises the alert. */
 const stopped = { group: 'stopped', topic: 'backlog', recordsCount: 100_100, offset: 10 };
 /** The alerts that the steps cause. Only their `for` is shortened. */
 const expectedAlerts = ['ConsumerLag', 'DriveOffline', 'UnderReplicated', 'Down', 'NodeFenced'].map((name) => `Millrace${name}`);
@@ -95,6 +95,7 @@ class Operator {
     await this.#run(`topic create ${stopped.topic} --partitions 1`);
     await this.#run(`produce ${stopped.topic}`, { input: 'x\n'.repeat(stopped.recordsCount) });
     await this.#run(`group reset ${stopped.group} --topic ${stopped.topic} --to ${stopped.offset} --execute`);
+    await this.#run(`group alter ${stopped.group} --config lag.max.ms=1000`);
     await this.#awaitAlerts();
   }
 

@@ -90,32 +90,6 @@ const slow = (stallMs: number): Fault => ({
   cause: ({ drive }) => drive.stallRepeatedly(stallMs, 1),
   remedy: ({ drive }) => drive.release(),
 });
-const stuckConsumer: Fault = {
-  cause({ client, state }) {
-    const eachMessage = async () => {
-      while (state.isFaulty) await sleep(200);
-    };
-    client
-      .consumer({ group: 'shipping', topics: ['orders'] })
-      .run({ eachMessage })
-      .catch(ignore);
-  },
-};
-const shipping = { group: 'shipping', topics: ['orders'] };
-const deadConsumer: Fault = {
-  async cause({ cluster }) {
-    const doomed = await connect(cluster.gateways);
-    await new Promise((resolve) => doomed.consumer(shipping).run({ eachMessage: resolve }).catch(ignore));
-    doomed.destroy();
-  },
-  remedy: ({ client }) => void client.consumer(shipping).run({ eachMessage: ignore }).catch(ignore),
-};
-const neverCommitting: Fault = {
-  cause({ client, state }) {
-    const consumer = client.consumer({ group: 'new', topics: ['orders'], autoCommit: false });
-    consumer.run({ eachMessage: () => (state.isFaulty ? undefined : consumer.commit()) }).catch(ignore);
-  },
-};
 const tooLarge: Fault = {
   async cause({ run, repeat, cluster }) {
     await run('topic create tiny --config max.message.bytes=100');
@@ -173,14 +147,6 @@ const incidents: readonly (readonly [string, 'degraded' | 'unhealthy', readonly 
     'degraded',
     ['ClockWrong'],
     { cause: ({ clock }) => clock.set(3_600_000), remedy: ({ clock }) => clock.set(0) },
-  ],
-  ['a stuck consumer', 'unhealthy', ['ConsumerStuck'], stuckConsumer],
-  [
-    'a dead consumer and one that never commits',
-    'degraded',
-    ['ConsumerGone', 'ConsumerLagMissing'],
-    deadConsumer,
-    neverCommitting,
   ],
   ['batches that are too large', 'unhealthy', ['BatchesRejected'], tooLarge],
   [
@@ -255,8 +221,7 @@ test('load, idle groups and a rolling restart leave the cluster healthy', async 
       expect(verdict, JSON.stringify(problems)).toBe('healthy');
     }
   };
-  // A group is taken for stuck after 90 seconds.
-  await watch(1, sleep(105_000));
+  await watch(1, sleep(30_000));
   for (const nodeId of cluster.nodeIds)
     await watch(
       (nodeId % 3) + 1,

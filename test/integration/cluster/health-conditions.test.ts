@@ -23,12 +23,14 @@ function setUp() {
   const ofServices = [backupMetrics, mirrorMetrics, registryMetrics, tierMetrics].map((each) => createMetricsBuffer(each));
   const metricsBuffers = wire(planThreads(1), planMemory(64 << 20, 1, 1), ofServices).threads[0]?.metricsBuffers ?? [];
   let nowMs = 0;
+  const memory = { residentSize: 100, heapSize: 10, limitSize: 1000, hostFreeShare: 0.5 };
   const verdict = new HealthVerdict({
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs, after: () => () => undefined },
     facts: { nodeId: 1, autoCreateTopics: true },
     metricsBuffers,
     history: { forecasts: () => [], failedAtMs: () => undefined },
     stalledDrives: () => new Map(),
+    memory: () => memory,
     ask: async () => undefined,
     onChange: () => undefined,
   });
@@ -48,7 +50,7 @@ function setUp() {
     metricsBuffers
       .flatMap(storedSeries)
       .find(({ metric, labels }) => metric.name === name && (!label || Object.values(labels).includes(label)));
-  return { verdict, pass, find };
+  return { verdict, pass, find, memory };
 }
 
 test.each<[string, string, number, string?]>([
@@ -111,12 +113,8 @@ test('a clock that no quorum can confirm, and a few routine rejections, are not 
   expect(pass(600_000, () => words.fill((words[0] ?? 0) + 1))).toEqual([]);
 });
 
-test('many notices neither add up to a warning nor hide one', () => {
-  const { verdict, pass } = setUp();
-  const quiet = (group: string) => ({ group, topic: 't', records: 0, seconds: 0, uncommittedPartition: 0 });
-  const waiting = { partition: 0, offset: 0, sinceMs: 0, members: 'running' } as const;
-  const uncommitted = [...Array.from({ length: 60 }, (_, index) => quiet(`g${index}`)), { ...quiet('late'), waiting }];
-  verdict.groups = { lags: [], omittedCount: 0, uncommitted };
-  pass(120_000);
-  expect(verdict.check()?.ofNode.filter(({ severity }) => severity === 'warning')).toMatchObject([{ group: 'late' }]);
+test.each([{ residentSize: 900 }, { hostFreeShare: 0.01 }])('memory is nearly full with %j', (change) => {
+  const { pass, memory } = setUp();
+  Object.assign(memory, change);
+  expect(pass(60_000)).toEqual(['MillraceMemoryNearlyFull since 0']);
 });

@@ -7,16 +7,18 @@
 import { addToCount } from '@millrace/common/collections';
 import { counted, durationText } from '@millrace/common/quantities';
 import { clockProblems } from '@millrace/protocol/admin/cluster-status';
-import type { HealthProblem } from '@millrace/protocol/admin/health';
+import { type ConsumerLag, consumerText, type HealthProblem, type NodeLoad } from '@millrace/protocol/admin/health';
 import { type DriveForecast, forecastText, trendMinMs } from '@millrace/protocol/admin/history';
 import { type ErrorName, errors } from '@millrace/protocol/errors';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { noNode } from '../../model/cluster.js';
 import { countPartitions, driveProblems, isBlockedByFullDisk, linkProblems } from '../../model/cluster-health.js';
 import { describeDrive } from '../../model/drives.js';
 import type { ClusterView } from '../../model/ports.js';
 import { policyDifferences } from '../../model/security/node-policies.js';
 import type { NodeHealth } from '../threads/messages.js';
-import type { GroupLagReport } from './group-lags.js';
+import { isOverLimit } from './consumers.js';
+import { type GroupLag, type GroupLagReport, lossKeptMs } from './group-lags.js';
 import { type Readings, recentMs } from './readings.js';
 import { offlinePartitionCount } from './scrape-metrics.js';
 
@@ -29,6 +31,8 @@ export interface Facts {
   readonly readings: Readings;
   /** The groups that this node coordinates. */
   readonly groups: GroupLagReport;
+  readonly consumers: readonly ConsumerLag[];
+  readonly memory: NodeLoad['memory'] & { readonly hostFreeShare: number };
   readonly forecasts: readonly DriveForecast[];
   /** The drives with a shard whose thread or journal write does not move, and the times since which. */
   readonly stalledDrives: ReadonlyMap<string, number>;
@@ -60,8 +64,11 @@ const lastingMs = 2 * recentMs;
 export function surveyPartitions(view: ClusterView) {
   const outOfSync = new Map<number, number>();
   const blockedBy = new Map<number, number>();
+  const unreplicated: string[] = [];
   let reassigning = 0;
   for (const topic of view.topics()) {
+    const isExempt = topic.acceptsOneReplica || isInternalTopic(topic.name);
+    if (!isExempt && topic.partitions.some(({ replicas }) => replicas.length === 1)) unreplicated.push(topic.name);
     for (const route of topic.partitions) {
       const { leader, replicas, isr, reassignment, fullReplicas = [] } = route;
       if (reassignment !== undefined) reassigning++;
@@ -72,7 +79,7 @@ export function surveyPartitions(view: ClusterView) {
   }
   const drives = driveProblems(view);
   const unusableHere = offlinePartitionCount(view, ({ error }) => error !== 'disk-full');
-  return { ...countPartitions(view), outOfSync, blockedBy, reassigning, drives, unusableHere };
+  return { ...countPartitions(view), outOfSync, blockedBy, unreplicated, reassigning, drives, unusableHere };
 }
 
 /** Conditions that follow from the metadata, so that every node finds them. */
@@ -115,6 +122,13 @@ export const clusterConditions: Readonly<Record<string, Condition>> = {
   UnderReplicated: warning(minute, ({ partitions }) =>
     [...partitions.outOfSync].map(([nodeId, count]) => ({ summary: `${counted(count, 'partition')} under-replicated`, nodeId })),
   ),
+  SingleReplica: warning(minute, ({ partitions: { unreplicated }, view }) => {
+    const [topic] = unreplicated;
+    const factor = Math.min(3, view.nodes.filter(({ departure }) => departure === undefined).length);
+    if (topic === undefined || factor < 2) return false;
+    const details = `run millrace topic alter ${topic} --replication-factor ${factor}`;
+    return { summary: `${counted(unreplicated.length, 'topic')} with one replica`, details, topic };
+  }),
   LeaderImbalance: warning(hour, ({ partitions }) =>
     ifAny(partitions.notOnPreferredLeader, 'partition', 'not on the preferred leader'),
   ),
@@ -142,28 +156,22 @@ function drivesIn({ partitions }: Facts, states: readonly string[]): readonly Fi
 
 export const syncTimes = (readings: Readings) => readings.latencies('shard_journal_write_duration', 'drive', 0.1);
 
-function groupsWhere(
-  { groups }: Facts,
-  summary: string,
-  holds: (lag: GroupLagReport['lags'][number]) => boolean,
-): readonly Finding[] {
-  return groups.lags.filter(holds).map(({ group, topic, records = 0, seconds = 0, waiting }) => {
-    const lag = `is ${counted(records, 'record')} and ${durationText(1000 * seconds)} behind on topic ${topic}`;
-    const where = waiting ? `, at offset ${waiting.offset} of partition ${waiting.partition}` : '';
-    return { summary, details: `group ${group} ${lag}${where}`, group, topic, sinceMs: waiting?.sinceMs };
+/** A group that has no members and no limit may be abandoned, so all of those share one notice, for their first hour. */
+function lostRecords({ groups, view, wallMs }: Facts): readonly Finding[] {
+  const findingOf = ({ group, topic, lost }: GroupLag): Finding => ({
+    summary: `${counted(lost?.count ?? 0, 'record')} deleted unread`,
+    details: `group ${group} had not committed them; keep records for longer with millrace topic alter ${topic} --config retention.ms=…`,
+    ...{ group, topic, sinceMs: lost?.firstMs },
   });
-}
-
-/** Some applications keep their offsets elsewhere, so a group that never commits is a warning only for its first hour. */
-function unknownProgress({ groups: { lags, uncommitted = [] }, wallMs }: Facts): readonly Finding[] {
-  return [...uncommitted, ...lags.filter(({ waiting }) => !waiting)]
-    .filter(({ uncommittedPartition }) => uncommittedPartition !== undefined)
-    .map(({ group, topic, waiting, uncommittedPartition }) => ({
-      severity: waiting && wallMs - waiting.sinceMs < hour ? 'warning' : 'notice',
-      summary: 'Progress unknown',
-      details: `group ${group} has committed no offset in partition ${waiting?.partition ?? uncommittedPartition} of topic ${topic}`,
-      ...{ group, topic, reason: 'uncommitted', sinceMs: waiting?.sinceMs },
-    }));
+  const losers = groups.lags.filter(({ lost }) => lost !== undefined);
+  const matters = ({ group, isIdle }: GroupLag) => !isIdle || view.groupConfigOf(group).lagMsMax !== undefined;
+  const [stopped, ...others] = losers.filter((each) => !matters(each) && wallMs - (each.lost?.firstMs ?? 0) < lossKeptMs);
+  const notice = stopped && findingOf(stopped);
+  const more = others.length > 0 ? `, and more in ${counted(others.length, 'other group')}` : '';
+  return [
+    ...losers.filter(matters).map(findingOf),
+    ...(notice ? [{ ...notice, summary: notice.summary + more, severity: 'notice' as const }] : []),
+  ];
 }
 
 /** Clients retry the routine errors, such as `not-leader`, so those count only above one batch per second. */
@@ -208,7 +216,6 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
     const unloaded = readings.sum('coordinator_offline_partitions') + readings.sum('transaction_coordinator_offline_partitions');
     return ifAny(partitions.unusableHere + unloaded, 'partition', 'unusable');
   }),
-  ConsumerStuck: critical(0, (facts) => groupsWhere(facts, 'Consumer stuck', ({ waiting }) => waiting?.members === 'running')),
   BatchesRejected: critical(lastingMs, rejectedBatches),
   ConnectionsRejected: critical(0, (facts) =>
     ifAny(ofBothProtocols(facts, 'rejected', recentMs, 'too-many-connections'), 'connection', 'rejected'),
@@ -250,27 +257,22 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
       .filter(({ state, trendMs, fullInMs = day }) => state === 'online' && trendMs >= trendMinMs && fullInMs < day)
       .map((drive) => ({ summary: 'Drive full soon', details: `${drive.path} in ${forecastText(drive)}`, drive: drive.path })),
   ),
-  ConsumerGone: warning(0, (facts) => [
-    ...groupsWhere(facts, 'Consumer gone', ({ waiting }) => waiting?.members === 'lost'),
-    ...groupsWhere(facts, 'Consumer stopped', ({ waiting }) => waiting?.members === 'stopped').map((finding) => ({
-      ...finding,
-      severity: 'notice' as const,
-    })),
-  ]),
-  ConsumerLag: warning(20 * minute, (facts) =>
-    groupsWhere(
-      facts,
-      'Consumer far behind',
-      ({ records = 0, seconds = Infinity, isUnused }) => records > 100_000 && (isUnused ?? seconds > 60),
-    ),
-  ),
-  ConsumerDelayed: warning(5 * minute, (facts) =>
-    groupsWhere(facts, 'Consumer delayed', ({ seconds = 0, isUnused }) => !isUnused && seconds > 900),
-  ),
-  ConsumerLagMissing: warning(minute, (facts) => [
-    ...unknownProgress(facts),
-    facts.groups.lags.some(({ records }) => records === undefined) && { summary: 'Consumer lag unknown', reason: 'no-leader' },
-    facts.groups.omittedCount > 0 && { summary: 'Too many groups to check', reason: 'limit' },
+  MemoryNearlyFull: warning(recentMs, ({ memory: { residentSize, limitSize, hostFreeShare, uses } }) => {
+    const mebibytes = (size: number) => `${Math.round(size / 2 ** 20)} MiB`;
+    const [largest] = uses.toSorted((a, b) => b.size - a.size);
+    const details = `the node uses ${mebibytes(residentSize)} of ${mebibytes(limitSize)}, most of it for ${largest?.name}`;
+    return (residentSize > 0.85 * limitSize || hostFreeShare < 0.05) && { summary: 'Memory nearly full', details };
+  }),
+  RecordsLost: warning(0, lostRecords),
+  // A group that is over its limit raises its alert, but says nothing about the cluster.
+  ConsumerLag: warning(Infinity, ({ consumers, groups, view, wallMs }) => [
+    ...consumers.filter(isOverLimit).map((consumer) => {
+      const { group, topic } = consumer;
+      return { summary: 'Consumer over its limit', details: `group ${group} is ${consumerText(consumer, wallMs)}`, group, topic };
+    }),
+    ...groups.lags
+      .filter(({ group, records }) => records === undefined && view.groupConfigOf(group).lagMsMax !== undefined)
+      .map(({ group, topic }) => ({ summary: 'Consumer lag unknown', details: `group ${group} on ${topic}`, group, topic })),
   ]),
   QueueSkipping: warning(0, ({ node, readings }) => {
     const totals = new Map<string, number>();
@@ -357,4 +359,6 @@ export const noticeable: ReadonlySet<string> = new Set([
   'UnderReplicated',
   'ReassignmentStuck',
   'DamageFound',
+  'SingleReplica',
+  'ConsumerLag',
 ]);

@@ -9,7 +9,7 @@ const [topicId, deletedId] = ['1', '2'] as unknown as readonly [TopicId, TopicId
 
 /** Each partition ends at 100. The record at offset N was written at N seconds, except that offset 99 is a transaction marker. */
 function setUp(leaders: readonly number[]) {
-  const state = { nowMs: 1_000_000, end: 100, markerOffset: 99, silent: noNode, asked: [] as LogLookup[] };
+  const state = { nowMs: 1_000_000, start: 0, end: 100, markerOffset: 99, silent: noNode, asked: [] as LogLookup[] };
   let report: GroupLagReport | undefined;
   const lags = new GroupLags({
     clock: { monotonicMs: () => state.nowMs, wallMs: () => state.nowMs },
@@ -17,8 +17,8 @@ function setUp(leaders: readonly number[]) {
     async lookUp(nodeId, lookups) {
       state.asked.push(...lookups);
       expect(lookups.filter(({ partition }) => leaders[partition] !== nodeId)).toEqual([]);
-      const resultOf = ({ offset }: LogLookup) =>
-        offset === undefined ? state.end : offset === state.markerOffset ? noRecord : 1000 * offset;
+      const resultOf = ({ offset, isStart }: LogLookup) =>
+        offset === undefined ? (isStart ? state.start : state.end) : offset === state.markerOffset ? noRecord : 1000 * offset;
       return nodeId === state.silent ? [] : lookups.map(resultOf);
     },
     onReport: (each) => {
@@ -30,11 +30,18 @@ function setUp(leaders: readonly number[]) {
     await lags.update([{ commits, totalCount: commits.length }]);
     return report?.lags.map(({ group, records, seconds }) => [group, records, seconds]) ?? [];
   };
-  const stuckAfter = async (seconds: number, commit: GroupCommits) => {
+  const lagAfter = async (seconds: number, commit: GroupCommits) => {
     for (let left = seconds; left > 0; left -= 5) await update([commit]);
-    return (report?.lags[0] ?? report?.uncommitted?.[0])?.waiting;
+    return report?.lags[0] ?? report?.uncommitted?.[0];
   };
-  return { state, update, stuckAfter, readsCount: () => state.asked.filter(({ offset }) => offset !== undefined).length };
+  return {
+    state,
+    lags,
+    update,
+    lagAfter,
+    latest: () => report,
+    readsCount: () => state.asked.filter(({ offset }) => offset !== undefined).length,
+  };
 }
 
 const committed = (group: string, ...offsets: readonly number[]): GroupCommits => {
@@ -47,7 +54,7 @@ test('sums the records over all leaders, and takes the age of the oldest', async
     committed('late', 0, 10, 1, 5),
     committed('ahead', 0, 101),
     committed('at-marker', 0, 99),
-    { ...committed('queue', 0, 98), startOffsets: Float64Array.of(15) },
+    { ...committed('queue', 0, 98), dueOffsets: Float64Array.of(15) },
     { ...committed('outdated', 0, 10), topicId: deletedId },
     { ...committed('deleted', 0, 10), topic: 'deleted' },
   ];
@@ -77,7 +84,7 @@ test('3,000 groups share the high watermarks and take turns at reading, and thos
   await update(at(100));
   for (const knownCount of [1000, 2000, 3000]) {
     const lags = await update(at(knownCount / 100));
-    expect([lags.filter(([, , seconds]) => seconds !== undefined).length, state.asked.length]).toEqual([knownCount, 1002]);
+    expect([lags.filter(([, , seconds]) => seconds !== undefined).length, state.asked.length]).toEqual([knownCount, 1004]);
   }
   await update(at(30));
   await update(at(30));
@@ -85,87 +92,45 @@ test('3,000 groups share the high watermarks and take turns at reading, and thos
   expect(readsCount()).toBe(0);
 });
 
-test('a group is stuck once one partition has waited for 90 seconds, although its others move', async () => {
-  const { stuckAfter } = setUp([1, 1]);
-  expect(await stuckAfter(85, committed('g', 0, 10, 1, 5))).toBeUndefined();
-  expect(await stuckAfter(10, committed('g', 0, 20, 1, 5))).toEqual({
-    partition: 1,
-    offset: 5,
-    sinceMs: 1_005_000,
-    members: 'running',
-  });
-  expect(await stuckAfter(5, committed('g', 0, 20, 1, 6))).toBeUndefined();
+test('the oldest record of a lag comes with its partition and the last commit there', async () => {
+  const commit = { ...committed('g', 0, 20, 1, 5), committedAtMs: Float64Array.of(900_000, 500_000) };
+  expect((await setUp([1, 1]).lagAfter(5, commit))?.oldest).toMatchObject({ partition: 1, offset: 5, committedAtMs: 500_000 });
 });
 
-test.each([
-  ['has read everything', committed('g', 0, 100)],
-  ['has only a transaction marker left', committed('g', 0, 99)],
-  ['has no members', { ...committed('g', 0, 5), isIdle: true }],
-  [
-    'is a queue with one postponed job',
-    { ...committed('g', 0, 99), startOffsets: Float64Array.of(15), postponedCounts: Float64Array.of(1) },
-  ],
-])('a group that %s is not stuck, and neither is a member that then starts', async (_, commit) => {
-  const { stuckAfter } = setUp([1]);
-  expect([await stuckAfter(600, commit), await stuckAfter(60, committed('g', 0, 5))]).toEqual([undefined, undefined]);
-});
-
-test('a group that has twice committed after ten minutes is stuck only after twenty', async () => {
-  const { stuckAfter } = setUp([1]);
-  for (const offset of [1, 2]) await stuckAfter(600, committed('g', 0, offset));
-  expect(await stuckAfter(1100, committed('g', 0, 3))).toBeUndefined();
-  expect(await stuckAfter(200, committed('g', 0, 3))).toBeDefined();
-});
-
-test('a new coordinator finds a stuck group within seconds, and knows since when', async () => {
-  const commit = { ...committed('g', 0, 5), committedAtMs: Float64Array.of(500_000) };
-  expect(await setUp([1]).stuckAfter(15, commit)).toMatchObject({ sinceMs: 500_000 });
-});
-
-test('a consumer that keeps crashing on one record is stuck', async () => {
-  const { stuckAfter } = setUp([1]);
-  for (const isIdle of [false, true, false, true]) await stuckAfter(isIdle ? 40 : 5, { ...committed('g', 0, 5), isIdle });
-  expect(await stuckAfter(5, committed('g', 0, 5))).toMatchObject({ offset: 5 });
-});
-
-test.each([
-  ['timed out', 30, true, 'lost'],
-  ['left while it was stuck', 300, false, 'lost'],
-  ['left in good order', 5, false, undefined],
-])('a group whose last member %s is told from the others', async (_, seconds, isAbandoned, members) => {
-  const { state, stuckAfter } = setUp([1]);
-  await stuckAfter(seconds, committed('g', 0, 5));
-  const empty = { ...committed('g', 0, 5), isIdle: true, isAbandoned };
-  expect((await stuckAfter(600, empty))?.members).toBe(members);
+test.each([[[0, 200]], [[]]])('with the commits %j, a partition without an offset lags once it has grown', async (offsets) => {
+  const { state, lagAfter } = setUp([1, 1]);
+  expect((await lagAfter(600, committed('g', ...offsets)))?.oldest).toBeUndefined();
   state.end++;
-  expect(await stuckAfter(5, empty)).toMatchObject({ members: members ?? 'stopped', sinceMs: 1_005_000 });
-  expect(await stuckAfter(60, committed('g', 0, 5))).toBeUndefined();
+  expect((await lagAfter(5, committed('g', ...offsets)))?.oldest).toMatchObject({ partition: offsets.length / 2, offset: 100 });
 });
 
-test.each([[[0, 200]], [[]]])('with the commits %j, a partition without an offset waits once it has grown', async (offsets) => {
-  const { state, stuckAfter } = setUp([1, 1]);
-  expect(await stuckAfter(600, committed('g', ...offsets))).toBeUndefined();
-  state.end++;
-  expect(await stuckAfter(95, committed('g', ...offsets))).toMatchObject({ partition: offsets.length / 2, offset: 100 });
-});
-
-test('a queue whose due jobs are not finished is stuck, although no new ones arrive', async () => {
-  const queue = { ...committed('g', 0, 97), startOffsets: Float64Array.of(15), postponedCounts: Float64Array.of(1) };
-  expect(await setUp([1]).stuckAfter(95, queue)).toMatchObject({ offset: 15 });
-});
-
-test('a group that waited at an open transaction is not stuck after that has aborted', async () => {
-  const { state, stuckAfter } = setUp([1]);
-  await stuckAfter(10, committed('g', 0, 98));
+test('a group that waited at an open transaction has no lag in seconds after that has aborted', async () => {
+  const { state, lagAfter } = setUp([1]);
+  await lagAfter(10, committed('g', 0, 98));
   [state.end, state.markerOffset] = [101, 98];
-  expect(await stuckAfter(85, committed('g', 0, 98))).toBeUndefined();
+  expect(await lagAfter(35, committed('g', 0, 98))).toMatchObject({ seconds: 0, oldest: undefined });
 });
 
-test('the usual time of a group that commits rarely is remembered while it has no lag', async () => {
-  const { state, stuckAfter } = setUp([1]);
-  for (const offset of [100, 101, 102]) {
-    await stuckAfter(5, committed('g', 0, offset));
-    state.end++;
-    expect((await stuckAfter(300, committed('g', 0, offset))) === undefined).toBe(offset === 102);
+test('records that were deleted unread are remembered for an hour after the group has moved on', async () => {
+  const { state, lagAfter } = setUp([1]);
+  state.start = 40;
+  expect((await lagAfter(10, committed('g', 0, 5)))?.lost).toMatchObject({ count: 35 });
+  expect((await lagAfter(3500, committed('g', 0, 100)))?.lost).toMatchObject({ count: 35 });
+  expect((await lagAfter(200, committed('g', 0, 100)))?.lost).toBeUndefined();
+});
+
+test('a group that deletes what it has just committed loses nothing, although its commits are reported late', async () => {
+  const { state, lagAfter } = setUp([1]);
+  for (let offset = 10; offset < 100; offset += 10) {
+    state.start = offset;
+    expect((await lagAfter(5, committed('g', 0, offset - 10)))?.lost).toBeUndefined();
   }
+});
+
+test('a group that waits for its turn keeps its lag, and costs no lookup', async () => {
+  const { state, lags, lagAfter, latest } = setUp([1]);
+  const lag = await lagAfter(5, { ...committed('g', 0, 5), isIdle: true });
+  [state.asked, state.nowMs] = [[], state.nowMs + 5000];
+  await lags.update([{ commits: [], waiting: [{ group: 'g', topic: 'orders', isIdle: true }], totalCount: 1 }]);
+  expect([latest()?.lags, state.asked]).toEqual([[lag], []]);
 });

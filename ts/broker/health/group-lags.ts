@@ -1,4 +1,4 @@
-// Consumer lag for /metrics. The node that coordinates a group has its committed offsets, and asks the partitions' leaders for
+// Consumer lag for /metrics and the health report. The node that coordinates a group has its committed offsets, and asks the partitions' leaders for
 // the rest (log-lookups.ts). It needs no replica of its own.
 //
 // The lag in records needs each partition's high watermark, which all groups share. The lag in seconds needs the timestamp at
@@ -17,14 +17,23 @@ import { isIsolated } from '../../model/cluster-health.js';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import { type LogLookup, type LookupResult, lookupsPerRequestMax, noRecord } from '../../model/log-lookup.js';
 import type { ClusterView } from '../../model/ports.js';
-import { type Backlog, GroupProgress, type Progress } from './group-progress.js';
 
-export interface GroupLag extends Pick<GroupTopic, 'group' | 'topic'>, Progress {
+export interface GroupLag extends GroupTopic {
   /** Undefined if a partition's end is unknown, because a sum over only some partitions would hide lag. */
   readonly records: number | undefined;
   readonly seconds: number | undefined;
-  /** A partition that has records but no committed offset. The group may have started after them, or be stuck on the first. */
-  readonly uncommittedPartition?: number | undefined;
+  /** Where the oldest record of the lag is, and when the group last committed there. */
+  readonly oldest?: Pick<Backlog, 'partition' | 'offset' | 'committedAtMs'> | undefined;
+  /** Records that were deleted before the group had committed them. `firstMs` and `lastMs` are when this node saw that. */
+  readonly lost?: { readonly count: number; readonly firstMs: number; readonly lastMs: number } | undefined;
+}
+
+/** A partition in which records wait for the group. */
+interface Backlog {
+  readonly partition: number;
+  readonly offset: number;
+  readonly end: number;
+  readonly committedAtMs: number | undefined;
 }
 
 export interface GroupLagReport {
@@ -33,7 +42,7 @@ export interface GroupLagReport {
   readonly omittedCount: number;
   /** Whether groups are missing because a coordinator has not loaded its log. */
   readonly isLoading?: true;
-  /** The subscribed topics in which a group has no offset at all, and therefore no lag. */
+  /** The subscribed topics in which a group has no offset at all, and therefore no lag metrics. */
   readonly uncommitted?: readonly GroupLag[];
 }
 
@@ -45,8 +54,8 @@ export interface GroupLagPorts {
   onReport(report: GroupLagReport): void;
 }
 
-/** Updates are skipped so that a node asks for no more high watermarks than this on average. */
-const endsPerSecondMax = 4000;
+/** Updates are skipped so that a node asks for no more log starts and high watermarks than this on average. */
+const endsPerSecondMax = 8000;
 /** An update starts no further group's reads after this many. */
 const readsPerUpdateMax = 1000;
 /** An update follows this many partitions without a committed offset, and then only one for each group and topic. */
@@ -59,37 +68,40 @@ const secondsKeptMs = 300_000;
  */
 const readAgainMs = 30_000;
 
-/** The timestamp of the first record from `offset` on, which was looked up while the partition ended at `end`. */
-interface FoundTime {
-  readonly offset: number;
-  readonly end: number;
-  readonly timestampMs: number;
-  readonly readAtMs: number;
-}
+/** A loss is remembered for this long after the group has moved past it. */
+export const lossKeptMs = 3_600_000;
+
+/** The length of a row of `Series.times`. */
+const rowLength = 4;
 
 /** What is remembered about one group and topic between updates. */
 interface Series {
   readonly topicId: TopicId;
-  /** By partition. */
-  readonly times: Map<number, FoundTime>;
+  /** For each partition: an offset, the timestamp of the first record from there on, and the end and the time of that lookup. */
+  readonly times: number[];
   /** Where each partition without a committed offset ended when it was first seen. The group must read whatever follows. */
-  readonly firstEnds: Map<number, number>;
+  firstEnds?: Map<number, number> | undefined;
   lastTurnMs: number;
-  progress?: GroupProgress;
-  measured?: { readonly seconds: number; readonly atMs: number } | undefined;
+  measuredAtMs: number;
+  lag?: GroupLag;
 }
 
 /** One group and topic during an update. */
-interface Measurement extends Pick<GroupLag, 'records' | 'uncommittedPartition'> {
+interface Measurement extends Pick<GroupLag, 'records'> {
   readonly commits: GroupCommits;
   readonly series: Series;
   readonly behind: readonly Backlog[];
+  readonly lostCount: number;
 }
+
+/** By topic and partition. */
+type Bounds = Map<TopicId, Map<number, number | undefined>>;
 
 /** A group's commits in a topic that exists, and the partitions that it should read but has no offset in. */
 interface CurrentCommits extends GroupCommits {
   readonly topicId: TopicId;
   readonly uncommitted: readonly number[];
+  readonly series: Series;
 }
 
 /** A lookup, with its topic's name and what to do with a result. */
@@ -104,6 +116,8 @@ export class GroupLags {
   readonly #ports: GroupLagPorts;
   readonly #selector = new SeriesSelector(groupCommitsMax);
   #series = new Map<string, Series>();
+  /** Log starts from before the present commits were read. Newer ones could have followed a newer commit. */
+  #starts: Bounds = new Map();
   #nextUpdateMs = Number.NEGATIVE_INFINITY;
 
   constructor(ports: GroupLagPorts) {
@@ -116,34 +130,39 @@ export class GroupLags {
     const startMs = clock.monotonicMs();
     if (startMs < this.#nextUpdateMs) return;
     this.#nextUpdateMs = Number.POSITIVE_INFINITY;
-    const chosen = this.#selector.choose(reported.flatMap(({ commits }) => commits));
+    const chosen = this.#selector.choose<GroupCommits | GroupTopic>(
+      reported.flatMap(({ commits, waiting = [] }) => [...commits, ...waiting]),
+    );
+    const previous = this.#series;
+    this.#series = new Map();
     let uncommittedLeft = uncommittedMax;
     const commits = chosen.flatMap((each) => {
       const { topicId, partitions = [] } = topicOf(each.topic) ?? {};
-      if (topicId === undefined || each.topicId !== topicId) return [];
-      const isComplete = (each.isIdle && !each.isAbandoned) || each.offsets.length === 2 * partitions.length;
+      if (topicId === undefined || ('topicId' in each && (each.topicId ?? topicId) !== topicId)) return [];
+      const known = previous.get(seriesKey(each));
+      const series = known?.topicId === topicId ? known : { topicId, times: [], lastTurnMs: -1, measuredAtMs: 0 };
+      this.#series.set(seriesKey(each), series);
+      if (!('offsets' in each)) return [];
+      const isComplete = each.isIdle || each.offsets.length === 2 * partitions.length;
       const uncommitted = isComplete ? [] : partitionsWithoutOffset(each, partitions.length, Math.max(1, uncommittedLeft));
       uncommittedLeft -= uncommitted.length;
-      return [{ ...each, topicId, uncommitted }];
+      return [{ ...each, topicId, uncommitted, series }];
     });
-    const { ends, lookups } = endLookups(commits);
+    const { starts, ends, lookups } = boundLookups(commits);
     await this.#lookUp(lookups);
-    const previous = this.#series;
-    this.#series = new Map();
-    const measurements = commits.map((each) => {
-      const known = previous.get(seriesKey(each));
-      const series =
-        known?.topicId === each.topicId
-          ? known
-          : { topicId: each.topicId, times: new Map(), firstEnds: new Map(), lastTurnMs: -1 };
-      this.#series.set(seriesKey(each), series);
-      return measure(each, series, ends.get(each.topicId));
-    });
+    const measurements = commits.map((each) => measure(each, this.#starts.get(each.topicId), ends.get(each.topicId)));
+    const topicIds = new Set(Array.from(this.#series.values(), ({ topicId }) => topicId));
+    const merged = (topicId: TopicId) => new Map([...(this.#starts.get(topicId) ?? []), ...(starts.get(topicId) ?? [])]);
+    this.#starts = new Map([...topicIds].map((topicId) => [topicId, merged(topicId)]));
     await this.#lookUp(timeLookups(measurements, startMs));
     this.#nextUpdateMs = startMs + (1000 * lookups.length) / endsPerSecondMax;
+    for (const each of measurements) each.series.lag = this.#lagOf(each);
+    const uncommitted = new Set(
+      measurements.flatMap(({ commits, series }) => (commits.offsets.length > 0 ? [] : (series.lag ?? []))),
+    );
     onReport({
-      lags: measurements.filter((each) => each.commits.offsets.length > 0).map((each) => this.#lagOf(each)),
-      uncommitted: measurements.filter((each) => each.commits.offsets.length === 0).map((each) => this.#lagOf(each)),
+      lags: [...this.#series.values()].flatMap(({ lag }) => (lag === undefined || uncommitted.has(lag) ? [] : lag)),
+      uncommitted: [...uncommitted],
       omittedCount: reported.reduce((sum, { totalCount }) => sum + totalCount, 0) - chosen.length,
       ...(reported.some(({ isLoading }) => isLoading) && { isLoading: true }),
     });
@@ -171,29 +190,25 @@ export class GroupLags {
   }
 
   #lagOf(measurement: Measurement): GroupLag {
-    const { commits, series, records, behind, uncommittedPartition } = measurement;
-    const lag = { group: commits.group, topic: commits.topic, records, seconds: this.#secondsOf(measurement) };
-    if (records === undefined) return lag;
-    const waiting = behind
-      .map((each) => ({ ...each, timestampMs: timeAt(series, each) }))
-      .filter(({ timestampMs, progress, end }) => timestampMs !== noRecord && progress < end);
-    series.progress ??= new GroupProgress(this.#ports.clock);
-    return { ...lag, uncommittedPartition, ...series.progress.update(waiting, !commits.isIdle, commits.isAbandoned === true) };
+    const { commits, series, records, lostCount } = measurement;
+    const nowMs = this.#ports.clock.wallMs();
+    const known = series.lag?.lost !== undefined && nowMs - series.lag.lost.lastMs < lossKeptMs ? series.lag.lost : undefined;
+    const lost = lostCount === 0 ? known : { count: lostCount, firstMs: known?.firstMs ?? nowMs, lastMs: nowMs };
+    return { group: commits.group, topic: commits.topic, isIdle: commits.isIdle, records, ...this.#ageOf(measurement), lost };
   }
 
-  #secondsOf({ series, records, behind }: Measurement): number | undefined {
+  #ageOf({ series, records, behind }: Measurement): Pick<GroupLag, 'seconds' | 'oldest'> {
     const { clock } = this.#ports;
-    const atMs = clock.monotonicMs();
-    if (records === undefined) series.measured = undefined;
-    else if (behind.every((each) => timeAt(series, each) !== undefined)) {
-      const times = behind.map((each) => timeAt(series, each) ?? noRecord).filter((timeMs) => timeMs !== noRecord);
-      const oldestMs = times.reduce((a, b) => Math.min(a, b), clock.wallMs());
-      const seconds = Math.max(0, clock.wallMs() - oldestMs) / 1000;
+    if (records === undefined) return { seconds: undefined };
+    const times = behind.map((each) => timeAt(series, each));
+    if (!times.every((timeMs) => timeMs !== undefined)) {
       // That a group had no lag says nothing about the records that it has not consumed since.
-      series.measured = times.length === 0 ? undefined : { seconds, atMs };
-      return times.length === 0 ? 0 : seconds;
+      const { seconds, oldest } = series.lag ?? {};
+      return oldest && clock.monotonicMs() - series.measuredAtMs < secondsKeptMs ? { seconds, oldest } : { seconds: undefined };
     }
-    return series.measured !== undefined && atMs - series.measured.atMs < secondsKeptMs ? series.measured.seconds : undefined;
+    series.measuredAtMs = clock.monotonicMs();
+    const oldestMs = times.reduce((min, timeMs) => (timeMs === noRecord ? min : Math.min(min, timeMs)), Infinity);
+    return { seconds: Math.max(0, clock.wallMs() - oldestMs) / 1000, oldest: behind[times.indexOf(oldestMs)] };
   }
 }
 
@@ -207,58 +222,56 @@ function partitionsWithoutOffset(commits: GroupCommits, partitionsCount: number,
   return found;
 }
 
-/** One lookup for each partition that a group reads, and the table that their results fill. */
-function endLookups(commits: readonly CurrentCommits[]) {
-  const ends = new Map<TopicId, Map<number, number | undefined>>();
+/** The lookups of each partition that a group reads, and the tables that their results fill. */
+function boundLookups(commits: readonly CurrentCommits[]) {
+  const starts: Bounds = new Map();
+  const ends: Bounds = new Map();
   const lookups: PendingLookup[] = [];
   for (const each of commits) {
     const { topic, topicId } = each;
-    const known = ends.get(topicId) ?? new Map<number, number | undefined>();
-    ends.set(topicId, known);
-    for (const partition of [...committedPartitions(each), ...each.uncommitted]) {
-      if (known.has(partition)) continue;
-      known.set(partition, undefined);
-      lookups.push({ topic, lookup: { topicId, partition }, onResult: (end) => known.set(partition, end) });
+    for (const bounds of [starts, ends]) {
+      const known = bounds.get(topicId) ?? new Map<number, number | undefined>();
+      bounds.set(topicId, known);
+      for (const partition of [...committedPartitions(each), ...each.uncommitted]) {
+        if (known.has(partition)) continue;
+        known.set(partition, undefined);
+        const lookup = { topicId, partition, isStart: bounds === starts };
+        lookups.push({ topic, lookup, onResult: (offset) => known.set(partition, offset) });
+      }
     }
   }
-  return { ends, lookups };
+  return { starts, ends, lookups };
 }
 
-function measure(
-  commits: CurrentCommits,
-  series: Series,
-  ends: ReadonlyMap<number, number | undefined> | undefined,
-): Measurement {
-  const { offsets, startOffsets, postponedCounts } = commits;
-  const behind = [];
+type Offsets = ReadonlyMap<number, number | undefined> | undefined;
+
+function measure(commits: CurrentCommits, starts: Offsets, ends: Offsets): Measurement {
+  const { offsets, dueOffsets, series } = commits;
+  const behind: Backlog[] = [];
   let records = 0;
+  let lostCount = 0;
   for (let at = 0; at < offsets.length; at += 2) {
     const partition = offsets[at] ?? 0;
     const offset = offsets[at + 1] ?? 0;
     const end = ends?.get(partition);
-    if (end === undefined) return { commits, series, records: undefined, behind: [] };
+    if (end === undefined) return { commits, series, records: undefined, behind: [], lostCount: 0 };
     if (end <= offset) continue;
     records += end - offset;
-    behind.push({
-      partition,
-      offset: startOffsets?.[at / 2] ?? offset,
-      end,
-      progress: offset + (postponedCounts?.[at / 2] ?? 0),
-      committedAtMs: commits.committedAtMs?.[at / 2] ?? Infinity,
-    });
+    // The leaders of a queue's partitions count the jobs that it skips.
+    if (dueOffsets === undefined) lostCount += Math.max(0, (starts?.get(partition) ?? 0) - offset);
+    behind.push({ partition, offset: dueOffsets?.[at / 2] ?? offset, end, committedAtMs: commits.committedAtMs?.[at / 2] });
   }
-  if (commits.uncommitted.length === 0) series.firstEnds.clear();
+  series.firstEnds = commits.uncommitted.length === 0 ? undefined : (series.firstEnds ?? new Map());
   for (const partition of commits.uncommitted) {
     const end = ends?.get(partition);
     if (end === undefined) continue;
-    const offset = series.firstEnds.get(partition) ?? end;
-    series.firstEnds.set(partition, offset);
+    const offset = series.firstEnds?.get(partition) ?? end;
+    series.firstEnds?.set(partition, offset);
     if (end <= offset) continue;
     records += end - offset;
-    behind.push({ partition, offset, end, progress: offset, committedAtMs: Infinity });
+    behind.push({ partition, offset, end, committedAtMs: undefined });
   }
-  const uncommittedPartition = commits.uncommitted.find((partition) => ends?.get(partition) !== 0);
-  return { commits, series, records, behind, uncommittedPartition };
+  return { commits, series, records, behind, lostCount };
 }
 
 /** The reads of the groups that have waited longest for their turn. */
@@ -269,12 +282,14 @@ function timeLookups(measurements: readonly Measurement[], nowMs: number): reado
     for (const backlog of behind) {
       const { partition, offset, end } = backlog;
       const knownMs = timeAt(series, backlog);
-      const found = series.times.get(partition);
-      const mayHaveAborted = !commits.isIdle && found?.end !== end && nowMs - (found?.readAtMs ?? 0) >= readAgainMs;
+      const at = rowLength * partition;
+      const mayHaveAborted =
+        !commits.isIdle && series.times[at + 2] !== end && nowMs - (series.times[at + 3] ?? 0) >= readAgainMs;
       if (knownMs !== undefined && !mayHaveAborted) continue;
       series.lastTurnMs = nowMs;
       const onResult = (timestampMs: number) => {
-        series.times.set(partition, { offset, end, timestampMs: Math.min(timestampMs, knownMs ?? Infinity), readAtMs: nowMs });
+        while (series.times.length < at) series.times.push(Number.NaN);
+        series.times.splice(at, rowLength, offset, Math.min(timestampMs, knownMs ?? Infinity), end, nowMs);
         // The groups that a leader had no time for go first in the next update.
         series.lastTurnMs = nowMs + 1;
       };
@@ -286,20 +301,20 @@ function timeLookups(measurements: readonly Measurement[], nowMs: number): reado
 
 /** The known timestamp at a group's offset. That no record follows it holds only until the partition grows. */
 function timeAt({ times }: Series, { partition, offset, end }: Backlog): number | undefined {
-  const found = times.get(partition);
-  return found?.offset === offset && (found.timestampMs !== noRecord || found.end === end) ? found.timestampMs : undefined;
+  const at = rowLength * partition;
+  return times[at] === offset && (times[at + 1] !== noRecord || times[at + 2] === end) ? times[at + 1] : undefined;
 }
 
 export const groupLagMetricDefinitions = {
   records: gauge(
     'group_lag_records',
     'none',
-    "Consumer group lag in records, summed over the partitions of a topic in which the group has committed offsets. For a share group, the records that are not finished. Reported by the node that coordinates the group, and absent while a partition's leader does not respond. Updated every few seconds.",
+    "Consumer group lag in records, summed over the partitions of a topic in which the group has committed offsets. For a share group, the records that are not finished. Reported by the node that coordinates the group, and absent while a partition's leader does not respond. Updated every few seconds, or in turns if a shard has over 100 groups without members.",
   ),
   seconds: gauge(
     'group_lag',
     'seconds',
-    "Age of the oldest record of a topic that a group has not committed or finished, by the timestamp of the record's batch. Reported like millrace_group_lag_records, but updated less often if the node's groups are moving through more than 1000 partitions.",
+    "Age of the oldest record of a topic that a group has not committed, or a queue has neither finished nor postponed, by the timestamp of the record's batch. Reported like millrace_group_lag_records, but updated less often if the node's groups are moving through more than 1000 partitions.",
   ),
   missing: gauge(
     'group_lag_missing_series',

@@ -85,7 +85,7 @@ export async function lookUpLogs(
     const routed = find(lookup);
     const log = routed && extentOf(routed.route);
     if (routed === undefined || log?.isHighWatermarkKnown !== true) results.push(null);
-    else if (lookup.offset === undefined) results.push(log.highWatermark);
+    else if (lookup.offset === undefined) results.push(lookup.isStart ? log.logStart : log.highWatermark);
     else results.push(await timestampFrom(routed, log, lookup.offset, Math.floor(clock.wallMs())));
   }
   return results;

@@ -1,8 +1,11 @@
+import { freemem, totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
 import type { Clock } from '@millrace/common/clock';
 import { type Gauge, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import { gauge } from '@millrace/common/metrics/definitions';
 import { type BusyTime, coresAllowed, coresTime, quotaTime } from '../../native/cores.js';
 import { type CardTraffic, trafficOfCards } from '../../native/network.js';
+import { availableResources } from '../../native/resources.js';
 
 /** Machine-wide utilization, including other processes. */
 export const machineMetrics = {
@@ -60,6 +63,11 @@ export class MachineWatch {
     this.#gauges = { coresBusy: writer.gauge('coresBusy'), networkBusy: writer.gauge('networkBusy') };
     this.#last = this.#totals();
     this.#cancel = clock.after(intervalMs, () => this.#sample());
+  }
+
+  memory() {
+    const own = { residentSize: process.memoryUsage.rss(), heapSize: getHeapStatistics().total_physical_size };
+    return { ...own, limitSize: availableResources().memorySize, hostFreeShare: freemem() / totalmem() };
   }
 
   #totals(): MachineTotals {

@@ -6,11 +6,18 @@ import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
-import { type ClusterHealth, type HealthProblem, type NodeLoad, severities, verdicts } from '@millrace/protocol/admin/health';
+import {
+  type ClusterHealth,
+  type ConsumerLag,
+  type HealthProblem,
+  type NodeLoad,
+  severities,
+  verdicts,
+} from '@millrace/protocol/admin/health';
 import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import { type StaticViewInfo, View, type ViewChange } from '../../cluster/view.js';
 import { noNode } from '../../model/cluster.js';
-import { array, count, matches, number, object, oneOf, optional, type TypeOf, text, typed } from '../../rpc/schema.js';
+import { array, boolean, count, matches, number, object, oneOf, optional, type TypeOf, text, typed } from '../../rpc/schema.js';
 import type { NodeHealth } from '../threads/messages.js';
 import {
   type Condition,
@@ -22,6 +29,7 @@ import {
   surveyPartitions,
   syncTimes,
 } from './conditions.js';
+import { firstConsumers, laggingConsumers } from './consumers.js';
 import { type GroupLagReport, ownLags } from './group-lags.js';
 import { Readings } from './readings.js';
 
@@ -31,6 +39,8 @@ export interface VerdictPorts {
   readonly metricsBuffers: readonly MetricsBuffer[];
   readonly history: Pick<Facts, 'failedAtMs'> & { forecasts(): Facts['forecasts'] };
   stalledDrives(): Facts['stalledDrives'];
+  /** `heapSize` is that of this thread. */
+  memory(): Omit<Facts['memory'], 'uses'> & { readonly heapSize: number };
   /** Calls `check` on another node. Resolves with `undefined` if that node cannot be reached. */
   ask(nodeId: number): Promise<unknown>;
   /** Called when `exported` has changed. */
@@ -50,10 +60,24 @@ const problemSchema = typed<HealthProblem>({
   reason: optional(text),
 });
 const drive = object({ path: text, syncMeanMs: optional(number) });
+const consumerSchema = typed<ConsumerLag>({
+  group: text,
+  topic: text,
+  hasMembers: boolean,
+  lagRecords: count,
+  lagMs: count,
+  partition: count,
+  offset: count,
+  committedAtMs: optional(number),
+  limitMs: optional(count),
+  lostRecords: optional(count),
+});
+const memory = object({ residentSize: count, limitSize: count, uses: array(object({ name: text, size: count })) });
 const reportSchema = object({
+  consumers: array(consumerSchema),
   ofCluster: array(problemSchema),
   ofNode: array(problemSchema),
-  load: typed<NodeLoad>({ nodeId: count, coresBusy: number, threadBusy: number, drives: array(drive) }),
+  load: typed<NodeLoad>({ nodeId: count, coresBusy: number, threadBusy: number, memory, drives: array(drive) }),
 });
 type Report = TypeOf<typeof reportSchema>;
 
@@ -127,7 +151,11 @@ export class HealthVerdict {
     this.#partitions ??= surveyPartitions(view);
     const groups = { ...this.groups, lags: ownLags(view, view.topic(offsetsTopic), this.groups.lags) ?? [] };
     const drives = { forecasts: forecasts(), stalledDrives: stalledDrives() };
-    const facts: Facts = { ...now, ...drives, view, node, readings, groups, failedAtMs, partitions: this.#partitions };
+    const consumers = laggingConsumers(view, groups);
+    const { heapSize, hostFreeShare, ...sizes } = this.#ports.memory();
+    const memory = { ...sizes, uses: memoryUses(readings, sizes.residentSize, heapSize) };
+    const ofClients = { groups, consumers, memory: { ...memory, hostFreeShare } };
+    const facts: Facts = { ...now, ...drives, ...ofClients, view, node, readings, failedAtMs, partitions: this.#partitions };
     const before = this.#since;
     const labels = new Map<string, Record<string, string>>();
     this.#since = new Map();
@@ -158,7 +186,12 @@ export class HealthVerdict {
     }
     const busy = { coresBusy: readings.max('machine_cores_busy'), threadBusy: readings.max('thread_busy') };
     const syncs = syncTimes(readings).map(({ value, meanMs }) => ({ path: value, syncMeanMs: meanMs }));
-    return { ofCluster, ofNode, load: { nodeId: view.nodeId, ...busy, drives: syncs } };
+    return {
+      ofCluster,
+      ofNode,
+      consumers: firstConsumers(consumers),
+      load: { nodeId: view.nodeId, ...busy, memory, drives: syncs },
+    };
   }
 
   /** This queries every node, so concurrent requests share one result. */
@@ -189,7 +222,7 @@ export class HealthVerdict {
     const relevant = reports.map((each) =>
       each === own || this.#isActive(each.load.nodeId)
         ? each
-        : { ...each, ofCluster: [], ofNode: each.ofNode.filter((problem) => problem.drive) },
+        : { ...each, consumers: [], ofCluster: [], ofNode: each.ofNode.filter((problem) => problem.drive) },
     );
     const problems = [...merged(own?.ofCluster ?? [], relevant), ...unchecked].sort((a, b) => rankOf(b) - rankOf(a));
     const rank = worstRankOf(problems);
@@ -198,6 +231,7 @@ export class HealthVerdict {
       verdict: (!isUnknown && verdicts[rank]) || 'unknown',
       problems,
       nodes: reports.map(({ load }) => load).sort((a, b) => a.nodeId - b.nodeId),
+      consumers: firstConsumers(relevant.flatMap(({ consumers }) => consumers)),
     };
   }
 
@@ -218,6 +252,21 @@ export class HealthVerdict {
       return response;
     }
   }
+}
+
+/** Groups are on the heaps. What no gauge explains is mostly the buffers that `--memory` sizes, and the program's code. */
+function memoryUses(readings: Readings, residentSize: number, ownHeapSize: number): NodeLoad['memory']['uses'] {
+  const groups = readings.sum('coordinator_memory');
+  const known = {
+    groups,
+    tables: readings.sum('gateway_latest_values'),
+    'tiered reads': readings.sum('tier_cache'),
+    'other JavaScript objects': Math.max(0, ownHeapSize + readings.sum('thread_heap') - groups),
+  };
+  const rest = Object.values(known).reduce((left, size) => Math.max(0, left - size), residentSize);
+  return Object.entries({ 'buffers and code': rest, ...known }).flatMap(([name, size]) =>
+    size > 0 ? { name, size: Math.round(size) } : [],
+  );
 }
 
 function findingsOf({ find, severity }: Condition, facts: Facts): readonly Finding[] {

@@ -1,3 +1,4 @@
+import { getHeapStatistics } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';
 import { type Counter, type Gauge, MetricsWriter } from '@millrace/common/metrics/buffer';
@@ -79,6 +80,7 @@ export class DataThread {
   readonly #catalog: ClusterCatalog;
   readonly #wakes: Counter;
   readonly #busy: Gauge;
+  readonly #heap: Gauge;
   readonly #clock: SystemClock;
   #isDiskFull = false;
   #isClosed = false;
@@ -96,6 +98,7 @@ export class DataThread {
     const copies = writer.counter('copies');
     this.#wakes = writer.counter('wakes');
     this.#busy = writer.gauge('busy');
+    this.#heap = writer.gauge('heap');
     this.#loop = new TickLoop(clock, () => this.#wakes.add());
     this.#log = new ThreadLog(clock, send.log);
     const doorbell = watchDoorbell(openDoorbell(wiring.doorbell), () => this.#loop.wake());
@@ -301,6 +304,7 @@ export class DataThread {
     if (this.#utilization !== undefined)
       this.#busy.set(performance.eventLoopUtilization(utilization, this.#utilization).utilization);
     this.#utilization = utilization;
+    this.#heap.set(getHeapStatistics().total_physical_size);
     for (const [number, { shard, store, groups, replication }] of this.#shards) {
       // The shard reports a leader's rejections at once, but does not see a follower's.
       if (this.#isDiskFull && store.takeLackOfSpace()) this.#cluster.noSpace(number);

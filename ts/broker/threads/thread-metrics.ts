@@ -8,5 +8,6 @@ export const threadMetrics = {
     'Wake-ups of the thread by the event loop, for work from another thread, I/O completions, sockets or a timer.',
   ),
   copies: counter('thread_copy_calls', 'none', 'Calls from JavaScript that copy a batch into shared memory.'),
+  heap: gauge('thread_heap', 'bytes', "Memory of the thread's JavaScript heap, including garbage. Updated every few seconds."),
   busy: gauge('thread_busy', 'ratio', 'Event loop utilization of the thread over the last few seconds.'),
 } as const;

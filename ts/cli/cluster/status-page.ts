@@ -1,14 +1,14 @@
 import type { NodeReport } from '@millrace/client/admin';
 import { durationText } from '@millrace/common/quantities';
 import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
-import { type ClusterHealth, problemText } from '@millrace/protocol/admin/health';
+import { type ClusterHealth, consumerText, problemText } from '@millrace/protocol/admin/health';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
-import { columns, counted, nodeIdText, sizeText } from '../client/columns.js';
+import { columns, counted, nodeIdText, printable, sizeText } from '../client/columns.js';
 import { damageTable, droppedTable } from './scrub-page.js';
 
 /** What `millrace cluster status` has found. */
 export interface StatusReport {
-  readonly health: Pick<ClusterHealth, 'verdict' | 'problems'>;
+  readonly health: ClusterHealth;
   readonly cluster: ClusterStatus;
   /** The node that responded. */
   readonly node: NodeReport;
@@ -20,7 +20,7 @@ export interface StatusReport {
 const unhealthyShownMax = 20;
 
 export function statusPage(report: StatusReport): string {
-  const { cluster, node } = report;
+  const { cluster } = report;
   return [
     healthLines(report),
     summary(report),
@@ -28,7 +28,8 @@ export function statusPage(report: StatusReport): string {
     unhealthyTable(cluster),
     damageTable(report.scrub),
     droppedTable(report.scrub),
-    nodeFacts(node),
+    consumerLines(report),
+    nodeFacts(report),
   ]
     .filter((part) => part !== '')
     .join('\n');
@@ -152,7 +153,14 @@ function unhealthyTable({ unhealthy, counts }: ClusterStatus): string {
   return more > 0 ? `${table}and ${more} more; see millrace topic list\n` : table;
 }
 
-function nodeFacts(node: NodeReport): string {
+function consumerLines({ health: { consumers } }: StatusReport): string {
+  const lines = consumers.map((each) => `  ${printable(`${each.group}: ${consumerText(each, Date.now())}`)}\n`);
+  return lines.length === 0 ? '' : `consumers that are behind:\n${lines.join('')}`;
+}
+
+function nodeFacts({ node, health }: StatusReport): string {
+  const memory = health.nodes.find(({ nodeId }) => nodeId === node.nodeId)?.memory;
+  const uses = memory?.uses.map(({ name, size }) => `${sizeText(size)} ${name}`).join(', ');
   return columns(
     [`node ${node.nodeId}`, node.isReady ? 'ready' : 'not ready'],
     [
@@ -161,6 +169,7 @@ function nodeFacts(node: NodeReport): string {
       ['shards', String(node.shards)],
       ['connections', String(node.connections)],
       ['subscriptions', String(node.subscriptions)],
+      ...(memory ? [['memory', `${sizeText(memory.residentSize)} of ${sizeText(memory.limitSize)}: ${uses}`]] : []),
       ['topic data', sizeText(node.dataSize)],
       ['disk free', sizeText(node.diskFree)],
       ...[...node.reasons, ...(node.driveProblems ?? [])].map((reason) => ['note', reason]),

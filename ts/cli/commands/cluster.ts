@@ -65,7 +65,7 @@ async function requestReport(address: GatewayAddress): Promise<StatusReport> {
   const [node, { nodes: scrub }, health] = await Promise.all([
     admin.describeNode(),
     admin.describeScrub().catch(() => ({ nodes: [] })),
-    admin.describeHealth().catch(() => ({ verdict: 'unknown' as const, problems: [] })),
+    admin.describeHealth().catch(() => ({ verdict: 'unknown' as const, problems: [], nodes: [], consumers: [] })),
   ]);
   const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
   return {

@@ -110,7 +110,10 @@ const settingsWaitMs = 2000;
 
 export const lookupCall = {
   name: 'lookUp',
-  request: array(typed<LogLookup>({ ...partitionName, offset: optional(count) }), lookupsPerRequestMax),
+  request: array(
+    typed<LogLookup>({ ...partitionName, offset: optional(count), isStart: optional(boolean) }),
+    lookupsPerRequestMax,
+  ),
   response: array(union(integer, oneOf(null))),
 };
 

@@ -94,6 +94,7 @@ export class ViewPublisher {
     const storage = {
       ...(kind !== 'events' && { kind }),
       ...(losesRows(configs, topicDefaults) && { losesRows: true as const }),
+      ...(configs['min.insync.replicas'] === '1' && { acceptsOneReplica: true as const }),
       ...(isTiered(configs) && { isTiered: true as const }),
       ...(keyIndex && { keyIndex }),
       ...(compaction && { deleteRetentionMs: compaction.deleteRetentionMs, compactionLagMs: compaction.lagMinMs }),

@@ -10,17 +10,15 @@ export interface GroupCommits extends GroupTopic {
   readonly offsets: Float64Array;
   /** When each of these offsets was committed. A share group has none. */
   readonly committedAtMs?: Float64Array;
-  /** For a share group, the offset of the oldest unfinished record in each of these partitions. */
-  readonly startOffsets?: Float64Array;
-  /** For a share group, the number of unfinished records in each of these partitions that are not due yet. */
-  readonly postponedCounts?: Float64Array;
-  /** Whether the group's last member timed out or lost its connection, instead of leaving. */
-  readonly isAbandoned?: boolean;
+  /** For a share group, the first unfinished offset in each of these partitions that is not postponed. */
+  readonly dueOffsets?: Float64Array;
 }
 
 /** What one shard reports for the lag metrics. */
 export interface ReportedCommits {
   readonly commits: readonly GroupCommits[];
+  /** Groups without members take turns. These are not due, and keep their previous lag. */
+  readonly waiting?: readonly GroupTopic[];
   /** The number of pairs of group and topic, including those that were left out. */
   readonly totalCount: number;
   /** Whether groups are missing because a coordinator has not loaded its log. */
@@ -29,17 +27,20 @@ export interface ReportedCommits {
 
 /** Maximum number of group-topic pairs that a node reports. Each becomes two metric series. */
 export const groupCommitsMax = 10_000;
+/** A shard reports the offsets of about this many pairs without members at a time. */
+export const idlePerReport = 100;
 /** Maximum number of subscribed topics without offsets that are reported for one group. */
 export const uncommittedTopicsMax = 10;
 
 /** A coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name. */
 export function currentOffsets(
-  committed: ReadonlyMap<number, CommittedOffset>,
+  committed: Iterable<readonly [number, CommittedOffset]>,
 ): Pick<GroupCommits, 'topicId' | 'offsets' | 'committedAtMs'> {
   let newest: CommittedOffset | undefined;
-  for (const each of committed.values()) if (newest === undefined || each.committedAtMs > newest.committedAtMs) newest = each;
+  const all = [...committed];
+  for (const [, each] of all) if (newest === undefined || each.committedAtMs > newest.committedAtMs) newest = each;
   const topicId = newest?.topicId;
-  const current = [...committed].filter(([, each]) => each.topicId === topicId);
+  const current = all.filter(([, each]) => each.topicId === topicId);
   const offsets = new Float64Array(2 * current.length);
   const committedAtMs = new Float64Array(current.length);
   current.forEach(([partition, each], at) => {

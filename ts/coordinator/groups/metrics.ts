@@ -8,6 +8,7 @@ const byType = valuesOf('type', groupTypes);
 export const coordinatorMetrics = {
   groups: gauge('coordinator_groups', 'none', 'Groups coordinated by this shard. Updated every few seconds.', byType),
   members: gauge('coordinator_members', 'none', 'Members of the groups coordinated by this shard.', byType),
+  memory: gauge('coordinator_memory', 'bytes', 'Estimated memory of the groups and offsets that this shard coordinates.'),
   offline: gauge(
     'coordinator_offline_partitions',
     'none',
@@ -22,11 +23,12 @@ export const coordinatorMetrics = {
 
 type GroupType = (typeof groupTypes)[number];
 
-export type GroupCounts = Readonly<Record<GroupType, { groups: number; members: number }>>;
+export type GroupCounts = Readonly<Record<GroupType, { groups: number; members: number }>> & { size: number };
 
 /** The metrics of a shard's coordinators, bound to their slots in the metrics buffer. */
 export class CoordinatorCounters {
   readonly #byType: readonly { readonly type: GroupType; readonly groups: Gauge; readonly members: Gauge }[];
+  readonly #memory: Gauge;
   readonly offline: Gauge;
   readonly commits: Counter;
   readonly rebalances: Counter;
@@ -41,6 +43,7 @@ export class CoordinatorCounters {
       groups: writer.gauge('groups', series),
       members: writer.gauge('members', series),
     }));
+    this.#memory = writer.gauge('memory');
     this.offline = writer.gauge('offline');
     this.commits = writer.counter('commits');
     this.rebalances = writer.counter('rebalances');
@@ -50,6 +53,7 @@ export class CoordinatorCounters {
   }
 
   setCounts(counts: GroupCounts): void {
+    this.#memory.set(counts.size);
     for (const { type, groups, members } of this.#byType) {
       groups.set(counts[type].groups);
       members.set(counts[type].members);

@@ -149,6 +149,7 @@ export class Serving {
 
   /** Adds this partition's groups and members to the counts. */
   addTo(counts: GroupCounts): void {
+    counts.size += this.#size;
     for (const { group } of this.#groups.values()) {
       const ofType = counts[typeOf(group)];
       ofType.groups += 1;
@@ -163,25 +164,19 @@ export class Serving {
   *commits(): Generator<CommittedTopic> {
     const { cluster, clock } = this.#options;
     for (const { group } of this.#groups.values()) {
-      const { groupId, stored, hasLostMember } = group;
+      const { groupId, stored } = group;
       const subscribed = hasMembers(group) ? subscribedTopics(group, cluster) : new Set<string>();
-      const isAbandoned = hasLostMember && !hasMembers(group);
       const entry = (topic: string, read: CommittedTopic['read']): CommittedTopic => {
-        return { group: groupId, topic, isIdle: subscribed?.has(topic) === false, read: () => ({ ...read(), isAbandoned }) };
+        return { group: groupId, topic, isIdle: subscribed?.has(topic) === false, read };
       };
       for (const [topic, offsets] of stored.offsets) yield entry(topic, () => currentOffsets(offsets));
-      for (const [topicId, { pairs, starts, postponed }] of stored.shares.lagOffsets(clock.wallMs())) {
+      for (const [topicId, { pairs, dues }] of stored.shares.lagOffsets(clock.wallMs())) {
         const topic = cluster.topicById(topicId)?.name;
         if (topic === undefined) continue;
-        yield entry(topic, () => ({
-          topicId,
-          offsets: new Float64Array(pairs),
-          startOffsets: new Float64Array(starts),
-          postponedCounts: new Float64Array(postponed),
-        }));
+        yield entry(topic, () => ({ topicId, offsets: new Float64Array(pairs), dueOffsets: new Float64Array(dues) }));
       }
       const uncommitted = typeOf(group) === 'share' ? [] : [...(subscribed ?? [])].filter((topic) => !stored.offsets.has(topic));
-      for (const topic of uncommitted.slice(0, uncommittedTopicsMax)) yield entry(topic, () => currentOffsets(new Map()));
+      for (const topic of uncommitted.slice(0, uncommittedTopicsMax)) yield entry(topic, () => currentOffsets([]));
     }
   }
 

@@ -17,11 +17,11 @@ import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import { PacedQueue } from '../../model/paced-queue.js';
 import type { DebugLog, Random } from '../../model/ports.js';
 import { type LedPartition, type OpenLog, Terms } from '../log/terms.js';
-import { type GroupCommits, groupCommitsMax, type ReportedCommits } from './group-commits.js';
+import { type GroupCommits, groupCommitsMax, idlePerReport, type ReportedCommits } from './group-commits.js';
 import { groupSizeMaxIn } from './machine/settings.js';
 import { CoordinatorCounters } from './metrics.js';
 import { GroupRuntime } from './runtime.js';
-import { SeriesSelector } from './series-selector.js';
+import { type GroupTopic, SeriesSelector } from './series-selector.js';
 import { type CommittedTopic, responseWhileLoading } from './serving.js';
 import type { CoordinatorSettings } from './settings.js';
 
@@ -49,6 +49,7 @@ export class ShardGroups implements GroupCoordinator {
   readonly #terms: Terms<GroupRuntime>;
   readonly #requests: PacedQueue;
   readonly #seriesSelector = new SeriesSelector(groupCommitsMax);
+  #reportsCount = 0;
 
   constructor(options: ShardGroupsOptions) {
     this.#options = options;
@@ -111,7 +112,12 @@ export class ShardGroups implements GroupCoordinator {
 
   /** Updates the gauges. It visits every group, so call it only periodically. */
   updateMetrics(): void {
-    const counts = { classic: { groups: 0, members: 0 }, consumer: { groups: 0, members: 0 }, share: { groups: 0, members: 0 } };
+    const counts = {
+      size: 0,
+      classic: { groups: 0, members: 0 },
+      consumer: { groups: 0, members: 0 },
+      share: { groups: 0, members: 0 },
+    };
     let offline = this.#terms.unopenedCount;
     for (const runtime of this.#terms.runtimes) {
       runtime.addTo(counts);
@@ -132,11 +138,16 @@ export class ShardGroups implements GroupCoordinator {
         all.push(topic);
         yield;
       }
-    for (const { group, topic, isIdle, read } of this.#seriesSelector.choose(all)) {
-      commits.push({ group, topic, isIdle, ...read() });
+    const chosen = this.#seriesSelector.choose(all);
+    const turnsCount = Math.ceil(chosen.filter(({ isIdle }) => isIdle).length / idlePerReport);
+    const waiting: GroupTopic[] = [];
+    this.#reportsCount += 1;
+    for (const [index, { group, topic, isIdle, read }] of chosen.entries()) {
+      if (isIdle && (index + this.#reportsCount) % turnsCount !== 0) waiting.push({ group, topic, isIdle });
+      else commits.push({ group, topic, isIdle, ...read() });
       yield;
     }
-    return { commits, totalCount: all.length, ...(isLoading && { isLoading }) };
+    return { commits, waiting, totalCount: all.length, ...(isLoading && { isLoading }) };
   }
 
   /** Prepares the coordinators for shutdown. */

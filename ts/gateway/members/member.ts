@@ -150,7 +150,7 @@ export class Member {
     } else {
       this.#enter('leaving', notMember);
       const { groupId, memberId, instanceId } = this.#join;
-      this.#sendLeave({ groupId, memberId, instanceId: isTemporary ? instanceId : undefined, isLost: done === undefined }, done);
+      this.#sendLeave({ groupId, memberId, instanceId: isTemporary ? instanceId : undefined }, done);
     }
   }
 

@@ -9,7 +9,6 @@ export interface Leave {
   readonly memberId: string;
   /** If set, this static member's partitions are kept for its return. */
   readonly instanceId: string | undefined;
-  readonly isLost?: boolean;
 }
 
 const goneErrors: ReadonlySet<GroupError> = new Set<GroupError>([

@@ -72,7 +72,6 @@ const heartbeat = typed<GroupOperations['consumerHeartbeat']['request']>({
   assignor: optional(text),
   rebalanceTimeoutMs: optional(integer),
   sessionTimeoutMs: optional(int32),
-  isLost: optional(boolean),
   owned: optional(array(typed(partitions))),
 });
 const heartbeatResult = typed<GroupOperations['consumerHeartbeat']['response']>({

@@ -66,7 +66,7 @@ export class ConnectionQueues {
   leave({ groupId, memberId }: ShareMember, records: Records): Promise<Failure | undefined> {
     const member = this.#members.get(memberId);
     return member?.groupId === groupId
-      ? this.#remove(memberId, member, records, false)
+      ? this.#remove(memberId, member, records)
       : leaveShareGroup(this.#ports, { groupId, memberId });
   }
 
@@ -85,10 +85,10 @@ export class ConnectionQueues {
       void this.#remove(memberId, member, this.#ports.leaders.isDraining ? 'keep' : 'disconnected');
   }
 
-  async #remove(memberId: string, member: QueueMember, records: Records, isLost = true): Promise<Failure | undefined> {
+  async #remove(memberId: string, member: QueueMember, records: Records): Promise<Failure | undefined> {
     this.#sessions.get(memberId)?.cancel();
     this.#sessions.delete(memberId);
-    const failure = await member.leave(records, isLost);
+    const failure = await member.leave(records);
     if (this.#members.get(memberId) === member) {
       this.#members.delete(memberId);
       this.#all.count -= 1;

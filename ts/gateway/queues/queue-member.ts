@@ -135,19 +135,19 @@ export class QueueMember {
     return (this.#leaving?.records ?? 'keep') === 'keep' ? ok(fetched) : failed(notQueueMember);
   }
 
-  leave(records: Records, isLost: boolean): Promise<Failure | undefined> {
-    this.#leaving ??= { records, done: this.#leave(records, isLost) };
+  leave(records: Records): Promise<Failure | undefined> {
+    this.#leaving ??= { records, done: this.#leave(records) };
     return this.#leaving.done;
   }
 
-  async #leave(records: Records, isLost: boolean): Promise<Failure | undefined> {
+  async #leave(records: Records): Promise<Failure | undefined> {
     this.#end();
     // The request to leave must not overtake the one to join, nor the release an acquisition.
     await Promise.all([this.#joining, this.#fetch?.done]);
     const held = records === 'keep' ? [] : [...this.#used.values()];
     const absence = records === 'release' || records === 'keep' ? undefined : records;
     const released = new Promise<void>((resolve) => this.#ports.shares.release(this.#member, held, resolve, absence));
-    const [failure] = await Promise.all([leaveShareGroup(this.#ports, this.#member, isLost), released]);
+    const [failure] = await Promise.all([leaveShareGroup(this.#ports, this.#member), released]);
     return failure;
   }
 
@@ -257,8 +257,8 @@ export class QueueMember {
 }
 
 /** Removes a member from a share group. Succeeds if it is already gone. */
-export function leaveShareGroup({ groupRouting }: QueuePorts, member: ShareMember, isLost = false): Promise<Failure | undefined> {
-  const request = { ...member, isLost, memberEpoch: memberEpochs.leave, clientId: '', clientHost: '' };
+export function leaveShareGroup({ groupRouting }: QueuePorts, member: ShareMember): Promise<Failure | undefined> {
+  const request = { ...member, memberEpoch: memberEpochs.leave, clientId: '', clientHost: '' };
   return new Promise((resolve) =>
     groupRouting.forward('shareHeartbeat', request, (left) => {
       const isGone = left.ok || left.error.error === 'unknown-member-id' || left.error.error === 'group-id-not-found';

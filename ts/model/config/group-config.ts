@@ -28,6 +28,7 @@ export interface GroupConfig {
   readonly workerIsolationLevel: GroupConfig['shareIsolationLevel'];
   /** Undefined unless the group sets it. See `configuredStart`. */
   readonly shareAutoOffsetReset: ShareOffsetReset | undefined;
+  readonly lagMsMax: number | undefined;
   readonly deadLetterTopic: string | undefined;
   readonly deadLettersCopyRecords: boolean;
   /** The broker setting `errors.deadletterqueue.topic.name.prefix`. A group cannot override it. */
@@ -99,6 +100,13 @@ interface TextRow {
 }
 
 const texts = {
+  'lag.max.ms': {
+    type: 'string',
+    default: '',
+    doc: 'Raises the alert MillraceConsumerLag while the oldest record that the group has not committed or finished is older than this. If empty, there is no limit. Kafka has no such config.',
+    expected: 'a number of milliseconds',
+    isValid: (value) => /^\d{0,15}$/.test(value),
+  },
   'share.auto.offset.reset': {
     type: 'string',
     default: 'latest',
@@ -235,6 +243,7 @@ export function effectiveGroupConfig(configs: GroupConfigs, settings: GroupConfi
     shareIsolationLevel: textOf(configs, 'share.isolation.level') as GroupConfig['shareIsolationLevel'],
     workerIsolationLevel: configs['share.isolation.level'] === 'read_uncommitted' ? 'read_uncommitted' : 'read_committed',
     shareAutoOffsetReset: offsetResetOf(configs['share.auto.offset.reset'] ?? ''),
+    lagMsMax: textOf(configs, 'lag.max.ms') === '' ? undefined : Number(textOf(configs, 'lag.max.ms')),
     deadLetterTopic: textOf(configs, 'errors.deadletterqueue.topic.name') || undefined,
     deadLettersCopyRecords: textOf(configs, 'errors.deadletterqueue.copy.record.enable') === 'true',
     deadLetterTopicPrefix: settings['errors.deadletterqueue.topic.name.prefix'],

@@ -38,8 +38,6 @@ export interface MemberHeartbeat {
   readonly topics?: readonly string[] | undefined;
   /** Shortens the group's session timeout for this member. Kafka's protocol has no such field. */
   readonly sessionTimeoutMs?: number | undefined;
-  /** Set when a gateway leaves for a client that timed out or lost its connection. Kafka's protocol has no such field. */
-  readonly isLost?: boolean | undefined;
 }
 
 /**

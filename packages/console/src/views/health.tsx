@@ -1,20 +1,22 @@
 // The cluster's health verdict, wherever the console shows it.
 
-import { type HealthProblem, problemText } from '@millrace/protocol/admin/health';
-import { latency } from '../format/numbers.js';
+import { ownersIn } from '@millrace/protocol/admin/group-status';
+import { type ConsumerLag, consumerText, type HealthProblem, problemText } from '@millrace/protocol/admin/health';
+import { latency, size } from '../format/numbers.js';
 import { dayAndTime, duration } from '../format/times.js';
 import { gatewayOrigins } from '../live/http.js';
 import { Bar } from '../parts/basics.js';
 import { Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
 import { useConsole } from './context.js';
+import { useLoaded } from './use-loaded.js';
 
 const kinds = { notice: '', warning: 'warning', critical: 'bad' } as const;
 
 /** The verdict as the text and the class of a badge. `worst` is absent unless a problem counts. */
 export function useVerdict() {
   const loaded = useConsole().cluster.health.value;
-  const { verdict = 'unknown', problems = [], nodes = [] } = loaded.is === 'ready' ? loaded.value : {};
+  const { verdict = 'unknown', problems = [], nodes = [], consumers = [] } = loaded.is === 'ready' ? loaded.value : {};
   const worst = problems.find(({ severity }) => severity !== 'notice');
   const unknown =
     loaded.is === 'loading'
@@ -25,7 +27,7 @@ export function useVerdict() {
     : verdict === 'healthy'
       ? ['Healthy', 'connected']
       : [unknown, 'connecting'];
-  return { verdict, text, kind, worst, problems, nodes };
+  return { verdict, text, kind, worst, problems, nodes, consumers };
 }
 
 const headlines = {
@@ -35,14 +37,39 @@ const headlines = {
 };
 
 export function Problems() {
-  const { verdict, text, kind, problems } = useVerdict();
+  const { verdict, text, kind, problems, consumers } = useVerdict();
   return (
     <>
       <p class={`verdict state ${kind}`} role="status" aria-label="Current problems">
         {verdict === 'unknown' ? text : headlines[verdict]}
       </p>
       <ProblemList problems={problems} />
+      {consumers.length > 0 && (
+        <ul class="problems" aria-label="Consumers that are behind">
+          {consumers.slice(0, consumersShownMax).map((each) => (
+            <Consumer key={`${each.group} ${each.topic}`} consumer={each} />
+          ))}
+        </ul>
+      )}
     </>
+  );
+}
+
+const consumersShownMax = 5;
+
+/** Also names the member that has the partition with the oldest record. */
+function Consumer({ consumer }: { readonly consumer: ConsumerLag }) {
+  const { group, topic, partition, hasMembers } = consumer;
+  const client = useConsole().link.client.value;
+  const loaded = useLoaded(async () => (hasMembers ? client?.admin.describeGroup(group) : undefined), [client, hasMembers]);
+  const owners = loaded.is === 'ready' && loaded.value ? ownersIn(loaded.value)(topic, partition) : [];
+  const [member] = owners.length === 1 ? owners : [];
+  return (
+    <li>
+      <a href={hashOf({ view: 'group', groupId: group })}>{group}</a>
+      <span class="grow muted">{consumerText(consumer, Date.now())}</span>
+      {member && <span>{`member ${member.clientId || member.memberId} on ${member.clientHost.replace(/^\//, '')}`}</span>}
+    </li>
   );
 }
 
@@ -99,12 +126,16 @@ export function NodeLoads() {
     </td>
   );
   return (
-    <Table label="Load" frame="short" class="multiline" columns={['Node', 'CPU', 'Busiest thread', 'Sync time']}>
-      {useVerdict().nodes.map(({ nodeId, coresBusy, threadBusy, drives }) => (
+    <Table label="Load" frame="short" class="multiline" columns={['Node', 'CPU', 'Busiest thread', 'Memory', 'Sync time']}>
+      {useVerdict().nodes.map(({ nodeId, coresBusy, threadBusy, memory, drives }) => (
         <tr key={nodeId}>
           <th scope="row">{nodeId}</th>
           {busy(`CPU of node ${nodeId}`, coresBusy)}
           {busy(`Busiest thread of node ${nodeId}`, threadBusy)}
+          <td>
+            {size(memory.residentSize)} of {size(memory.limitSize)}
+            <div class="muted">{memory.uses.map((use) => `${size(use.size)} ${use.name}`).join(', ')}</div>
+          </td>
           <td>
             {drives.map(({ path, syncMeanMs }) => (
               <div key={path}>

@@ -1,8 +1,9 @@
 // The cluster's health verdict. ts/broker/health/conditions.ts has the conditions.
 
-import type { HealthProblem } from './generated/api.js';
+import { counted, durationText } from '@millrace/common/quantities';
+import type { ConsumerLag, HealthProblem } from './generated/api.js';
 
-export type { ClusterHealth, HealthProblem, NodeLoad } from './generated/api.js';
+export type { ClusterHealth, ConsumerLag, HealthProblem, NodeLoad } from './generated/api.js';
 
 /**
  * Least serious first. A notice is expected for now, such as a node that has just been stopped, and leaves the verdict healthy.
@@ -17,4 +18,19 @@ export function problemText({ summary, details, nodeId, group }: HealthProblem):
   const needsNode =
     nodeId !== undefined && group === undefined && !`${summary} ${details} `.toLowerCase().includes(`node ${nodeId} `);
   return [details, needsNode && `on node ${nodeId}`].filter(Boolean).join(', ');
+}
+
+/** What follows a consumer's group in the CLI, the console and the alert. */
+export function consumerText(consumer: ConsumerLag, nowMs: number): string {
+  const { topic, hasMembers, lagRecords, lagMs, partition, offset, committedAtMs, limitMs, lostRecords } = consumer;
+  return [
+    `${counted(lagRecords, 'record')} and ${durationText(lagMs)} behind on ${topic}`,
+    limitMs !== undefined && `limit ${durationText(limitMs)}`,
+    `at offset ${offset} of partition ${partition}`,
+    committedAtMs !== undefined && `last commit there ${durationText(Math.max(0, nowMs - committedAtMs))} ago`,
+    lostRecords !== undefined && `${counted(lostRecords, 'record')} deleted unread`,
+    !hasMembers && 'no members',
+  ]
+    .filter(Boolean)
+    .join(', ');
 }

@@ -54,8 +54,6 @@ export interface Group {
   loadedAtMs: number;
   /** Monotonic time at which the members last changed, or a former member last committed its progress. */
   activeAtMs: number;
-  /** Whether the last change of the members was a timeout or a lost connection. It is not stored. */
-  hasLostMember: boolean;
   /** No target assignment is computed before `endMs`. `hasDeferred` says that one is due then. */
   readonly assignmentPause: { endMs: number; hasDeferred: boolean };
   /** The target assignment that continues after the pause, if it was too large for one step. */
@@ -82,7 +80,6 @@ export function newGroup(groupId: string, stored: StoredGroup = new StoredGroup(
     servers: new Map(),
     loadedAtMs: Number.NEGATIVE_INFINITY,
     activeAtMs: Number.NEGATIVE_INFINITY,
-    hasLostMember: false,
     assignmentPause: { endMs: Number.NEGATIVE_INFINITY, hasDeferred: false },
     runningAssignment: undefined,
     state: { name: 'Empty' },

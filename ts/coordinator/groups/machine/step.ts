@@ -149,10 +149,7 @@ export function step(
   else if (event.kind === 'marker') group.stored.endTransaction(event.producerId, event.isCommit);
   else if (event.kind === 'restored') restore(context);
   else if (group.stored.modern !== undefined) updateTarget(context, group.stored.modern);
-  if (membersCountOf(group) !== membersCount) {
-    group.activeAtMs = now.monotonicMs;
-    group.hasLostMember = isLoss(event);
-  }
+  if (membersCountOf(group) !== membersCount) group.activeAtMs = now.monotonicMs;
   const { modern } = group.stored;
   if (modern !== undefined && context.records.some(({ kind }) => kind === 'modern')) {
     endChangedPolls(context, modern);
@@ -161,10 +158,6 @@ export function step(
   // A group that has become a classic one must not use the result if it is converted again.
   if (group.stored.modern === undefined) group.runningAssignment = undefined;
   return context;
-}
-
-function isLoss(event: GroupEvent): boolean {
-  return event.kind === 'request' ? 'isLost' in event.request && event.request.isLost === true : event.kind === 'tick';
 }
 
 function handleTick(context: StepContext): void {

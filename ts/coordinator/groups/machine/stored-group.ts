@@ -6,6 +6,7 @@ import type { GroupRecord, OffsetRecord } from '../records/record.js';
 import { StoredShares } from '../share/stored-shares.js';
 import { namesSize } from './members.js';
 import { PendingOffsets } from './pending-offsets.js';
+import { TopicOffsets } from './topic-offsets.js';
 
 /**
  * The persistent state of a group, which is what survives a crash. A live group changes it only by applying records,
@@ -17,7 +18,7 @@ export class StoredGroup {
   readonly shares = new StoredShares();
   #metadata: GroupMetadata | undefined;
   #modern: ModernState | undefined;
-  readonly #offsets = new Map<string, Map<number, CommittedOffset>>();
+  readonly #offsets = new Map<string, TopicOffsets>();
   #offsetsCount = 0;
   #size = 0;
 
@@ -34,7 +35,7 @@ export class StoredGroup {
     return this.#modern;
   }
 
-  get offsets(): ReadonlyMap<string, ReadonlyMap<number, CommittedOffset>> {
+  get offsets(): ReadonlyMap<string, Omit<TopicOffsets, 'set' | 'delete'>> {
     return this.#offsets;
   }
 
@@ -119,7 +120,7 @@ export class StoredGroup {
   #set(topic: string, partition: number, committed: CommittedOffset): void {
     let partitions = this.#offsets.get(topic);
     if (partitions === undefined) {
-      partitions = new Map();
+      partitions = new TopicOffsets(committed.topicId);
       this.#offsets.set(topic, partitions);
       this.#size += topicSize(topic);
     }
@@ -143,10 +144,13 @@ export class StoredGroup {
 }
 
 const entrySize = 128;
+/** With the spare room of an array that has grown. */
+const offsetRowSize = 48;
 const topicSize = (topic: string) => 256 + topic.length;
 
 function offsetSize(committed: CommittedOffset | undefined): number {
-  return committed === undefined ? 0 : entrySize + committed.metadata.length;
+  if (committed === undefined) return 0;
+  return offsetRowSize + (committed.metadata === '' ? 0 : entrySize + committed.metadata.length);
 }
 
 function metadataSize(metadata: GroupMetadata | undefined): number {

@@ -137,16 +137,15 @@ export class StoredShares {
 
   /**
    * The offset from which each partition's lag counts, as flat pairs of partition and offset for each topic. Unfinished
-   * records are part of the lag, so it lies that many records below the next offset. `starts` has each partition's start offset.
+   * records are part of the lag, so it lies that many records below the next offset. `dues` has each `dueOffset`.
    */
-  lagOffsets(wallMs: number): ReadonlyMap<TopicId, Readonly<Record<'pairs' | 'starts' | 'postponed', readonly number[]>>> {
-    const topics = new Map<TopicId, Record<'pairs' | 'starts' | 'postponed', number[]>>();
-    for (const { topicId, partition, startOffset, nextOffset, unfinishedCount, postponedCount } of this.progress(wallMs)) {
-      const { pairs = [], starts = [], postponed = [] } = topics.get(topicId) ?? {};
+  lagOffsets(wallMs: number): ReadonlyMap<TopicId, Readonly<Record<'pairs' | 'dues', readonly number[]>>> {
+    const topics = new Map<TopicId, Record<'pairs' | 'dues', number[]>>();
+    for (const { topicId, partition, dueOffset, nextOffset, unfinishedCount } of this.progress(wallMs)) {
+      const { pairs = [], dues = [] } = topics.get(topicId) ?? {};
       pairs.push(partition, nextOffset - unfinishedCount);
-      starts.push(startOffset);
-      postponed.push(postponedCount);
-      topics.set(topicId, { pairs, starts, postponed });
+      dues.push(dueOffset);
+      topics.set(topicId, { pairs, dues });
     }
     return topics;
   }

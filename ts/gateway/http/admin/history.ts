@@ -37,16 +37,18 @@ const withoutClusterFacts = ({ drives: _, worstGroup: __, ...history }: ClusterH
 /** A principal that may not describe the group or the topic still learns that the problem exists. */
 function visibleProblem(access: Access, problem: HealthProblem): HealthProblem {
   const { group, topic, details: _, ...anonymous } = problem;
-  return (group && !access.allows(actions.listGroup(group))) || (topic && !access.allows(actions.describeTopic(topic)))
-    ? anonymous
-    : problem;
+  return maySee(access, group, topic) ? problem : anonymous;
 }
+
+const maySee = (access: Access, group?: string, topic?: string) =>
+  (!group || access.allows(actions.listGroup(group))) && (!topic || access.allows(actions.describeTopic(topic)));
 
 export const historyHandlers = {
   describeHealth: (_, { operations, access }) =>
     mapped(operations.nodeCommands.describeHealth(), (health) => ({
       ...health,
       problems: health.problems.map((problem) => visibleProblem(access, problem)),
+      consumers: health.consumers.filter(({ group, topic }) => maySee(access, group, topic)),
     })),
   describeHistory,
   describeTopicHistory: (request, context) =>

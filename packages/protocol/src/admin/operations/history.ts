@@ -87,10 +87,28 @@ const problem = is.named('HealthProblem', {
   reason: is.optional(is.string()),
 });
 
+const consumerLag = is.named('ConsumerLag', {
+  group: is.string(),
+  topic: is.string(),
+  hasMembers: is.boolean(),
+  lagRecords: is.integer(),
+  lagMs: is.integer('The age of the oldest record in the lag, which is at this partition and offset'),
+  partition: is.integer(),
+  offset: is.integer(),
+  committedAtMs: figure('When the group last committed in that partition. Absent if it never has, and for a queue'),
+  limitMs: is.optional(is.integer('The group config lag.max.ms')),
+  lostRecords: is.optional(is.integer('Records that were deleted before the group had committed them')),
+});
+
 const nodeLoad = is.named('NodeLoad', {
   nodeId: is.integer(),
   coresBusy: is.number("The utilization of the node's cores by all programs, from 0 to 1"),
   threadBusy: is.number('The utilization of its busiest data thread'),
+  memory: is.object({
+    residentSize: is.integer(),
+    limitSize: is.integer('The memory of the host, or the limit of its cgroup'),
+    uses: is.array(is.object({ name: is.string(), size: is.integer() }), 'Estimates that add up to residentSize'),
+  }),
   drives: is.array(
     is.object({
       path: is.string(),
@@ -112,6 +130,7 @@ export const historyOperations: is.AdminOperations = {
       ),
       problems: is.array(problem, 'The most serious first'),
       nodes: is.array(nodeLoad, 'The nodes that responded'),
+      consumers: is.array(consumerLag, 'Up to 20 groups that are more than 10 s behind. They do not change the verdict'),
     }),
   },
   describeHistory: {
