@@ -332,11 +332,38 @@ export interface NodeLoad {
   readonly coresBusy: number;
   /** The utilization of its busiest data thread. */
   readonly threadBusy: number;
+  readonly memory: {
+    readonly residentSize: number;
+    /** The memory of the host, or the limit of its cgroup. */
+    readonly limitSize: number;
+    /** Estimates that add up to residentSize. */
+    readonly uses: ReadonlyArray<{
+      readonly name: string;
+      readonly size: number;
+    }>;
+  };
   readonly drives: ReadonlyArray<{
     readonly path: string;
     /** The mean time of a synced journal write in the last 30 seconds. Absent if there was none. */
     readonly syncMeanMs?: number | undefined;
   }>;
+}
+
+export interface ConsumerLag {
+  readonly group: string;
+  readonly topic: string;
+  readonly hasMembers: boolean;
+  readonly lagRecords: number;
+  /** The age of the oldest record in the lag, which is at this partition and offset. */
+  readonly lagMs: number;
+  readonly partition: number;
+  readonly offset: number;
+  /** When the group last committed in that partition. Absent if it never has, and for a queue. */
+  readonly committedAtMs?: number | undefined;
+  /** The group config lag.max.ms. */
+  readonly limitMs?: number | undefined;
+  /** Records that were deleted before the group had committed them. */
+  readonly lostRecords?: number | undefined;
 }
 
 export interface ClusterHealth {
@@ -346,6 +373,8 @@ export interface ClusterHealth {
   readonly problems: ReadonlyArray<HealthProblem>;
   /** The nodes that responded. */
   readonly nodes: ReadonlyArray<NodeLoad>;
+  /** Up to 20 groups that are more than 10 s behind. They do not change the verdict. */
+  readonly consumers: ReadonlyArray<ConsumerLag>;
 }
 
 /** The figures of one step. A figure that is not known is absent. */
