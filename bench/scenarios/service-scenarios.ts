@@ -82,4 +82,14 @@ export const serviceScenarios: readonly Scenario[] = [
     goals: [atLeast('rate_ratio', 3)],
     remarks: [remark('cpu_ratio', 'of the CPU')],
   },
+  {
+    ...shared,
+    name: 'age',
+    program: 'age.js',
+    secondsMax: 600,
+    cases: cases('1000 records/s'),
+    headline: { ours: 'ours_p99_ms', peer: 'new_p99_ms', unit: 'ms p99' },
+    goals: [atMost('p99_ratio', 1.5)],
+    remarks: [remark('ours_max_ms', 'ms at most'), remark('cpu_ratio', 'of the CPU')],
+  },
 ];

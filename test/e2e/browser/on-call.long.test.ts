@@ -202,7 +202,11 @@ test('find why a group is stuck, and skip the record', { timeout: 180_000 }, asy
   const lags = async () => (await client.admin.describeGroup('shipping')).partitions.map(({ lag }) => lag);
   await expect.poll(lags, patience).toEqual([0, 0, 0, 30, 0, 0]);
 
-  const { page, problems } = await onCall.open(browser, '#/topics/orders/groups');
+  const { page, problems } = await onCall.open(browser, '#/overview');
+  const named = /shipping.*30 records .* of partition 3, last commit .*member millrace-js/;
+  await page.getByRole('list', { name: 'Consumers that are behind' }).getByText(named).waitFor(patience);
+  await screenshots(page, 'consumers');
+  await page.evaluate("location.hash = '#/topics/orders/groups'");
   await page.getByRole('row', { name: 'shipping 30' }).getByRole('link').click();
   const stuck = page.getByRole('table', { name: 'Partitions' }).getByRole('row').filter({ hasText: 'No progress' });
   await stuck.getByRole('link', { name: poison.toLocaleString('en-US') }).click(patience);

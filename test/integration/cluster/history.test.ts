@@ -182,7 +182,7 @@ test('a failover of 5,000 partitions is one event, which a flood of config chang
 test('of 10,000 topics and groups a sample keeps the largest and the watched, and the others are unknown', async () => {
   const nodes = await Nodes.start(1);
   const names = Array.from({ length: 10_000 }, (_, index) => `name-${index}`);
-  const lags = names.map((group, records) => ({ group, topic: 't', records, seconds: 1 }));
+  const lags = names.map((group, records) => ({ group, topic: 't', isIdle: false, records, seconds: 1 }));
   const report = (history: NodeHistory) => {
     const seconds = nodes.clock.monotonicMs() / 1000;
     history.sampler.setGroupLags({ lags, omittedCount: 0 });
@@ -217,7 +217,13 @@ test('the lag is unknown, and not zero, while the coordinators load', async () =
 
 test('a lag that is not known for every group is stated', async () => {
   const nodes = await Nodes.start(1);
-  const lags = [5, undefined].map((records, index) => ({ group: 'g', topic: `t${index}`, records, seconds: undefined }));
+  const lags = [5, undefined].map((records, index) => ({
+    group: 'g',
+    topic: `t${index}`,
+    isIdle: false,
+    records,
+    seconds: undefined,
+  }));
   nodes.run(5000, (history) => history.sampler.setGroupLags({ lags, omittedCount: 0 }));
   expect((await nodes.describe({ durationMs: 5000 })).gaps).toMatchObject([{ nodeId: 1, reason: 'partial-lag' }]);
   expect((await nodes.describe({ durationMs: 5000, group: 'g' })).points).toEqual([{ timeMs: expect.any(Number) }]);
