@@ -29,7 +29,8 @@ test('a hung consumer is listed with its facts, and its limit raises an alert, b
   await expect.poll(health, patience).toMatchObject({ verdict: 'healthy', problems });
   const { url } = cluster.node((await client.admin.describeGroup('shipping')).coordinatorId);
   await expect.poll(async () => (await fetch(`${url}/metrics`)).text(), patience).toContain('problem="ConsumerLag"');
-  const stdout = /\n {2}shipping: 6 records and \d+ s behind on orders, limit 5 s, at offset 4 [^]*\nmemory .* buffers and code/;
+  const stdout =
+    /\n {2}shipping: 6 records and \d+ s behind on orders, limit 5 s, at offset 4 [\s\S]*\nmemory .* buffers and code/;
   expect(await run('cluster status')).toMatchObject({ status: 0, stdout: expect.stringMatching(stdout) });
   await run('group alter shipping --delete-config lag.max.ms');
 }, 180_000);
@@ -45,7 +46,7 @@ test('a topic with one replica is reported with the command that ends that, unle
 test('records that are deleted unread are a notice while the group is stopped, and a warning once it goes on without them', async () => {
   await fill('short', numbers(1000));
   await client.admin.commitOffsets('late', [{ topic: 'short', partition: 0, offset: 14 }]);
-  await client.admin.deleteRecords('short', [{ partition: 0, offset: 950 }]);
+  await client.admin.deleteRecords('short', 0, 950);
   const problems = [{ summary: '936 records deleted unread', group: 'late', details: expect.stringContaining('retention.ms') }];
   await expect.poll(health, patience).toMatchObject({ verdict: 'healthy', problems });
   hang('late', 'short');
