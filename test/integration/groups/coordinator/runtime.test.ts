@@ -347,11 +347,11 @@ test('a generated member ID is the client ID followed by a UUID', async () => {
 
 test('rejects commits above the memory limit until memory is freed', async () => {
   const harness = await loadedHarness({ sizeMax: 1_000 });
-  const pending = Array.from({ length: 12 }, (_, partition) => harness.commit('g', 1, partition));
+  const pending = Array.from({ length: 22 }, (_, partition) => harness.commit('g', 1, partition));
   harness.log.settle();
   const newcomer = harness.join('h');
   const removed = harness.send('deleteOffsets', { groupId: 'g', topics: [{ topic: 'orders', partitions: [0, 1, 2] }] });
-  const again = harness.commit('g', 2, 11);
+  const again = harness.commit('g', 2, 21);
   harness.log.settle();
   await flushMicrotasks();
   expect(pending.filter((each) => errorOf(each) === 'policy-violation')).toHaveLength(6);
