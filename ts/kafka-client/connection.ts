@@ -84,7 +84,7 @@ export class SourceConnection {
     this.#profile = profile;
     this.#clock = clock;
     this.#socket = openSocket(address, ssl, (chunk) => this.#receive(chunk))
-      .on('error', ({ message }) => this.close(message || 'cannot connect'))
+      .on('error', ({ message, code }: NodeJS.ErrnoException) => this.close(message || `cannot connect: ${code}`))
       .on('close', () => this.close('it closed the connection'));
   }
 

@@ -22,7 +22,7 @@ export interface ClusterFacts {
 }
 
 export interface Topology {
-  /** The nodes that are alive, as far as the cluster and the driver know. */
+  /** The nodes that the cluster lists as alive. */
   readonly nodeIds: readonly number[];
   /** The partitions that have a leader, as TOPIC-PARTITION, each with that node. */
   readonly leaders: readonly (readonly [string, number])[];
@@ -69,6 +69,8 @@ export interface DriverEvents {
 export interface Driver {
   describeCluster(): Promise<ClusterFacts>;
   topology(topics: readonly string[]): Promise<Topology>;
+  /** The nodes that refuse connections, if the driver connects to each node when `topology` is called. */
+  readonly refusingIds?: ReadonlySet<number>;
   /** Resolves to false if the topic exists already. */
   createTopic(name: string, settings: TopicSettings): Promise<boolean>;
   /** The topic's effective configs, or at least those that decide its durability and retention. */

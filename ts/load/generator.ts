@@ -236,7 +236,7 @@ class ThreadRun {
       endToEnd: take(this.#endToEnd),
       busyMs: this.#utilization.active - before.active,
       failure: this.#failure,
-      outage: producers?.currentOutage(),
+      stall: producers?.currentStall(),
     };
   }
 
@@ -256,7 +256,7 @@ class ThreadRun {
       rate: producers?.measuredRate ?? 0,
       seconds: producers?.measuredSeconds ?? 0,
       unsent: producers?.unsentCount ?? 0,
-      outages: producers?.outages() ?? [],
+      stalls: producers?.stalls() ?? [],
       sendDelay: take(producers?.sendDelay),
       redelivered: this.#checks.reduce((sum, { redeliveredCount }) => sum + redeliveredCount, 0),
       measured: this.#measured,

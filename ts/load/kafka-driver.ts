@@ -1,6 +1,7 @@
 // The driver for the Kafka protocol: administration and the consumer. kafka-writer.ts has the producer.
 
 import { unlessAborted } from '@millrace/common/async';
+import { messageOf } from '@millrace/common/result';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
@@ -52,11 +53,12 @@ interface AdminResult {
 }
 
 export class KafkaDriver implements Driver {
+  readonly refusingIds = new Set<number>();
   readonly #session: KafkaSession;
   readonly #kinds: ClientKinds;
   readonly #fetchSettings: FetchSettings;
-  /** The brokers whose latest ping has failed. */
-  readonly #silent = new Set<string>();
+  /** The address of every node that the metadata has listed. */
+  readonly #brokers = new Map<number, string>();
   readonly #members: GroupMember[] = [];
 
   constructor(settings: ConnectionSettings, events: DriverEvents, kinds: ClientKinds = {}) {
@@ -71,22 +73,26 @@ export class KafkaDriver implements Driver {
   }
 
   async topology(names: readonly string[]): Promise<Topology> {
-    const { brokers, nodeIds, topics } = await this.#session.cluster.metadata(names);
+    const { brokers, nodeIds, topics } = await this.#session.cluster.metadata(names).finally(() => this.#ping());
+    for (const [index, id] of nodeIds.entries()) this.#brokers.set(id, brokers[index] as string);
     const leaders = [...topics].flatMap(([name, topic]) =>
       Array.from(
         topic.leaders,
         ([partition, { broker }]) => [`${name}-${partition}`, nodeIds[brokers.indexOf(broker)] as number] as const,
       ),
     );
-    // A broker stays in the metadata until its session expires, or for as long as the cluster has no quorum.
-    for (const broker of brokers) {
+    return { nodeIds, leaders };
+  }
+
+  /** A dead broker stays in the metadata until its session expires, or for as long as the cluster has no quorum. */
+  #ping(): void {
+    for (const [id, broker] of this.#brokers) {
       const ping = this.#session.cluster.connection(broker).request(apiVersions, [0, 0], () => ({}));
       ping.then(
-        () => this.#silent.delete(broker),
-        () => this.#silent.add(broker),
+        () => this.refusingIds.delete(id),
+        (error) => messageOf(error).includes('ECONNREFUSED') && this.refusingIds.add(id),
       );
     }
-    return { nodeIds: nodeIds.filter((_, index) => !this.#silent.has(brokers[index] as string)), leaders };
   }
 
   async createTopic(name: string, { partitions, replicationFactor, configs }: TopicSettings): Promise<boolean> {

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { deferred, unlessAborted } from '@millrace/common/async';
 import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
-import { type ClusterFacts, type Driver, type Target, type TopicSettings, type Topology, writeRecord } from './driver.js';
+import { type ClusterFacts, type Driver, type Target, type TopicSettings, writeRecord } from './driver.js';
 import { describeDurability, durabilityConfigs } from './durability.js';
 import type { Configs } from './expiry.js';
 import { watchEvents } from './faults.js';
@@ -51,7 +51,7 @@ export interface LoadTestOptions {
   readonly onProgress?: (progress: RunProgress) => void;
 }
 
-type Measured = Figures & Pick<LoadResult, 'nodes' | 'events'>;
+type Measured = Figures & Pick<LoadResult, 'nodes'>;
 
 const defaultReplicas = 3;
 const probeTimeoutMs = 60_000;
@@ -259,7 +259,8 @@ class LoadTest {
       await this.#machines?.reachStep(undefined, this.#signal);
       const span: [number, number] = [0, 0];
       const watching = this.#nodeWatch?.watch(workload, isSynced, ended.signal, () => span);
-      const events = watchEvents(() => this.#topology(topics), ended.signal);
+      const refusingIds = () => [...(this.#admin.refusingIds ?? []), ...(this.#nodeWatch?.refusingIds ?? [])];
+      const events = watchEvents(() => this.#admin.topology(topics), refusingIds, ended.signal);
       const own = await run.measure((progress) => {
         if (progress.phase === 'warming up') span[0] = progress.seconds;
         if (progress.phase === 'warming up' || progress.phase === 'measuring') span[1] = progress.seconds;
@@ -269,18 +270,12 @@ class LoadTest {
       ended.abort();
       const alone = (error: unknown) => [{ ...own, failure: `${messageOf(error)}; these are the figures of this machine only` }];
       const all = (await this.#machines?.reachStep(own, this.#signal).catch(alone)) ?? [own];
-      return { ...combine(workload, all), nodes: (await watching) ?? [], events: await events };
+      return { ...combine(workload, all, await events), nodes: (await watching) ?? [] };
     } finally {
       ended.abort();
       await run.close().catch(() => undefined);
       for (const problem of await this.#deleteCreated()) onStatus?.(problem);
     }
-  }
-
-  /** A cluster that has lost its quorum cannot record a node's death, but the node's metrics endpoint shows it. */
-  async #topology(topics: readonly string[]): Promise<Topology> {
-    const { nodeIds, leaders } = await this.#admin.topology(topics);
-    return { nodeIds: nodeIds.filter((nodeId) => !this.#nodeWatch?.stopped.has(nodeId)), leaders };
   }
 
   /**

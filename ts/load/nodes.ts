@@ -35,8 +35,8 @@ const scrapeTimeoutMs = 5_000;
 export class NodeWatch {
   /** The reason why metrics are missing. */
   problem: string | undefined;
-  /** The nodes that have served metrics, and now refuse connections. */
-  readonly stopped = new Set<number>();
+  /** The nodes that have responded before, and now refuse connections. */
+  readonly refusingIds = new Set<number>();
   readonly #source: MetricsSource;
   readonly #gateways = new Map<number, string>();
 
@@ -69,6 +69,7 @@ export class NodeWatch {
     const watchNode = async ([nodeId, gateway]: [number, string]): Promise<NodeResult[]> => {
       const samples: NodeSample[] = [];
       let isAfterGap = false;
+      let hasResponded = false;
       const syncsCount = (index: number) => samples.at(index)?.syncs.get(Number.POSITIVE_INFINITY);
       const awaitsSyncs = () =>
         isSynced && syncsCount(0) === syncsCount(-1) && systemClock.monotonicMs() - startMs < publishedByMs;
@@ -77,13 +78,14 @@ export class NodeWatch {
           const url = `${this.#source.ssl ? 'https' : 'http'}://${gateway.replace(/^\w+:\/\//, '')}/metrics`;
           const signal = AbortSignal.timeout(scrapeTimeoutMs);
           const { status, text } = await send(url, { method: 'GET', headers: { ...this.#source.headers }, body: null, signal });
+          hasResponded = true;
+          this.refusingIds.delete(nodeId);
           if (status !== 200) throw new Error(`HTTP ${status}`);
           samples.push(sampleOf(text, systemClock.monotonicMs() - startMs, isAfterGap));
           isAfterGap = false;
-          this.stopped.delete(nodeId);
         } catch (error) {
           isAfterGap = true;
-          if (samples.length > 0 && messageOf(error).includes('ECONNREFUSED')) this.stopped.add(nodeId);
+          if (hasResponded && messageOf(error).includes('ECONNREFUSED')) this.refusingIds.add(nodeId);
           this.problem ??= `Metrics of node ${nodeId} are missing: ${messageOf(error)}.`;
         }
         await sleep(

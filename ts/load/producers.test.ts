@@ -76,22 +76,22 @@ test('without a rate, a run that sends all its records before the first acknowle
   expect(producers).toMatchObject({ measuredSeconds: 0.5, measuredRate: 2000 });
 });
 
-test('waits of a second or more are outages, longest first, including one that never ends', () => {
+test('waits of a second or more are stalls, longest first, including one that never ends', () => {
   const isFrozen = (ms: number) => (ms > 1000 && ms < 1500) || (ms > 3000 && ms < 5000) || ms > 9000;
-  expect(simulate({}, isFrozen).producers.outages()).toEqual([
+  expect(simulate({}, isFrozen).producers.stalls()).toEqual([
     { fromSecond: 9, seconds: expect.closeTo(11) },
     { fromSecond: 3, seconds: expect.closeTo(2) },
   ]);
 });
 
-test('only the part of a wait after the warm-up can be an outage', () => {
-  expect(simulate({}, (ms) => ms < 1500).producers.outages()).toEqual([]);
-  expect(simulate({}, (ms) => ms < 3000).producers.outages()).toEqual([{ fromSecond: 1, seconds: 2 }]);
+test('only the part of a wait after the warm-up can be a stall', () => {
+  expect(simulate({}, (ms) => ms < 1500).producers.stalls()).toEqual([]);
+  expect(simulate({}, (ms) => ms < 3000).producers.stalls()).toEqual([{ fromSecond: 1, seconds: 2 }]);
 });
 
-test('neither a pause of the generator nor an idle partition is an outage', () => {
-  expect(simulate({}, undefined, (ms) => ms > 3000 && ms < 6000).producers.outages()).toEqual([]);
-  expect(simulate({ rate: 1 }).producers.outages()).toEqual([]);
+test('neither a pause of the generator nor an idle partition is a stall', () => {
+  expect(simulate({}, undefined, (ms) => ms > 3000 && ms < 6000).producers.stalls()).toEqual([]);
+  expect(simulate({ rate: 1 }).producers.stalls()).toEqual([]);
 });
 
 test('a ramp warms up at its first rate and then rises linearly, and counts what it could not send', () => {

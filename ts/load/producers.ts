@@ -9,7 +9,7 @@ import type { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { layout } from '@millrace/protocol/records/header';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { Writer } from './driver.js';
-import { mergeOutages, type Outage, outageSecondsMin } from './faults.js';
+import { longestStalls, type Stall, stallSecondsMin } from './faults.js';
 import { newHistogram } from './histograms.js';
 import { firstCursor, keyText, type SequenceCounts, sequenceId, valueLayout, valuesOf } from './records.js';
 import { sequencesCount, type Workload } from './workload.js';
@@ -29,9 +29,9 @@ const recordOverhead = 32;
 
 export const beatMs = 50;
 /**
- * In a wait with fewer beats, the thread may have been too busy to read the acknowledgement. That is no outage of the cluster.
+ * In a wait with fewer beats, the thread may have been too busy to read the acknowledgement. That is no stall.
  */
-const outageBeatsMin = 15;
+const stallBeatsMin = 15;
 
 export interface ProducerPlan {
   readonly topic: number;
@@ -108,7 +108,7 @@ export class Producers {
   #round = 0;
   /** The last time at which the buffer was known to be full. */
   #fullAtUs = 0;
-  #outages: Outage[] = [];
+  #stalls: Stall[] = [];
   #warmupBeatsCount = 0;
 
   /** `share` is this thread's fraction of the workload's producers, and `nowUs` the time since the start of the run. */
@@ -180,25 +180,25 @@ export class Producers {
     return this.#rate > 0 ? Math.min(rate, (this.#firstRate + this.#rate) / 2) : rate;
   }
 
-  /** The outages so far, including the current one. */
-  outages(): readonly Outage[] {
-    const current = this.currentOutage();
-    return current === undefined ? this.#outages : mergeOutages([...this.#outages, current]);
+  /** The stalls so far, including the current one. */
+  stalls(): readonly Stall[] {
+    const current = this.currentStall();
+    return current === undefined ? this.#stalls : longestStalls([...this.#stalls, current]);
   }
 
-  currentOutage(): Outage | undefined {
+  currentStall(): Stall | undefined {
     let oldest: Outbox | undefined;
     for (const { outboxes } of this.#producers)
       for (const outbox of outboxes)
         if (outbox.inFlightCount > 0 && (oldest === undefined || outbox.waitingSinceUs < oldest.waitingSinceUs)) oldest = outbox;
-    return oldest && this.#outageOf(oldest, this.#nowUs());
+    return oldest && this.#stallOf(oldest, this.#nowUs());
   }
 
   /** As with the latencies, the warm-up does not count. */
-  #outageOf({ waitingSinceUs, beatsCount }: Outbox, nowUs: number): Outage | undefined {
+  #stallOf({ waitingSinceUs, beatsCount }: Outbox, nowUs: number): Stall | undefined {
     const fromUs = Math.max(waitingSinceUs, this.#window.fromUs);
     const waitedBeats = this.beatsCount - Math.max(beatsCount, this.#warmupBeatsCount);
-    if (nowUs - fromUs < outageSecondsMin * 1e6 || waitedBeats < outageBeatsMin) return undefined;
+    if (nowUs - fromUs < stallSecondsMin * 1e6 || waitedBeats < stallBeatsMin) return undefined;
     return { fromSecond: fromUs / 1e6, seconds: (nowUs - fromUs) / 1e6 };
   }
 
@@ -316,8 +316,8 @@ export class Producers {
 
   #onAcknowledged(outbox: Outbox, { records, dueTimesUs, sequenceIds }: OpenBatch): void {
     const nowUs = this.#nowUs();
-    const outage = this.#outageOf(outbox, nowUs);
-    if (outage !== undefined) this.#outages = mergeOutages([...this.#outages, outage]);
+    const stall = this.#stallOf(outbox, nowUs);
+    if (stall !== undefined) this.#stalls = longestStalls([...this.#stalls, stall]);
     this.#beginWait(outbox);
     const { fromUs, endUs } = this.#window;
     for (const dueUs of dueTimesUs) if (dueUs >= fromUs) this.acknowledgement.recordValue(Math.round(nowUs - dueUs));

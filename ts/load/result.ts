@@ -1,7 +1,7 @@
 // The result of a load test, as `--json` prints it, and how it follows from the results of the machines.
 
 import { array, boolean, count, number, object, oneOf, optional, pair, refine, type TypeOf, text } from '../rpc/schema.js';
-import { eventSchema, mergeOutages, outageSchema } from './faults.js';
+import { type ClusterEvent, eventSchema, isOutage, longestStalls, stallSchema } from './faults.js';
 import { addHistograms, encodeHistogram, type Histogram } from './histograms.js';
 import { addCounts, findingsSchema, noFindings } from './records.js';
 import { counted, countText, meanRate, readsLive, type Workload, workloadSchema } from './workload.js';
@@ -58,7 +58,7 @@ export const machineResultSchema = object({
   counts: object(countsFields),
   findings: findingsSchema,
   readBack: readBackSchema,
-  outages: array(outageSchema),
+  stalls: array(stallSchema),
   examples: array(text),
   notes: array(text),
   seconds: number,
@@ -143,8 +143,9 @@ export const resultSchema = object({
   records: object(countsFields),
   findings: findingsSchema,
   readBack: readBackSchema,
-  /** Longest first. */
-  outages: array(outageSchema),
+  /** The stalls during which a node failed, and the other stalls. Both are sorted longest first. */
+  outages: array(stallSchema),
+  stalls: array(stallSchema),
   events: array(eventSchema),
   /** The positions of the first findings. */
   examples: array(text),
@@ -165,13 +166,10 @@ export const resultSchema = object({
 export type LoadResult = TypeOf<typeof resultSchema>;
 
 /** The figures of a result that come from the machines. */
-export type Figures = Omit<
-  LoadResult,
-  'format' | 'label' | 'startedAt' | 'cluster' | 'nodes' | 'events' | 'search' | 'missedThresholds'
->;
+export type Figures = Omit<LoadResult, 'format' | 'label' | 'startedAt' | 'cluster' | 'nodes' | 'search' | 'missedThresholds'>;
 
 /** Adds up the machines' results. `workload` is that of one machine. */
-export function combine(workload: Workload, machines: readonly MachineResult[]): Figures {
+export function combine(workload: Workload, machines: readonly MachineResult[], events: readonly ClusterEvent[]): Figures {
   const sum = (pick: (machine: MachineResult) => number) => machines.reduce((all, machine) => all + pick(machine), 0);
   const latencyOfAll = (name: keyof Figures['latency']) => latencyOf(addHistograms(machines.map((machine) => machine[name])));
   const latency = {
@@ -182,7 +180,7 @@ export function combine(workload: Workload, machines: readonly MachineResult[]):
   const backlogRecords = sum((each) => each.backlogRecords);
   const backlogSeconds = Math.max(...machines.map((each) => each.backlogSeconds));
   const generators = machines.map(({ generator }) => generator);
-  const outages = mergeOutages(machines.flatMap((machine) => machine.outages));
+  const stalls = longestStalls(machines.flatMap((machine) => machine.stalls));
   const noCounts = { sent: 0, acknowledged: 0, unsent: 0, delivered: 0, redelivered: 0 };
   const times = (name: 'topics' | 'rate' | 'sizeMax' | 'backlogSize') => workload[name] * machines.length;
   return {
@@ -208,9 +206,11 @@ export function combine(workload: Workload, machines: readonly MachineResult[]):
     examples: machines.flatMap(({ examples }) => examples),
     timeline: timelineOf(machines),
     generators,
-    outages,
-    // An outage decides the figures of a paced run, and retrying and catching up keep the generator busy.
-    generatorBottleneck: outages.length > 0 && workload.rate > 0 ? undefined : generatorBottleneck(workload, generators, latency),
+    outages: stalls.filter((stall) => isOutage(stall, events)),
+    stalls: stalls.filter((stall) => !isOutage(stall, events)),
+    events,
+    // A stall decides the figures of a paced run, and retrying and catching up keep the generator busy.
+    generatorBottleneck: stalls.length > 0 && workload.rate > 0 ? undefined : generatorBottleneck(workload, generators, latency),
     notes: [...new Set([...workload.notes, ...machines.flatMap(({ notes }) => notes)])],
     failure: machines.find(({ failure }) => failure)?.failure,
   };
@@ -281,6 +281,30 @@ const sustainedShare = 0.95;
 
 export function isRateSustained({ workload, rate, records }: Figures): boolean {
   return records.unsent === 0 && rate >= sustainedShare * meanRate(workload);
+}
+
+/** The first node that named the same bottleneck in at least half of its samples, with that resource. */
+export function saturatedNode({ nodes }: LoadResult): { readonly nodeId: number; readonly resource: string } | undefined {
+  return nodes.flatMap(({ nodeId, bottleneck }) =>
+    bottleneck !== undefined && bottleneck.share >= 0.5 ? { nodeId, resource: bottleneck.resource } : [],
+  )[0];
+}
+
+/**
+ * Whether the cluster fell behind because it had too much work. The evidence is a saturated node, or a rate that stays below
+ * the target although no node failed, even without the longest time in which nothing at all was acknowledged.
+ */
+export function isOverloaded(result: LoadResult): boolean {
+  const { workload, seconds, rate, timeline, stalls, outages } = result;
+  if (result.generatorBottleneck !== undefined) return false;
+  const resource = saturatedNode(result)?.resource;
+  // The bottleneck "clients" means that consumers are slow to read.
+  if (resource !== undefined && resource !== 'clients' && (stalls.length > 0 || !isRateSustained(result))) return true;
+  const [first, last] = [workload.warmupSeconds, workload.warmupSeconds + seconds];
+  const active = timeline.filter(({ second, acknowledgedRate }) => acknowledgedRate > 0 && second > first && second < last);
+  const times = [first, ...active.map(({ second }) => second), last];
+  const silentSeconds = Math.max(...times.map((time, index) => time - (times[index - 1] ?? time)));
+  return outages.length === 0 && rate * seconds < sustainedShare * meanRate(workload) * (seconds - silentSeconds);
 }
 
 export interface Thresholds {

@@ -48,7 +48,7 @@ async function measure(undelivered: number, readBack: { isDone: boolean; found: 
       findings: { ...noFindings(), lost },
       examples: [],
     }),
-    totals: () => ({ measured: {}, backlog: {}, sendDelay: '', notes: [], outages: [] }),
+    totals: () => ({ measured: {}, backlog: {}, sendDelay: '', notes: [], stalls: [] }),
   };
   const threads = { count: 1, all: async (call: (each: unknown) => unknown) => [call(generator)] } as unknown as Threads;
   const result = new LoadRun(threads, defaultWorkload, new AbortController().signal).measure(() => undefined);

@@ -8,7 +8,7 @@ import { systemClock } from '@millrace/common/clock';
 import { ThreadChannel } from '../rpc/thread-channel.js';
 import { deliveryTimeoutMs, type Target } from './driver.js';
 import { type Configs, limitsOf } from './expiry.js';
-import { mergeOutages, type Outage, outagesBeyond } from './faults.js';
+import { longestStalls, type Stall, stallsBeyond } from './faults.js';
 import { type Generator, range, readingsOf } from './generator.js';
 import { addHistograms, encodeHistogram, newHistogram } from './histograms.js';
 import { clockUs } from './pacing.js';
@@ -59,8 +59,8 @@ export interface RunProgress {
   /** The share of the acknowledged records that has been read back. */
   readonly readShare?: number;
   readonly seconds: number;
-  /** How long the current outage has lasted. */
-  readonly outageSeconds?: number | undefined;
+  /** How long the current stall has lasted. */
+  readonly stallSeconds?: number | undefined;
   /** Records per second since the previous sample. */
   readonly acknowledgedRate: number;
   readonly deliveredRate: number;
@@ -110,8 +110,8 @@ export class LoadRun {
   #usage = readUsage();
   #limits = limitsOf({});
   #retentionCheckedMs = 0;
-  /** When a thread was saturated in a run with requests. The generator is also their server, so such a wait is no outage. */
-  readonly #busySpans: Outage[] = [];
+  /** When a thread was saturated in a run with requests. The generator is also their server, so such a wait is no stall. */
+  readonly #busySpans: Stall[] = [];
 
   /** Aborting `signal` ends the run early, with the figures so far. */
   constructor(threads: Threads, workload: Workload, signal: AbortSignal) {
@@ -230,7 +230,7 @@ export class LoadRun {
     if (this.#counts.backlog > before.backlog) addLoad(this.#loads.catchingUp);
     if (this.#workload.delivery === 'request' && samples.some(({ busyMs }) => busyMs >= saturated * elapsedMs))
       this.#busySpans.push({ fromSecond: beforeUs / 1e6, seconds: elapsedMs / 1000 });
-    const outages = mergeOutages(samples.flatMap(({ outage }) => outage ?? []));
+    const stalls = longestStalls(samples.flatMap(({ stall }) => stall ?? []));
 
     const acknowledgement = addHistograms(samples.map((sample) => sample.acknowledgement));
     const endToEnd = addHistograms(samples.map((sample) => sample.endToEnd));
@@ -246,7 +246,7 @@ export class LoadRun {
     onProgress({
       phase: isWriting ? (isWarm ? 'measuring' : 'warming up') : 'draining',
       seconds: this.#sampledUs / 1e6,
-      outageSeconds: outagesBeyond(outages, this.#busySpans)[0]?.seconds,
+      stallSeconds: stallsBeyond(stalls, this.#busySpans)[0]?.seconds,
       acknowledgedRate: (acknowledgedCount * 1000) / elapsedMs,
       deliveredRate: ((this.#counts.delivered - before.delivered) * 1000) / elapsedMs,
       acknowledgementP99Ms: p99Ms(acknowledgement),
@@ -359,7 +359,7 @@ export class LoadRun {
       findings,
       examples: [...new Set([...log.examples, ...examples])].slice(0, notesMax),
       readBack: log.readBack,
-      outages: outagesBeyond(mergeOutages(totals.flatMap(({ outages }) => outages)), this.#busySpans),
+      stalls: stallsBeyond(longestStalls(totals.flatMap(({ stalls }) => stalls)), this.#busySpans),
       notes: [...missed, ...new Set(totals.flatMap(({ notes }) => notes))].slice(0, notesMax),
       seconds: max(({ seconds }) => seconds),
       rate: sum(({ rate }) => rate),

@@ -1,7 +1,16 @@
 // The statements about a result that the terminal and the HTML page share.
 
-import { outageSecondsMin } from './faults.js';
-import { hasFindings, isRateSustained, type LoadResult, msText, type NodeResult, percentText } from './result.js';
+import { type Stall, stallSecondsMin } from './faults.js';
+import {
+  hasFindings,
+  isOverloaded,
+  isRateSustained,
+  type LoadResult,
+  msText,
+  type NodeResult,
+  percentText,
+  saturatedNode,
+} from './result.js';
 import { counted, countText, storedCount, workloadText } from './workload.js';
 
 export const latencyNames = { acknowledgement: 'acknowledgement', endToEnd: 'end to end', sendDelay: 'send delay' } as const;
@@ -33,7 +42,8 @@ export function factsOf(result: LoadResult): readonly (readonly [name: string, t
       `${counted(backlog.records, 'record')} read in ${backlog.seconds.toFixed(2)} s: ${countText(backlog.rate)} records/s, ${megabytesText(backlog.rate, result)}`,
     records: recordsText(result),
     'read back': readBackText(result),
-    outages: outagesText(result),
+    outages: stallsText(result.outages) ?? `none of ${stallSecondsMin} s or more`,
+    stalls: stallsText(result.stalls),
     generator: generatorTexts.join('; '),
   };
   return Object.entries(facts).flatMap(([name, text]) => (text ? [[name, text] as const] : []));
@@ -41,10 +51,12 @@ export function factsOf(result: LoadResult): readonly (readonly [name: string, t
 
 export const secondsText = (seconds: number) => `${seconds.toFixed(1)} s`;
 
-function outagesText({ outages }: LoadResult): string {
-  if (outages[0] === undefined) return `none of ${outageSecondsMin} s or more`;
-  const { seconds, fromSecond } = outages[0];
-  return `${outages.length}; the longest lasted ${secondsText(seconds)}, from second ${fromSecond.toFixed(1)}`;
+function stallsText(stalls: readonly Stall[]): string | undefined {
+  const [longest] = stalls;
+  return (
+    longest &&
+    `${stalls.length}; the longest lasted ${secondsText(longest.seconds)}, from second ${longest.fromSecond.toFixed(1)}`
+  );
 }
 
 /** The events and outages, sorted by time. */
@@ -143,17 +155,33 @@ export function problemsOf(result: LoadResult): readonly string[] {
   ];
 }
 
+const waitText = ({ seconds }: Stall) => `a producer waited ${secondsText(seconds)} for a partition's next acknowledgement`;
+
+function overloadText(result: LoadResult): string {
+  const [stall] = result.stalls;
+  const node = saturatedNode(result);
+  const cause = node ? `The bottleneck of node ${node.nodeId} was: ${node.resource}.` : 'A quota can have the same effect.';
+  const symptoms = `it acknowledged ${countText(result.rate)} records/s${stall ? `, and ${waitText(stall)}` : ''}`;
+  return `The cluster was overloaded: ${symptoms}. ${cause} Use --find-max to find the rate that it sustains.`;
+}
+
 /** What a reader must know before quoting the figures. */
 export function warningsOf(result: LoadResult): readonly string[] {
   const { generatorBottleneck, records, workload, failure } = result;
   const unsent =
     records.unsent > 0 ? ` The latencies leave out ${counted(records.unsent, 'record')} that could not be sent at all.` : '';
-  const longest = result.outages[0];
+  const [outage] = result.outages;
+  const [stall] = result.stalls;
+  const overload = isOverloaded(result) && overloadText(result);
   const expired = result.readBack.expired;
   const warnings = [
     expired > 0 &&
       `The record check is partial: ${counted(expired, 'record')} could not be read back. Retention or compaction was allowed to remove them, which can hide a loss.`,
-    longest && `The cluster had an outage: for ${secondsText(longest.seconds)}, at least one partition acknowledged nothing.`,
+    outage && `The cluster had an outage: a node failed, and ${waitText(outage)}.`,
+    overload,
+    stall &&
+      !overload &&
+      `No node was seen to fail, but ${waitText(stall)}. A node may have been frozen, cut off or briefly overloaded.`,
     generatorBottleneck && `The load generator was the bottleneck, so the figures understate the cluster. ${generatorBottleneck}`,
     !isRateSustained(result) &&
       failure === undefined &&

@@ -36,6 +36,17 @@ describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
     node = await startNode(data, ['--gateway', node.gateway, '--kafka', kafka(), ...eagerCleaner]);
   };
 
+  test('a node that stops responding for a while is not reported as down, and its stall is no outage', async () => {
+    const load = await start('--duration 15');
+    await load.grow();
+    await freeze(node.pid);
+    await setTimeout(5000);
+    process.kill(node.pid, 'SIGCONT');
+    const { events, outages, stalls } = await load.result(0);
+    expect([events?.filter(({ nodeId }) => nodeId !== undefined), outages]).toEqual([[], []]);
+    expect(stalls).not.toEqual([]);
+  });
+
   test.each([1, 0])('a restart from an older copy of the directory is reported as loss, with %i subscriptions', async (count) => {
     const load = await start(`--subscriptions ${count}`);
     await load.paused(copy);
@@ -122,7 +133,7 @@ test.each(['websocket', 'kafka'])(
     // The cluster had no quorum to record this death.
     expect(events).toContainEqual(expect.objectContaining({ kind: 'node-down', nodeId: 2 }));
     expect(outages).not.toEqual([]);
-    expect((await load.exited).stderr).toContain(': outage for ');
+    expect((await load.exited).stderr).toContain(': stalled for ');
     expect([generatorBottleneck, readBack?.found]).toEqual([undefined, 600]);
   },
 );

@@ -48,14 +48,14 @@ export async function runWithProgress(options: LoadTestOptions, terminal: Termin
   const clear = terminal.isStderrTty ? clearLine : '';
   const onStatus = (text: string) => terminal.error(`${clear}millrace: ${printable(text)}\n`);
   let loggedPeriod = 0;
-  let hadOutage = false;
+  let hadStall = false;
   const onProgress = (progress: RunProgress) => {
     const period = Math.floor(progress.seconds / logIntervalSeconds);
-    const hasOutage = progress.outageSeconds !== undefined;
+    const hasStall = progress.stallSeconds !== undefined;
     if (terminal.isStderrTty) terminal.error(`${clear}${progressText(progress)}`);
-    else if (period > loggedPeriod || hasOutage !== hadOutage) terminal.error(`${progressText(progress)}\n`);
+    else if (period > loggedPeriod || hasStall !== hadStall) terminal.error(`${progressText(progress)}\n`);
     loggedPeriod = period;
-    hadOutage = hasOutage;
+    hadStall = hasStall;
   };
   onStatus(workloadText(options.workload));
   try {
@@ -78,15 +78,15 @@ function progressText({
   acknowledgementP99Ms,
   endToEndP99Ms,
   readShare,
-  outageSeconds,
+  stallSeconds,
 }: RunProgress): string {
   const time = `${Math.floor(seconds)} s ${phase}`;
   if (readShare !== undefined) return `${time}: ${percentText(readShare)} of the records`;
   const side = (name: string, rate: number, p99Ms?: number) =>
     `${name} ${countText(rate)}/s${p99Ms === undefined ? '' : ` p99 ${msText(p99Ms)}`}`;
-  if (outageSeconds !== undefined) {
+  if (stallSeconds !== undefined) {
     const rates = `${side('acks', acknowledgedRate)}, ${side('reads', deliveredRate)}`;
-    return `${time}: outage for ${secondsText(outageSeconds)}, ${rates}`;
+    return `${time}: stalled for ${secondsText(stallSeconds)}, ${rates}`;
   }
   return `${time}: ${side('acks', acknowledgedRate, acknowledgementP99Ms)}, ${side('reads', deliveredRate, endToEndP99Ms)}`;
 }
