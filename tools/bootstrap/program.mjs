@@ -18,7 +18,6 @@ const entryPoints = {
   'cleaner-worker': 'ts/broker/cleaner/cleaner-worker.ts',
   'generator-worker': 'ts/load/generator-worker.ts',
   'pacer-worker': 'ts/load/pacer-worker.ts',
-  sink: 'ts/cli/tune/sink.ts',
 };
 const command = 'ts/cli/main.ts';
 /** Split into chunks, so that each service's thread loads only its own code. */

@@ -5,7 +5,8 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { readBrokerConfig } from '../model/config/broker-config-reader.js';
 import { defaultMemory, defaultShards } from '../model/config/sizing.js';
 import { bundledProfiles, findProfile, tunedProfileFile } from './hardware-profiles.js';
-import { predictionsOf } from './load/qualify.js';
+import { choose, settingsOf } from './tune/choose.js';
+import type { Measurements } from './tune/measurements.js';
 
 let folder: string;
 beforeEach(() => {
@@ -32,11 +33,12 @@ test.each([
   expect(memory ?? Infinity).toBeGreaterThanOrEqual(defaultMemory(gib * 2 ** 30, shards));
 });
 
-test('a bundled profile that claims to be measured has the measurements that tune takes today', () => {
+test('a bundled profile that claims to be measured has the settings that tune chooses from its measurements', () => {
   const verified = bundledProfiles()
     .flatMap((name) => findProfile(name, []) ?? [])
     .filter(({ profile }) => profile.isVerified);
-  for (const found of verified) expect(predictionsOf(found), found.file).toHaveLength(3);
+  for (const { file, profile } of verified)
+    expect(settingsOf(choose(profile.measured as unknown as Measurements)), file).toEqual(profile.settings);
 });
 
 test("defaults to the data directory's tuned profile, preferring the one inside it over the one next to it", () => {

@@ -120,7 +120,6 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'qualify', load: async () => (await import('./commands/qualify.js')).command },
   { commandName: 'load', load: async () => (await import('./commands/load.js')).command },
   { commandName: 'load compare', load: async () => (await import('./commands/load.js')).loadCompare },
-  { commandName: 'load qualify', load: async () => (await import('./commands/load.js')).loadQualify },
   { commandName: 'log dump', load: async () => (await import('./commands/log-dump.js')).command },
   { commandName: 'log verify', load: async () => (await import('./commands/log-verify.js')).command },
   { commandName: 'completion', load: async () => (await import('./commands/completion.js')).command },

@@ -2,8 +2,8 @@
 
 use super::guarded;
 use crate::io::probe::{
-    hold_space, measure_disk, measure_round_trip, percentiles, probe_directory, probe_uring, quantiles, space, DiskBenchmark,
-    DiskMeasurement, DiskWorkload, RoundTrip, Spinners,
+    hold_space, measure_disk, measure_round_trip, probe_directory, probe_uring, quantiles, space, DiskBenchmark, DiskMeasurement,
+    DiskWorkload, RoundTrip, Spinners,
 };
 use crate::io::socket::{open_sockets, SocketsChoice};
 use crate::io::{open_io, IoChoice, BLOCK_SIZE};
@@ -61,8 +61,6 @@ pub struct BindingDiskWorkload {
     pub size: u32,
     /// Number of operations in flight at once.
     pub depth: u32,
-    /// Minimum time between the starts of two operations. If absent, they run back to back.
-    pub interval_us: Option<u32>,
     pub budget_ms: u32,
     pub count_max: u32,
 }
@@ -73,8 +71,6 @@ pub struct BindingDiskTimings {
     pub error: String,
     pub p50_us: f64,
     pub p99_us: f64,
-    /// The latency distribution: the midpoints of 100 equal groups of the sorted samples.
-    pub spread_us: Vec<f64>,
     pub count: u32,
     pub elapsed_ms: f64,
 }
@@ -173,7 +169,6 @@ pub fn binding_measure_disk(path: String, workload: BindingDiskWorkload) -> Bind
                 error: String::new(),
                 p50_us: microseconds(p50),
                 p99_us: microseconds(p99),
-                spread_us: percentiles(&samples).map(microseconds).to_vec(),
                 count: samples.len() as u32,
                 elapsed_ms: microseconds(elapsed) / 1000.0,
             }
@@ -202,7 +197,6 @@ fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasu
         work,
         size: (workload.size as usize).next_multiple_of(BLOCK_SIZE).max(BLOCK_SIZE),
         depth: workload.depth.max(1) as usize,
-        interval: Duration::from_micros(workload.interval_us.unwrap_or(0).into()),
         budget: Duration::from_millis(workload.budget_ms.into()),
         count_max: workload.count_max.max(1) as usize,
     };

@@ -1,5 +1,5 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { type Client, connect } from '@millrace/client';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { noFindings } from '../../../ts/load/records.js';
@@ -179,19 +179,4 @@ test('the examples of load and load compare run successfully', async () => {
   const result = JSON.stringify(await load('--rate 100'));
   for (const name of ['kafka.json', 'millrace.json']) writeFileSync(join(directory, name), result);
   await runHelpExample('load compare', directory);
-});
-
-test('tune and load qualify end in a profile with measured and predicted figures, with which a node starts', async () => {
-  const data = join(await newDirectory(), 'data');
-  const verified = await runCommand(['tune', '--data', data, '--verify']);
-  expect(verified).toMatchObject({ status: 0, stdout: expect.stringMatching(/catch-up +records\/s/) });
-  expect(readdirSync(dirname(data))).toEqual(['data.hardware-profile.json']);
-  const tuned = await startNode(data);
-  const qualified = await runCommand(['load', 'qualify', '--data', data, '--bootstrap', tuned.gateway, '--duration', '2']);
-  expect(qualified, qualified.stderr).toMatchObject({ status: 0, stdout: expect.stringMatching(/catch-up +records\/s/) });
-  const { figures } = JSON.parse(readFileSync(`${data}.hardware-profile.json`, 'utf8')).measured.qualification;
-  expect(figures).toHaveLength(7);
-  expect(figures).toContainEqual({ workload: 'steady', figure: 'rate', predicted: 1000, measured: expect.any(Number) });
-  await tuned.kill('SIGTERM');
-  await (await startNode(data)).kill('SIGTERM');
 });

@@ -53,7 +53,7 @@ test('qualify writes a page and a valid profile that do not identify the host, a
   expect(status, stderr).toBe(0);
   expect(stderr).toContain('step 3 of 3');
   expect(stdout).toMatch(/journal writes .*thread pool.*\n +segment writes .*thread pool.*\n.*\n +I\/O backend/);
-  expect(stdout).toMatch(/record check.*catch-up +records\/s/s);
+  expect(stdout).toMatch(/^ +This host sustains +[\d,]+ records\/s.*\n +It is limited by .*\n +What to change .*record check/s);
   expectUnchanged();
   expect(readdirSync(output)).toEqual(['box.html', 'box.json']);
   const loads = ['steady', 'ingest', 'throughput', 'services', 'dashboard'].map((label) => ({
@@ -63,7 +63,7 @@ test('qualify writes a page and a valid profile that do not identify the host, a
   expect(findProfile(join(output, 'box.json'), [])?.profile).toMatchObject({
     name: 'box',
     isVerified: false,
-    measured: { loads, drives: [{ path: 'drive 1' }, { path: 'drive 2' }] },
+    measured: { answer: { limit: expect.any(String) }, loads, drives: [{ path: 'drive 1' }, { path: 'drive 2' }] },
   });
   const names = [hostname(), '127.0.0.1', ...Object.keys(networkInterfaces()), ...drives.map((drive) => basename(drive))];
   for (const file of readdirSync(output)) {

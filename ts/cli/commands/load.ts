@@ -2,12 +2,11 @@ import { basename } from 'node:path';
 import { type LoadResult, resultSchema } from '../../load/result.js';
 import { comparisonTable, differencesOf, problemsOf, warningsOf } from '../../load/summary.js';
 import { parseJson } from '../../rpc/schema.js';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { jsonOption } from '../client/bootstrap.js';
 import { printable } from '../client/columns.js';
 import { readFileOfOption } from '../client/secrets.js';
 import { defineCommand } from '../command.js';
-import { findProfile, writeProfile } from '../hardware-profiles.js';
-import { clusterOptions, testOf, testOptions, withCluster, withGateways, workloadOptions } from '../load/options.js';
+import { clusterOptions, testOf, testOptions, withCluster, workloadOptions } from '../load/options.js';
 import {
   checkWritable,
   interruption,
@@ -18,8 +17,6 @@ import {
   verdictOf,
   writePage,
 } from '../load/output.js';
-import { predictionsOf, qualificationText, qualify, withQualification } from '../load/qualify.js';
-import { dataDefault, requestedDirectories } from '../settings.js';
 import { UsageError } from '../usage-error.js';
 
 const htmlOption = { html: { kind: 'text', value: 'FILE', help: 'write a self-contained HTML report to this file' } } as const;
@@ -66,37 +63,6 @@ export const loadCompare = defineCommand({
     );
     if (html !== undefined) writePage(html, results, terminal);
     return 'done';
-  },
-});
-
-export const loadQualify = defineCommand({
-  summary:
-    "Measure the workloads that millrace tune predicts on this machine's node, and store both figures in its hardware profile",
-  example: 'millrace load qualify --data ./data',
-  options: {
-    data: { kind: 'text', value: 'DIR', help: `the node's data directory, which has the profile ${dataDefault}` },
-    duration: { kind: 'count', value: 'SECONDS', min: 1, max: 3600, default: 10, help: 'how long to measure each workload' },
-    ...clientOptions,
-    'topic-prefix': clusterOptions['topic-prefix'],
-    ...jsonOption,
-    ...htmlOption,
-  },
-  run({ options }, terminal) {
-    const data = requestedDirectories(options.data);
-    const found = findProfile(undefined, data);
-    if (found === undefined) throw new UsageError(`${data.join()} has no hardware profile; stop the node and run millrace tune`);
-    const predictions = predictionsOf(found);
-    for (const file of [`${found.file}.new`, options.html]) if (file !== undefined) checkWritable(file);
-    return withGateways(options, terminal, async (cluster) => {
-      const measured = await qualify(cluster, predictions, options.duration, terminal);
-      if (typeof measured === 'string') return measured;
-      const { qualification, results } = measured;
-      writeProfile(found.file, withQualification(found.profile, qualification));
-      terminal.out(options.json ? jsonText({ file: found.file, ...qualification }) : qualificationText(qualification));
-      terminal.error(`millrace: stored these figures in ${found.file}\n`);
-      if (options.html !== undefined) writePage(options.html, results, terminal);
-      return 'done';
-    });
   },
 });
 

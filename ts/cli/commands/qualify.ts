@@ -1,20 +1,18 @@
 import { statfsSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { comparisonTable } from '../../load/summary.js';
-import { defaultWorkload, presets } from '../../load/workload.js';
 import { defineCommand } from '../command.js';
 import { checkHost } from '../doctor/check-host.js';
 import { table } from '../doctor/format.js';
 import { canRun } from '../doctor/verdicts.js';
 import { writeProfile } from '../hardware-profiles.js';
-import { hostPage, hostProfile, withoutNames } from '../load/host-report.js';
+import { hostPage, hostProfile, loadWarnings, withoutNames } from '../load/host-report.js';
 import { checkWritable, tableText } from '../load/output.js';
-import { figuresTable, type Load, predictedLoads, qualify } from '../load/qualify.js';
+import { answerOf, answerRows, runStandardLoads } from '../load/qualify.js';
 import { dataDefault, requestedDirectories } from '../settings.js';
 import { choose } from '../tune/choose.js';
 import { measureHost, probedDirectory, profileOf } from '../tune/measure-host.js';
 import { otherLoadWarnings, watchOtherLoad } from '../tune/other-load.js';
-import { predict } from '../tune/predict.js';
 import { backendRows, rowsText } from '../tune/report.js';
 import { diskOf } from '../tune/topology.js';
 import { startTrialNode } from '../tune/trial-node.js';
@@ -25,7 +23,7 @@ const modes = {
 };
 
 export const command = defineCommand({
-  summary: 'Qualify this host: run doctor, tune and standard loads on a temporary node, and write a report that can be shared',
+  summary: 'Find out what this host sustains, what limits it and what to change, with standard loads on a temporary node',
   example: 'millrace qualify --data ./data --quick',
   options: {
     data: { kind: 'text', value: 'DIR,…', help: `a directory on each drive; its contents stay unchanged ${dataDefault}` },
@@ -42,13 +40,14 @@ export const command = defineCommand({
 
     terminal.error('millrace: step 1 of 3: checking the host\n');
     const { checks } = await checkHost(paths);
-    terminal.out(table(checks));
-    if (!canRun(checks)) return 'failed';
+    if (!canRun(checks)) {
+      terminal.out(table(checks));
+      return 'failed';
+    }
 
     terminal.error('millrace: step 2 of 3: measuring the drives and cores\n');
     const measurements = await measureHost(paths, durationFactor, terminal);
     if (measurements === undefined) return 'failed';
-    terminal.out(`\n${rowsText(backendRows(measurements))}`);
 
     terminal.error(`millrace: step 3 of 3: five loads of up to ${seconds} s each, on a temporary node\n`);
     const directories = paths.map(probedDirectory);
@@ -57,31 +56,19 @@ export const command = defineCommand({
     const loadSizeMax = Math.min(sizeMax, Math.floor(Math.min(...freeSizes) / 4));
     const otherLoad = watchOtherLoad(directories.map(diskOf));
     const node = await startTrialNode(directories, profileOf(measurements, choose(measurements)));
-    const loads = standardLoads(node.kafka, measurements.coresCount, loadSizeMax);
-    const measured = await qualify(node.cluster, predict(measurements), seconds, terminal, loads).finally(() => node.stop());
-    if (typeof measured === 'string') return measured;
+    const limits = { seconds, sizeMax: loadSizeMax, coresCount: measurements.coresCount };
+    const results = await runStandardLoads(node, limits, terminal).finally(() => node.stop());
+    if (typeof results === 'string') return results;
 
     const warnings = [...measurements.warnings, ...otherLoadWarnings(otherLoad(), 'the loads')];
     if (quick) warnings.push('This was a quick run. Run it without --quick before you quote or contribute its figures.');
-    const report = withoutNames({ checks, measurements, warnings, ...measured });
+    const report = withoutNames({ checks, measurements, warnings, results });
     writeProfile(file, hostProfile(basename(stem), report));
     writeFileSync(page, hostPage(report));
-    terminal.out(`\n${tableText(comparisonTable(report.results))}${tableText(figuresTable(report.qualification))}`);
-    for (const warning of [...report.qualification.warnings, ...warnings]) terminal.error(`millrace: warning: ${warning}\n`);
+    terminal.out(`${rowsText(answerRows(answerOf(results, checks, warnings)))}\n${tableText(comparisonTable(results))}`);
+    terminal.out(`${table(checks)}\n${rowsText(backendRows(measurements))}\n`);
+    for (const warning of loadWarnings(report.results)) terminal.error(`millrace: warning: ${warning}\n`);
     terminal.out(`Wrote ${page} and ${file}. To use these settings, start the node with --profile ${file}\n`);
     return 'done';
   },
 });
-
-/** The workloads that `tune` predicts, and three presets of `millrace load` whose clients get up to half of the cores. */
-function standardLoads(kafka: string, coresCount: number | undefined, sizeMax: number): readonly Load[] {
-  const preset = (name: keyof typeof presets): Load => ({
-    workload: { ...defaultWorkload, ...presets[name], name, replicationFactor: 1, durability: 'fsync' },
-    threadsCount: Math.min(8, Math.ceil((coresCount ?? 1) / 2)),
-  });
-  const throughput: Load = { ...preset('throughput'), target: { protocol: 'kafka', bootstrap: [kafka] } };
-  return [...predictedLoads, throughput, preset('services'), preset('dashboard')].map(({ workload, ...load }) => ({
-    ...load,
-    workload: workload.rate > 0 ? workload : { ...workload, sizeMax: Math.min(workload.sizeMax || sizeMax, sizeMax) },
-  }));
-}

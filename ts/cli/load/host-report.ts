@@ -13,19 +13,18 @@ import { choose } from '../tune/choose.js';
 import { profileOf } from '../tune/measure-host.js';
 import type { Measurements } from '../tune/measurements.js';
 import { measurementRows } from '../tune/report.js';
-import { figuresTable, type Qualification } from './qualify.js';
+import { answerOf, answerRows } from './qualify.js';
 
 interface HostReport {
   readonly checks: readonly Row[];
   readonly measurements: Measurements;
-  readonly qualification: Qualification;
   readonly results: readonly LoadResult[];
   /** The reasons why the whole run should be repeated. */
   readonly warnings: readonly string[];
 }
 
 /** Removes the host name, paths, mount sources and options, and interface names, which can contain a MAC address. */
-export function withoutNames({ checks, measurements, qualification, results, warnings }: HostReport): HostReport {
+export function withoutNames({ checks, measurements, results, warnings }: HostReport): HostReport {
   const { topology, drives } = measurements;
   let drivesCount = 0;
   const valueFor = ({ check, value, verdict }: Row) => {
@@ -49,31 +48,30 @@ export function withoutNames({ checks, measurements, qualification, results, war
       ...(drives && { drives: drives.map((drive, index) => ({ ...drive, path: `drive ${index + 1}` })) }),
     },
     results: loads,
-    qualification: { ...qualification, warnings: groupedWarnings(loads) },
   };
 }
 
 /** States each warning once, after the names of the loads that have it. */
-function groupedWarnings(loads: readonly LoadResult[]): readonly string[] {
+export function loadWarnings(loads: readonly LoadResult[]): readonly string[] {
   const labelsOf = (text: string) => loads.filter((load) => warningsOf(load).includes(text)).map(({ label }) => label);
   return [...new Set(loads.flatMap(warningsOf))].map((text) => `${labelsOf(text).join(', ')}: ${text}`);
 }
 
-function hostText({ measurements: { coresCount = 1, memorySize, drives }, qualification: { date } }: HostReport): string {
+function hostText({ measurements: { coresCount = 1, memorySize, drives }, results }: HostReport): string {
   const cores = `${counted(coresCount, 'core')} (${cpus()[0]?.model ?? process.arch})`;
   const hardware = `${cores}, ${size(memorySize)} of memory, ${counted(drives?.length ?? 1, 'drive')}`;
-  return `Measured by millrace qualify on ${date?.slice(0, 10)}: ${hardware}.`;
+  return `Measured by millrace qualify on ${results[0]?.startedAt.slice(0, 10)}: ${hardware}.`;
 }
 
 export function hostProfile(name: string, report: HostReport): HardwareProfile {
   const { measurements, results: loads, ...rest } = report;
-  const measured = { ...measurements, ...rest, loads };
+  const measured = { answer: answerOf(loads, rest.checks, rest.warnings), ...measurements, ...rest, loads };
   const isVerified = report.warnings.length === 0;
   return { ...profileOf(measurements, choose(measurements)), name, about: hostText(report), isVerified, measured };
 }
 
 export function hostPage(report: HostReport): string {
-  const { checks, measurements, qualification, results, warnings } = report;
+  const { checks, measurements, results, warnings } = report;
   const soft = (text: string) => tag('div', { class: 'soft' }, text);
   const checkRows = checks.map(({ check, verdict, value, advice }) => [
     tag('span', { class: 'verdict' }, check),
@@ -82,10 +80,13 @@ export function hostPage(report: HostReport): string {
   ]);
   const settingRows = choose(measurements).map(({ setting, value = 'default', reason }) => [setting, value, reason]);
   return documentOf('Host qualification', [
+    answerRows(answerOf(results, checks, warnings)).map(([heading, text]) => [
+      heading ? tag('h2', {}, heading) : [],
+      tag('p', {}, text),
+    ]),
     soft(hostText(report)),
-    warnings.map((text) => tag('p', { class: 'warning' }, text)),
     section('Loads on one node, with the clients on the same host', comparisonTable(results)),
-    qualification.warnings.map((text) => tag('p', { class: 'warning caution' }, text)),
+    loadWarnings(results).map((text) => tag('p', { class: 'warning caution' }, text)),
     results.map((result) =>
       tag(
         'details',
@@ -97,7 +98,6 @@ export function hostPage(report: HostReport): string {
     section('Checks', [['check', 'verdict', 'finding'], ...checkRows]),
     section('Drives, cores and network', [['subject', 'measured'], ...measurementRows(measurements)]),
     section('Settings for this host', [['setting', 'value', 'reason'], ...settingRows]),
-    section('Predicted and measured', figuresTable(qualification)),
   ]);
 }
 

@@ -295,7 +295,7 @@ export async function withCluster(
   });
 }
 
-export function withGateways(
+function withGateways(
   options: ClientOptions & { readonly 'topic-prefix': string },
   terminal: Terminal,
   use: (cluster: Cluster) => Promise<ExitReason>,

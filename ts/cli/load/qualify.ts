@@ -1,127 +1,106 @@
-// Measures the workloads that `millrace tune` predicts, for `millrace qualify`, `load qualify` and `tune --verify`.
+// The standard loads of `millrace qualify`, and the overall answer that follows from their results.
 
-import { openDriver } from '../../load/generator.js';
-import { type LoadResult, msText, percentText } from '../../load/result.js';
+import { isRateSustained, type LoadResult, msText, saturated, saturatedNode } from '../../load/result.js';
 import { Threads } from '../../load/run.js';
-import { problemsOf, type Table, warningsOf } from '../../load/summary.js';
-import { countText, defaultWorkload, type Workload } from '../../load/workload.js';
-import type { HardwareProfile } from '../../model/config/hardware-profile.js';
+import { megabytesText, problemsOf } from '../../load/summary.js';
+import { countText, defaultWorkload, presets } from '../../load/workload.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import type { Terminal } from '../command.js';
-import type { FoundProfile } from '../hardware-profiles.js';
-import type { Measurements } from '../tune/measurements.js';
-import { type Prediction, predict } from '../tune/predict.js';
-import { ingest, steady, type WorkloadName } from '../tune/workloads.js';
-import { UsageError } from '../usage-error.js';
+import type { Row } from '../doctor/format.js';
 import type { Cluster } from './options.js';
-import { interruption, runWithProgress, tableText, verdictOf } from './output.js';
+import { interruption, runWithProgress, verdictOf } from './output.js';
 
-/**
- * The predictions are for one client thread, one replica and no consumer. Reading the records afterwards is the catch-up
- * workload.
- */
-const common = { ...defaultWorkload, replicationFactor: 1, durability: 'fsync', subscriptions: 0, warmupSeconds: 1 } as const;
-const predictedWorkloads: readonly Workload[] = [
-  { ...common, name: 'steady', rate: steady.ratePerSecond, recordSize: steady.valueSize, partitions: 1 },
-  {
-    ...common,
-    name: 'ingest',
-    rate: 0,
-    recordSize: ingest.recordSize,
-    partitions: ingest.partitions,
-    sizeMax: 2 * ingest.sizeMax,
-  },
-];
+const oneClient = { subscriptions: 0, warmupSeconds: 1 };
+const loads = {
+  steady: { ...oneClient, rate: 1000, recordSize: 100, partitions: 1 },
+  ingest: { ...oneClient, rate: 0, sizeMax: 2 * 2 ** 30 },
+  throughput: presets.throughput,
+  services: presets.services,
+  dashboard: presets.dashboard,
+};
 
-/** A workload, by default with one client thread and the cluster's own protocol. */
-export interface Load {
-  readonly workload: Workload;
-  readonly threadsCount?: number;
-  readonly target?: Cluster['target'];
-}
-
-export const predictedLoads: readonly Load[] = predictedWorkloads.map((workload) => ({ workload }));
-
-/** One predicted figure, beside its measured value. */
-interface Figure {
-  readonly workload: WorkloadName;
-  readonly figure: 'rate' | 'p50Ms' | 'p99Ms';
-  readonly predicted: number;
-  readonly measured: number;
-}
-
-export function predictionsOf({ file, profile }: FoundProfile): readonly Prediction[] {
-  try {
-    return predict(profile.measured as unknown as Measurements);
-  } catch {
-    throw new UsageError(`${file} lacks the measurements of this release's millrace tune; stop the node and run millrace tune`);
-  }
-}
-
-/** What a hardware profile stores under `measured.qualification`. */
-export interface Qualification {
-  readonly date: string | undefined;
-  readonly figures: readonly Figure[];
-  readonly warnings: readonly string[];
-}
-
-/** Runs each workload for `seconds`. If one fails, this prints why, and returns the exit reason. */
-export async function qualify(
-  cluster: Cluster,
-  predictions: readonly Prediction[],
-  seconds: number,
+/** Runs each load for up to `seconds` and `sizeMax` bytes. If one fails, this prints why, and returns the exit reason. */
+export async function runStandardLoads(
+  { cluster, kafka }: { readonly cluster: Cluster; readonly kafka: string },
+  { seconds, sizeMax, coresCount }: { readonly seconds: number; readonly sizeMax: number; readonly coresCount: number },
   terminal: Terminal,
-  loads = predictedLoads,
-): Promise<{ readonly qualification: Qualification; readonly results: readonly LoadResult[] } | ExitReason> {
-  const driver = openDriver(cluster.target, { onFailure: () => undefined, onNote: () => undefined });
-  const { nodesCount } = await driver.describeCluster().finally(() => driver.close());
-  if (nodesCount > 1)
-    throw new UsageError(`the predictions are for a single node on this machine, but the cluster has ${nodesCount}`);
+): Promise<readonly LoadResult[] | ExitReason> {
   const signal = interruption(terminal);
   const results: LoadResult[] = [];
-  for (const { workload, threadsCount = 1, target = cluster.target } of loads) {
-    const test = {
-      workload: { ...workload, durationSeconds: seconds },
-      label: workload.name,
-      threads: new Threads(threadsCount),
-      target,
-      signal,
+  for (const [name, load] of Object.entries(loads)) {
+    const workload = {
+      ...defaultWorkload,
+      ...load,
+      name,
+      replicationFactor: 1,
+      durability: 'fsync' as const,
+      durationSeconds: seconds,
     };
-    const result = await runWithProgress({ ...cluster, ...test }, terminal);
+    if (workload.rate === 0) workload.sizeMax = Math.min(workload.sizeMax || sizeMax, sizeMax);
+    // The clients get up to half of the cores.
+    const threads = new Threads(name in presets ? Math.min(8, Math.ceil(coresCount / 2)) : 1);
+    const target: Cluster['target'] = name === 'throughput' ? { protocol: 'kafka', bootstrap: [kafka] } : cluster.target;
+    const result = await runWithProgress({ ...cluster, workload, label: name, threads, target, signal }, terminal);
     if (result === undefined) return 'failed';
     if (problemsOf(result).length > 0) return verdictOf(result, terminal);
     results.push(result);
   }
-  const figures = predictions.flatMap((prediction) => figuresOf(prediction, results));
-  const warnings = results.flatMap((result) => warningsOf(result).map((warning) => `${result.label}: ${warning}`));
-  return { qualification: { date: results[0]?.startedAt, figures, warnings }, results };
+  return results;
 }
 
-export function withQualification(profile: HardwareProfile, qualification: Qualification): HardwareProfile {
-  return { ...profile, measured: { ...profile.measured, qualification } };
+/** What the host sustains, what limits it, and what to change, most important first. */
+export interface Answer {
+  readonly sustains: string;
+  readonly limit: string;
+  readonly changes: readonly string[];
 }
 
-function figuresOf(prediction: Prediction, results: readonly LoadResult[]): readonly Figure[] {
-  const { workload } = prediction;
-  const result = results.find(({ label }) => label === (workload === 'catch-up' ? 'ingest' : workload));
-  const values: Partial<Record<Figure['figure'], number | undefined>> =
-    workload === 'catch-up' ? { rate: result?.backlog?.rate } : { rate: result?.rate, ...result?.latency.acknowledgement };
-  return (['rate', 'p50Ms', 'p99Ms'] as const).flatMap((figure) => {
-    const measured = values[figure];
-    return measured === undefined ? [] : { workload, figure, predicted: prediction[figure], measured };
-  });
+const loadFromOutside = 'run millrace load from other machines to find the limit of the node alone';
+
+/** The limit and its remedy, for the resources of the metric `millrace_bottleneck`. */
+const limits: Readonly<Record<string, readonly [limit: string, change: string]>> = {
+  cores: [
+    "The cores, which the node shared with the test's clients.",
+    `For more throughput, add cores. First ${loadFromOutside}.`,
+  ],
+  'data-thread': [
+    "The node's busiest data thread.",
+    'For more throughput, raise --shards if cores are idle, or use faster cores.',
+  ],
+  disk: ['The drive.', 'For more throughput, use a faster drive, or add drives to --data.'],
+  memory: ["The node's memory for requests.", 'For more throughput, raise --memory.'],
+  clients: ["The test's clients, so the node can do more.", `Next, ${loadFromOutside}.`],
+};
+const noLimit = ['Unknown: no resource was saturated.', `Next, ${loadFromOutside}.`] as const;
+
+/** The node's own diagnosis lags by a few seconds, so a short load may only have the generator's. */
+function limitingResource(result: LoadResult): string | undefined {
+  const [generator] = result.generators;
+  if ((generator?.machineBusy ?? 0) >= saturated) return 'cores';
+  return saturatedNode(result)?.resource ?? ((generator?.threadBusy ?? 0) >= saturated ? 'clients' : undefined);
 }
 
-export function figuresTable({ figures }: Qualification): Table {
-  const rows = figures.map(({ workload, figure, predicted, measured }) => [
-    workload,
-    { rate: 'records/s', p50Ms: 'p50', p99Ms: 'p99' }[figure],
-    ...[predicted, measured].map(figure === 'rate' ? countText : msText),
-    percentText(measured / predicted),
-  ]);
-  return [['workload', 'figure', 'predicted', 'measured', 'measured / predicted'], ...rows];
+/** `warnings` are the reasons why the whole run should be repeated. */
+export function answerOf(results: readonly LoadResult[], checks: readonly Row[], warnings: readonly string[]): Answer {
+  const resultOf = (name: keyof typeof loads) => results.find(({ label }) => label === name) as LoadResult;
+  const [throughput, steady] = [resultOf('throughput'), resultOf('steady')];
+  const p99Ms = steady.latency.acknowledgement?.p99Ms;
+  const missed = results.filter((result) => !isRateSustained(result)).map(({ label }) => label);
+  const sustains = [
+    `${countText(throughput.rate)} records/s of 1 KiB (${megabytesText(throughput.rate, throughput)}), synced and consumed, on one node without replication.`,
+    p99Ms !== undefined && `At ${countText(steady.workload.rate)} records/s, 99 % are acknowledged within ${msText(p99Ms)}.`,
+    missed.length > 0 && `It did not keep up with these loads: ${missed.join(', ')}.`,
+  ];
+  const [limit, remedy] = limits[limitingResource(throughput) ?? ''] ?? noLimit;
+  const fixes = checks.filter(({ verdict }) => verdict !== 'ok').map(({ check, advice }) => `${check}: ${advice}`);
+  return { sustains: sustains.filter(Boolean).join(' '), limit, changes: [...warnings, remedy, ...fixes] };
 }
 
-export function qualificationText(qualification: Qualification): string {
-  return `${tableText(figuresTable(qualification))}${qualification.warnings.map((line) => `${line}\n`).join('')}`;
+/** The answer as pairs of a heading and a text. */
+export function answerRows({ sustains, limit, changes }: Answer): readonly (readonly [string, string])[] {
+  return [
+    ['This host sustains', sustains],
+    ['It is limited by', limit],
+    ...changes.map((change, index) => [index === 0 ? 'What to change' : '', change] as const),
+  ];
 }

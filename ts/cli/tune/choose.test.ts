@@ -42,13 +42,11 @@ const server: Measurements = {
   writes: writesWith([1400, 0.4], [1400, 0.4], [1400, 0.4]),
   preallocation: { size: 2 ** 24, p50Us: 100, p99Us: 200 },
   backgroundLoad: 0,
-  latencies: { journalWrites: [0.1], roundTrips: [0.2] },
   segmentWriteDepths: [4, 16, 64].map((depth) => ({ depth, rate: 1000 })),
   reads: [],
   roundTrip: { p50Us: 40, p99Us: 90 },
   copyRate: 6000,
   crcRate: 40_000,
-  clientBatchUs: 200,
   codecs: [],
 };
 

@@ -6,24 +6,19 @@ import { copierOf } from '../../native/copy.js';
 import { measureDisk, measureRoundTrip, probeUring } from '../../native/doctor.js';
 import { availableResources } from '../../native/resources.js';
 import { backendNames } from './backends.js';
-import { measureClient, measureEcho } from './client-pace.js';
-import { toDistribution } from './distribution.js';
 import {
   type CodecPoint,
   type DepthPoint,
-  type Distribution,
   type DrivePoint,
   type Measurements,
   type PreallocationLatency,
   type ReadPoint,
-  type SteadyLatencies,
   type SyncPoint,
   type WriteKind,
   type WritePoint,
   writeKinds,
 } from './measurements.js';
 import { diskOf, topologyAt } from './topology.js';
-import { ingest, steady } from './workloads.js';
 
 const MiB = 2 ** 20;
 const million = 1e6;
@@ -37,12 +32,12 @@ const reservationsMax = 32;
 const runCount = 3;
 
 /**
- * The journal and the segments get as much in flight as the default settings allow. Direct appends imitate the ingest workload.
+ * The journal and the segments get as much in flight as the default settings allow. Direct appends imitate 8 busy partitions.
  */
 const writeWorkloads = {
   'journal writes': { method: 'synced', size: MiB, depth: brokerSettings['journal-writes-max'].default },
   'segment writes': { method: 'direct', size: MiB, depth: brokerSettings['segment-writes-max'].default / 4 },
-  'direct appends': { method: 'direct-append', size: 256 * 1024, depth: ingest.partitions },
+  'direct appends': { method: 'direct-append', size: 256 * 1024, depth: 8 },
 } as const;
 
 type SyncParams = Pick<SyncPoint, 'depth' | 'size' | 'areCoresAwake'>;
@@ -73,13 +68,11 @@ export class MachineProbe {
       syncs: await this.#syncs(),
       writes: await this.#writes(),
       preallocation: await this.#step('segment preallocation', () => this.#preallocation()),
-      latencies: await this.#latencies(),
       segmentWriteDepths: await this.#segmentWriteDepths(),
       reads: await this.#reads(),
       roundTrip: await this.#step('loopback round trip', () => measureRoundTrip(this.#budgetMs * 2)),
       copyRate: await this.#step('memory copies', () => this.#copyRate()),
       crcRate: await this.#step('checksums', () => this.#rateOf(64 * 1024, crc32c)),
-      clientBatchUs: await this.#step('a client', () => measureClient(this.#budgetMs * 4)),
       codecs: await this.#codecs(),
     };
   }
@@ -177,21 +170,6 @@ export class MachineProbe {
     } as const;
     const { error, p50Us, p99Us } = measureDisk(this.#directory, { ...params, countMax: reservationsMax });
     return error === '' ? { size, p50Us, p99Us } : undefined;
-  }
-
-  /** Measures the latencies that single records depend on. */
-  async #latencies(): Promise<SteadyLatencies> {
-    const budgetMs = this.#budgetMs * 5;
-    return {
-      journalWrites: await this.#step('single journal writes', () => this.#steadyJournalWrites(budgetMs)),
-      roundTrips: await this.#step('single round trips', async () => toDistribution(await measureEcho(budgetMs))),
-    };
-  }
-
-  #steadyJournalWrites(budgetMs: number): Distribution {
-    const bounds = { budgetMs, intervalUs: 1_000_000 / steady.ratePerSecond, countMax: 1_000_000 };
-    const params = { io: this.#io, method: 'synced', areCoresAwake: false, size: 4096, depth: 1, ...bounds } as const;
-    return measureDisk(this.#directory, params).spreadUs.map((us) => us / 1000);
   }
 
   /** Measures segment write throughput by queue depth, to find the depth at which the disk saturates. */

@@ -48,17 +48,6 @@ export interface PreallocationLatency {
   readonly p99Us: number;
 }
 
-/** A latency distribution as 100 ascending, equally likely values, in milliseconds. */
-export type Distribution = readonly number[];
-
-/** Latencies measured at the request rate of the steady workload. */
-export interface SteadyLatencies {
-  /** Small synced journal writes. */
-  readonly journalWrites: Distribution;
-  /** Round trips to a process that does nothing but respond. */
-  readonly roundTrips: Distribution;
-}
-
 export interface CodecPoint {
   readonly name: 'gzip' | 'snappy' | 'lz4' | 'zstd';
   readonly rate: number;
@@ -90,14 +79,11 @@ export interface Measurements {
   readonly syncs: readonly SyncPoint[];
   readonly writes: readonly WritePoint[];
   readonly preallocation: PreallocationLatency | undefined;
-  readonly latencies: SteadyLatencies;
   readonly segmentWriteDepths: readonly DepthPoint[];
   readonly reads: readonly ReadPoint[];
   /** Loopback round trip between threads that were asleep. */
   readonly roundTrip: { readonly p50Us: number; readonly p99Us: number };
   readonly copyRate: number;
   readonly crcRate: number;
-  /** Time that a JavaScript client needs to send a 64 KiB batch over a WebSocket when the server is not the bottleneck. */
-  readonly clientBatchUs: number;
   readonly codecs: readonly CodecPoint[];
 }

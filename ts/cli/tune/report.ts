@@ -4,8 +4,6 @@ import { microseconds } from '../doctor/format.js';
 import { backendNames, betterBackend, ioChoice } from './backends.js';
 import type { Choice } from './choice.js';
 import { type DrivePoint, type Measurements, type ReadPoint, type SyncPoint, writeKinds } from './measurements.js';
-import type { Prediction } from './predict.js';
-import { type WorkloadName, workloadTexts } from './workloads.js';
 
 const million = 1e6;
 
@@ -104,17 +102,6 @@ export function choicesText(choices: readonly Choice[]): string {
   );
 }
 
-export function predictionsText(predictions: readonly Prediction[]): string {
-  const rows = predictions.map(({ workload, rate: count, p50Ms, p99Ms, limit }) => {
-    return [workload, Math.round(count), milliseconds(p50Ms), milliseconds(p99Ms), limit];
-  });
-  return `${indented(columns(['workload', 'records/s', 'p50', 'p99', 'limited by'], rows))}${legend(predictions)}`;
-}
-
-function legend(rows: readonly { readonly workload: WorkloadName }[]): string {
-  return rows.map(({ workload }) => `  ${workload}: ${workloadTexts[workload]}\n`).join('');
-}
-
 function indented(text: string): string {
   return text.replaceAll(/^(?=.)/gm, '  ');
 }
@@ -125,8 +112,4 @@ function rate(value: number): string {
 
 function percent(share: number): string {
   return `${Math.round(share * 100)} %`;
-}
-
-function milliseconds(ms: number): string {
-  return ms >= 10 ? `${ms.toFixed(0)} ms` : `${ms.toFixed(2)} ms`;
 }

@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { HardwareProfile } from '../../model/config/hardware-profile.js';
-import { measureClient } from './client-pace.js';
 import { startTrialNode } from './trial-node.js';
 
 let folder: string;
@@ -32,8 +31,4 @@ test('a trial node exits and removes its data on every drive when its parent is 
   expect(readdirSync(folder)).toHaveLength(2);
   starter.kill('SIGKILL');
   await vi.waitFor(() => expect(readdirSync(folder)).toEqual([]), { timeout: 30_000 });
-});
-
-test('measures client speed against a no-op server', async () => {
-  expect(await measureClient(20)).toBeGreaterThan(0);
 });

@@ -342,8 +342,6 @@ export interface BindingDiskTimings {
   readonly error: string
   readonly p50Us: number
   readonly p99Us: number
-  /** The latency distribution: the midpoints of 100 equal groups of the sorted samples. */
-  readonly spreadUs: ReadonlyArray<number>
   readonly count: number
   readonly elapsedMs: number
 }
@@ -365,8 +363,6 @@ export interface BindingDiskWorkload {
   readonly size: number
   /** Number of operations in flight at once. */
   readonly depth: number
-  /** Minimum time between the starts of two operations. If absent, they run back to back. */
-  readonly intervalUs?: number
   readonly budgetMs: number
   readonly countMax: number
 }

@@ -4,7 +4,6 @@
 use super::directory::ScratchFile;
 use crate::io::{AlignedBuffer, Blocking, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, BLOCK_SIZE};
 use std::path::Path;
-use std::thread;
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +29,6 @@ pub struct DiskBenchmark {
     pub size: usize,
     /// Queue depth: the number of operations in flight.
     pub depth: usize,
-    /// Minimum time between the starts of consecutive operations in one slot.
-    pub interval: Duration,
     pub budget: Duration,
     pub count_max: usize,
 }
@@ -183,9 +180,6 @@ impl<'ask> TimedIo<'ask> {
 
     fn begin(&mut self, io: &mut dyn Io) {
         let slot = self.free.pop().expect("a slot is free");
-        if self.next >= self.spec.depth {
-            thread::sleep(self.spec.interval.saturating_sub(self.started_at[slot].elapsed()));
-        }
         let size = self.spec.size;
         let slice = |number: usize| self.memory.io_slice(number * size, size);
         let at = |number: usize| (number * size) as u64;
@@ -257,14 +251,7 @@ mod tests {
         let synced = [DiskWorkload::Synced, DiskWorkload::DirectAppend];
         for work in synced.into_iter().chain([DiskWorkload::SequentialWrite, DiskWorkload::Preallocate, DiskWorkload::RandomRead])
         {
-            let spec = DiskBenchmark {
-                work,
-                size: 2 * BLOCK_SIZE,
-                depth: 3,
-                interval: Duration::from_nanos(1),
-                budget: Duration::from_secs(60),
-                count_max: 10,
-            };
+            let spec = DiskBenchmark { work, size: 2 * BLOCK_SIZE, depth: 3, budget: Duration::from_secs(60), count_max: 10 };
             assert_eq!(measure_disk(&mut io, &directory, &spec).unwrap().samples.len(), 10);
             let no_budget = DiskBenchmark { budget: Duration::ZERO, count_max: usize::MAX, ..spec };
             assert_eq!(measure_disk(&mut io, &directory, &no_budget).unwrap().samples.len(), 3);

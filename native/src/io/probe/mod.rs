@@ -22,12 +22,6 @@ pub fn quantiles(samples: &mut [Duration]) -> (Duration, Duration) {
     (at(50), at(99))
 }
 
-/// Summarises a distribution as the midpoints of 100 equal-sized groups. The samples must be sorted and not empty.
-#[must_use]
-pub fn percentiles(sorted: &[Duration]) -> [Duration; 100] {
-    std::array::from_fn(|part| sorted[(2 * part + 1) * sorted.len() / 200])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -38,8 +32,5 @@ mod tests {
         let mut samples: Vec<Duration> = (1..=101).rev().map(us).collect();
         assert_eq!(quantiles(&mut samples), (us(51), us(100)));
         assert_eq!(quantiles(&mut [us(7)]), (us(7), us(7)));
-        assert_eq!(percentiles(&[us(7)]), [us(7); 100]);
-        let many: Vec<Duration> = (0..1000).map(us).collect();
-        assert_eq!((percentiles(&many)[0], percentiles(&many)[99]), (us(5), us(995)));
     }
 }
