@@ -245,6 +245,7 @@ function openDirectory(
       checkpointIntervalMs: config['checkpoint-interval-ms'],
       replicaStallMaxMs: config['replica.stall.time.max.ms'],
       replicaLagMaxMs: config['replica.lag.time.max.ms'],
+      producerExpirationMs: config['producer.id.expiration.ms'],
       writesInline: config.peer === undefined,
     },
     mustExist: config['data-must-exist'],

@@ -75,6 +75,7 @@ export const startSections: readonly HelpSection[] = [
   advanced('Transactions', [
     'transaction.max.timeout.ms',
     'transactional.id.expiration.ms',
+    'producer.id.expiration.ms',
     'transaction.remove.expired.transaction.cleanup.interval.ms',
     'transaction.state.log.num.partitions',
     'transaction.state.log.replication.factor',

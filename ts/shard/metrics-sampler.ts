@@ -38,6 +38,7 @@ const gauges = [
   'journalBusy',
   'journalUsed',
   'isBacklogged',
+  'producerStateSize',
   'dataSize',
   'keyIndexSize',
   'keyIndexLag',
@@ -98,6 +99,7 @@ export class MetricsSampler {
     this.#gauges.openTransactions.set(sumOf(this.#usage, ({ openTransactions }) => openTransactions));
     this.#sampleOldestTransaction(nowMs);
     this.#gauges.lastStableLagMax.set(this.#usage.reduce((most, { lastStableLagMax }) => Math.max(most, lastStableLagMax), 0));
+    this.#gauges.producerStateSize.set(sumOf(this.#usage, ({ producersSize }) => producersSize));
     this.#gauges.dataSize.set(sumOf(this.#usage, ({ size }) => size));
     this.#gauges.segments.set(sumOf(this.#usage, ({ segmentsCount }) => segmentsCount));
   }

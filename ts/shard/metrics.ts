@@ -74,6 +74,11 @@ export const shardMetrics = {
     'none',
     'The most offsets that open transactions hide from read_committed consumers of a partition that this shard leads.',
   ),
+  producerStateSize: gauge(
+    'shard_producer_state',
+    'bytes',
+    'Memory of the idempotent and transactional producers that the partitions remember.',
+  ),
   dataSize: gauge('shard_data', 'bytes', 'Total size of all segments and key indexes.'),
   keyIndexSize: gauge('shard_key_index', 'bytes', 'Total size of the key indexes.'),
   keyIndexLag: gauge('shard_key_index_lag', 'bytes', 'Log that the key indexes have yet to cover. Reads by key scan it.'),

@@ -23,6 +23,8 @@ pub struct BindingTuning {
     pub replica_lag_max_ms: Option<u32>,
     /// How long a follower may make no progress while another is ahead, before it leaves an ISR that can spare it. 0 is for ever.
     pub replica_stall_max_ms: Option<u32>,
+    /// How long a partition remembers a producer that has stopped writing to it.
+    pub producer_expiration_ms: Option<u32>,
     /// Whether a shard's thread may do small buffered writes itself, which blocks it if the disk hangs. True by default.
     pub writes_inline: Option<bool>,
 }
@@ -44,6 +46,7 @@ impl BindingTuning {
             checkpoint_age_max_ms: self.checkpoint_interval_ms.map_or(defaults.checkpoint_age_max_ms, u64::from),
             replica_lag_max_ms: self.replica_lag_max_ms.map_or(defaults.replica_lag_max_ms, u64::from),
             replica_stall_max_ms: self.replica_stall_max_ms.map_or(defaults.replica_stall_max_ms, u64::from),
+            producer_expiration_ms: self.producer_expiration_ms.map_or(defaults.producer_expiration_ms, u64::from),
             ..defaults
         }
         .clamped()

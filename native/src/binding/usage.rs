@@ -23,6 +23,8 @@ pub struct BindingTopicUsage {
     pub open_transactions: u32,
     /// The most offsets by which the last stable offset of a partition led here is behind its high watermark.
     pub last_stable_lag_max: f64,
+    /// An estimate of the memory that the state of idempotent and transactional producers takes, in bytes.
+    pub producers_size: f64,
 }
 
 pub fn usage_by_topic(store: &Store) -> Vec<BindingTopicUsage> {
@@ -41,6 +43,7 @@ pub fn usage_by_topic(store: &Store) -> Vec<BindingTopicUsage> {
             usage.last_stable_lag_max =
                 usage.last_stable_lag_max.max(exact(partition.high_watermark() - partition.last_stable()));
         }
+        usage.producers_size += (partition.producers().memory_size() + partition.recovery().producers().len()) as f64;
         usage.appended_size += exact(partition.segments().appended_size());
     }
     topics.into_values().collect()

@@ -25,8 +25,7 @@ use crate::storage::journal::ab_file::AbFile;
 use crate::storage::journal::checkpoint::Checkpoint;
 use crate::storage::journal::header::Incarnation;
 use crate::storage::journal::writer::Journal;
-use crate::storage::log::partition::{LogPosition, Partition};
-use crate::storage::log::transactions::aborted_file::AbortedFile;
+use crate::storage::log::partition::{LogPosition, Partition, Spilled};
 use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
 use crate::storage::types::{Offset, PartitionId};
 use std::collections::VecDeque;
@@ -51,7 +50,7 @@ pub struct PartitionSynced {
     truncation_count: u32,
     was_truncated: bool,
     producers: Vec<u8>,
-    spilled: Option<AbortedFile>,
+    spilled: Spilled,
     result: IoResult<u64>,
 }
 
@@ -242,8 +241,8 @@ impl Checkpointer {
         let boundary = cx.journal.durable();
         assert!(self.boundary <= boundary, "the journal's durable write number never decreases");
         let changed =
-            |state: &Partition| state.recovery().is_behind(state.positions().durable()) && state.lifecycle().is_resident();
-        let states = cx.partitions.iter().filter(|(_, state)| changed(state));
+            |state: &Partition| state.recovery().is_behind(state.positions().durable()) || spills_producers(cx.env, state);
+        let states = cx.partitions.iter().filter(|(_, state)| changed(state) && state.lifecycle().is_resident());
         let queue = states.map(|(handle, state)| (handle, state.positions().durable().offset)).collect();
 
         self.requested = false;
@@ -320,10 +319,13 @@ impl Checkpointer {
         let is_about_to_change = cx.ops.is_closed_to_readers(handle);
         let state = cx.partitions.live(handle);
         let log_position = state.positions().syncable();
-        state.expire(now.monotonic_ms, cx.env.expiry_ms());
+        state.expire(now.monotonic_ms);
         // A truncation works on a copy of the producer state, which would not know about these changes.
         let upkeep = if is_about_to_change { None } else { AbortedUpkeep::plan(cx.env, state) };
         let (changes, producers) = state.log_mut().begin_sync();
+        let spill = (!is_about_to_change && spills_producers(cx.env, state))
+            .then(|| (state.log_mut().plan_producer_spill(), cx.env.paths.partition(&state.id())));
+        cx.env.counters.checkpoint_bytes += spill.as_ref().map_or(0, |(spill, _)| spill.size());
         let from = state.recovery().synced().segment;
         // An empty segment may have no file yet if the disk was full. A segment emptied by a truncation does have one.
         let was_truncated = changes.has_files;
@@ -345,9 +347,17 @@ impl Checkpointer {
                 Ok(()) => sync_all(&files, &paths, directory.as_slice()).await,
                 Err(error) => Err(error),
             };
-            let mut spilled = None;
+            let mut spilled = Spilled::default();
             if let (Ok(count), Some(upkeep)) = (result, upkeep) {
-                result = upkeep.run(&files).await.map(|file| spilled = file).map(|()| count);
+                result = upkeep.run(&files).await.map(|file| spilled.aborted = file).map(|()| count);
+            }
+            if let (Ok(_), Some((spill, directory))) = (result, spill) {
+                match spill.write(&files, &directory).await {
+                    Ok(file) => spilled.producers = Some(file),
+                    // Without space or file descriptors, the producers stay in the checkpoint record.
+                    Err(error) if error.is_transient() => {}
+                    Err(error) => result = Err(error),
+                }
             }
             TaskResult::PartitionSynced(PartitionSynced {
                 partition: handle,
@@ -515,6 +525,11 @@ impl Checkpointer {
         assert!(self.freed <= self.boundary && self.boundary <= journal.durable(), "a checkpoint must cover only durable writes");
         assert_eq!(self.ab_file.is_none(), matches!(self.phase, Phase::WritingRecord), "only the record's write takes the file");
     }
+}
+
+/// Whether the partition's next sync writes to its file of producers. A paused partition may be about to move to another shard.
+fn spills_producers(env: &Environment, state: &Partition) -> bool {
+    !state.lifecycle().is_paused() && state.is_producer_spill_due(env.config.producer_spill_min)
 }
 
 pub(super) async fn remove_directory(

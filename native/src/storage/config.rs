@@ -47,6 +47,10 @@ pub struct StoreConfig {
     pub replica_stall_max_ms: u64,
     /// When a checkpoint moves aborted transactions from memory to a file.
     pub aborted_spill: SpillLimits,
+    /// A checkpoint moves a partition's producers from its record to a file once this many are idle. At least 1.
+    pub producer_spill_min: usize,
+    /// `producer.id.expiration.ms`.
+    pub producer_expiration_ms: u64,
     /// A tick waits for computations on other threads. The simulator turns this on, so that its runs can be repeated.
     pub awaits_computations: bool,
     /// Check all invariants after every tick. This is too slow for production; the simulator turns it on.
@@ -75,6 +79,8 @@ impl Default for StoreConfig {
             replica_lag_max_ms: LAG_MAX_MS,
             replica_stall_max_ms: 0,
             aborted_spill: SpillLimits::default(),
+            producer_spill_min: 8,
+            producer_expiration_ms: 24 * 60 * 60 * 1000,
             awaits_computations: false,
             checks_invariants: false,
         }

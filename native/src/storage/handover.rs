@@ -21,6 +21,7 @@ use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{LogPosition, Partition, Transition};
+use crate::storage::log::producer_state::ProducerState;
 use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::{PartitionId, RequestId};
 use std::collections::BTreeMap;
@@ -30,6 +31,8 @@ use std::collections::BTreeMap;
 pub struct Handover {
     pub record: PartitionRecord,
     pub config: LogConfig,
+    /// The record omits the producers that are in their file, and an adoption reads no file.
+    pub producers: ProducerState,
 }
 
 /// A message to relay to the other shard.
@@ -108,11 +111,11 @@ impl Handovers {
         std::mem::take(&mut self.steps)
     }
 
-    /// Emits the handover of a released partition that has left this shard. Its record holds all its state.
+    /// Emits the handover of a released partition that has left this shard.
     pub fn hand_over(&mut self, state: &Partition, request_id: RequestId) {
         let record = self.released[&state.id()].clone();
         assert!(record.recovery_point == state.end(), "the record of a released partition must cover its whole log");
-        let handover = Handover { record, config: *state.config() };
+        let handover = Handover { record, config: *state.config(), producers: state.producers().clone() };
         self.steps.push(HandoverStep::Released { request_id, handover: Box::new(handover) });
     }
 
@@ -128,7 +131,7 @@ impl Handovers {
         if env.offline.is_some() {
             return Err(StoreError::Offline);
         }
-        let replay = Replay::from_record(&handover.record, handover.config, &[], env.now.wall_ms);
+        let replay = Replay::from_record(&handover.record, handover.producers.clone(), handover.config, &[], env.now.wall_ms);
         let mut partition = replay.map_err(|_| StoreError::Damaged)?.into_partition();
         partition.begin_adoption();
         let entry = Entry {

@@ -83,5 +83,4 @@ fn encode_config(config: &LogConfig, fields: &mut FieldWriter) {
     fields.u8(config.durability.code());
     fields.u64(config.retention_ms.unwrap_or(NONE));
     fields.u64(config.retention_size.unwrap_or(NONE));
-    fields.u64(config.producer_expiration_ms as u64);
 }

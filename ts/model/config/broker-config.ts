@@ -429,6 +429,14 @@ export const brokerSettings = {
     max: 2 ** 31 - 1,
     help: 'How long to keep a transactional ID that has no open transaction and is not used.',
   },
+  'producer.id.expiration.ms': {
+    kind: 'count',
+    value: 'N',
+    default: 86_400_000,
+    min: 1,
+    max: 2 ** 31 - 1,
+    help: "How long a partition remembers a producer that has stopped writing to it and has no open transaction. Keep it above the producers' delivery.timeout.ms, or a late retry may be stored twice.",
+  },
   'transaction.remove.expired.transaction.cleanup.interval.ms': {
     kind: 'count',
     value: 'N',

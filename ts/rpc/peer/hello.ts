@@ -26,9 +26,9 @@ import {
 } from '../schema.js';
 
 /** The versions of the peer protocol that this release speaks. A connection uses the highest that both ends speak. */
-export const peerVersions: VersionRange = { min: 6, max: 6 };
+export const peerVersions: VersionRange = { min: 7, max: 7 };
 /** Development builds have used the lower versions. */
-export const firstReleasedVersion = 6;
+export const firstReleasedVersion = 7;
 
 export const versionRange = object({ min: count, max: count });
 export type VersionRange = TypeOf<typeof versionRange>;

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 /// The format of the whole data directory (`storage/format.rs`). Raise it whenever any file in the directory changes its
 /// layout. Development builds have used the lower numbers, so the count never starts again.
-pub const FORMAT: u16 = 5;
+pub const FORMAT: u16 = 6;
 
 /// The paths of the two copies, and which one is written next.
 #[derive(Clone, Debug)]

@@ -18,8 +18,6 @@ pub struct LogConfig {
     /// `retention.ms` and `retention.bytes`. `None` means no limit.
     pub retention_ms: Option<u64>,
     pub retention_size: Option<u64>,
-    /// `producer.id.expiration.ms`.
-    pub producer_expiration_ms: i64,
     /// `record.validation=full`.
     pub validates_records: bool,
 }
@@ -36,7 +34,6 @@ impl Default for LogConfig {
             durability: Durability::Fsync,
             retention_ms: Some(7 * DAY_MS),
             retention_size: None,
-            producer_expiration_ms: DAY_MS as i64,
             validates_records: true,
         }
     }

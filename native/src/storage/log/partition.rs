@@ -12,7 +12,7 @@ mod segments;
 pub use batches::{AppendOrigin, BatchMemory, HotBatch, HotBatches, PendingAppend, UnwrittenBatch, WriteQueue};
 pub use lifecycle::{Lifecycle, Transition};
 pub use local_log::{LocalLog, NewBatch, RecoveredLog};
-pub use positions::{producers_at, KnownBoundary, LogPosition};
+pub use positions::{producers_at, KnownBoundary, LogPosition, Spilled};
 use positions::{LogPositions, RecoveryPoint};
 use segments::Segments;
 
@@ -339,9 +339,8 @@ impl Partition {
         self.duplicates.extract_if(.., |ack| ack.next <= end).collect()
     }
 
-    /// Forgets the producers, rejections and verifications that are too old. Without `wall_ms`, no producer expires.
-    pub fn expire(&mut self, now_ms: u64, wall_ms: Option<i64>) {
-        wall_ms.into_iter().for_each(|wall_ms| self.log.expire_producers(wall_ms));
+    /// Forgets the rejections and verifications that are too old.
+    pub fn expire(&mut self, now_ms: u64) {
         self.rejected_batches.expire(now_ms);
         self.inherited_batches.expire(now_ms);
         self.verifications.expire(now_ms);

@@ -1,6 +1,6 @@
 //! Idempotent producer state of one partition. For each producer id it keeps the epoch and the most recent batches, so that
-//! a resent batch is acknowledged with its original offset and a sequence gap is detected. This module uses no clock and no
-//! I/O.
+//! a resent batch is acknowledged with its original offset and a sequence gap is detected. It uses no clock, and only
+//! `file.rs` does I/O.
 //!
 //! - **Five batches** of a producer's current epoch can be recognized as duplicates, because clients keep at most five in
 //!   flight.
@@ -22,23 +22,29 @@
 //!   4,096 + 3,200 of the 16,384 places.
 //! - **Transactions** (`transactions.rs`) are part of this state. A producer with an open one is neither evicted nor expired.
 //! - **Imported batches** carry the producer ids of another log. They open and end transactions, but record no producer.
+//! - **Cost**: a snapshot visits only the producers that have changed since they were last written to the partition's file of
+//!   producers (`file.rs`). Every change goes through `ProducerTable`, which keeps track of them.
+
+pub mod file;
+pub mod snapshot;
+mod table;
 
 use super::leader_epochs::is_read_only_epoch;
 use super::transactions::aborted::AbortedIndex;
 use super::transactions::{Transaction, Transactions};
 use crate::io::prefetch;
-use crate::protocol::records::batch::{BatchHeader, OFFSET_MAX};
+use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::marker::Marker;
-use crate::protocol::records::sealed::{open, seal, Fields, FormatError};
 use crate::storage::types::{BatchOffsets, Offset};
-use std::collections::BTreeMap;
+use file::ProducerFile;
+use table::{Batches, ProducerTable, Saved};
 
 /// Number of recent batches per producer that can be recognized as duplicates.
 pub const BATCHES_RETAINED: usize = 5;
 /// Limit on the durable batches kept per producer while the high watermark is stuck. A producer that waits for its
 /// acknowledgements has at most five uncommitted ones.
 pub const HISTORY_MAX: usize = 64;
-/// Default limit of producers per partition, about 4 MiB of state.
+/// Default limit of producers per partition, 1 MiB of state if each has written one batch.
 pub const PRODUCERS_MAX: usize = 16_384;
 /// The ids from here on belong to visitors (ts/gateway/authorization/visitor-writes.ts).
 const VISITOR_ID_MIN: i64 = 1 << 52;
@@ -47,8 +53,6 @@ const VISITOR_COUNTER_MASK: i64 = (1 << 28) - 1;
 /// The number of producers that one visitor can add to a crowded partition.
 const VISITOR_PRODUCERS_MAX: usize = 32;
 
-const MAGIC: [u8; 4] = *b"MRPS";
-const VERSION: u16 = 2;
 const NO_COORDINATOR_EPOCH: i32 = -1;
 /// The sequence number that control batches carry.
 const NO_SEQUENCE: i32 = -1;
@@ -93,6 +97,7 @@ pub enum Truncated {
 
 /// Metadata of one data batch, or of the control batch that bumped the epoch (`NO_SEQUENCE`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(C, packed(2))]
 struct BatchMetadata {
     producer_epoch: i16,
     base_sequence: i32,
@@ -170,21 +175,32 @@ pub struct KnownProducer {
     pub coordinator_epoch: i32,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 struct Producer {
+    id: i64,
     /// Oldest first and never empty. Holds more than five batches only while some are not durable or not committed.
-    batches: Vec<BatchMetadata>,
+    batches: Batches,
     /// Time of the producer's last write in milliseconds, by the caller's clock.
     last_write_ms: i64,
     /// Whether batches older than the first one in `batches` were dropped.
     has_dropped_batches: bool,
     /// A truncation does not lower it: that coordinator did exist, so the earlier ones remain fenced.
     coordinator_epoch: i32,
+    saved: Saved,
 }
 
 impl Producer {
     fn last(&self) -> &BatchMetadata {
         self.batches.last().expect("a producer must have at least one batch")
+    }
+
+    fn last_offset(&self) -> i64 {
+        self.last().last_offset()
+    }
+
+    /// The number of batches that end below `offset`.
+    fn count_below(&self, offset: i64) -> usize {
+        self.batches.partition_point(|batch| batch.last_offset() < offset)
     }
 
     /// Finds the stored batch that this one duplicates. Only the current epoch qualifies: an older epoch is always fenced.
@@ -212,22 +228,12 @@ impl Producer {
         }
     }
 
-    fn push(&mut self, batch: BatchMetadata, durable_offset: i64, history_start: i64) {
-        if self.batches.len() == self.batches.capacity() {
-            // Most producers write either one batch or very many to a partition, so capacity starts at one and then grows to
-            // six.
-            self.batches.reserve_exact(if self.batches.len() < BATCHES_RETAINED { BATCHES_RETAINED } else { 8 });
-        }
-        self.batches.push(batch);
-        self.drop_old_batches(durable_offset, history_start);
-    }
-
     /// Keeps the last five batches that are durable and committed, and the later ones.
     fn drop_old_batches(&mut self, durable_offset: i64, history_start: i64) {
         // Scan from the front, which usually stops at once. The rest may hold a second's worth of non-durable batches.
         let surplus = |kept, below| self.batches.iter().skip(kept).take_while(|batch| batch.last_offset() < below).count();
         let dropped = surplus(BATCHES_RETAINED, durable_offset.min(history_start)).max(surplus(HISTORY_MAX, durable_offset));
-        self.batches.drain(..dropped);
+        self.batches.keep(dropped, self.batches.len());
         self.has_dropped_batches |= dropped > 0;
     }
 }
@@ -235,10 +241,9 @@ impl Producer {
 /// The producer state of one partition, used on the shard thread. It allocates no memory while empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerState {
-    /// Keyed by producer id.
-    producers: BTreeMap<i64, Producer>,
-    /// Producer ids, keyed by the last offset of each producer's last batch.
-    by_last_offset: BTreeMap<i64, i64>,
+    producers: ProducerTable,
+    /// The part of the file that holds the producers which a snapshot omits.
+    file: Option<ProducerFile>,
     count_max: usize,
     /// The state covers the log up to this offset.
     end_offset: i64,
@@ -261,8 +266,8 @@ impl ProducerState {
     pub fn new(log_start: i64, count_max: usize) -> Self {
         assert!(count_max > 0, "the producer limit must be at least 1");
         Self {
-            producers: BTreeMap::new(),
-            by_last_offset: BTreeMap::new(),
+            producers: ProducerTable::default(),
+            file: None,
             count_max,
             end_offset: log_start,
             durable_offset: log_start,
@@ -301,7 +306,7 @@ impl ProducerState {
 
     /// Iterates over the producers, most recent writer first.
     pub fn latest(&self) -> impl Iterator<Item = KnownProducer> + '_ {
-        self.by_last_offset.values().rev().filter_map(|&producer_id| self.get(producer_id))
+        self.producers.oldest_first().rev().filter_map(|producer| self.get(producer.id))
     }
 
     /// The producers of open imported transactions, of which nothing else is recorded.
@@ -317,7 +322,7 @@ impl ProducerState {
 
     #[must_use]
     pub fn get(&self, producer_id: i64) -> Option<KnownProducer> {
-        let producer = self.producers.get(&producer_id)?;
+        let producer = self.producers.get(producer_id)?;
         let last = producer.last();
         Some(KnownProducer {
             producer_id,
@@ -330,17 +335,23 @@ impl ProducerState {
 
     /// Each producer's id, and the base offset of its last batch. That is a marker if the marker raised the epoch.
     pub fn last_batches(&self) -> impl Iterator<Item = (i64, i64)> + '_ {
-        self.producers.iter().map(|(producer_id, producer)| (*producer_id, producer.last().base_offset))
+        self.producers.with_ids(i64::MIN..=i64::MAX).map(|producer| (producer.id, producer.last().base_offset))
     }
 
     #[must_use]
     pub fn contains(&self, producer_id: i64) -> bool {
-        self.producers.contains_key(&producer_id)
+        self.producers.get(producer_id).is_some()
     }
 
     #[must_use]
     pub fn producers_count(&self) -> usize {
         self.producers.len()
+    }
+
+    /// An estimate of the bytes that the producers take in memory.
+    #[must_use]
+    pub fn memory_size(&self) -> usize {
+        self.producers.memory_size()
     }
 
     /// The state covers the log up to this offset. Replay resumes from it.
@@ -351,7 +362,7 @@ impl ProducerState {
 
     /// Prefetches into the CPU cache what `check` and `append` will most likely read.
     pub fn prefetch(&self) {
-        if let Some((_, Producer { batches, .. })) = self.producers.last_key_value() {
+        if let Some(Producer { batches, .. }) = self.producers.oldest_first().next_back() {
             prefetch(&batches[batches.len().saturating_sub(BATCHES_RETAINED)..]);
             batches.get(BATCHES_RETAINED).into_iter().for_each(prefetch);
         }
@@ -359,9 +370,10 @@ impl ProducerState {
 
     /// The last five batches of each of the `count` producers that wrote last. Visitors get only the places that are left over.
     pub fn recent_batches(&self, count: usize) -> impl Iterator<Item = StoredBatch> + '_ {
-        let latest = |of_visitors| self.by_last_offset.values().rev().filter(move |id| (**id >= VISITOR_ID_MIN) == of_visitors);
-        latest(false).chain(latest(true)).take(count).flat_map(|&producer_id| {
-            let batches = self.producers[&producer_id].batches.iter().rev().take(BATCHES_RETAINED);
+        let newest_first = || self.producers.oldest_first().rev();
+        let latest = |of_visitors| newest_first().filter(move |producer| (producer.id >= VISITOR_ID_MIN) == of_visitors);
+        latest(false).chain(latest(true)).take(count).flat_map(|producer| {
+            let (producer_id, batches) = (producer.id, producer.batches.iter().rev().take(BATCHES_RETAINED));
             batches.filter(|batch| batch.base_sequence != NO_SEQUENCE).map(move |batch| StoredBatch {
                 producer_id,
                 producer_epoch: batch.producer_epoch,
@@ -377,7 +389,7 @@ impl ProducerState {
     /// batches without a producer id, or for batches written by a leader or a coordinator.
     #[must_use]
     pub fn check(&self, header: &BatchHeader) -> SequenceCheck {
-        match self.producers.get(&header.producer_id) {
+        match self.producers.get(header.producer_id) {
             Some(producer) => producer.check(header.producer_epoch, header.base_sequence, header.last_offset_delta),
             None => SequenceCheck::Accept,
         }
@@ -392,7 +404,6 @@ impl ProducerState {
         }
         self.end_offset = header.next_offset();
         self.durable_offset = self.durable_offset.max(durable_offset.min(self.end_offset));
-        debug_assert_eq!(self.producers.len(), self.by_last_offset.len(), "both maps hold the same producers");
         if header.has_producer() {
             if !is_read_only_epoch(header.leader_epoch) {
                 self.record_batch(header, now);
@@ -407,8 +418,9 @@ impl ProducerState {
         let BatchHeader { producer_id, producer_epoch, .. } = *header;
         if let Some(marker) = marker {
             if !is_read_only_epoch(header.leader_epoch) {
-                let producer = self.producers.get_mut(&producer_id).expect("the marker's batch was just recorded");
-                producer.coordinator_epoch = producer.coordinator_epoch.max(marker.coordinator_epoch);
+                self.producers.update(producer_id, |producer| {
+                    producer.coordinator_epoch = producer.coordinator_epoch.max(marker.coordinator_epoch);
+                });
             }
             self.transactions.end(producer_id, header.base(), marker.is_commit);
             self.forget_ended_transactions();
@@ -428,30 +440,31 @@ impl ProducerState {
     }
 
     fn record_batch(&mut self, header: &BatchHeader, now: i64) {
-        let durable_offset = self.durable_offset;
         let batch = BatchMetadata::from_header(header);
-        if let Some(producer) = self.producers.get_mut(&header.producer_id) {
+        let is_known = self.producers.update(header.producer_id, |producer| {
             producer.last_write_ms = producer.last_write_ms.max(now);
-            let raises_epoch = batch.producer_epoch > producer.last().producer_epoch;
             // A transaction marker in the current epoch does not change the sequence.
-            if batch.base_sequence == NO_SEQUENCE && !raises_epoch {
-                return;
+            if batch.base_sequence != NO_SEQUENCE || batch.producer_epoch > producer.last().producer_epoch {
+                producer.batches.push(batch);
+                producer.drop_old_batches(self.durable_offset, self.history_start);
             }
-            self.by_last_offset.remove(&producer.last().last_offset());
-            self.by_last_offset.insert(batch.last_offset(), header.producer_id);
-            producer.push(batch, durable_offset, self.history_start);
-        } else {
+        });
+        if !is_known {
             self.evict_from_same_visitor(header.producer_id);
             self.evict_to(self.count_max - 1);
-            let producer = Producer {
-                batches: vec![batch],
+            self.producers.insert(Producer {
+                id: header.producer_id,
+                batches: Batches::One(batch),
                 last_write_ms: now,
                 has_dropped_batches: false,
                 coordinator_epoch: NO_COORDINATOR_EPOCH,
-            };
-            self.producers.insert(header.producer_id, producer);
-            self.by_last_offset.insert(batch.last_offset(), header.producer_id);
+                saved: Saved::Never,
+            });
         }
+    }
+
+    fn is_evictable(&self, producer: &Producer) -> bool {
+        self.transactions.open_of(producer.id).is_none()
     }
 
     /// Makes a visitor that has used up its places give up its least recent producer for `new_id`.
@@ -459,184 +472,62 @@ impl ProducerState {
         if new_id < VISITOR_ID_MIN || self.producers.len() < self.count_max / 4 {
             return;
         }
-        let own = self.producers.range(new_id & !VISITOR_COUNTER_MASK..=new_id | VISITOR_COUNTER_MASK);
-        if own.clone().nth(VISITOR_PRODUCERS_MAX - 1).is_none() {
+        let own = self.producers.with_ids(new_id & !VISITOR_COUNTER_MASK..=new_id | VISITOR_COUNTER_MASK);
+        if own.len() < VISITOR_PRODUCERS_MAX {
             return;
         }
-        let evictable = own.filter(|(id, _)| self.transactions.open_of(**id).is_none());
-        if let Some((last_offset, producer_id)) = evictable.map(|(id, producer)| (producer.last().last_offset(), *id)).min() {
-            self.by_last_offset.remove(&last_offset);
-            self.producers.remove(&producer_id);
+        if let Some(oldest) = own.filter(|producer| self.is_evictable(producer)).min_by_key(|producer| producer.last_offset()) {
+            self.producers.remove(oldest.id);
         }
     }
 
     fn evict_to(&mut self, count: usize) {
         while self.producers.len() > count {
             let oldest_from =
-                |id_min| self.by_last_offset.iter().find(|(_, id)| **id >= id_min && self.transactions.open_of(**id).is_none());
-            let prefers_visitor = self.producers.range(VISITOR_ID_MIN..).next().is_some()
-                && self.producers.range(..VISITOR_ID_MIN).nth(self.count_max / 2).is_none();
+                |id_min| self.producers.oldest_first().find(|producer| producer.id >= id_min && self.is_evictable(producer));
+            let visitors = self.producers.with_ids(VISITOR_ID_MIN..=i64::MAX).len();
+            let prefers_visitor = visitors > 0 && self.producers.len() - visitors <= self.count_max / 2;
             let oldest = prefers_visitor.then_some(VISITOR_ID_MIN).and_then(oldest_from).or_else(|| oldest_from(i64::MIN));
-            let Some((&last_offset, &producer_id)) = oldest else { break };
-            self.by_last_offset.remove(&last_offset);
-            self.producers.remove(&producer_id);
+            let Some(oldest) = oldest else { break };
+            self.producers.remove(oldest.id);
         }
     }
 
     /// Removes producers that have been idle for `expiration_ms` by the caller's clock (`producer.id.expiration.ms`). This
     /// visits every producer, so call it only periodically.
     pub fn expire(&mut self, now: i64, expiration_ms: i64) {
-        let Self { producers, by_last_offset, transactions, .. } = self;
-        producers.retain(|id, producer| {
-            let is_kept = now.saturating_sub(producer.last_write_ms) < expiration_ms || transactions.open_of(*id).is_some();
-            if !is_kept {
-                by_last_offset.remove(&producer.last().last_offset());
-            }
-            is_kept
+        self.producers.remove_all(|producer| {
+            now.saturating_sub(producer.last_write_ms) >= expiration_ms && self.transactions.open_of(producer.id).is_none()
         });
     }
 
     pub fn restart_idle_times(&mut self, now: i64) {
-        self.producers.values_mut().for_each(|producer| producer.last_write_ms = now);
+        for id in self.producers.oldest_first().map(|producer| producer.id).collect::<Vec<i64>>() {
+            self.producers.update(id, |producer| producer.last_write_ms = now);
+        }
     }
 
     /// Removes the batches at or after `offset`, the new log end.
     pub fn truncate_to(&mut self, offset: i64) -> Truncated {
         let is_exact = self.transactions.truncate_to(Offset(offset as u64));
         let mut truncated = if is_exact { Truncated::Exact } else { Truncated::NeedsReplay };
-        for (_, producer_id) in self.by_last_offset.split_off(&offset) {
-            let producer = self.producers.get_mut(&producer_id).expect("both maps hold the same producers");
-            let kept = producer.batches.partition_point(|batch| batch.last_offset() < offset);
-            producer.batches.truncate(kept);
-            if producer.has_dropped_batches && kept < BATCHES_RETAINED {
+        loop {
+            let Some(latest) = self.producers.oldest_first().next_back().filter(|latest| latest.last_offset() >= offset) else {
+                break;
+            };
+            let kept = latest.count_below(offset);
+            if latest.has_dropped_batches && kept < BATCHES_RETAINED {
                 truncated = Truncated::NeedsReplay;
             }
-            if let Some(last) = producer.batches.last() {
-                self.by_last_offset.insert(last.last_offset(), producer_id);
+            if kept == 0 {
+                self.producers.remove(latest.id);
             } else {
-                self.producers.remove(&producer_id);
+                self.producers.update(latest.id, |producer| producer.batches.keep(0, kept));
             }
         }
         self.end_offset = self.end_offset.min(offset);
         self.durable_offset = self.durable_offset.min(offset);
         truncated
-    }
-
-    /// Encodes the state of the log below `offset`, for `decode` to load. `offset` must be the durable offset: at least the
-    /// one last passed to `append`, and at most the log end. Everything below it counts as durable from now on.
-    #[must_use]
-    pub fn snapshot(&mut self, offset: i64) -> Vec<u8> {
-        assert!(
-            offset >= self.durable_offset,
-            "snapshot at {offset}, but batches below {} may be forgotten",
-            self.durable_offset
-        );
-        assert!(offset <= self.end_offset, "snapshot at {offset} is beyond the end offset {}", self.end_offset);
-        self.durable_offset = offset;
-        self.forget_ended_transactions();
-        let mut body = offset.to_le_bytes().to_vec();
-        self.transactions.below(Offset(offset as u64)).encode(&mut body);
-        for (&producer_id, producer) in &mut self.producers {
-            producer.drop_old_batches(offset, self.history_start);
-            producer.batches.shrink_to(BATCHES_RETAINED + 1);
-            let durable_count = producer.batches.partition_point(|batch| batch.last_offset() < offset);
-            debug_assert!(durable_count <= HISTORY_MAX, "`decode` would reject this snapshot");
-            if durable_count > 0 {
-                encode_producer(&mut body, producer_id, producer, durable_count);
-                body.extend_from_slice(&producer.coordinator_epoch.to_le_bytes());
-            }
-        }
-        seal(MAGIC, VERSION, &body)
-    }
-
-    /// Decodes a snapshot. If it has more than `count_max` producers because the limit was lowered, the oldest are evicted.
-    ///
-    /// # Errors
-    /// Fails on any input that `snapshot` could not have produced.
-    pub fn decode(bytes: &[u8], count_max: usize) -> Result<Self, FormatError> {
-        let mut fields = open(bytes, MAGIC, VERSION)?;
-        let mut state = Self::new(fields.i64()?, count_max);
-        if !(0..=OFFSET_MAX + 1).contains(&state.end_offset) {
-            return Err(FormatError::Invalid("end offset of producer state"));
-        }
-        state.transactions = Transactions::decode(&mut fields, Offset(state.end_offset as u64))?;
-        if state.transactions.has_ended() {
-            state.history_start = 0;
-        }
-        let mut claimed: Vec<(i64, i64)> = Vec::new();
-        while fields.remaining() > 0 {
-            let (producer_id, mut producer) = decode_producer(&mut fields, state.end_offset)?;
-            producer.coordinator_epoch = fields.i32()?;
-            let ascends = state.producers.last_key_value().is_none_or(|(&last, _)| last < producer_id);
-            if producer_id < 0 || !ascends {
-                return Err(FormatError::Invalid("order of producer ids"));
-            }
-            if producer.batches.len() > BATCHES_RETAINED {
-                state.history_start = 0;
-            }
-            claimed.extend(producer.batches.iter().map(|batch| (batch.base_offset, batch.last_offset())));
-            state.by_last_offset.insert(producer.last().last_offset(), producer_id);
-            state.producers.insert(producer_id, producer);
-        }
-        claimed.sort_unstable();
-        if claimed.windows(2).any(|pair| pair[0].1 >= pair[1].0) {
-            return Err(FormatError::Invalid("offset that two batches claim"));
-        }
-        state.evict_to(count_max);
-        Ok(state)
-    }
-}
-
-fn encode_producer(body: &mut Vec<u8>, producer_id: i64, producer: &Producer, batches_count: usize) {
-    body.extend_from_slice(&producer_id.to_le_bytes());
-    body.extend_from_slice(&producer.last_write_ms.to_le_bytes());
-    body.push(u8::from(producer.has_dropped_batches));
-    body.push(batches_count as u8);
-    for batch in &producer.batches[..batches_count] {
-        body.extend_from_slice(&batch.producer_epoch.to_le_bytes());
-        body.extend_from_slice(&batch.base_sequence.to_le_bytes());
-        body.extend_from_slice(&batch.last_offset_delta.to_le_bytes());
-        body.extend_from_slice(&batch.base_offset.to_le_bytes());
-        body.extend_from_slice(&batch.timestamp.to_le_bytes());
-    }
-}
-
-fn decode_producer(fields: &mut Fields<'_>, end_offset: i64) -> Result<(i64, Producer), FormatError> {
-    let (producer_id, last_write_ms) = (fields.i64()?, fields.i64()?);
-    let has_dropped_batches = match fields.u8()? {
-        flag @ (0 | 1) => flag == 1,
-        _ => return Err(FormatError::Invalid("flag of a producer")),
-    };
-    let count = usize::from(fields.u8()?);
-    if !(1..=HISTORY_MAX).contains(&count) {
-        return Err(FormatError::Invalid("count of a producer's batches"));
-    }
-    let mut batches: Vec<BatchMetadata> = Vec::with_capacity(count);
-    for _ in 0..count {
-        let batch = decode_batch(fields)?;
-        let follows = batches.last().is_none_or(|last| last.last_offset() < batch.base_offset);
-        if !follows || batch.base_offset > end_offset - 1 - i64::from(batch.last_offset_delta) {
-            return Err(FormatError::Invalid("offsets of a producer's batches"));
-        }
-        batches.push(batch);
-    }
-    Ok((producer_id, Producer { batches, last_write_ms, has_dropped_batches, coordinator_epoch: NO_COORDINATOR_EPOCH }))
-}
-
-fn decode_batch(fields: &mut Fields<'_>) -> Result<BatchMetadata, FormatError> {
-    let batch = BatchMetadata {
-        producer_epoch: fields.i16()?,
-        base_sequence: fields.i32()?,
-        last_offset_delta: fields.i32()?,
-        base_offset: fields.i64()?,
-        timestamp: fields.i64()?,
-    };
-    let is_possible =
-        batch.producer_epoch >= 0 && batch.base_sequence >= NO_SEQUENCE && batch.last_offset_delta >= 0 && batch.base_offset >= 0;
-    if is_possible {
-        Ok(batch)
-    } else {
-        Err(FormatError::Invalid("batch of a producer"))
     }
 }
 

@@ -10,6 +10,10 @@ use crate::storage::types::Offset;
 /// See `Store::apply_retention`.
 pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
     let now = cx.env.now;
+    if let Some(wall_ms) = cx.env.expiry_ms() {
+        let serving = cx.partitions.iter_mut().filter(|(_, state)| !state.lifecycle().is_paused());
+        serving.for_each(|(_, state)| state.log_mut().expire_producers(wall_ms, cx.env.config.producer_expiration_ms));
+    }
     let expired: Vec<(u32, Offset)> = cx
         .partitions
         .handles()

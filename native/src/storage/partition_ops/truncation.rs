@@ -9,6 +9,7 @@ use crate::io::{FileId, OpenMode};
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{KnownBoundary, Partition};
+use crate::storage::log::producer_state::file::read_saved;
 use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
 use crate::storage::log::segment::SegmentName;
 use crate::storage::log::transactions::aborted::AbortedIndex;
@@ -52,6 +53,7 @@ enum Seek<F> {
 struct ProducerScan {
     /// The state at or below the truncation point from which the scan starts.
     start: Vec<u8>,
+    directory: PathBuf,
     /// Where the scan starts otherwise. The batch that contains the log start may belong to a transaction.
     first_base: Offset,
     history_start: i64,
@@ -72,6 +74,7 @@ pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
     let mut producers = state.producers().clone();
     let scan = ProducerScan {
         start: if state.recovery().synced().offset <= to { state.recovery().producers().to_vec() } else { Vec::new() },
+        directory: cx.env.paths.partition(&state.id()),
         first_base: first_base.min(state.log_start()),
         history_start: if state.replica().is_replicated() { state.high_watermark().min(to).signed() } else { i64::MAX },
         segments,
@@ -167,7 +170,9 @@ async fn scan_to(
 impl ProducerScan {
     /// Replays the batch headers below `end`.
     async fn run(self, files: &Files, end: Offset, aborted: AbortedIndex) -> Result<ProducerState, ReadError> {
-        let start = ProducerState::decode(&self.start, PRODUCERS_MAX).ok().filter(|start| start.end_offset() <= end.signed());
+        let saved = read_saved(files, &self.directory, &self.start).await?;
+        let start = saved.and_then(|saved| ProducerState::decode(&self.start, &saved, PRODUCERS_MAX).ok());
+        let start = start.filter(|start| start.end_offset() <= end.signed());
         let mut producers = start.unwrap_or_else(|| ProducerState::new(self.first_base.signed(), PRODUCERS_MAX));
         producers.keep_history_from(self.history_start);
         let aborted = producers.begin_rebuild(aborted, end);

@@ -9,9 +9,13 @@ use crate::storage::journal::ab_file::{AbFile, Copies, FORMAT};
 use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
 use crate::storage::journal::superblock::{Superblock, SUPERBLOCK_MAGIC};
 use crate::storage::log::identity::{Identity, IdentityError};
+use crate::storage::log::producer_state::file::read_saved;
+use crate::storage::log::producer_state::ProducerState;
 use crate::storage::log::segment::{absent_is_empty, ARRIVING_MARKER, TOMBSTONE_SUFFIX};
 use crate::storage::recovery::replay::Replay;
+use crate::storage::recovery::replay::ReplayError;
 use crate::storage::types::partition_record::PartitionRecord;
+use crate::storage::types::Offset;
 use crate::storage::types::PartitionId;
 use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
@@ -165,14 +169,21 @@ impl Recovery<'_> {
         let mut uncheckpointed = Vec::new();
         for (id, identity) in ids.into_iter().zip(identities) {
             let config = self.catalog.live.get(&id).copied().unwrap_or_default();
+            let snapshot = records.get(&id).filter(|record| !record.is_damaged).map(|record| record.producers.clone());
+            let (snapshot, directory) = (snapshot.unwrap_or_default(), self.paths.partition(&id));
+            let saved = self
+                .run_task("read a file of producers", |files| async move { read_saved(&files, &directory, &snapshot).await })?;
             let names = &self.names[&id];
             match (identity, records.get(&id)) {
                 (_, Some(record)) if record.is_damaged => {
                     self.handle_corrupt(id, format!("{id:?}: an earlier startup found it damaged"))?
                 }
                 (Ok(identity), Some(record)) if identity.partition == id => {
-                    match Replay::from_record(record, config, names, self.options.wall_ms) {
+                    let producers = ProducerState::from_record(record, saved.as_deref().unwrap_or_default())
+                        .map_err(|_| ReplayError::Corrupt(format!("checkpoint of {id:?} has invalid producers")));
+                    match producers.and_then(|state| Replay::from_record(record, state, config, names, self.options.wall_ms)) {
                         Ok(mut replay) => {
+                            replay.inexact_from = saved.is_none().then_some(Offset::MAX);
                             replay.allows_holes = self.restorable.contains(&id);
                             self.replays.insert(id, replay);
                         }

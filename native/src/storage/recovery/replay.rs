@@ -90,9 +90,9 @@ pub struct Replay {
     wall_ms: i64,
     /// The lowest segment that recovery wrote, truncated or found unsynced. It and all later segments are synced at the end.
     changed_from: Offset,
-    /// A truncation went beyond the producer history, so the producer state has to be rebuilt from the whole log. Its
-    /// aborted transactions are still valid below this offset.
-    inexact_from: Option<Offset>,
+    /// The producer state has to be rebuilt from the whole log, because a truncation went beyond its history or its file is
+    /// lost. Its aborted transactions are still valid below this offset.
+    pub inexact_from: Option<Offset>,
     /// See `PartitionRecord::high_watermark`.
     high_watermark: Option<Offset>,
     known_boundary: Option<KnownBoundary>,
@@ -122,16 +122,13 @@ impl Replay {
     /// Starts a replay from the partition's checkpoint record.
     pub fn from_record(
         record: &PartitionRecord,
+        producers: ProducerState,
         config: LogConfig,
         names: &[DirEntry],
         wall_ms: i64,
     ) -> Result<Self, ReplayError> {
         let corrupt = |what: &str| ReplayError::Corrupt(format!("checkpoint of {:?} has invalid {what}", record.id));
         let epochs = LeaderEpochs::decode(&record.epochs).map_err(|_| corrupt("leader epochs"))?;
-        let producers = match record.producers.is_empty() {
-            true => ProducerState::new(record.recovery_point.signed(), PRODUCERS_MAX),
-            false => ProducerState::decode(&record.producers, PRODUCERS_MAX).map_err(|_| corrupt("producers"))?,
-        };
         let segments: Vec<Segment> = record.segments.iter().map(Segment::from_record).collect();
         let last = segments.last().map_or((record.recovery_point, FilePosition::START), |segment| (segment.base, segment.end()));
         let cursor =

@@ -343,8 +343,8 @@ impl Store {
         self.with_ops(|ops, cx| ops.start(cx, partition, request_id, partition_op));
     }
 
-    /// Advances the log start of every partition that has expired segments, and returns the number of such partitions. Call
-    /// it periodically: it visits every partition and every expired segment.
+    /// Advances the log start of every partition that has expired segments, and returns the number of such partitions. It
+    /// also expires producers. Call it periodically: it visits every partition and every expired segment.
     pub fn apply_retention(&mut self) -> usize {
         self.with_ops(|ops, cx| apply_retention(cx, ops))
     }

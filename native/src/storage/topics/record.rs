@@ -133,6 +133,5 @@ fn decode_config(fields: &mut FieldReader<'_>) -> Option<LogConfig> {
         durability: Durability::from_code(fields.u8()?)?,
         retention_ms: Some(fields.u64()?).filter(|value| *value != NONE),
         retention_size: Some(fields.u64()?).filter(|value| *value != NONE),
-        producer_expiration_ms: fields.u64()? as i64,
     })
 }

@@ -15,7 +15,7 @@ pub fn run(bytes: &[u8]) {
 }
 
 fn check(bytes: &[u8]) {
-    let Ok(mut state) = ProducerState::decode(bytes, PRODUCERS_MAX) else { return };
+    let Ok(mut state) = ProducerState::decode(bytes, &[], PRODUCERS_MAX) else { return };
     let end_offset = state.end_offset();
     // A state with transactions may keep history for a truncation, which its next snapshot drops.
     let has_transactions = state.transactions != Transactions::default();
@@ -32,13 +32,13 @@ fn check(bytes: &[u8]) {
     let mut shorter = state.clone();
     if shorter.truncate_to(end_offset / 2) == Truncated::Exact {
         let snapshot = shorter.snapshot(shorter.end_offset());
-        let mut decoded = ProducerState::decode(&snapshot, PRODUCERS_MAX).expect("a snapshot that was just encoded");
+        let mut decoded = ProducerState::decode(&snapshot, &[], PRODUCERS_MAX).expect("a snapshot that was just encoded");
         assert!(decoded == shorter || has_transactions);
         assert!(decoded.transactions.open().eq(shorter.transactions.open()));
         decoded.expire(i64::MAX, 1);
     }
     let snapshot = state.snapshot(state.end_offset());
-    let limited = ProducerState::decode(&snapshot, 1).expect("a snapshot that was just encoded");
+    let limited = ProducerState::decode(&snapshot, &[], 1).expect("a snapshot that was just encoded");
     assert!(limited.producers_count() <= limited.transactions.open().len().max(1));
     state.expire(i64::MAX, 1);
 }

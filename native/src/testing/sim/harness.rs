@@ -95,6 +95,7 @@ pub fn small_config() -> StoreConfig {
         unwritten_size_max: 64 << 10,
         syncs_max: 3,
         checkpoint_age_max_ms: 200,
+        producer_spill_min: 1,
         ..StoreConfig::default()
     }
 }

@@ -79,7 +79,6 @@ function decodeTopicId(fields: FieldReader): TopicId {
 }
 
 const unlimited = 2n ** 64n - 1n;
-const producerExpirationMs = 86_400_000;
 const durabilities = ['fsync', 'buffered'] as const;
 const flagBits = { logAppendTime: 1, skipsRecordValidation: 2 } as const;
 
@@ -94,12 +93,11 @@ function encodeSettings(settings: CompleteSettings, fields: FieldWriter): void {
     )
     .u8(durabilities.indexOf(settings.durability))
     .u64(settings.retentionMs < 0 ? unlimited : settings.retentionMs)
-    .u64(settings.retentionSize < 0 ? unlimited : settings.retentionSize)
-    .u64(producerExpirationMs);
+    .u64(settings.retentionSize < 0 ? unlimited : settings.retentionSize);
 }
 
 function decodeSettings(fields: FieldReader): CompleteSettings {
-  const settings = {
+  return {
     batchSizeMax: fields.u32(),
     segmentSizeMax: clampToSafeInteger(fields.u64()),
     segmentAgeMaxMs: clampToSafeInteger(fields.u64()),
@@ -109,8 +107,6 @@ function decodeSettings(fields: FieldReader): CompleteSettings {
     retentionMs: decodeLimit(fields.u64()),
     retentionSize: decodeLimit(fields.u64()),
   };
-  fields.u64();
-  return settings;
 }
 
 function decodeFlags(flags: number): Pick<CompleteSettings, 'isLogAppendTime' | 'validatesRecords'> {

@@ -4,7 +4,7 @@
 //! here, which updates all the parts that it concerns. The operations that also concern the role are reached through `Partition`.
 
 use super::batches::TaskCount;
-use super::positions::Unsynced;
+use super::positions::{Spilled, Unsynced};
 use super::{producers_at, HotBatch, HotBatches, KnownBoundary, LogPosition, LogPositions, PendingAppend, RecoveryPoint};
 use super::{Segments, UnwrittenBatch, WriteQueue};
 use crate::io::{prefetch, prefetch_next_slot};
@@ -14,9 +14,9 @@ use crate::storage::log::compaction::{note_copied_batch, CleaningResult, Compact
 use crate::storage::log::compaction::{ReplacedSegment, Replacement};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::leader_epochs::LeaderEpochs;
+use crate::storage::log::producer_state::file::ProducerSpill;
 use crate::storage::log::producer_state::ProducerState;
 use crate::storage::log::segment::{Segment, SegmentName};
-use crate::storage::log::transactions::aborted_file::AbortedFile;
 use crate::storage::types::partition_record::CompactionProgress;
 use crate::storage::types::{Ack, BatchOffsets, Durability, FilePosition, Generation, Offset, Sequence};
 
@@ -42,6 +42,8 @@ pub struct LocalLog {
     compaction: Compaction,
     epochs: LeaderEpochs,
     producers: ProducerState,
+    /// The wall-clock time at which the producers were last checked for expiry.
+    producers_checked_ms: i64,
     unwritten: WriteQueue,
     hot: HotBatches,
     /// Tasks that unlink old segments by name. No file with such a name may be created until they finish.
@@ -460,8 +462,28 @@ impl LocalLog {
         (self.recovery.begin_sync(), producers_at(&mut self.producers, self.positions.syncable().offset))
     }
 
-    pub(super) fn expire_producers(&mut self, wall_ms: i64) {
-        self.producers.expire(wall_ms, self.config.producer_expiration_ms);
+    /// Whether the next sync should spill, because `count_min` producers in the snapshot have been idle since the last one.
+    #[must_use]
+    pub fn is_producer_spill_due(&self, count_min: usize) -> bool {
+        self.producers.is_spill_due(count_min, self.recovery.synced().offset.signed(), self.recovery.may_start_producer_file())
+    }
+
+    /// Call it right after `begin_sync`, if a spill is due.
+    pub fn plan_producer_spill(&mut self) -> ProducerSpill {
+        self.producers.plan_spill(self.recovery.may_start_producer_file())
+    }
+
+    /// Removes the producers that have been idle for `expiration_ms`. That visits all of them, so most calls do nothing: with
+    /// the default of one day, they are checked every ten minutes, as in Kafka.
+    pub fn expire_producers(&mut self, wall_ms: i64, expiration_ms: u64) {
+        if wall_ms.abs_diff(self.producers_checked_ms) >= expiration_ms / 144 {
+            self.producers_checked_ms = wall_ms;
+            let count = self.producers.producers_count();
+            self.producers.expire(wall_ms, expiration_ms as i64);
+            if self.producers.producers_count() < count {
+                self.recovery.on_producers_expired();
+            }
+        }
     }
 
     /// Takes the files of aborted transactions that may be deleted. Call it before `begin_sync`.
@@ -473,12 +495,13 @@ impl LocalLog {
         self.recovery.on_sync_failed(had_files);
     }
 
-    /// Advances the recovery point. `spilled` is the file to which the sync has moved aborted transactions.
-    pub fn on_synced(&mut self, at: LogPosition, producers: Vec<u8>, spilled: Option<AbortedFile>) {
+    /// Advances the recovery point.
+    pub fn on_synced(&mut self, at: LogPosition, producers: Vec<u8>, spilled: Spilled) {
         self.recovery.on_synced(at, producers, &self.positions);
-        if let Some(file) = spilled {
-            self.producers.transactions.aborted.on_spilled(file);
-            self.recovery.on_spilled(file);
+        if spilled != Spilled::default() {
+            spilled.aborted.into_iter().for_each(|file| self.producers.transactions.aborted.on_spilled(file));
+            spilled.producers.into_iter().for_each(|file| self.producers.on_spilled(file));
+            self.recovery.on_spilled(spilled);
         }
     }
 

@@ -6,7 +6,9 @@
 //!                              durable: between synced and appended, advanced by the journal
 //! ```
 
-use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
+use crate::storage::log::producer_state::file::ProducerFile;
+use crate::storage::log::producer_state::snapshot::Snapshot;
+use crate::storage::log::producer_state::ProducerState;
 use crate::storage::log::transactions::aborted_file::AbortedFile;
 use crate::storage::types::{FilePosition, Offset, Sequence};
 
@@ -162,6 +164,15 @@ pub struct Unsynced {
     pub has_directory: bool,
     /// Files were modified other than by appending (by a truncation), so they must be synced even if no position advanced.
     pub has_files: bool,
+    /// Producers have expired, which the recovery point still has.
+    pub has_producers: bool,
+}
+
+/// The files to which a sync has moved parts of the producer state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Spilled {
+    pub aborted: Option<AbortedFile>,
+    pub producers: Option<ProducerFile>,
 }
 
 /// Encodes the producer state of the log below `offset`. An offset in a gap after the last batch is clamped to that batch's end.
@@ -176,6 +187,8 @@ pub struct RecoveryPoint {
     synced: LogPosition,
     /// The producer state at `synced`, encoded as in a checkpoint record. Empty if there are no producers.
     producers: Vec<u8>,
+    /// The durable checkpoint records since the producer state may last have changed to another file.
+    records_with_producer_file: u8,
     /// Position in the latest durable checkpoint record. Replay may start here, so no file above it may be removed (rule 7).
     checkpointed: LogPosition,
     /// Position in the previous checkpoint record, which the other checkpoint file still holds.
@@ -250,6 +263,10 @@ impl RecoveryPoint {
         self.unsynced.has_directory = true;
     }
 
+    pub fn on_producers_expired(&mut self) {
+        self.unsynced.has_producers = true;
+    }
+
     /// Returns what the sync has to cover. It must end in `on_synced` or `on_sync_failed`, unless the log is truncated first.
     pub fn begin_sync(&mut self) -> Unsynced {
         std::mem::take(&mut self.unsynced)
@@ -280,17 +297,27 @@ impl RecoveryPoint {
         self.unsynced.has_files = true;
     }
 
-    /// Drops the aborted transactions that were spilled to a file from the producer state.
-    pub fn on_spilled(&mut self, file: AbortedFile) {
-        let mut synced = ProducerState::decode(&self.producers, PRODUCERS_MAX).expect("the snapshot was encoded in this run");
-        synced.transactions.aborted.on_spilled(file);
-        self.producers = synced.snapshot(synced.end_offset());
+    /// Whether neither checkpoint copy refers to a file of producers other than the current one.
+    #[must_use]
+    pub fn may_start_producer_file(&self) -> bool {
+        self.records_with_producer_file >= 2
+    }
+
+    /// Drops the aborted transactions and the producers that were spilled to files from the producer state.
+    pub fn on_spilled(&mut self, spilled: Spilled) {
+        let mut snapshot = Snapshot::decode(&self.producers).expect("the snapshot was encoded in this run");
+        spilled.aborted.into_iter().for_each(|file| snapshot.transactions.aborted.on_spilled(file));
+        if spilled.producers.is_some_and(|file| snapshot.on_spilled(file)) {
+            self.records_with_producer_file = 0;
+        }
+        self.producers = snapshot.encode();
     }
 
     pub fn on_checkpointed(&mut self, at: LogPosition) {
         assert!(at.offset <= self.synced.offset, "the checkpoint {at:?} is ahead of the recovery point {:?}", self.synced);
         assert!(self.checkpointed.offset <= at.offset, "only a truncation may lower the checkpointed position");
         self.previously_checkpointed = std::mem::replace(&mut self.checkpointed, at);
+        self.records_with_producer_file = self.records_with_producer_file.saturating_add(1);
     }
 
     /// Records that the partition has moved to this shard, whose checkpoints do not include it yet.
@@ -318,8 +345,9 @@ impl RecoveryPoint {
             self.checkpointed = LogPosition { sequence: self.checkpointed.sequence, ..end };
         }
         self.known_boundary.take_if(|known| known.at.offset > end.offset);
-        self.unsynced = Unsynced { has_directory: true, has_files: true };
+        self.unsynced = Unsynced { has_directory: true, has_files: true, ..self.unsynced };
         self.truncation_count += 1;
+        self.records_with_producer_file = 0;
         self.rewrite_sequence = end.sequence;
     }
 }

@@ -1,5 +1,7 @@
+use super::snapshot::{Snapshot, MAGIC, VERSION};
 use super::*;
 use crate::protocol::records::batch::Attributes;
+use crate::protocol::records::sealed::{seal, FormatError};
 use proptest::prelude::*;
 
 const PRODUCER: i64 = 7;
@@ -100,7 +102,7 @@ fn in_flight_batches_do_not_displace_durable_ones() {
     let headers: Vec<_> = (0..9).map(|i| batch(PRODUCER, 0, i, i64::from(i), 1)).collect();
     let mut state = ProducerState::default();
     headers.iter().for_each(|header| state.append(header, None, header.base_offset.min(2), 0));
-    let recovered = ProducerState::decode(&state.snapshot(4), PRODUCERS_MAX).unwrap();
+    let recovered = ProducerState::decode(&state.snapshot(4), &[], PRODUCERS_MAX).unwrap();
     assert_eq!(recovered, replayed(&headers[..4]));
     assert_eq!(recovered.end_offset(), 4);
     assert_eq!(recovered.check(&batch(PRODUCER, 0, 9, 0, 1)), SequenceCheck::OutOfOrderSequence { expected: 4, got: 9 });
@@ -111,7 +113,7 @@ fn a_snapshot_omits_producers_that_started_after_it() {
     let mut state = ProducerState::default();
     state.append(&batch(1, 0, 0, 0, 1), None, 0, 0);
     state.append(&batch(2, 0, 0, 1, 1), None, 0, 0);
-    let recovered = ProducerState::decode(&state.snapshot(1), PRODUCERS_MAX).unwrap();
+    let recovered = ProducerState::decode(&state.snapshot(1), &[], PRODUCERS_MAX).unwrap();
     assert_eq!(recovered.producers_count(), 1);
     assert_eq!(recovered.check(&batch(2, 0, 0, 0, 1)), SequenceCheck::Accept);
 }
@@ -134,7 +136,7 @@ fn history_above_the_high_watermark_makes_truncation_exact_also_after_a_snapshot
     let mut state = ProducerState::default();
     state.keep_history_from(20);
     headers.iter().for_each(|header| state.replay(header, None, 0));
-    let restored = ProducerState::decode(&state.snapshot(40), PRODUCERS_MAX).unwrap();
+    let restored = ProducerState::decode(&state.snapshot(40), &[], PRODUCERS_MAX).unwrap();
     for end in 20..40 {
         let mut shorter = restored.clone();
         assert_eq!(shorter.truncate_to(end), Truncated::Exact);
@@ -163,7 +165,7 @@ fn a_hundred_visitors_with_many_ids_evict_only_their_own_also_after_a_snapshot()
     let headers: Vec<_> = ids.zip(0..).map(|(id, offset)| batch(id, 0, 0, offset, 1)).collect();
     let state = replayed(&headers);
     assert!(honest.iter().all(|id| state.contains(*id)));
-    let mut replica = ProducerState::decode(&replayed(&headers[..9000]).snapshot(9000), PRODUCERS_MAX).unwrap();
+    let mut replica = ProducerState::decode(&replayed(&headers[..9000]).snapshot(9000), &[], PRODUCERS_MAX).unwrap();
     headers.iter().for_each(|header| replica.replay(header, None, 0));
     assert!(replica.latest().eq(state.latest()));
 }
@@ -173,8 +175,8 @@ fn history_is_bounded_while_the_high_watermark_is_stuck() {
     let mut state = ProducerState::default();
     state.keep_history_from(0);
     (0..1000).for_each(|i| state.replay(&batch(PRODUCER, 0, i, i64::from(i), 1), None, 0));
-    assert_eq!(state.producers[&PRODUCER].batches.len(), HISTORY_MAX);
-    assert!(ProducerState::decode(&state.snapshot(1000), PRODUCERS_MAX).is_ok());
+    assert_eq!(state.producers.get(PRODUCER).unwrap().batches.len(), HISTORY_MAX);
+    assert!(ProducerState::decode(&state.snapshot(1000), &[], PRODUCERS_MAX).is_ok());
 }
 
 #[test]
@@ -187,7 +189,7 @@ fn evicts_the_producer_that_wrote_least_recently() {
     assert_eq!(state.check(&batch(6, 0, 99, 0, 1)), SequenceCheck::Accept);
     assert!(matches!(state.check(&batch(5, 0, 99, 0, 1)), SequenceCheck::OutOfOrderSequence { expected: 2, .. }));
     assert!(matches!(state.check(&batch(8, 0, 99, 0, 1)), SequenceCheck::OutOfOrderSequence { expected: 1, .. }));
-    let mut narrower = ProducerState::decode(&state.snapshot(4), 1).unwrap();
+    let mut narrower = ProducerState::decode(&state.snapshot(4), &[], 1).unwrap();
     assert_eq!(narrower.producers_count(), 1);
     assert!(matches!(narrower.check(&batch(8, 0, 99, 0, 1)), SequenceCheck::OutOfOrderSequence { .. }));
     narrower.expire(0, 1);
@@ -213,7 +215,7 @@ fn idle_producers_expire() {
 fn decode_never_drops_or_reinterprets_corrupt_bytes() {
     let mut state = replayed(&[batch(1, 0, 0, 0, 2), batch(1, 0, 2, 2, 2), batch(2, 0, 0, 4, 1)]);
     let bytes = state.snapshot(5);
-    assert_eq!(ProducerState::decode(&bytes, PRODUCERS_MAX), Ok(state));
+    assert_eq!(ProducerState::decode(&bytes, &[], PRODUCERS_MAX), Ok(state));
     let body = &bytes[crate::protocol::records::sealed::ENVELOPE_SIZE..];
     // After any single byte is changed and the CRC is recomputed, decoding must either fail or give a state that encodes to
     // the same bytes. Nothing may be silently dropped or reinterpreted.
@@ -222,12 +224,14 @@ fn decode_never_drops_or_reinterprets_corrupt_bytes() {
             let mut changed = body.to_vec();
             changed[at] ^= change;
             let sealed = seal(MAGIC, VERSION, &changed);
-            if let Ok(mut decoded) = ProducerState::decode(&sealed, PRODUCERS_MAX) {
+            if let Ok(mut decoded) = ProducerState::decode(&sealed, &[], PRODUCERS_MAX) {
                 let end_offset = decoded.end_offset();
                 assert_eq!(decoded.snapshot(end_offset), sealed, "byte {at} changed by {change:#x}");
             }
         }
-        assert!(ProducerState::decode(&seal(MAGIC, VERSION, &body[..at]), PRODUCERS_MAX).is_err() || [40, 114].contains(&at));
+        assert!(
+            ProducerState::decode(&seal(MAGIC, VERSION, &body[..at]), &[], PRODUCERS_MAX).is_err() || [41, 115].contains(&at)
+        );
     }
 }
 
@@ -236,13 +240,13 @@ fn decode_never_drops_or_reinterprets_corrupt_bytes() {
 fn decode_rejects_two_batches_with_the_same_offset() {
     let mut state = replayed(&[batch(1, 0, 0, 0, 1), batch(2, 0, 0, 1, 1), batch(2, 0, 1, 2, 1)]);
     let mut body = state.snapshot(3)[crate::protocol::records::sealed::ENVELOPE_SIZE..].to_vec();
-    // Position of the base offset of producer 2's first batch: after the end offset and the transactions, one producer with
-    // one batch, and 28 bytes.
-    let at = 40 + (18 + 26 + 4) + 18 + 10;
+    // Position of the base offset of producer 2's first batch: after the end offset, the transactions and the file, one producer
+    // with one batch, and 28 bytes.
+    let at = 41 + (18 + 26 + 4) + 18 + 10;
     assert_eq!(body[at], 1);
     body[at] = 0;
     let expected = Err(FormatError::Invalid("offset that two batches claim"));
-    assert_eq!(ProducerState::decode(&seal(MAGIC, VERSION, &body), PRODUCERS_MAX), expected);
+    assert_eq!(ProducerState::decode(&seal(MAGIC, VERSION, &body), &[], PRODUCERS_MAX), expected);
 }
 
 #[derive(Clone, Debug)]
@@ -302,7 +306,7 @@ proptest! {
                 }
                 Operation::MakeDurable => {
                     durable_offset = log.get(log.len() / 2 + 1).map_or(durable_offset, BatchHeader::next_offset).max(durable_offset);
-                    let recovered = ProducerState::decode(&state.snapshot(durable_offset), PRODUCERS_MAX).unwrap();
+                    let recovered = ProducerState::decode(&state.snapshot(durable_offset), &[], PRODUCERS_MAX).unwrap();
                     let below = log.partition_point(|header| header.base_offset < durable_offset);
                     prop_assert_eq!(&recovered, &replayed(&log[..below]));
                 }
@@ -339,4 +343,98 @@ fn latest_lists_each_producers_last_batch_most_recent_first() {
     let known: Vec<_> = state.latest().map(|known| (known.producer_id, known.producer_epoch, known.last_sequence)).collect();
     assert_eq!(known, [(3, 1, NO_SEQUENCE), (1, 0, 6), (2, 3, 0)]);
     assert_eq!(state.latest().nth(1).map(|known| known.timestamp), Some(batches[3].max_timestamp));
+}
+
+#[test]
+fn a_producer_with_one_batch_takes_at_most_72_bytes_once_it_is_in_the_file() {
+    for count in [100, 1000, 5000, PRODUCERS_MAX, 20_000] {
+        let mut state = replayed(&(0..count as i64).map(|id| batch(id, 0, 0, id, 1)).collect::<Vec<_>>());
+        let _ = state.snapshot(count as i64);
+        let file = state.plan_spill(true).file;
+        state.on_spilled(file);
+        assert!(state.memory_size() <= 72 * state.producers_count(), "{} bytes for {count}", state.memory_size());
+        assert_eq!((state.producers.unsaved().count(), state.snapshot(count as i64).len()), (0, 65));
+        state.expire(i64::MAX, 1);
+        assert_eq!(state.producers.len(), 0);
+    }
+}
+
+#[derive(Clone, Debug)]
+enum FileStep {
+    Send(i64),
+    Marker(i64),
+    Expire(i64),
+    Truncate(i64),
+    /// Starts a sync this far below the log end.
+    BeginSync(i64),
+    EndSync {
+        has_spilled: bool,
+    },
+    Restart,
+}
+
+fn file_step() -> impl Strategy<Value = FileStep> {
+    prop_oneof![
+        12 => (0i64..9).prop_map(FileStep::Send),
+        2 => (0i64..9).prop_map(FileStep::Marker),
+        1 => (1i64..40).prop_map(FileStep::Expire),
+        1 => (0i64..12).prop_map(FileStep::Truncate),
+        5 => (0i64..4).prop_map(FileStep::BeginSync),
+        5 => prop::bool::weighted(0.8).prop_map(|has_spilled| FileStep::EndSync { has_spilled }),
+        1 => Just(FileStep::Restart),
+    ]
+}
+
+fn load(snapshot: &[u8], disk: &[Vec<u8>; 2]) -> ProducerState {
+    let file = Snapshot::decode(snapshot).unwrap().file;
+    let saved = file.map(|file| file.entries_in(&disk[usize::from(file.is_second)]).expect("the prefix is intact"));
+    ProducerState::decode(snapshot, &saved.unwrap_or_default(), 6).unwrap()
+}
+
+proptest! {
+    /// The model is a second state that never spills, so that its snapshots are complete.
+    #[test]
+    fn the_file_and_the_snapshot_equal_a_complete_snapshot(steps in prop::collection::vec(file_step(), 1..300)) {
+        let mut states = [ProducerState::new(0, 6), ProducerState::new(0, 6)];
+        let mut recorded = states.each_mut().map(|state| state.snapshot(0));
+        let mut disk = [Vec::new(), Vec::new()];
+        let mut syncing = None;
+        for (step, now) in steps.into_iter().zip(0..) {
+            let (end, durable) = (states[0].end_offset, states[0].durable_offset);
+            match step {
+                FileStep::Send(id) => states.iter_mut().for_each(|state| state.append(&batch(id, 0, end as i32, end, 1), None, durable, now)),
+                FileStep::Marker(id) => {
+                    let commit = Some(Marker { is_commit: true, coordinator_epoch: now as i32 });
+                    states.iter_mut().for_each(|state| state.append(&marker(id, 0, end), commit, durable, now));
+                }
+                FileStep::Expire(age) => states.iter_mut().for_each(|state| state.expire(now, age)),
+                FileStep::Truncate(count) if syncing.is_none() => {
+                    let [found, expected] = states.each_mut().map(|state| state.truncate_to((end - count).max(0)));
+                    prop_assert_eq!(found, expected);
+                }
+                FileStep::BeginSync(lag) if syncing.is_none() => {
+                    let snapshots = states.each_mut().map(|state| state.snapshot((end - lag).max(durable)));
+                    let spill = states[0].plan_spill(true);
+                    let bytes = &mut disk[usize::from(spill.file.is_second)];
+                    bytes.truncate(spill.position as usize);
+                    bytes.extend_from_slice(&spill.chunk().bytes()[..spill.size() as usize]);
+                    syncing = Some((snapshots, spill.file));
+                }
+                FileStep::EndSync { has_spilled } => {
+                    let Some((snapshots, file)) = syncing.take() else { continue };
+                    recorded = snapshots;
+                    if has_spilled {
+                        states[0].on_spilled(file);
+                        let mut snapshot = Snapshot::decode(&recorded[0]).unwrap();
+                        snapshot.on_spilled(file);
+                        recorded[0] = snapshot.encode();
+                    }
+                }
+                FileStep::Restart => (states, syncing) = (recorded.each_ref().map(|snapshot| load(snapshot, &disk)), None),
+                _ => {}
+            }
+            prop_assert_eq!(&states[0].producers, &states[1].producers);
+            prop_assert_eq!(load(&recorded[0], &disk).producers, load(&recorded[1], &disk).producers);
+        }
+    }
 }

@@ -92,7 +92,7 @@ proptest! {
         cuts.sort_unstable();
         let [high_watermark, truncated, recovery_point] = cuts;
         log.state.keep_history_from(high_watermark.signed());
-        let mut state = ProducerState::decode(&log.state.snapshot(recovery_point.signed()), PRODUCERS_MAX).unwrap();
+        let mut state = ProducerState::decode(&log.state.snapshot(recovery_point.signed()), &[], PRODUCERS_MAX).unwrap();
         state.keep_history_from(high_watermark.signed());
         log.batches.iter().for_each(|(header, marker)| state.replay(header, *marker, 0));
         prop_assert_eq!(&state.transactions, &log.state.transactions);

@@ -40,7 +40,9 @@ fn idle_partition_expires_its_records_and_deletes_the_segment() {
 
 #[test]
 fn neither_records_nor_producers_expire_while_the_clock_is_unconfirmed() {
-    let mut fixture = with_old_records(1, LogConfig { producer_expiration_ms: 100, ..small_log() });
+    let mut fixture = with_old_records(1, small_log());
+    fixture.harness.config.producer_expiration_ms = 100;
+    fixture.reopen_after_close();
     fixture.append(id(1), &sequenced(4, 0));
     let now = fixture.harness.now();
     fixture.store().set_may_expire(false, now);
@@ -65,7 +67,7 @@ fn producers_that_were_replayed_under_a_clock_that_was_behind_survive_its_correc
     let now = fixture.harness.now();
     fixture.store().set_may_expire(true, now);
     fixture.append(id(1), &batch_of(2, 100));
-    fixture.checkpoint();
+    fixture.store().apply_retention();
     assert!(fixture.append(id(1), &sequenced(1, 0)).is_duplicate);
 }
 

@@ -6,6 +6,7 @@ mod backlog;
 pub(crate) mod compaction;
 mod concurrent_readers;
 mod corruption;
+mod departed_producers;
 mod direct_appends;
 mod direct_io;
 mod dropped;

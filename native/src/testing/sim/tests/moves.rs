@@ -1,7 +1,7 @@
 //! Partition moves between shards. After a crash at any step, the partition exists exactly once and is intact (durability.md
 //! rule 11).
 
-use super::fixture::{batch_of, buffered, contents_of, id};
+use super::fixture::{batch_of, buffered, builder_of, contents_of, id};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::io::IoError;
 use crate::storage::journal::space::JOURNAL_START;
@@ -100,12 +100,15 @@ impl ShardPair {
     }
 
     fn append(&mut self, shard: usize, content: ContentId) -> Response {
+        self.append_batch(shard, &batch_of(content, 900))
+    }
+
+    fn append_batch(&mut self, shard: usize, bytes: &[u8]) -> Response {
         let request_id = self.allocate_request_id();
-        let bytes = batch_of(content, 900);
         let running = &mut self.node().shards[shard];
         let handle = running.store.handle(&partition_id()).expect("the shard hosts the partition");
         let claim = running.ring.claim(bytes.len()).expect("free space in the ring");
-        claim.write(&bytes);
+        claim.write(bytes);
         running.ring.publish(claim, handle, 0, request_id);
         self.await_response(shard, request_id)
     }
@@ -205,6 +208,34 @@ fn a_power_loss_at_any_step_of_a_move_loses_nothing() {
                 assert_eq!(pair.contents(), expected, "{name}, seed {seed}, then {shards} shards");
             }
         }
+    }
+}
+
+#[test]
+fn producers_in_the_file_survive_a_move_and_a_power_loss_at_any_of_its_steps() {
+    let count = |pair: &mut ShardPair| {
+        let (shard, handle) = pair.node().find(&partition_id()).expect("a shard hosts the partition");
+        pair.node().shards[shard].store.partition(handle).expect("the handle is live").producers().producers_count()
+    };
+    for (index, (name, _)) in STEPS.iter().enumerate() {
+        let mut pair = ShardPair::new(1, small_log());
+        for producer_id in 0..10 {
+            pair.append_batch(OLD, &builder_of(producer_id, 100).producer(producer_id as i64, 0, 0).finish());
+            let ShardPair { harness, node, .. } = &mut pair;
+            let running = &mut node.as_mut().expect("the node is running").shards[OLD];
+            let before = running.store.counters().checkpoints;
+            running.store.request_checkpoint();
+            while running.store.counters().checkpoints == before {
+                running.store.tick(harness.now());
+                running.store.wait(harness.now());
+            }
+        }
+        assert!(pair.disk.files().keys().any(|path| path.ends_with("producers.a")));
+        let mut handover = None;
+        STEPS[..=index].iter().for_each(|(_, step)| step(&mut pair, &mut handover));
+        assert!(index == 0 || count(&mut pair) == 10, "{name}");
+        pair.reopen_after_power_loss(1, 2);
+        assert_eq!(count(&mut pair), 10, "{name}");
     }
 }
 
