@@ -571,6 +571,5 @@ pub(super) fn log_config(config: &BindingTopicConfig, base: LogConfig) -> Result
         validates_records: config.validates_records.unwrap_or(base.validates_records),
         retention_ms: bound(config.retention_ms, base.retention_ms),
         retention_size: bound(config.retention_size, base.retention_size),
-        ..base
     })
 }

@@ -1417,6 +1417,8 @@ export interface LogTuning {
   readonly replicaLagMaxMs?: number
   /** How long a follower may make no progress while another is ahead, before it leaves an ISR that can spare it. 0 is for ever. */
   readonly replicaStallMaxMs?: number
+  /** How long a partition remembers a producer that has stopped writing to it. */
+  readonly producerExpirationMs?: number
   /** Whether a shard's thread may do small buffered writes itself, which blocks it if the disk hangs. True by default. */
   readonly writesInline?: boolean
 }
@@ -1855,6 +1857,8 @@ export interface TopicUsage {
   readonly openTransactions: number
   /** The most offsets by which the last stable offset of a partition led here is behind its high watermark. */
   readonly lastStableLagMax: number
+  /** An estimate of the memory that the state of idempotent and transactional producers takes, in bytes. */
+  readonly producersSize: number
 }
 
 export interface ViewStatus {
