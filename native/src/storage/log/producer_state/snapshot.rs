@@ -66,7 +66,8 @@ impl<'a> Snapshot<'a> {
 
 impl ProducerState {
     /// Encodes the state of the log below `offset`, without the producers that are in the file. `offset` must be the durable
-    /// offset: at least the one last passed to `append`, and at most the log end. Everything below it counts as durable from now on.
+    /// offset: at least the one last passed to `append`, and at most the log end. Everything below it counts as durable
+    /// from now on.
     #[must_use]
     pub fn snapshot(&mut self, offset: i64) -> Vec<u8> {
         assert!(

@@ -402,7 +402,9 @@ proptest! {
         for (step, now) in steps.into_iter().zip(0..) {
             let (end, durable) = (states[0].end_offset, states[0].durable_offset);
             match step {
-                FileStep::Send(id) => states.iter_mut().for_each(|state| state.append(&batch(id, 0, end as i32, end, 1), None, durable, now)),
+                FileStep::Send(id) => {
+                    states.iter_mut().for_each(|state| state.append(&batch(id, 0, end as i32, end, 1), None, durable, now));
+                }
                 FileStep::Marker(id) => {
                     let commit = Some(Marker { is_commit: true, coordinator_epoch: now as i32 });
                     states.iter_mut().for_each(|state| state.append(&marker(id, 0, end), commit, durable, now));
