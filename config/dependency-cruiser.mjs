@@ -41,6 +41,7 @@ const may = {
   [serviceHost]: [...base, client],
   'ts/services/registry': [...base, serviceHost, 'ts/security'],
   'ts/services/mirror': [...base, serviceHost, client, 'ts/native', 'ts/security', 'ts/kafka-client'],
+  'ts/services/scheduler': [...base, serviceHost, client],
   'ts/services/backup': [...base, serviceHost, client, 'ts/services/tiering'],
   'ts/services/tiering': [...base, serviceHost, client, 'ts/services/backup'],
   'ts/load': [...base, client, rpc, 'ts/native', 'ts/kafka-client'],

@@ -48,13 +48,13 @@ export function indexFiles(data: string, topicId: string): readonly string[] {
 /**
  * Waits until the topic is indexed up to `end`, and merged. Records that came after a pause may keep small files of their own.
  */
-export async function indexed(data: string, topicId: string, end: number): Promise<void> {
+export async function indexed(data: string, topicId: string, end: number, missingMax = 0): Promise<void> {
   const isComplete = (path: string) => readFileSync(path).subarray(-200).includes('MRKI');
   const indexEnd = () => {
     const paths = indexFiles(data, topicId);
-    return paths.length <= 3 && paths.every(isComplete) && Number(paths.at(-1)?.split('-').at(-2));
+    return paths.length <= 3 && paths.every(isComplete) ? Number(paths.at(-1)?.split('-').at(-2) ?? 0) : 0;
   };
-  await expect.poll(indexEnd, patience).toBe(end);
+  await expect.poll(indexEnd, patience).toBeGreaterThanOrEqual(end - missingMax);
 }
 
 /**

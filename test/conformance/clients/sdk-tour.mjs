@@ -22,7 +22,10 @@ await table.ready();
 
 const jobs = defineTopic(`${name}-jobs`, { kind: 'jobs' });
 await client.schedule({ topic: jobs, value: 'later' }, { delayMs: 10 });
-const { value: job } = await client.queue({ group: name, topics: [jobs], from: 'beginning' })[Symbol.asyncIterator]().next();
+const { value: job } = await client
+  .queue({ group: name, topics: [jobs], from: 'beginning' })
+  [Symbol.asyncIterator]()
+  .next();
 await job.acknowledge();
 
 await client.admin.createTopic(`${name}-echo`);

@@ -143,7 +143,8 @@ test('with key.index=on the index is built without a read, and returns no delete
 test('a replica that moves to another node is indexed there', async () => {
   const partitions = [{ topic: 't', partition: 0, replicas: [outsider] }];
   await adminClient(cluster.node(outsider).gateway).startReassignments({ partitions });
-  await indexed(cluster.dataOf(outsider), topicId, count);
+  // If indexing starts while the replica is being copied, the last few kilobytes are too few for another run.
+  await indexed(cluster.dataOf(outsider), topicId, count, 4000);
   await expect.poll(() => indexFiles(cluster.dataOf(follower), topicId), patience).toEqual([]);
   expect([...(await loadTable(client, 't', 'v2/')).values()].sort()).toEqual(['180002', '190002']);
 });

@@ -134,3 +134,8 @@ test('a group that waits for its turn keeps its lag, and costs no lookup', async
   await lags.update([{ commits: [], waiting: [{ group: 'g', topic: 'orders', isIdle: true }], totalCount: 1 }]);
   expect([latest()?.lags, state.asked]).toEqual([[lag], []]);
 });
+
+test('a group with members gets its lag in seconds at once, behind any number without', async () => {
+  const abandoned = Array.from({ length: 3000 }, (_, index) => ({ ...committed(`g${index}`, 0, 5), isIdle: true }));
+  expect((await setUp([1]).update([...abandoned, committed('running', 0, 5)])).at(-1)).toEqual(['running', 95, 1000]);
+});

@@ -56,7 +56,7 @@ export interface GroupLagPorts {
 
 /** Updates are skipped so that a node asks for no more log starts and high watermarks than this on average. */
 const endsPerSecondMax = 8000;
-/** An update starts no further group's reads after this many. */
+/** An update starts no further group's reads after this many, for groups with members and again for the others. */
 const readsPerUpdateMax = 1000;
 /** An update follows this many partitions without a committed offset, and then only one for each group and topic. */
 const uncommittedMax = 50_000;
@@ -154,7 +154,13 @@ export class GroupLags {
     const topicIds = new Set(Array.from(this.#series.values(), ({ topicId }) => topicId));
     const merged = (topicId: TopicId) => new Map([...(this.#starts.get(topicId) ?? []), ...(starts.get(topicId) ?? [])]);
     this.#starts = new Map([...topicIds].map((topicId) => [topicId, merged(topicId)]));
-    await this.#lookUp(timeLookups(measurements, startMs));
+    // Thousands of abandoned groups must not use up the reads of those that run.
+    const ofGroups = (isIdle: boolean) =>
+      timeLookups(
+        measurements.filter(({ commits }) => commits.isIdle === isIdle),
+        startMs,
+      );
+    await this.#lookUp([...ofGroups(false), ...ofGroups(true)]);
     this.#nextUpdateMs = startMs + (1000 * lookups.length) / endsPerSecondMax;
     for (const each of measurements) each.series.lag = this.#lagOf(each);
     const uncommitted = new Set(

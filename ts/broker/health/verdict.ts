@@ -259,6 +259,7 @@ function memoryUses(readings: Readings, residentSize: number, ownHeapSize: numbe
   const groups = readings.sum('coordinator_memory');
   const known = {
     groups,
+    producers: readings.sum('shard_producer_state'),
     tables: readings.sum('gateway_latest_values'),
     'tiered reads': readings.sum('tier_cache'),
     'other JavaScript objects': Math.max(0, ownHeapSize + readings.sum('thread_heap') - groups),
