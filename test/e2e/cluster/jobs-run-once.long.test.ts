@@ -33,7 +33,9 @@ test('a rolling restart, an election and a reassignment repeat nothing, and a ki
       eachMessage: ({ value }) => setTimeout(value.durationMs, started.push(value.id)),
     }),
     each.consumer({ group: 'readers', topics: [events], from: 'beginning' }).run({
-      eachMessage: ({ value }) => setTimeout(100, consumed.push(value)),
+      concurrency: 6,
+      // A stopping node waits for less time than the slow handlers take.
+      eachMessage: ({ value }) => setTimeout(value % 10 === 0 ? 3000 : 100, consumed.push(value)),
     }),
   ]);
   await Promise.all(clients.map((each) => each.serve({ topic: 'echo', group: 'echo' }, ({ value }) => value).ready()));

@@ -310,7 +310,7 @@ describe('the end of a membership', () => {
     expect(group.committed.get(0)).toBeLessThan(200);
   });
 
-  test('when its node shuts down, the consumer commits before it leaves, and then joins again', async () => {
+  test('when its node shuts down, the consumer commits, and takes its membership to the next without giving up a partition', async () => {
     const { server, group, append, next, settle, joined, errors } = await joinModelGroup();
     await append(0, 'a');
     group.assign(0);
@@ -319,7 +319,8 @@ describe('the end of a membership', () => {
     server.goodbye(0);
     void next();
     await joined(2);
-    expect([group.log.slice(0, 3), errors]).toEqual([['revoked 0', 'commit 0@1', 'leave 1'], []]);
+    expect([group.log, errors]).toEqual([['commit 0@1', 'leave 1'], []]);
+    expect(group.joins[1]?.memberId).toBe(group.joins[0]?.memberId);
   });
 
   test('records of a recreated topic are not delivered under the assignment of the old one', async () => {

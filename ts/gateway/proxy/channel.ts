@@ -141,11 +141,9 @@ export class Channel {
     if (frame.length === 0) return;
     this.#ports.count.bytes('received', frame.length);
     if (this.#deliver(frame)) return;
-    this.#ports.log.error?.(
-      { size: frame.length },
-      'closing a proxy connection: the other node sent a malformed or unexpected message',
-    );
-    this.close('the other node sent a malformed or unexpected message');
+    const reason = 'the other node sent a malformed or unexpected message';
+    this.#ports.log.info({ reason, size: frame.length }, 'closing a proxy connection');
+    this.close(reason);
   }
 
   #deliver(frame: Buffer): boolean {
