@@ -137,5 +137,5 @@ test('a group that waits for its turn keeps its lag, and costs no lookup', async
 
 test('a group with members gets its lag in seconds at once, behind any number without', async () => {
   const abandoned = Array.from({ length: 3000 }, (_, index) => ({ ...committed(`g${index}`, 0, 5), isIdle: true }));
-  expect((await setUp([1]).update([...abandoned, committed('running', 0, 5)])).at(-1)).toEqual(['running', 95, 1000]);
+  expect((await setUp([1]).update([...abandoned, committed('running', 0, 5)]))[0]).toEqual(['running', 95, 1000]);
 });
