@@ -72,6 +72,6 @@ test('an old cluster with 10,000 partitions restarts without fencing a bystander
 
   const health = () => admin.describeHealth();
   await expect.poll(health, patience).toMatchObject({ verdict: 'healthy', problems: [] });
-  await expect.poll(async () => (await health()).consumers.map(({ group }) => group), patience).toContain('slow');
+  await expect.poll(async () => (await health()).consumers.map(({ group }) => group), patience).toContain('sink');
   console.log((await cli.out(['cluster', 'status'])).match(/^memory.*/m)?.[0]);
 }, 1_800_000);

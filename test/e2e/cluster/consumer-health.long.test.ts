@@ -47,8 +47,11 @@ test('records that are deleted unread are a notice while the group is stopped, a
   await fill('short', numbers(1000));
   await client.admin.commitOffsets('late', [{ topic: 'short', partition: 0, offset: 14 }]);
   await client.admin.deleteRecords('short', 0, 950);
-  const problems = [{ summary: '936 records deleted unread', group: 'late', details: expect.stringContaining('retention.ms') }];
+  const problems = [
+    { summary: '936 uncommitted records deleted', group: 'late', details: expect.stringContaining('retention.ms') },
+  ];
   await expect.poll(health, patience).toMatchObject({ verdict: 'healthy', problems });
-  hang('late', 'short');
+  const resumed = client.consumer({ group: 'late', topics: ['short'], from: 'beginning', autoCommitIntervalMs: 100 });
+  resumed.run({ eachMessage: () => undefined }).catch(() => undefined);
   await expect.poll(health, patience).toMatchObject({ verdict: 'degraded', problems });
 }, 180_000);

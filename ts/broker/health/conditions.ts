@@ -124,9 +124,9 @@ export const clusterConditions: Readonly<Record<string, Condition>> = {
   ),
   SingleReplica: warning(minute, ({ partitions: { unreplicated }, view }) => {
     const [topic] = unreplicated;
-    const factor = Math.min(3, view.nodes.filter(({ departure }) => departure === undefined).length);
-    if (topic === undefined || factor < 2) return false;
-    const details = `run millrace topic alter ${topic} --replication-factor ${factor}`;
+    // With two replicas, a restart of either node would stop the writes.
+    if (topic === undefined || view.nodes.filter(({ departure }) => departure === undefined).length < 3) return false;
+    const details = `run millrace topic alter ${topic} --replication-factor 3`;
     return { summary: `${counted(unreplicated.length, 'topic')} with one replica`, details, topic };
   }),
   LeaderImbalance: warning(hour, ({ partitions }) =>
@@ -156,15 +156,15 @@ function drivesIn({ partitions }: Facts, states: readonly string[]): readonly Fi
 
 export const syncTimes = (readings: Readings) => readings.latencies('shard_journal_write_duration', 'drive', 0.1);
 
-/** A group that has no members and no limit may be abandoned, so all of those share one notice, for their first hour. */
+/** A group that has no limit and does not go on may be abandoned, so all of those share one notice, for their first hour. */
 function lostRecords({ groups, view, wallMs }: Facts): readonly Finding[] {
   const findingOf = ({ group, topic, lost }: GroupLag): Finding => ({
-    summary: `${counted(lost?.count ?? 0, 'record')} deleted unread`,
-    details: `group ${group} had not committed them; keep records for longer with millrace topic alter ${topic} --config retention.ms=…`,
+    summary: `${counted(lost?.count ?? 0, 'uncommitted record')} deleted`,
+    details: `group ${group} may never have read them; if retention deleted them, raise it with millrace topic alter ${topic} --config retention.ms=…`,
     ...{ group, topic, sinceMs: lost?.firstMs },
   });
   const losers = groups.lags.filter(({ lost }) => lost !== undefined);
-  const matters = ({ group, isIdle }: GroupLag) => !isIdle || view.groupConfigOf(group).lagMsMax !== undefined;
+  const matters = ({ group, lost }: GroupLag) => lost?.isPassed || view.groupConfigOf(group).lagMsMax !== undefined;
   const [stopped, ...others] = losers.filter((each) => !matters(each) && wallMs - (each.lost?.firstMs ?? 0) < lossKeptMs);
   const notice = stopped && findingOf(stopped);
   const more = others.length > 0 ? `, and more in ${counted(others.length, 'other group')}` : '';

@@ -14,8 +14,8 @@ export function laggingConsumers(view: ClusterView, { lags, uncommitted = [] }: 
     const lagMs = Math.round(1000 * seconds);
     const limitMs = view.groupConfigOf(group).lagMsMax;
     if (oldest === undefined || lagMs <= Math.min(lagMsMin, limitMs ?? lagMsMin)) return [];
-    const { partition, offset, committedAtMs } = oldest;
-    const facts = { hasMembers: !isIdle, lagRecords: records, lagMs, partition, offset, committedAtMs };
+    const { partition, offset, committedAtMs, hasNoCommit } = oldest;
+    const facts = { hasMembers: !isIdle, lagRecords: records, lagMs, partition, offset, committedAtMs, hasNoCommit };
     return { group, topic, ...facts, limitMs, lostRecords: lost?.count };
   });
 }

@@ -23,9 +23,18 @@ export interface GroupLag extends GroupTopic {
   readonly records: number | undefined;
   readonly seconds: number | undefined;
   /** Where the oldest record of the lag is, and when the group last committed there. */
-  readonly oldest?: Pick<Backlog, 'partition' | 'offset' | 'committedAtMs'> | undefined;
-  /** Records that were deleted before the group had committed them. `firstMs` and `lastMs` are when this node saw that. */
-  readonly lost?: { readonly count: number; readonly firstMs: number; readonly lastMs: number } | undefined;
+  readonly oldest?: Pick<Backlog, 'partition' | 'offset' | 'committedAtMs' | 'hasNoCommit'> | undefined;
+  readonly lost?: Loss | undefined;
+}
+
+/** Records that were deleted before the group had committed them. */
+interface Loss {
+  readonly count: number;
+  /** When this node first and last saw the group's offset below the log start. */
+  readonly firstMs: number;
+  readonly lastMs: number;
+  /** Whether its members have since gone on. Until then, it may be a group that keeps its offsets elsewhere. */
+  readonly isPassed: boolean;
 }
 
 /** A partition in which records wait for the group. */
@@ -33,7 +42,8 @@ interface Backlog {
   readonly partition: number;
   readonly offset: number;
   readonly end: number;
-  readonly committedAtMs: number | undefined;
+  readonly committedAtMs?: number | undefined;
+  readonly hasNoCommit?: true;
 }
 
 export interface GroupLagReport {
@@ -199,7 +209,11 @@ export class GroupLags {
     const { commits, series, records, lostCount } = measurement;
     const nowMs = this.#ports.clock.wallMs();
     const known = series.lag?.lost !== undefined && nowMs - series.lag.lost.lastMs < lossKeptMs ? series.lag.lost : undefined;
-    const lost = lostCount === 0 ? known : { count: lostCount, firstMs: known?.firstMs ?? nowMs, lastMs: nowMs };
+    const isPassed = known !== undefined && (known.isPassed || (lostCount === 0 && !commits.isIdle));
+    const lost =
+      lostCount > 0
+        ? { count: lostCount, firstMs: known?.firstMs ?? nowMs, lastMs: nowMs, isPassed }
+        : known && { ...known, isPassed };
     return { group: commits.group, topic: commits.topic, isIdle: commits.isIdle, records, ...this.#ageOf(measurement), lost };
   }
 
@@ -275,7 +289,7 @@ function measure(commits: CurrentCommits, starts: Offsets, ends: Offsets): Measu
     series.firstEnds?.set(partition, offset);
     if (end <= offset) continue;
     records += end - offset;
-    behind.push({ partition, offset, end, committedAtMs: undefined });
+    behind.push({ partition, offset, end, hasNoCommit: true });
   }
   return { commits, series, records, behind, lostCount };
 }

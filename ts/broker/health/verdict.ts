@@ -69,6 +69,7 @@ const consumerSchema = typed<ConsumerLag>({
   partition: count,
   offset: count,
   committedAtMs: optional(number),
+  hasNoCommit: optional(boolean),
   limitMs: optional(count),
   lostRecords: optional(count),
 });

@@ -26,9 +26,11 @@ export function consumerText(consumer: ConsumerLag, nowMs: number): string {
   return [
     `${counted(lagRecords, 'record')} and ${durationText(lagMs)} behind on ${topic}`,
     limitMs !== undefined && `limit ${durationText(limitMs)}`,
-    `at offset ${offset} of partition ${partition}`,
+    consumer.hasNoCommit
+      ? `no commit in partition ${partition} since it ended at ${offset}`
+      : `at offset ${offset} of partition ${partition}`,
     committedAtMs !== undefined && `last commit there ${durationText(Math.max(0, nowMs - committedAtMs))} ago`,
-    lostRecords !== undefined && `${counted(lostRecords, 'record')} deleted unread`,
+    lostRecords !== undefined && `${counted(lostRecords, 'uncommitted record')} deleted`,
     !hasMembers && 'no members',
   ]
     .filter(Boolean)

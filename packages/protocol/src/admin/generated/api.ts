@@ -360,6 +360,8 @@ export interface ConsumerLag {
   readonly offset: number;
   /** When the group last committed in that partition. Absent if it never has, and for a queue. */
   readonly committedAtMs?: number | undefined;
+  /** The lag then counts from where the partition ended when the group was first seen. */
+  readonly hasNoCommit?: boolean | undefined;
   /** The group config lag.max.ms. */
   readonly limitMs?: number | undefined;
   /** Records that were deleted before the group had committed them. */

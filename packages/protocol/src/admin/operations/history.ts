@@ -96,6 +96,7 @@ const consumerLag = is.named('ConsumerLag', {
   partition: is.integer(),
   offset: is.integer(),
   committedAtMs: figure('When the group last committed in that partition. Absent if it never has, and for a queue'),
+  hasNoCommit: is.optional(is.boolean('The lag then counts from where the partition ended when the group was first seen')),
   limitMs: is.optional(is.integer('The group config lag.max.ms')),
   lostRecords: is.optional(is.integer('Records that were deleted before the group had committed them')),
 });
