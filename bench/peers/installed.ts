@@ -47,7 +47,7 @@ async function install(name: string, pinned: string, build: (home: string) => Pr
   return home;
 }
 
-/** Installs the packages pinned by a folder's package-lock.json. Returns the directory that has their `node_modules`. */
+/** Runs `npm ci` for the folder's package-lock.json in a cache directory, and returns that directory. */
 export function installedNpmPackages(folder: string): Promise<string> {
   const pins = ['package.json', 'package-lock.json'].map((name) => join(folder, name));
   return installed(basename(folder), pins, async (draft) => {

@@ -35,7 +35,7 @@ const scrapeTimeoutMs = 5_000;
 export class NodeWatch {
   /** The reason why metrics are missing. */
   problem: string | undefined;
-  /** The nodes that have responded before, and now refuse connections. */
+  /** The nodes that count as down: they were reachable earlier in the run, and now refuse connections. */
   readonly refusingIds = new Set<number>();
   readonly #source: MetricsSource;
   readonly #gateways = new Map<number, string>();

@@ -156,7 +156,7 @@ function drivesIn({ partitions }: Facts, states: readonly string[]): readonly Fi
 
 export const syncTimes = (readings: Readings) => readings.latencies('shard_journal_write_duration', 'drive', 0.1);
 
-/** A group that has no limit and does not go on may be abandoned, so all of those share one notice, for their first hour. */
+/** Warns if a group has `lag.max.ms` or has committed past the gap. Others may be abandoned, and share one notice for an hour. */
 function lostRecords({ groups, view, wallMs }: Facts): readonly Finding[] {
   const findingOf = ({ group, topic, lost }: GroupLag): Finding => ({
     summary: `${counted(lost?.count ?? 0, 'uncommitted record')} deleted`,

@@ -33,7 +33,7 @@ interface Loss {
   /** When this node first and last saw the group's offset below the log start. */
   readonly firstMs: number;
   readonly lastMs: number;
-  /** Whether its members have since gone on. Until then, it may be a group that keeps its offsets elsewhere. */
+  /** Whether a running group has since committed past the gap. One that never does may store its offsets elsewhere. */
   readonly isPassed: boolean;
 }
 
@@ -126,7 +126,7 @@ export class GroupLags {
   readonly #ports: GroupLagPorts;
   readonly #selector = new SeriesSelector(groupCommitsMax);
   #series = new Map<string, Series>();
-  /** Log starts from before the present commits were read. Newer ones could have followed a newer commit. */
+  /** Log start offsets from earlier updates. With current ones, a commit followed by DeleteRecords would look like a loss. */
   #starts: Bounds = new Map();
   #nextUpdateMs = Number.NEGATIVE_INFINITY;
 

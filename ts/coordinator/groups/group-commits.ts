@@ -17,7 +17,7 @@ export interface GroupCommits extends GroupTopic {
 /** What one shard reports for the lag metrics. */
 export interface ReportedCommits {
   readonly commits: readonly GroupCommits[];
-  /** Groups without members take turns. These are not due, and keep their previous lag. */
+  /** Empty groups are reported round-robin. This report skips these, so their previous lag stays in use. */
   readonly waiting?: readonly GroupTopic[];
   /** The number of pairs of group and topic, including those that were left out. */
   readonly totalCount: number;
@@ -27,7 +27,7 @@ export interface ReportedCommits {
 
 /** Maximum number of group-topic pairs that a node reports. Each becomes two metric series. */
 export const groupCommitsMax = 10_000;
-/** A shard reports the offsets of about this many pairs without members at a time. */
+/** About how many group-topic pairs of empty groups a shard includes in one report. */
 export const idlePerReport = 100;
 /** Maximum number of subscribed topics without offsets that are reported for one group. */
 export const uncommittedTopicsMax = 10;

@@ -54,7 +54,10 @@ const batchSize = 16 << 10;
 
 export type LogClient = Pick<Client, 'history'> & { readonly admin: Pick<Client['admin'], 'listOffsets' | 'importBatches'> };
 
-/** Reads rows, and appends changes only if no other writer has done so since `open`. After an error it is of no further use. */
+/**
+ * Reads and writes the scheduler's records. Each append names the log end offset that it expects, which fences a former leader.
+ * After any error, open a new instance.
+ */
 export class Rows {
   readonly #client: LogClient;
   /** The offset of the first change that has not been stored. */

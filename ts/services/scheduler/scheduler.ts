@@ -1,5 +1,5 @@
-// Runs on the node that leads __scheduled_jobs, and works in turns. A turn reads the rows of the waiting requests and of the due
-// jobs, decides, and appends the changes. Only then does it respond, and send the jobs. See decision 0195.
+// Runs on the node that leads __scheduled_jobs, in a loop. Each iteration, or turn, reads the rows of the waiting requests and
+// of the due jobs, decides, and appends the changes. Only then does it respond, and send the jobs. See decision 0195.
 //
 // Invariants:
 //
@@ -29,9 +29,9 @@ interface Request {
   respond(changed: ScheduleChanged): void;
 }
 
-/** Applies to a turn's requests, and again to its due jobs. A turn ends with what has reached it. */
+/** One turn takes about this many bytes of requests, and as many of due jobs. */
 const turnSize = 512 << 10;
-/** What a job adds to a size, apart from its record. */
+/** Estimated bytes of bookkeeping for each job, on top of its record. */
 const jobSize = 512;
 const waitingSizeMax = 64 << 20;
 /** The wall clock can jump, so the scheduler looks at it this often. */
@@ -44,7 +44,7 @@ export class Scheduler implements SchedulerService {
   /** The topics that have ever had a job. The one whose jobs have waited longest for a turn is first. */
   readonly #topics = new Map<TopicId, TopicJobs>();
   readonly #requests: Request[] = [];
-  /** Resolves when the next turn has ended. */
+  /** Resolves when the next iteration of `run` has stored its changes. */
   #turnEnded = deferred();
   #wakeUp = deferred();
   #waitingSize = 0;
@@ -79,7 +79,7 @@ export class Scheduler implements SchedulerService {
     }
   }
 
-  /** With an error, `run` rejects. */
+  /** Ends `run`, which rejects with `error` if one is given. */
   stop(error?: unknown): void {
     if (this.#stop.signal.aborted) return;
     this.#error = error;

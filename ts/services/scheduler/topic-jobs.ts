@@ -31,9 +31,9 @@ export class TopicJobs {
   readonly sender: Sender;
   /** Set while claimed jobs are being sent. */
   sending: Promise<void> | undefined;
-  /** The jobs of the latest claim that repeat. Only they can be cancelled while they are being sent. */
+  /** The IDs of the repeating jobs in the batches in flight. Cancelling one of them waits until those batches are stored. */
   repeatIds: readonly string[] = [];
-  /** The batches that the next turn stores in place of those that are being sent. */
+  /** Single-record retries of a rejected batch. The next turn stores them as the `sending` row, before they are produced. */
   replacement: readonly OutgoingBatch[] | undefined;
   readonly #rows: Rows;
   #timers: Timers;

@@ -79,7 +79,7 @@ const request = { countMax: 1000, sizeMax: 1000 << 10 };
 const base64 = (bytes: Uint8Array | null) => bytes && btoa(latin1Of(bytes));
 const rounded = (time: Date | number | undefined) => (time === undefined ? undefined : Math.ceil(Number(time)));
 
-/** Sends the calls of `schedule` and `cancel`. Those of one topic take effect in their order, and share requests. */
+/** Batches `schedule` and `cancel` calls into requests. Each topic has one request in flight, so its calls apply in order. */
 export class Schedules {
   readonly #context: Context;
   readonly #admin: Admin;

@@ -1808,7 +1808,7 @@ export interface AdminCalls<Topic = string> {
     readonly jobs: ReadonlyArray<{
       /** When the job is due, or was. Absent with an error. */
       readonly atMs?: number | undefined;
-      /** False if the same job is scheduled already, or was sent within the last hour. */
+      /** False for a duplicate: an identical job with this ID is pending, or was produced in the last hour. */
       readonly isNew?: boolean | undefined;
       readonly error?: ErrorDetails | undefined;
     }>;

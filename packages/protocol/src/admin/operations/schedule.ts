@@ -33,7 +33,9 @@ export const scheduleOperations: is.AdminOperations = {
       jobs: is.array(
         is.object({
           atMs: is.optional(is.integer('When the job is due, or was. Absent with an error')),
-          isNew: is.optional(is.boolean('False if the same job is scheduled already, or was sent within the last hour')),
+          isNew: is.optional(
+            is.boolean('False for a duplicate: an identical job with this ID is pending, or was produced in the last hour'),
+          ),
           error: is.optional(is.failure),
         }),
       ),
