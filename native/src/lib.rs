@@ -13,7 +13,6 @@ pub mod compaction;
 pub mod consensus;
 #[cfg(not(feature = "loom"))]
 pub mod fast_path;
-pub mod fatal;
 pub mod io;
 #[cfg(not(feature = "loom"))]
 pub mod key_index;

@@ -36,7 +36,6 @@ export const napi: Rule = (tree) =>
  * No row lists `testing`, so only tests use it.
  */
 const mayUse: Readonly<Record<string, readonly string[]>> = {
-  fatal: [],
   latency_histogram: [],
   'protocol::records': [],
   io: ['protocol::records'],
@@ -48,7 +47,7 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
   'storage::reserve': ['io'],
   'storage::replica': ['storage::types'],
   'storage::log': ['io', 'protocol::records', 'storage::replica', 'storage::reserve', 'storage::types'],
-  storage: ['fatal', 'io', 'latency_histogram', 'protocol::records', 'ring'],
+  storage: ['io', 'latency_histogram', 'protocol::records', 'ring'],
   consensus: ['io', 'storage::journal', 'storage::types'],
   'storage::topics': ['consensus', 'io', 'storage'],
   push: ['io', 'net', 'protocol', 'storage'],
@@ -60,7 +59,6 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
     'compaction',
     'consensus',
     'fast_path',
-    'fatal',
     'io',
     'key_index',
     'latency_histogram',

@@ -2,15 +2,9 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { exitCodes } from './exit-codes.js';
 
-function rustTable(): Map<string, number> {
-  const source = readFileSync(new URL('../../native/src/fatal.rs', import.meta.url), 'utf8');
-  const rows = source.matchAll(/^\s+([A-Z]\w+) = (\d+),$/gm);
-  return new Map([...rows].map(([, name = '', code]) => [name.charAt(0).toLowerCase() + name.slice(1), Number(code)]));
-}
-
-test('Rust and TypeScript define the same exit codes', () => {
-  const typescriptTable = new Map(Object.entries(exitCodes).map(([name, { code }]) => [name, code]));
-  expect(typescriptTable).toEqual(rustTable());
+test('a panic in Rust ends the process with the code of a broken invariant', () => {
+  const source = readFileSync(new URL('../../native/src/binding/mod.rs', import.meta.url), 'utf8');
+  expect(source).toContain(`const INVARIANT_BROKEN_EXIT_CODE: i32 = ${exitCodes.invariantBroken.code};`);
 });
 
 test('exit codes are unique', () => {

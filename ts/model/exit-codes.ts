@@ -1,5 +1,4 @@
-// Process exit codes. native/src/fatal.rs has the same table, and a test keeps the two equal. docs/generated/exit-codes.md
-// is generated from this table.
+// Process exit codes. docs/generated/exit-codes.md is generated from this table.
 
 export const exitCodes = {
   done: { code: 0, meaning: 'done' },

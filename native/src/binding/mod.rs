@@ -50,13 +50,15 @@ mod usage;
 pub mod wakeup;
 pub mod websocket;
 
-use crate::fatal::ExitCode;
 use crate::io::exit_immediately;
 use std::panic::{catch_unwind, AssertUnwindSafe};
+
+/// See ts/model/exit-codes.ts.
+const INVARIANT_BROKEN_EXIT_CODE: i32 = 13;
 
 /// Wraps every exported function and exits the process on a panic. A panic is a bug: it must not unwind into Node, which
 /// would abort without a reason, and must not leave half-updated state that keeps serving. The panic hook has already
 /// printed the reason.
 pub(crate) fn guarded<T>(work: impl FnOnce() -> T) -> T {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| exit_immediately(ExitCode::InvariantBroken as i32))
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| exit_immediately(INVARIANT_BROKEN_EXIT_CODE))
 }

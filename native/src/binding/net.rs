@@ -92,7 +92,6 @@ pub struct BindingNetCounters {
     /// Number of times a connection waited for receive memory.
     pub waits: f64,
     pub pool_used: f64,
-    pub pool_used_max: f64,
     /// Connections currently waiting for receive memory.
     pub waiting: u32,
     /// Sockets whose send buffer is full.
@@ -575,7 +574,6 @@ impl BindingNet {
                 buffered_size: exact(counters.buffered_size),
                 waits: exact(counters.waits),
                 pool_used: exact(pool.used() as u64),
-                pool_used_max: exact(pool.used_max as u64),
                 waiting: net.waiting_count() as u32,
                 full_sockets: full.count as u32,
                 unread_sockets: full.blocked_by_reader as u32,

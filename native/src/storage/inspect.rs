@@ -15,7 +15,6 @@ mod tests;
 
 use super::topics::{is_fresh, ReadTopics, Topics};
 use super::{recover, Catalog, OpenError, OpenOptions, ReadError, Recovered};
-use crate::fatal::ExitCode;
 use crate::io::disk::task::block_on;
 use crate::io::{AlignedBuffer, Io, IoError, OpenMode, BLOCK_SIZE};
 use crate::storage::journal::writer::JournalConfig;
@@ -70,17 +69,6 @@ pub enum VerifyOutcome {
     Clean,
     TornTail,
     Corrupt,
-}
-
-impl VerifyOutcome {
-    #[must_use]
-    pub fn exit_code(self) -> ExitCode {
-        match self {
-            Self::Clean => ExitCode::Done,
-            Self::TornTail => ExitCode::TornTail,
-            Self::Corrupt => ExitCode::VerifyCorrupt,
-        }
-    }
 }
 
 impl Finding {

@@ -5,7 +5,7 @@
 //! flight between calls: the caller gets its memory back when a receive or send returns. That is why ring memory and
 //! JavaScript buffers can be borrowed for a call (durability.md rules 17 and 21).
 //!
-//! Every implementation guarantees the following, which `suite` tests:
+//! Every implementation guarantees the following, which `contract_tests` checks:
 //!
 //! - A watched socket is reported readable once after data, EOF or an error arrives, and not again until a receive has
 //!   returned fewer bytes than requested. A short receive means that the socket is drained, unless `has_ended` was reported:
@@ -16,12 +16,12 @@
 
 mod calls;
 mod congestion;
+#[cfg(test)]
+mod contract_tests;
 mod disconnect;
 mod epoll;
 #[cfg(any(test, feature = "testing", feature = "simulation"))]
 pub mod sim;
-#[cfg(test)]
-mod suite;
 pub mod tls;
 mod uring;
 
@@ -38,10 +38,8 @@ use std::os::fd::{OwnedFd, RawFd};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SocketId(pub i32);
 
-/// Identifies a socket in readiness events. The caller chooses it, never reuses it, and keeps it below `NUMBER_MAX`.
+/// Identifies a socket in readiness events. The caller chooses it, never reuses it, and keeps it below 2^54.
 pub type SocketNumber = u64;
-
-pub const NUMBER_MAX: SocketNumber = 1 << 54;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Readiness {

@@ -7,7 +7,7 @@ pub mod compression;
 pub mod crc32c;
 pub mod decode;
 #[cfg(test)]
-mod golden;
+mod golden_tests;
 pub mod key_set;
 pub mod marker;
 pub mod masked;

@@ -77,7 +77,7 @@ impl<'message> FieldReader<'message> {
 
 /// Encodes the fields of one small message into a fixed buffer. Large byte fields and nested messages get only their tag and
 /// length here. Zero values are omitted.
-pub(super) struct FieldWriter {
+pub(crate) struct FieldWriter {
     bytes: [u8; SIZE_MAX],
     size: usize,
 }

@@ -14,7 +14,9 @@ mod produce_message;
 mod replies;
 mod rows;
 
+#[cfg(any(test, feature = "testing"))]
+pub(crate) use fields::FieldWriter;
 pub use ping::{read_ping, write_pong, NodeStatus};
-pub use produce_message::{read_credit, write_client_message, ProduceEntry, ProduceMessage};
+pub use produce_message::{read_credit, ProduceEntry, ProduceMessage};
 pub use replies::{write_produce_reply, write_push_head, write_unacknowledged_reply, Push, StoredBatch};
 pub use rows::{compress_rows, encode_heartbeat, encode_row, encode_rows_head, write_log_start, Rank, RowFields, RowsHead};

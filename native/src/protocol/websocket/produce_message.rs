@@ -5,7 +5,7 @@
 //!   22 credit: 1 subscription id · 2 size
 //! ```
 
-use super::fields::{FieldReader, FieldWriter};
+use super::fields::FieldReader;
 use crate::protocol::records::masked::Masked;
 use std::ops::Range;
 
@@ -89,27 +89,6 @@ pub fn read_credit(message: Masked) -> Option<(u32, u32)> {
         seen.insert(field)
     })?;
     Some(credit)
-}
-
-/// Encodes the message as a client would, for tests and for inspecting what was decoded. `bytes` is the buffer that
-/// `message` was decoded from.
-#[must_use]
-pub fn write_client_message(bytes: &[u8], message: &ProduceMessage) -> Vec<u8> {
-    let mut body = FieldWriter::new()
-        .number(1, message.acks.into())
-        .number(2, message.timeout_ms.into())
-        .number(3, message.durability_min.into())
-        .as_slice()
-        .to_vec();
-    for ProduceEntry { topic, partition, batch } in &message.entries {
-        let topic = [FieldWriter::new().begin_bytes(1, topic.len()).as_slice(), &bytes[topic.clone()]].concat();
-        let head = FieldWriter::new().number(2, (*partition).into()).begin_bytes(3, batch.len());
-        let size = topic.len() + head.as_slice().len() + batch.len();
-        let parts = [FieldWriter::new().begin_bytes(4, size).as_slice(), &topic, head.as_slice(), &bytes[batch.clone()]].concat();
-        body.extend_from_slice(&parts);
-    }
-    let head = FieldWriter::new().number(1, message.request_id.into()).begin_bytes(10, body.len());
-    [head.as_slice(), &body].concat()
 }
 
 fn read_entry(message: Masked, part: Range<usize>) -> Option<ProduceEntry> {

@@ -170,12 +170,6 @@ mod long {
     }
 }
 
-#[test]
-fn each_outcome_has_its_exit_code() {
-    let codes = [VerifyOutcome::Clean, VerifyOutcome::TornTail, VerifyOutcome::Corrupt].map(|outcome| outcome.exit_code() as i32);
-    assert_eq!(codes, [0, 3, 4]);
-}
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stop {
     Close,

@@ -179,6 +179,10 @@ impl Recovery<'_> {
                     self.handle_corrupt(id, format!("{id:?}: an earlier startup found it damaged"))?
                 }
                 (Ok(identity), Some(record)) if identity.partition == id => {
+                    if saved.is_none() {
+                        let what = "its file of idle producers is damaged or missing, so they are rebuilt from the log";
+                        self.report.damaged.push(format!("{id:?}: {what}"));
+                    }
                     let producers = ProducerState::from_record(record, saved.as_deref().unwrap_or_default())
                         .map_err(|_| ReplayError::Corrupt(format!("checkpoint of {id:?} has invalid producers")));
                     match producers.and_then(|state| Replay::from_record(record, state, config, names, self.options.wall_ms)) {

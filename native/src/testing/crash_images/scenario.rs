@@ -1,6 +1,6 @@
 use super::ack_line::{AckLine, ACK_NOTE, BUFFERED_TOPIC_NOTE};
 use crate::io::disk::sim::{Random, SimDisk, TraceDisk};
-use crate::io::disk::trace::{TraceError, TraceReader, TraceRecord, TracedOp};
+use crate::io::disk::sim::{TraceError, TraceReader, TraceRecord, TracedOp};
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 

@@ -8,7 +8,7 @@ use super::scenario::Scenario;
 use super::watchdog::Watchdog;
 use super::workload;
 use crate::io::disk::sim::SimDisk;
-use crate::io::disk::trace::{TraceRecord, TracedOp};
+use crate::io::disk::sim::{TraceRecord, TracedOp};
 use crate::testing::sim::scale::Scale;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

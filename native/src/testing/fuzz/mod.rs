@@ -21,7 +21,7 @@ mod leader_epochs;
 mod metadata_journal;
 mod mutate;
 mod offset_index;
-mod produce_messages;
+pub mod produce_messages;
 mod producer_state;
 mod records;
 mod replication_frames;

@@ -3,7 +3,7 @@
 
 use super::{seed, Seed};
 use crate::protocol::records::masked::{Mask, Masked};
-use crate::protocol::websocket::{read_credit, read_ping, write_client_message, ProduceMessage};
+use crate::protocol::websocket::{read_credit, read_ping, FieldWriter, ProduceEntry, ProduceMessage};
 
 pub fn run(bytes: &[u8]) {
     let mut message = ProduceMessage::default();
@@ -52,6 +52,26 @@ pub fn seeds() -> Vec<Seed> {
         seed("ping", vec![8, 7, 0x1a, 0]),
         seed("credit", vec![0xb2, 1, 5, 8, 7, 0x10, 0xff, 0x7f]),
     ]
+}
+
+/// Encodes the message as a client would. `bytes` is the buffer that `message` was decoded from.
+#[must_use]
+pub fn write_client_message(bytes: &[u8], message: &ProduceMessage) -> Vec<u8> {
+    let mut body = FieldWriter::new()
+        .number(1, message.acks.into())
+        .number(2, message.timeout_ms.into())
+        .number(3, message.durability_min.into())
+        .as_slice()
+        .to_vec();
+    for ProduceEntry { topic, partition, batch } in &message.entries {
+        let topic = [FieldWriter::new().begin_bytes(1, topic.len()).as_slice(), &bytes[topic.clone()]].concat();
+        let head = FieldWriter::new().number(2, (*partition).into()).begin_bytes(3, batch.len());
+        let size = topic.len() + head.as_slice().len() + batch.len();
+        let parts = [FieldWriter::new().begin_bytes(4, size).as_slice(), &topic, head.as_slice(), &bytes[batch.clone()]].concat();
+        body.extend_from_slice(&parts);
+    }
+    let head = FieldWriter::new().number(1, message.request_id.into()).begin_bytes(10, body.len());
+    [head.as_slice(), &body].concat()
 }
 
 #[cfg(test)]

@@ -27,11 +27,13 @@ mod ranges;
 #[cfg(test)]
 mod tests;
 mod trace_disk;
+mod trace_reader;
 
 pub use disk::{DiskSnapshot, SimDisk, SimOptions};
 pub use faults::{Fault, FaultPlan, OpKind};
 pub use random::Random;
 pub use trace_disk::{Contradiction, TraceDisk};
+pub use trace_reader::{TraceError, TraceReader, TraceRecord, TracedOp};
 
 use crate::io::{Completion, DirEntry, EventFd, Io, IoError, IoResult, Op, SharedSlice, Token};
 use job::ClientId;

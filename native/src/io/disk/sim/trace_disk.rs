@@ -16,7 +16,7 @@ use super::file_system::WriteOutcome;
 use super::job::{Job, Payload, Work};
 use super::namespace::InodeId;
 use super::power::Image;
-use crate::io::disk::trace::{TraceRecord, TracedOp};
+use super::trace_reader::{TraceRecord, TracedOp};
 use crate::io::{FileId, IoError, IoResult, OpenMode};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;

@@ -33,49 +33,24 @@
 //! submitted before a note and completes after it, any part of the write may be on disk at the note. A sync that completes
 //! before a note covers every write that completed before that sync was submitted.
 
-use crate::io::{FileId, IoError, IoResult, Op, OpenMode, ReadAheadOp};
+use crate::io::{FileId, IoResult, Op, OpenMode, ReadAheadOp};
 use crate::protocol::records::crc32c::crc32c;
-use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-pub(super) const MAGIC: [u8; 8] = *b"mill-iot";
-pub(super) const VERSION: u32 = 1;
-pub(super) const HEADER_SIZE: usize = 16;
-pub(super) const FRAME_SIZE: usize = 8;
+pub(in crate::io) const MAGIC: [u8; 8] = *b"mill-iot";
+pub(in crate::io) const VERSION: u32 = 1;
+pub(in crate::io) const HEADER_SIZE: usize = 16;
+pub(in crate::io) const FRAME_SIZE: usize = 8;
 
-/// An operation as stored in the trace. Writes carry a copy of their bytes instead of pointers.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TracedOp {
-    Open { path: PathBuf, mode: OpenMode },
-    Close { file: FileId },
-    Read { file: FileId, position: u64, size: u64 },
-    Write { file: FileId, position: u64, bytes: Vec<u8>, is_durable: bool },
-    DirectWrite { file: FileId, position: u64, bytes: Vec<u8> },
-    Sync { file: FileId },
-    StartWriteback { file: FileId, position: u64, size: u64 },
-    Allocate { file: FileId, position: u64, size: u64 },
-    SetSize { file: FileId, size: u64 },
-    MakeDir { path: PathBuf },
-    Rename { from: PathBuf, to: PathBuf },
-    Unlink { path: PathBuf },
-    RemoveDir { path: PathBuf },
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TraceRecord {
-    Submit { io: u32, operation: u64, op: TracedOp },
-    Complete { io: u32, operation: u64, result: IoResult<u64> },
-    Note { kind: u32, bytes: Vec<u8> },
-}
-
-const OPEN_MODES: [OpenMode; 5] = [OpenMode::Read, OpenMode::Write, OpenMode::CreateNew, OpenMode::Direct, OpenMode::Directory];
+pub(in crate::io) const OPEN_MODES: [OpenMode; 5] =
+    [OpenMode::Read, OpenMode::Write, OpenMode::CreateNew, OpenMode::Direct, OpenMode::Directory];
 
 fn index_of<T: PartialEq>(table: &[T], value: &T) -> u8 {
     table.iter().position(|entry| entry == value).expect("the table lists every value") as u8
 }
 
-// Encoding. Bodies are appended to a reused buffer.
+// Bodies are appended to a reused buffer.
 
 pub(super) fn header() -> [u8; HEADER_SIZE] {
     let mut header = [0; HEADER_SIZE];
@@ -84,7 +59,7 @@ pub(super) fn header() -> [u8; HEADER_SIZE] {
     header
 }
 
-pub(super) fn frame(body: &[u8]) -> [u8; FRAME_SIZE] {
+pub(in crate::io) fn frame(body: &[u8]) -> [u8; FRAME_SIZE] {
     let mut frame = [0; FRAME_SIZE];
     frame[..4].copy_from_slice(&(body.len() as u32).to_le_bytes());
     frame[4..].copy_from_slice(&crc32c(body).to_le_bytes());
@@ -161,87 +136,4 @@ fn put_path(body: &mut Vec<u8>, path: &Path) {
     let bytes = &bytes[..bytes.len().min(usize::from(u16::MAX))];
     body.extend((bytes.len() as u16).to_le_bytes());
     body.extend_from_slice(bytes);
-}
-
-// Decoding. `None` means that the body is malformed although its checksum is valid.
-
-pub(super) fn parse(body: &[u8]) -> Option<TraceRecord> {
-    let mut body = Body(body);
-    let record = match body.u8()? {
-        1 => TraceRecord::Submit { io: body.u32()?, operation: body.u64()?, op: parse_op(&mut body)? },
-        2 => {
-            let (io, operation) = (body.u32()?, body.u64()?);
-            let number = body.u64()? as i64;
-            let error = || i32::try_from(number.unsigned_abs()).map(IoError).ok();
-            let result = if number < 0 { Err(error()?) } else { Ok(number as u64) };
-            TraceRecord::Complete { io, operation, result }
-        }
-        3 => TraceRecord::Note { kind: body.u32()?, bytes: body.rest() },
-        _ => return None,
-    };
-    body.0.is_empty().then_some(record)
-}
-
-fn parse_op(body: &mut Body) -> Option<TracedOp> {
-    Some(match body.u8()? {
-        1 => {
-            let mode = *OPEN_MODES.get(usize::from(body.u8()?))?;
-            TracedOp::Open { mode, path: body.path()? }
-        }
-        2 => TracedOp::Close { file: body.file()? },
-        3 => TracedOp::Read { file: body.file()?, position: body.u64()?, size: body.u64()? },
-        4 => {
-            let (file, position) = (body.file()?, body.u64()?);
-            let is_durable = body.u8()? != 0;
-            TracedOp::Write { file, position, is_durable, bytes: body.rest() }
-        }
-        5 => TracedOp::Sync { file: body.file()? },
-        6 => TracedOp::StartWriteback { file: body.file()?, position: body.u64()?, size: body.u64()? },
-        7 => TracedOp::Allocate { file: body.file()?, position: body.u64()?, size: body.u64()? },
-        8 => TracedOp::SetSize { file: body.file()?, size: body.u64()? },
-        9 => TracedOp::MakeDir { path: body.path()? },
-        10 => TracedOp::Rename { from: body.path()?, to: body.path()? },
-        11 => TracedOp::Unlink { path: body.path()? },
-        12 => TracedOp::RemoveDir { path: body.path()? },
-        13 => TracedOp::DirectWrite { file: body.file()?, position: body.u64()?, bytes: body.rest() },
-        _ => return None,
-    })
-}
-
-/// The unread remainder of a record body.
-struct Body<'a>(&'a [u8]);
-
-impl Body<'_> {
-    fn take<const SIZE: usize>(&mut self) -> Option<[u8; SIZE]> {
-        let (taken, rest) = self.0.split_first_chunk()?;
-        self.0 = rest;
-        Some(*taken)
-    }
-
-    fn u8(&mut self) -> Option<u8> {
-        self.take::<1>().map(|[byte]| byte)
-    }
-
-    fn u32(&mut self) -> Option<u32> {
-        self.take().map(u32::from_le_bytes)
-    }
-
-    fn u64(&mut self) -> Option<u64> {
-        self.take().map(u64::from_le_bytes)
-    }
-
-    fn file(&mut self) -> Option<FileId> {
-        self.u32().map(FileId)
-    }
-
-    fn path(&mut self) -> Option<PathBuf> {
-        let size = usize::from(self.take().map(u16::from_le_bytes)?);
-        let (path, rest) = self.0.split_at_checked(size)?;
-        self.0 = rest;
-        Some(PathBuf::from(OsStr::from_bytes(path)))
-    }
-
-    fn rest(&mut self) -> Vec<u8> {
-        std::mem::take(&mut self.0).to_vec()
-    }
 }

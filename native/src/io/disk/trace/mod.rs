@@ -1,14 +1,11 @@
 //! Records an `Io`'s operations as they happen, for a checker that rebuilds every disk image that a crash could have left
 //! (durability.md rule 25). `format` describes the file and its ordering guarantees.
 
-mod format;
-mod reader;
+pub(in crate::io) mod format;
 #[cfg(test)]
 mod tests;
 mod writer;
 
-pub use format::{TraceRecord, TracedOp};
-pub use reader::{TraceError, TraceReader};
 pub use writer::Trace;
 
 use crate::io::{Completion, DirEntry, Io, IoResult, Op, Token};

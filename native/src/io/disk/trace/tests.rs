@@ -1,5 +1,5 @@
 use super::*;
-use crate::io::disk::sim::{SimDisk, SimIo};
+use crate::io::disk::sim::{SimDisk, SimIo, TraceError, TraceReader, TraceRecord, TracedOp};
 use crate::io::{AlignedBuffer, Blocking, FileId, IoError, OpenMode};
 use proptest::prelude::*;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! What the TLS layer adds to the contract that `suite` tests. The sockets are simulated.
+//! What the TLS layer adds to the contract that `contract_tests` checks. The sockets are simulated.
 
 use super::test_client::{credentials, server_session, Authority, TlsClient, AUTHORITY};
 use super::*;

@@ -29,9 +29,7 @@ mod validate;
 pub use error::BatchError;
 pub use header::{size_of_batch, Attributes, BatchHeader};
 pub use split::{split_batches, SplitBatches};
-pub use stamp::{
-    stamp_assigned, stamp_base_offset, stamp_compacted, stamp_compression, stamp_leader_epoch, stamp_log_append_time, Stamp,
-};
+pub use stamp::{stamp_assigned, stamp_compacted, stamp_compression, stamp_log_append_time, Stamp};
 pub use validate::{validate, BatchRules, Origin};
 
 pub const HEADER_SIZE: usize = 61;

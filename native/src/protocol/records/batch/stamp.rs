@@ -1,6 +1,6 @@
 use super::{
-    field, Attributes, ATTRIBUTES_AT, CRC_AT, FIRST_TIMESTAMP_AT, LEADER_EPOCH_AT, LENGTH_AT, MAX_TIMESTAMP_AT, PREFIX_SIZE,
-    PRODUCER_ID_AT, RECORDS_COUNT_AT,
+    field, Attributes, ATTRIBUTES_AT, CRC_AT, FIRST_TIMESTAMP_AT, LENGTH_AT, MAX_TIMESTAMP_AT, PREFIX_SIZE, PRODUCER_ID_AT,
+    RECORDS_COUNT_AT,
 };
 use crate::protocol::records::crc32c::{crc32c, Crc32c};
 
@@ -26,16 +26,6 @@ pub fn stamp_assigned(base_offset: i64, size: u32, leader_epoch: i32) -> Stamp<1
     bytes[8..12].copy_from_slice(&(size - PREFIX_SIZE as u32).to_be_bytes());
     bytes[12..].copy_from_slice(&leader_epoch.to_be_bytes());
     Stamp { at: 0, bytes }
-}
-
-#[must_use]
-pub fn stamp_base_offset(base_offset: i64) -> Stamp<8> {
-    Stamp { at: 0, bytes: base_offset.to_be_bytes() }
-}
-
-#[must_use]
-pub fn stamp_leader_epoch(leader_epoch: i32) -> Stamp<4> {
-    Stamp { at: LEADER_EPOCH_AT, bytes: leader_epoch.to_be_bytes() }
 }
 
 /// Sets the timestamp type to LogAppendTime and the max timestamp to `now`, and recomputes the CRC. The stamp spans from the

@@ -270,10 +270,6 @@ fn stamps_change_only_their_own_fields() {
     let before = validate(&batch, &CLIENT).unwrap();
     assert_eq!(header, BatchHeader { base_offset: 4_000_000_000, leader_epoch: 9, ..before });
     assert_eq!(stamped[MAGIC_AT..], batch[MAGIC_AT..]);
-    let mut stamped_separately = batch.clone();
-    stamp_base_offset(4_000_000_000).apply(&mut stamped_separately);
-    stamp_leader_epoch(9).apply(&mut stamped_separately);
-    assert_eq!(stamped_separately, stamped);
 
     stamp_log_append_time(&batch, 77_777).apply(&mut stamped);
     let timed = validate(&stamped, &REPLICA).unwrap();

@@ -179,8 +179,9 @@ fn a_damaged_or_missing_file_is_rebuilt_from_the_log() {
         if is_missing {
             fixture.disk.remove_file(&path);
         }
-        for _ in 0..2 {
+        for reported_count in [1, 0] {
             fixture.open();
+            assert_eq!(fixture.shard().report.damaged.len(), reported_count);
             assert_eq!(fixture.producer_ids(), (0..20).collect::<Vec<i64>>());
             fixture.delete_records();
             fixture.spill_producers();

@@ -1,7 +1,7 @@
 //! A producer's batch is stored only if its records match its header, and validating it does not hold up other partitions.
 
 use super::fixture::{batch_of, builder_of, id, sequenced, Fixture, Response};
-use crate::protocol::records::batch::{stamp_compression, stamp_leader_epoch, HEADER_SIZE};
+use crate::protocol::records::batch::{stamp_assigned, stamp_compression, HEADER_SIZE};
 use crate::protocol::records::compression::{compress, decompress, Compression, CompressionError};
 use crate::protocol::records::decode::RecordError;
 use crate::protocol::records::scan::DECOMPRESSED_SIZE_MAX;
@@ -72,7 +72,7 @@ fn rejected_batch_leaves_the_producer_sequence_unchanged_and_is_never_a_duplicat
 fn records_are_not_validated_for_followers_coordinators_or_a_topic_that_opted_out() {
     let mut fixture = Fixture::with_partition(1, small_log());
     let mut batch = garbage(&batch_of(1, 10));
-    stamp_leader_epoch(fixture.partition(id(1)).leader_epoch()).apply(&mut batch);
+    stamp_assigned(0, batch.len() as u32, fixture.partition(id(1)).leader_epoch()).apply(&mut batch);
     assert_eq!(fixture.append_as_follower(id(1), &batch), Ok(()));
     let request_id = fixture.try_submit(id(1), &batch, AppendOrigin::Coordinator).unwrap();
     assert!(matches!(fixture.await_response(request_id), Response::Appended(_)));
