@@ -55,6 +55,7 @@ const exceptions = [
   { from: 'ts/broker/services/', also: [client, 'ts/services'] },
   { from: 'ts/broker/record-worker\\.', also: [`${client}/src/registry`] },
   { from: 'ts/services/backup/restore/groups\\.', also: coordinators },
+  { from: 'ts/services/backup/restore/scheduled-jobs\\.', also: ['ts/services/scheduler'] },
   { from: 'ts/cli/(commands/backup\\.|backup/)', also: ['ts/services/backup'] },
   { from: 'ts/coordinator/log/clock-jumps\\.', also: ['ts/coordinator/groups/machine'] },
   { from: 'ts/gateway/http/admin/', also: [rpc] },

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
-import { defineTopic } from '@millrace/client';
+import { defineTopic, type ScheduleOptions } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
 import { deferred } from '@millrace/common/async';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
@@ -53,6 +53,34 @@ test('a restored state topic keeps its rules, its TTL and the offsets of its key
   expect((await client.admin.describeTopic(stock)).configs).toContainEqual(
     expect.objectContaining({ name: 'key.ttl.ms', value: '3600000' }),
   );
+});
+
+test('a restore schedules the jobs that were pending or being sent, and not those that were sent, replaced or cancelled', async () => {
+  const at = Date.now() + 3_600_000;
+  for (const topic of ['mail', 'blocked', 'other']) await client.admin.ensureTopic(topic, { partitions: 1 });
+  const schedule = (id: string, options: ScheduleOptions, topic = 'mail') =>
+    client.schedule({ topic, key: id, value: id, headers: { of: id } }, { id, ...options });
+  await schedule('sent', { delayMs: 0 });
+  await schedule('a/b', { at: at - 1 });
+  await schedule('a/b', { at });
+  await schedule('cancelled', { at });
+  await client.cancel('mail', 'cancelled');
+  await schedule('repeats', { at: at + 1, everyMs: 60_000 });
+  await Promise.all(Array.from({ length: 1500 }, (_, index) => schedule(`many-${index}`, { at: at + 2 })));
+  await schedule('left-out', { at }, 'other');
+  await schedule('stuck', { delayMs: 500 }, 'blocked');
+  await client.admin.alterTopicConfigs('blocked', { 'read.only': 'true' });
+  const scheduleOf = (topic: string) => client.admin.describeSchedule({ topic });
+  await vi.waitFor(async () => expect((await scheduleOf('blocked')).problem).toBeDefined(), patience);
+  await backUp();
+  await deleteAndRestore({ topics: ['mail', 'blocked'] });
+
+  const { count, next } = await scheduleOf('mail');
+  expect([count, ...next.slice(0, 2)]).toEqual([1502, { id: 'a/b', atMs: at }, { id: 'repeats', atMs: at + 1 }]);
+  expect((await schedule('repeats', { at: at + 1, everyMs: 60_000 })).isNew).toBe(false);
+  expect(await valuesOf('mail')).toEqual(['0:sent']);
+  await vi.waitFor(async () => expect(await valuesOf('blocked')).toEqual(['0:stuck']), patience);
+  expect((await client.history('blocked')).records[0]?.headers).toMatchObject([{ name: 'of' }]);
 });
 
 describe('transactions', () => {

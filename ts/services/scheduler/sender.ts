@@ -152,8 +152,9 @@ function outgoing(partition: number, ...[records, options]: Parameters<typeof ba
   return { partition, count: records.length, batch: bufferOf(batchOf(records, options)).toString('base64') };
 }
 
-function recordsIn(base64: string): readonly NewRecord[] {
-  const batch = Buffer.from(base64, 'base64');
+/** Decodes one uncompressed batch. A string is in base64. */
+export function recordsIn(given: Uint8Array | string) {
+  const batch = typeof given === 'string' ? Buffer.from(given, 'base64') : given;
   const header = BatchHeader.parse(batch);
   return header.ok
     ? [...iterateRecords(header.value, recordsOf(batch, header.value))].flatMap((each) => (each.ok ? [each.value] : []))

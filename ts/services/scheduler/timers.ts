@@ -27,6 +27,8 @@ const loadedCount = { min: 1000, max: 4096 };
 
 export const positionOf = (atMs: number, offset: number): Position => (BigInt(atMs) << 48n) | BigInt(offset);
 export const timeOf = (position: Position) => Number(position >> 48n);
+/** The offset of the job's row. */
+export const offsetOf = (position: Position) => Number(BigInt.asUintN(48, position));
 export const hexOf = (position: Position) => position.toString(16).padStart(digitsCount, '0');
 export const parseHex = (hex: string): Position => BigInt(`0x${hex}`);
 

@@ -19,7 +19,7 @@
 // two coordinators, but the first wait ensures that it only affects transactions with a marker after `start`.
 
 import { errorForName } from '@millrace/client/internal/core/errors';
-import { offsetsTopic } from '@millrace/protocol/internal-topics';
+import { offsetsTopic, scheduleTopic } from '@millrace/protocol/internal-topics';
 import type { ClusterClient } from '../cluster-client.js';
 import type { Commit } from '../commits.js';
 import { type LogEnds, readLogEnds } from './source-topics.js';
@@ -61,9 +61,10 @@ export class Cut {
 export async function takeCut(cluster: ClusterClient): Promise<Cut> {
   const start = await readLogEnds(cluster);
   await waitForCommits(cluster);
-  // Group offsets come first, so that none points beyond the end of its topic.
-  const ofOffsets = await readLogEnds(cluster, (name) => name === offsetsTopic);
-  const ofRecords = await readLogEnds(cluster, (name) => name !== offsetsTopic);
+  // These come first, so that no group offset is beyond the end of its topic, and no job counts as sent that its topic lacks.
+  const isFirst = (name: string) => name === offsetsTopic || name === scheduleTopic;
+  const ofOffsets = await readLogEnds(cluster, isFirst);
+  const ofRecords = await readLogEnds(cluster, (name) => !isFirst(name));
   await waitForCommits(cluster);
   return new Cut({ start, end: new Map([...ofOffsets, ...ofRecords]), horizon: await readLogEnds(cluster) });
 }

@@ -2,7 +2,7 @@
 
 import type { Admin, PartitionUsage, TopicConfig, TopicDescription } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
-import { auditTopic, isInternalTopic, offsetsTopic } from '@millrace/protocol/internal-topics';
+import { auditTopic, isInternalTopic, offsetsTopic, scheduleTopic } from '@millrace/protocol/internal-topics';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';
 import { schemasTopic } from '../../../model/schema-registry.js';
 import { type ClusterClient, isTopicGone } from '../cluster-client.js';
@@ -26,7 +26,7 @@ export type LogEnds = ReadonlyMap<string, readonly number[]>;
 const requestsMax = 32;
 
 /** The other internal topics describe work in progress, which means nothing to another cluster. */
-const savedInternalTopics: readonly string[] = [offsetsTopic, schemasTopic, auditTopic];
+const savedInternalTopics: readonly string[] = [offsetsTopic, scheduleTopic, schemasTopic, auditTopic];
 
 export async function describeSourceTopics(cluster: ClusterClient): Promise<readonly SourceTopic[]> {
   const topics: SourceTopic[] = [];

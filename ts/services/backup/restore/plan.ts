@@ -3,7 +3,7 @@
 import { suggestion } from '@millrace/common/nearest';
 import type { BackupBucket } from '@millrace/protocol/admin/backup';
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
-import { auditTopic, isInternalTopic, offsetsTopic } from '@millrace/protocol/internal-topics';
+import { isInternalTopic, offsetsTopic, scheduleTopic } from '@millrace/protocol/internal-topics';
 import { isStateTopic, type TopicConfigs } from '@millrace/protocol/topic-config';
 import { schemasTopic } from '../../../model/schema-registry.js';
 import type { RunObject } from '../bucket/layout.js';
@@ -28,6 +28,7 @@ export interface RestorePlan {
   readonly topics: readonly PlannedTopic[];
   readonly schemas: TopicBackup | undefined;
   readonly groupOffsets: TopicBackup | undefined;
+  readonly scheduledJobs: TopicBackup | undefined;
   readonly isWholeCluster: boolean;
 }
 
@@ -108,7 +109,7 @@ export function planRestore(manifest: Manifest, options: RestoreOptions, targetD
   const { topics: requested = [], newName } = options;
   const isWholeCluster = requested.length === 0;
   const sources = isWholeCluster
-    ? manifest.topics.filter(({ name }) => name !== offsetsTopic && name !== auditTopic)
+    ? manifest.topics.filter(({ name }) => name === schemasTopic || !isInternalTopic(name))
     : [...new Set(requested)].map((name) => requireTopic(manifest, name));
   const all = sources.map((source) => ({
     name: newName ?? source.name,
@@ -123,8 +124,9 @@ export function planRestore(manifest: Manifest, options: RestoreOptions, targetD
   if (unplaced !== undefined)
     throw new BackupError(`${unplaced.name} was not a state topic, so its keys may be in any partition`);
   const groupOffsets = newName === undefined ? findTopic(manifest, offsetsTopic) : undefined;
-  for (const source of [...topics.map((topic) => topic.source), groupOffsets]) checkPointInTime(source, options);
-  return { topics, schemas: schemas?.source, groupOffsets, isWholeCluster };
+  const scheduledJobs = newName === undefined ? findTopic(manifest, scheduleTopic) : undefined;
+  for (const source of [...topics.map((topic) => topic.source), groupOffsets, scheduledJobs]) checkPointInTime(source, options);
+  return { topics, schemas: schemas?.source, groupOffsets, scheduledJobs, isWholeCluster };
 }
 
 function findTopic({ topics }: Manifest, name: string): TopicBackup | undefined {

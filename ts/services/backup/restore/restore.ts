@@ -19,6 +19,7 @@ import { BackupReader } from './backup-reader.js';
 import { readGroups, restoreGroups } from './groups.js';
 import { PartitionImport } from './partition-import.js';
 import { chooseBackup, planRestore, type RestoreOptions, type RestorePlan } from './plan.js';
+import { restoreScheduledJobs } from './scheduled-jobs.js';
 import { type TargetTopic, TargetTopics } from './target-topics.js';
 import { TierImport } from './tier-import.js';
 
@@ -131,6 +132,7 @@ export async function restoreBackup(job: Job, cluster: ClusterClient, options: R
   );
   if (plan.isWholeCluster) await restoreMetadata(job, cluster, manifest);
   await topics.open(unfinished);
+  for (const log of plan.scheduledJobs?.partitions ?? []) await restoreScheduledJobs(job, cluster, reader, log, targets);
   await cluster.request((api) => api.endRestore({ id }));
   const timeMs = Math.min(manifest.timeMs, options.untilMs ?? manifest.timeMs);
   return { backupId: manifest.id, timeMs, topics: plan.topics.map(({ name }) => name), groups };

@@ -206,7 +206,10 @@ export function deserializeRecord(
   topicPartition: TopicPartition,
   deserializers: Deserializers,
 ): ConsumerRecord<unknown, unknown> {
-  const record = rawRecord(stored, topicPartition);
+  return deserializeRaw(rawRecord(stored, topicPartition), deserializers);
+}
+
+export function deserializeRaw(record: ConsumerRecord, deserializers: Deserializers): ConsumerRecord<unknown, unknown> {
   const { topic, partition, offset, timestamp, headers } = record;
   const key = deserializePart(record, 'key', deserializers.key);
   const value = deserializePart(record, 'value', deserializers.value);

@@ -6,9 +6,9 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { type BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { aCount, aFunction, aSignal, aString, checkedLater, checkOptions, checkTopicName, type Shape } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
-import { invalidArgument, type MillraceError, UnknownTopicError } from '../errors.js';
+import { invalidArgument, type MillraceError, RecordError, UnknownTopicError } from '../errors.js';
 import { type Deserializers, deserializersOf } from '../serde.js';
-import { type ConsumerRecord, checkCrc, parseBatchHeader, StoredRecords } from './batch.js';
+import { type ConsumerRecord, checkCrc, deserializeRaw, parseBatchHeader, StoredRecords } from './batch.js';
 import type { FetchOptions } from './fetch.js';
 import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
 
@@ -20,6 +20,8 @@ export interface HistoryOptions<Key, Value>
   readonly limit?: number | undefined;
   /** The `before` of a page, to get the records that precede it. Without it, the page has the newest records. */
   readonly before?: string | undefined;
+  /** Gets each record that cannot be deserialized, which the page then leaves out. Without it, `history` rejects. */
+  readonly onError?: ((error: RecordError) => void) | undefined;
 }
 
 export interface HistoryPage<Key = Uint8Array | null, Value = Uint8Array | null> {
@@ -55,6 +57,7 @@ const historyShape: Shape<HistoryOptions<unknown, unknown>> = {
   before: aString,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
+  onError: aFunction,
   signal: aSignal,
 };
 
@@ -65,15 +68,21 @@ export async function readHistory<Key, Value>(
 ): Promise<HistoryPage<Key, Value>> {
   checkTopicName('history', topic);
   checkOptions('history', options, historyShape);
-  const { limit = 100, before: token, signal } = options;
+  const { limit = 100, before: token, onError, signal } = options;
   const filter = encodeFilter('history', options.filter);
   const deserializers = deserializersOf(options);
   const query = { topic, filter, limit, before: token === undefined ? undefined : parseToken(token) };
   const { batches, before } = await readPage(context, query, deserializers, signal);
-  return {
-    records: batches.flatMap((batch) => [...batch.deserialized(deserializers)]) as ConsumerRecord<Key, Value>[],
-    before: before && [before.topicId, ...before.offsets].join('.'),
-  };
+  const records: ConsumerRecord<Key, Value>[] = [];
+  for (const raw of batches.flatMap((batch) => [...batch.deserialized(deserializersOf({}))] as ConsumerRecord[])) {
+    try {
+      records.push(deserializeRaw(raw, deserializers) as ConsumerRecord<Key, Value>);
+    } catch (error) {
+      if (onError === undefined || !(error instanceof RecordError)) throw error;
+      onError(error);
+    }
+  }
+  return { records, before: before && [before.topicId, ...before.offsets].join('.') };
 }
 
 /** A token is not a credential, and grants no access. */

@@ -11,7 +11,7 @@ import {
   timerMsMax,
 } from '../arguments.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
-import type { ConsumerRecord } from '../consumer/batch.js';
+import { type ConsumerRecord, deserializeRaw } from '../consumer/batch.js';
 import { aKey, bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
 import { checkWritableAgain, withDeserializers } from '../declaration.js';
@@ -19,7 +19,7 @@ import { ConflictError, UnknownTopicError } from '../errors.js';
 import { headersOf, type ProducerRecord, serializeValue } from '../producer/record.js';
 import { findOrCreate } from '../producer/topics.js';
 import { topicWaitMs } from '../recent-topics.js';
-import { deserializePart, deserializersOf, headerDecoder, type Serializer } from '../serde.js';
+import { deserializersOf, headerDecoder, type Serializer } from '../serde.js';
 import { type Topic, withNames } from '../topic.js';
 import { type GetOptions, getShape, readKey, recordOf } from './get.js';
 import { writeIf } from './write.js';
@@ -133,7 +133,7 @@ export class Updates {
 }
 
 async function deserialized(record: ConsumerRecord, options: Options): Promise<AnyRecord> {
-  const { key, value } = deserializersOf(options);
-  await value.prepare?.([record], 'value', options.signal);
-  return { ...record, key: deserializePart(record, 'key', key), value: deserializePart(record, 'value', value) };
+  const deserializers = deserializersOf(options);
+  await deserializers.value.prepare?.([record], 'value', options.signal);
+  return deserializeRaw(record, deserializers);
 }
