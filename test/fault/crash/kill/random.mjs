@@ -24,9 +24,9 @@ export class Random {
     return min + Math.floor(this.next() * (max - min + 1));
   }
 
-  /** @template T @param {readonly [T, ...T[]]} choices @returns {T} */
+  /** @template T @param {readonly T[]} choices @returns {T} */
   pick(choices) {
-    return choices[this.between(0, choices.length - 1)] ?? choices[0];
+    return /** @type {T} */ (choices[this.between(0, choices.length - 1)]);
   }
 
   /** @param {number} share */
