@@ -232,6 +232,27 @@ export const sdkTables: readonly Table[] = [
   },
   ...serviceTables,
   {
+    title: 'State, against NATS key-value',
+    description:
+      '1000 keys with values of 100 B, in 24 partitions on three nodes with three synced replicas. Millrace’s get returns every acknowledged write. Any replica of NATS answers a get, so its value may be stale. Times are in ms, and CPU is in seconds per million calls.',
+    columns: {
+      'Rate ratio': 'rate_ratio',
+      'Calls/s': 'ours_rate_per_s',
+      'NATS: calls/s': 'nats_rate_per_s',
+      ...serviceColumns('nats'),
+    },
+    rows: {
+      'state/get 1 in flight': 'One get at a time',
+      'state/get 32 in flight': '32 gets at a time',
+      'state/update 32 in flight': '32 updates at a time',
+    },
+  },
+  {
+    title: 'Jobs, against BullMQ',
+    description: 'One process adds empty jobs, and another finishes them. Millrace’s node and Redis both sync every write.',
+    rows: { 'jobs/10 in flight': '10 jobs at a time', 'jobs/100 in flight': '100 jobs at a time' },
+  },
+  {
     title: 'An honest producer while a hostile client sends its worst requests',
     description:
       'The p99 of the producer, divided by its usual value. The hostile client sends requests that are throttled or rejected, and then the largest that are exempt from the element quota. Memory is a share of the documented bound.',

@@ -11,6 +11,7 @@ import type { Baseline, Summary } from './baseline.js';
 import { clusterTables, driveTables, sdkTables, shardCounts, type Table, tables, visitorTables } from './benchmark-tables.js';
 import { formatNumber, nameOf } from './results.js';
 import { readBaseline } from './results-file.js';
+import { peerNames, type SummaryRow, summaryRows } from './summary-rows.js';
 import { describeGoals } from './table.js';
 
 /** The scenario of every measurement that the suite produces, by measurement name. */
@@ -22,7 +23,9 @@ export const scenarioByName: ReadonlyMap<string, Scenario> = new Map(
   ),
 );
 
-const introduction = `Each result compares Millrace, one node unless stated, with a peer on the same machine, in alternating runs.
+const introduction = `## How to read the tables
+
+Each result compares Millrace, one node unless stated, with a peer on the same machine, in alternating runs.
 
 - A **ratio** is the value of Millrace divided by that of the peer. Lower is better for CPU and latency, and higher for rates.
   CPU is server CPU time for the same work. Where data is written, it includes the kernel's storage threads.
@@ -59,7 +62,33 @@ export function benchmarksPage(
     ...[...allTables, remainingResults(baseline)].flatMap((table) => sectionOf(table, baseline)),
     ...unmetGoals(baseline),
   ]);
-  return `${[introduction, ...first, notes.trim(), ...others.flat()].join('\n\n')}\n`;
+  return `${[...baselines.slice(0, 1).map(summaryOf), introduction, ...first, notes.trim(), ...others.flat()].join('\n\n')}\n`;
+}
+
+/** The cluster's faults name their metrics after the clients, with `peer` for Kafka. */
+export function valuesOf({ measurements }: Baseline, [, name, metric, peer]: SummaryRow): readonly (number | undefined)[] {
+  const { metrics = {} } = measurements.find((summary) => summary.name === name) ?? {};
+  return [metrics[`ours_${metric}`] ?? metrics[metric], metrics[`${peer}_${metric}`] ?? metrics[`peer_${metric}`]].map(
+    (value) => value?.[0],
+  );
+}
+
+function summaryOf(baseline: Baseline): string {
+  const rows = Object.entries(summaryRows).flatMap(([user, ofUser]) =>
+    ofUser.flatMap((row, index) => {
+      const [label, , metric, peer] = row;
+      const [ours, theirs] = valuesOf(baseline, row);
+      if (ours === undefined || theirs === undefined) return [];
+      const isBetter = ours > theirs === metric.endsWith('_per_s');
+      const factor = `${Number(Math.max(ours / theirs, theirs / ours).toPrecision(2))}× ${isBetter ? 'better' : '**worse**'}`;
+      return [
+        [index === 0 ? `**${user}**` : '', label, formatNumber(ours), `${formatNumber(theirs)} (${peerNames[peer]})`, factor],
+      ];
+    }),
+  );
+  const { cores, processor } = baseline.hardware;
+  const machine = `Medians, side by side on a virtual machine with ${cores} ${processor} cores. The tables below have the spreads, and every other result.`;
+  return `${machine}\n\n${markdownTable(['For', 'Workload', 'Millrace', 'Peer', 'Millrace is'], rows)}`;
 }
 
 function machineHeading({ hardware: { cores, processor, memoryGib, filesystem }, measurements }: Baseline): readonly string[] {

@@ -91,6 +91,14 @@ impl BindingCursors {
         self.with(|cursors| cursors.end_barrier(ViewId(view as u64), checkpoint::fingerprint(0, &logs), &ends));
     }
 
+    /// `ends` has the partition's log start and last stable offset.
+    #[napi]
+    pub fn row_at(&mut self, view: i64, logs: String, partition: u32, key: &[u8], ends: &[f64]) -> Option<Uint8Array> {
+        let ends = PartitionEnds { log_start: at(ends[0] as i64), last_stable: at(ends[1] as i64) };
+        let logs = checkpoint::fingerprint(0, &logs);
+        self.with(|cursors| cursors.tables().row_at(ViewId(view as u64), logs, partition, key, ends)).map(Uint8Array::new)
+    }
+
     #[napi]
     pub fn reload_partition(&mut self, view: i64, partition: u32, gives_up: bool) {
         self.with(|cursors| cursors.tables().reload(ViewId(view as u64), partition, gives_up));

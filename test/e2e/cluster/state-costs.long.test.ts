@@ -1,7 +1,7 @@
 // What a `get` and an `update` cost three nodes, counted for state topics of 1 and of 96 partitions.
 
 import { type Client, connect, partitionForKey, text } from '@millrace/client';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type { ProcessCluster } from '../../support/cluster-process.mjs';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { type MeteredCluster, startMeteredCluster } from '../../support/metered-cluster.js';
@@ -93,6 +93,33 @@ test('a get and an update cost no more with 96 partitions than with 1', async ({
     if (kind === 'calls' || kind === 'requests between nodes') expect(count, name).toBeGreaterThan(0);
     expect(many[name], name).toBeLessThanOrEqual(count + (allowed[kind] ?? 0));
   }
+});
+
+test('frequent gets read no log, give the same records, and see each write that another node has acknowledged', async () => {
+  const topic = 'frequent';
+  await admin.admin.createTopic(topic, { partitions: 8, replicationFactor: 2, configs: stateConfigs });
+  const producer = admin.producer();
+  const some = allKeys.slice(0, 100);
+  const headers = Object.fromEntries(some.map((name, index) => [name, index === 1 ? null : name]));
+  for (const [index, key] of some.slice(10).entries()) producer.write({ topic, key, value: index % 9 ? key : null, headers });
+  await producer.flush();
+  const [first, second] = [await clientOf(1), await clientOf(2)];
+  const getAll = () => Promise.all(some.map((key) => first.get(topic, key, asText)));
+  const fromLog = await getAll();
+  await vi.waitFor(async () => {
+    const before = await readMetrics();
+    expect(await getAll()).toEqual(fromLog);
+    expect((await readMetrics()).slice(-2)).toEqual(before.slice(-2));
+  }, patience);
+
+  const writeAndGet = async (key: string) => {
+    for (let count = 1; count <= 30; count++) {
+      const value = count % 5 === 0 ? null : `${count}`;
+      await second.update(topic, key, () => value, asText);
+      expect((await first.get(topic, key, asText))?.value ?? null).toBe(value);
+    }
+  };
+  await Promise.all(some.slice(0, 16).map(writeAndGet));
 });
 
 test('get, update and ifOffset work through either remaining node while other partitions are offline', async () => {

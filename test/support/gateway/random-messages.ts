@@ -97,6 +97,7 @@ export class RandomMessages {
   #message({ name, fieldsArray, oneofsArray }: protobuf.Type): object {
     const random = this.#random;
     if (name === 'AdminRequest' && !random.chance(this.#hostility)) return this.#adminRequest();
+    if (name === 'StartAt' && this.#conversation[0] === 'joinQueue' && random.chance(0.8)) return { beginning: {} };
     const chosen = oneofsArray.map((oneof) => random.pick(oneof.fieldsArray));
     const isSent = (field: protobuf.Field) => {
       if (field.map || (field.partOf !== null && !chosen.includes(field))) return false;

@@ -10,6 +10,7 @@ export const stateConfigs = {
   'cleanup.policy': 'compact',
   'key.partitioner': 'murmur2',
   'key.index': 'on',
+  'message.timestamp.type': 'LogAppendTime',
   'min.compaction.lag.ms': '600000',
 } as const;
 

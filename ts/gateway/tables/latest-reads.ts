@@ -4,10 +4,11 @@
 import { ok, type Result } from '@millrace/common/result';
 import { type Failure, retryOf } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
+import type { Row } from '@millrace/protocol/proto/generated/messages';
 import type { KeySet } from '@millrace/protocol/record-filter';
 import type { KeyRead, PartitionDescription } from '../../model/ports.js';
 import type { NativeScan } from '../../native/cursors.js';
-import { EndLookups } from '../partitions/ends.js';
+import { EndLookups, type TopicEnds } from '../partitions/ends.js';
 import { isAtFollower } from '../partitions/follower-reads.js';
 import { overQuota } from '../partitions/key-reads.js';
 import { isLeaderFailure } from '../partitions/leader-waits.js';
@@ -69,9 +70,12 @@ export const isTemporary = (failure: Failure) => retryOf(failure) !== 'never';
 export class LatestReads {
   readonly all: Subscriptions;
   readonly ends: EndLookups;
+  /** `TopicView.rowAt` of the topic's view, if it has one. */
+  readonly rowAt: (ends: TopicEnds, key: Uint8Array) => Row | null | undefined;
 
-  constructor(all: Subscriptions) {
+  constructor(all: Subscriptions, rowAt: LatestReads['rowAt']) {
     this.all = all;
+    this.rowAt = rowAt;
     this.ends = new EndLookups(all.leaders, all.cursors.native);
   }
 

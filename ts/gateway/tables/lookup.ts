@@ -1,10 +1,12 @@
 // Looks up the latest record of one key. It finds the ends of the partitions as a barrier does, and reads each up to there. On a
-// state topic, only the key's own partition takes part.
+// state topic, only the key's own partition takes part, and the topic's view answers if it has reached that end.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
 import { filterLimits, parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
+import { batchOf } from '@millrace/protocol/records/build';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { TopicRoute } from '../../model/ports.js';
 import type { LatestRecord } from '../../native/cursors.js';
@@ -138,6 +140,7 @@ class Lookup {
       this.#next = Math.max(this.#pass.logStart, this.#from, earlier?.offsets[2 * index + 1] ?? 0);
     };
     startPass(0);
+    if (this.#readView(ends.value)) return ends;
     for (let end: LatestEnd | 'all-read' | undefined; this.#read.isWanted(); ) {
       const read = () => this.#readSome(ends.value, startPass);
       end = yield* this.#read.reads.all.readScheduler.inTurn(this.#request.flow, readSize, this.#read.isWanted, read);
@@ -146,6 +149,19 @@ class Lookup {
       yield* this.#read.reads.pauseAfter(end);
     }
     return failed(timedOut);
+  }
+
+  /** Returns false if the log must be read. A conditional write always reads it, because a view forgets tombstones. */
+  #readView(ends: TopicEnds): boolean {
+    const { key, skipsValue } = this.#request;
+    if (!ends.topic.rules.isStateTopic || mayCompactSoon(ends.topic) || skipsValue === true) return false;
+    const row = this.#read.reads.rowAt(ends, key);
+    if (!row || row.isTooLarge) return row === null;
+    const { partition, offset, value, headers } = row;
+    const timestamp = row.timestampMs ?? -1;
+    const batch = batchOf([{ key, value, headers, timestamp }], { baseOffset: offset as Offset });
+    this.#newest = { partition, offset, timestamp, batch, isTombstone: false };
+    return true;
   }
 
   /** Reads on until a partition needs more than one scan, or the turn is over. */

@@ -1,5 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { DebugLog } from '../../model/ports.js';
+import type { DebugLog, TopicRoute } from '../../model/ports.js';
+import type { TopicEnds } from '../partitions/ends.js';
 import { runningQueue } from '../requests/queue.js';
 import { filterSize } from '../subscriptions/selection.js';
 import type { ConnectionSubscriptions, Subscriptions } from '../subscriptions/subscriptions.js';
@@ -9,6 +10,8 @@ import { TopicView, type ViewPorts } from './view.js';
 
 /** The time between the barriers of a view that has tables. A table is stale once the last one is 2 s old. */
 const tickMs = 500;
+/** This many lookups in a state topic within one tick open its view. Fewer would not repay following all its writes. */
+const frequentLookupsCount = 50;
 /** The memory of a table apart from its filter. */
 const tableSize = 512;
 /** The charge for each of a table's `last` rows. Equal tables share that memory, and a user may well open thousands. */
@@ -21,12 +24,14 @@ export class Tables implements ViewPorts {
   readonly log: DebugLog;
   /** By topic name. */
   readonly #views = new Map<string, TopicView>();
+  /** The lookups since the last tick, by topic name. */
+  readonly #lookupCounts = new Map<string, number>();
   #awaitingBarrier: TopicView[] = [];
   #cancelTick: (() => void) | undefined;
 
   constructor(subscriptions: Subscriptions, log: DebugLog) {
     this.subscriptions = subscriptions;
-    this.reads = new LatestReads(subscriptions);
+    this.reads = new LatestReads(subscriptions, (ends, key) => this.#rowAt(ends, key));
     this.log = log;
   }
 
@@ -57,11 +62,26 @@ export class Tables implements ViewPorts {
     const size = tableSize + filterSize(filter) + last * rankSize + request.checkpoint.length;
     const reserved = runningQueue()?.reserveSubscribed(1, size);
     if (reserved?.ok === false) return reserved.error;
+    owner.add(new Table(request, this.#openView(topic), owner, reserved?.value));
+    return undefined;
+  }
+
+  #openView(topic: TopicRoute): TopicView {
     const view = this.#views.get(topic.name) ?? new TopicView(topic, this);
     this.#views.set(topic.name, view);
     this.#scheduleTick();
-    owner.add(new Table(request, view, owner, reserved?.value));
-    return undefined;
+    return view;
+  }
+
+  #rowAt(ends: TopicEnds, key: Uint8Array) {
+    const { routing, clock } = this.subscriptions.leaders;
+    const { name } = ends.topic;
+    const count = (this.#lookupCounts.get(name) ?? 0) + 1;
+    this.#lookupCounts.set(name, count);
+    this.#scheduleTick();
+    const current = count === frequentLookupsCount ? routing.topic(name) : undefined;
+    if (current !== undefined) this.#openView(current).neededUntilMs = clock.monotonicMs() + 4 * tickMs;
+    return this.#views.get(name)?.rowAt(ends, key);
   }
 
   onTopicsChanged(names: readonly string[]): void {
@@ -77,6 +97,7 @@ export class Tables implements ViewPorts {
     const { clock } = this.subscriptions.leaders;
     this.#cancelTick ??= clock.after(tickMs, () => {
       this.#cancelTick = undefined;
+      this.#lookupCounts.clear();
       for (const view of [...this.#views.values()]) view.onTick(clock.monotonicMs());
       if (this.#views.size > 0) this.#scheduleTick();
     });

@@ -1,6 +1,8 @@
 import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
+import type { Row } from '@millrace/protocol/proto/generated/messages';
+import { decodeServerMessage } from '@millrace/protocol/proto/messages';
 import type { DebugLog, PartitionOffsets, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { CursorEvent } from '../../native/cursors.js';
 import type { CancelHandle } from '../partitions/call-queue.js';
@@ -60,10 +62,12 @@ export class TopicView implements CursorEventTarget {
   readonly readSlots = new Semaphore(readsMax);
   /** The partitions that cannot be read at present. */
   readonly failing = new Set<number>();
+  /** Frequent lookups on this thread keep the view open until then, as a table would. */
+  neededUntilMs = Number.NEGATIVE_INFINITY;
   readonly #keyTtlMs: number | undefined;
   readonly #partitions: Partition[] = [];
-  /** The route that `#partitions` were last compared with, and the name of its logs. */
-  #logs: { readonly topic: TopicRoute; readonly name: string } | undefined;
+  /** The route that `#partitions` were last compared with. */
+  #checkedTopic: TopicRoute | undefined;
   #barrier: 'none' | 'running' | 'running-and-wanted' = 'none';
   #outageSinceMs: number | undefined;
   #usedAtMs: number;
@@ -92,7 +96,7 @@ export class TopicView implements CursorEventTarget {
 
   /** Called twice a second. */
   onTick(nowMs: number): void {
-    if (!this.isHost && this.tables.size === 0) this.close();
+    if (!this.isHost && this.tables.size === 0 && nowMs >= this.neededUntilMs) this.close();
     if (!this.isHost) return;
     const { hasTables, isComplete, mayFit } = this.#all.cursors.native.viewStatus(this.id);
     if (!isComplete && this.#incompleteSinceMs === undefined) {
@@ -101,9 +105,17 @@ export class TopicView implements CursorEventTarget {
         'the rows of a topic are not kept in memory, so each new table reads the key index; see --latest-values-memory';
       this.ports.log.info({ topic: this.name }, text);
     }
-    if (hasTables) this.#usedAtMs = nowMs;
+    const isUsed = hasTables || nowMs < this.neededUntilMs;
+    if (isUsed) this.#usedAtMs = nowMs;
     if (nowMs >= keptMs + Math.min(this.#usedAtMs, mayFit ? (this.#incompleteSinceMs ?? nowMs) : nowMs)) this.close();
-    else if (hasTables && this.#barrier === 'none') this.#wantBarrier();
+    else if (isUsed && this.#barrier === 'none') this.#wantBarrier();
+  }
+
+  /** Returns the row that a key had at these ends of its partition, `null` if it had no value, or `undefined` if that is unknown. */
+  rowAt({ topic, first, offsets }: TopicEnds, key: Uint8Array): Row | null | undefined {
+    const bytes = this.#all.cursors.native.rowAt(this.id, nameOfLogs(topic), first, key, offsets);
+    const message = bytes && decodeServerMessage(bytes);
+    return message?.ok && message.value.body === 'rows' ? (message.value.rows.rows[0] ?? null) : undefined;
   }
 
   onTopicChanged(): void {
@@ -152,8 +164,7 @@ export class TopicView implements CursorEventTarget {
       return void leaders.clock.after(outage.retryMs, () => this.ports.runBarrier(this));
     const current = leaders.routing.topic(this.name);
     // The ends are of no use if a log has lost records since they were asked for.
-    const isValid =
-      ends !== undefined && current !== undefined && nameOfLogs(ends.topic, this.#logs) === this.#checkLogs(current);
+    const isValid = ends !== undefined && current !== undefined && nameOfLogs(ends.topic) === this.#checkLogs(current);
     if (isValid) this.#setEnds(ends);
     const isWanted = this.#barrier === 'running-and-wanted' || (ends !== undefined && !isValid);
     this.#barrier = 'none';
@@ -161,7 +172,7 @@ export class TopicView implements CursorEventTarget {
   }
 
   #setEnds({ topic, offsets }: TopicEnds): void {
-    this.#all.cursors.change().endBarrier(this.id, nameOfLogs(topic, this.#logs), offsets);
+    this.#all.cursors.change().endBarrier(this.id, nameOfLogs(topic), offsets);
     for (const { pass } of this.#partitions) pass.logStart = Math.max(pass.logStart, offsets[2 * pass.partition] ?? 0);
     for (const route of topic.partitions.slice(this.#partitions.length)) {
       const pass = new PartitionPass(route.partition, Math.max(0, offsets[2 * route.partition] ?? 0));
@@ -175,14 +186,14 @@ export class TopicView implements CursorEventTarget {
 
   /** Reloads the partitions that may have lost records, and returns the name of the topic's logs. */
   #checkLogs(topic: TopicRoute): string {
-    if (topic === this.#logs?.topic) return this.#logs.name;
-    this.#logs = { topic, name: nameOfLogs(topic) };
+    if (topic === this.#checkedTopic) return nameOfLogs(topic);
+    this.#checkedTopic = topic;
     for (const [index, partition] of this.#partitions.entries()) {
       const logEpoch = logEpochOf(topic.partitions[index] as PartitionRoute);
       if (logEpoch !== partition.logEpoch) this.reload(index);
       partition.logEpoch = logEpoch;
     }
-    return this.#logs.name;
+    return nameOfLogs(topic);
   }
 
   /** Drops a partition's rows and reads them again. With `givesUp`, the view becomes incomplete instead. */
@@ -223,9 +234,13 @@ export class TopicView implements CursorEventTarget {
   }
 }
 
-/** Identifies the logs of a topic, so that a checkpoint is not used after one has lost records. */
-function nameOfLogs(topic: TopicRoute, known?: { readonly topic: TopicRoute; readonly name: string }): string {
-  return topic === known?.topic ? known.name : `${topic.topicId} ${topic.keyTtlMs} ${topic.partitions.map(logEpochOf)}`;
+const logNames = new WeakMap<TopicRoute, string>();
+
+/** Identifies the logs of a topic, so that neither a checkpoint nor a row is used after one has lost records. */
+function nameOfLogs(topic: TopicRoute): string {
+  const name = logNames.get(topic) ?? `${topic.topicId} ${topic.keyTtlMs} ${topic.partitions.map(logEpochOf)}`;
+  logNames.set(topic, name);
+  return name;
 }
 
 /** A feed whose batches go to a view. It has no readers. */

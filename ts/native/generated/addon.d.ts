@@ -295,6 +295,8 @@ export interface BindingCursors {
   startBarrier(view: number, nowMs: number): void
   /** `ends` has two numbers for each partition: its log start and last stable offset, or -1 if it is unavailable. */
   endBarrier(view: number, logs: string, ends: Float64Array): void
+  /** `ends` has the partition's log start and last stable offset. */
+  rowAt(view: number, logs: string, partition: number, key: Uint8Array, ends: Float64Array): Uint8Array | null
   reloadPartition(view: number, partition: number, givesUp: boolean): void
   /** A table has the id of its subscription. */
   openTable(id: number, view: number, checkpoint: Uint8Array): void
@@ -1463,7 +1465,6 @@ export interface NetCounters {
   /** Number of times a connection waited for receive memory. */
   readonly waits: number
   readonly poolUsed: number
-  readonly poolUsedMax: number
   /** Connections currently waiting for receive memory. */
   readonly waiting: number
   /** Sockets whose send buffer is full. */
