@@ -76,7 +76,7 @@ export function openLogWithoutRole(data: string) {
   const store = opened(LogStore.open(directory.id, 0, clock));
   const topic = ensureTopic(directory, 't', 1, { batchSizeMax: 1 << 20 });
   const events = new EventRecorder();
-  const known = store.partitions()[0]?.handle;
+  const known = store.binding.partitions()[0]?.handle;
   const handle = known ?? opened(store.createPartitions(0, [{ topic: topic.id, index: 0, config: topic.settings }]))[0] ?? -1;
   return { directory, store, topic, events, handle };
 }

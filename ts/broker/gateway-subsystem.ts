@@ -127,7 +127,7 @@ export class GatewaySubsystem {
       largeSizeMax,
       largeReadSizeMax: settings.largeReadSizeMax,
       onCopy: options.onCopy,
-      hold: (shard, isHeld) => this.#kafka.fastPath.native.setShardPaused(shard, isHeld),
+      hold: (shard, isHeld) => this.#kafka.fastPath.native.binding.setShardPaused(shard, isHeld),
       onRecall: (file) => this.#gateway.web.server.revokeFile(file),
     });
     const startedMs = clock.monotonicMs();

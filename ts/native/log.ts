@@ -9,12 +9,10 @@ import { type Failure, resultOf } from './failure.js';
 import type {
   BindingDataDirectory,
   BindingDoorbell,
-  BindingFastPath,
   BindingOpenOptions,
   BindingStore,
   BindingWakeup,
   EpochEnd,
-  LogTuning,
   NewPartition,
   NodeEpoch,
   PartitionState,
@@ -24,7 +22,6 @@ import type {
   Role,
   StoreCounters,
   Topic,
-  TopicUsage,
 } from './generated/addon.js';
 import { StoreHandovers } from './handovers.js';
 import type { StoreKeyIndexes } from './key-index.js';
@@ -66,26 +63,12 @@ export interface LogClock {
   expiryMs?(): number;
 }
 
-export interface DataDirectoryOptions {
-  /** Path of the data directory. Created if it does not exist. */
-  readonly data: string;
-  /** Another open data directory of the same node, whose metadata log lists the topics. This one then opens no such log. */
-  readonly catalog?: string;
-  readonly shards: number;
-  /** The number of shards on all of the node's drives. Defaults to `shards`. */
-  readonly nodeShards?: number;
-  readonly journalSize: number;
-  readonly batchSizeMax: number;
+type Defaulted = 'io' | 'mustExist' | 'quarantineCorrupt';
+
+export interface DataDirectoryOptions
+  extends Omit<BindingOpenOptions, Defaulted | 'nonce' | 'wallMs'>,
+    Partial<Pick<BindingOpenOptions, Defaulted>> {
   readonly clock: LogClock;
-  readonly io?: IoName;
-  /** Fail instead of initializing a directory that no node has used before. */
-  readonly mustExist?: boolean;
-  readonly quarantineCorrupt?: boolean;
-  readonly tuning?: LogTuning;
-  /** Id of the opening node. An unowned directory is assigned to it. If absent, any owner is accepted. */
-  readonly nodeId?: number;
-  /** Path of a file that receives a trace of all I/O on the directory. An existing file is replaced. */
-  readonly ioTrace?: string;
 }
 
 // Native code holds only the addresses of ring memory, and garbage collecting an unreferenced store would act like a crash
@@ -214,7 +197,8 @@ export class LogStore {
   readonly handovers: StoreHandovers;
   readonly repair: StoreRepair;
   readonly tiering: StoreTiering;
-  readonly #native: BindingStore;
+  /** Calls that need no conversion of their arguments or results are made on it directly. */
+  readonly binding: BindingStore;
   readonly #clock: LogClock;
   #mayExpire = true;
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
@@ -227,7 +211,7 @@ export class LogStore {
   deadlineMs: number | undefined;
 
   private constructor(native: BindingStore, clock: LogClock) {
-    this.#native = native;
+    this.binding = native;
     this.cleaning = new StoreCleaning(native);
     this.keyIndexes = native;
     this.handovers = new StoreHandovers(native);
@@ -249,42 +233,28 @@ export class LogStore {
   /** Attaches a ring and returns the number by which slices refer to it. `memory` must start at the ring's first byte. */
   attachRing(memory: Uint8Array, producers: BindingDoorbell[] = []): Result<number, Failure> {
     this.#memory.push(memory);
-    return resultOf(this.#native.attachRing(memory, producers));
+    return resultOf(this.binding.attachRing(memory, producers));
   }
 
   /** Like `attachRing`, for the ring to which a follower copies its newest batches. */
   attachFollowerRing(memory: Uint8Array): Result<number, Failure> {
     this.#memory.push(memory);
-    return resultOf(this.#native.attachFollowerRing(memory));
-  }
-
-  partitions(): readonly PartitionState[] {
-    return this.#native.partitions();
-  }
-
-  /** Disk usage by topic. */
-  topics(): readonly TopicUsage[] {
-    return this.#native.topics();
+    return resultOf(this.binding.attachFollowerRing(memory));
   }
 
   partition(handle: number): PartitionState | undefined {
-    return this.#native.partition(handle) ?? undefined;
+    return this.binding.partition(handle) ?? undefined;
   }
 
   /** The offset below which every in-sync replica has deleted its records. Undefined unless this node leads the partition. */
   lowWatermark(handle: number): number | undefined {
-    return this.#native.lowWatermark(handle) ?? undefined;
-  }
-
-  /** Whether this replica is the leader, or a follower that consumers may read from. */
-  servesConsumers(handle: number): boolean {
-    return this.#native.servesConsumers(handle);
+    return this.binding.lowWatermark(handle) ?? undefined;
   }
 
   /** The frequently changing fields of `partition`, for callers that poll them often. */
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;
-    if (!this.#native.extent(handle, words)) return undefined;
+    if (!this.binding.extent(handle, words)) return undefined;
     const followersCount = words[8] ?? -1;
     return {
       logStart: words[0] ?? 0,
@@ -304,7 +274,7 @@ export class LogStore {
    * partition once its directory is durable.
    */
   createPartitions(requestId: number, partitions: readonly NewPartition[]): Result<readonly number[], Failure> {
-    return resultOf(this.#native.createPartitions(exact(requestId), partitions));
+    return resultOf(this.binding.createPartitions(exact(requestId), partitions));
   }
 
   /**
@@ -317,12 +287,12 @@ export class LogStore {
     acks: Acks = 'all',
     condition?: AppendCondition,
   ): Failure | undefined {
-    return this.#native.append(partition, exact(requestId), false, acks === 'all', batch, condition) ?? undefined;
+    return this.binding.append(partition, exact(requestId), false, acks === 'all', batch, condition) ?? undefined;
   }
 
   /** Like `appendLarge`, for a coordinator on this shard, which may write batches that clients may not. */
   appendInternal(partition: number, requestId: number, batch: Uint8Array): Failure | undefined {
-    return this.#native.append(partition, exact(requestId), true, true, batch) ?? undefined;
+    return this.binding.append(partition, exact(requestId), true, true, batch) ?? undefined;
   }
 
   /**
@@ -330,17 +300,17 @@ export class LogStore {
    * take one.
    */
   startOperation(partition: number, requestId: number, operation: PartitionOperation, to = 0): Failure | undefined {
-    return this.#native.startOperation(partition, exact(requestId), operation, exact(to)) ?? undefined;
+    return this.binding.startOperation(partition, exact(requestId), operation, exact(to)) ?? undefined;
   }
 
   /** Applies new topic settings. Absent fields stay unchanged, and durability changes only through `startOperation`. */
   configure(partition: number, settings: TopicSettings): Failure | undefined {
-    return this.#native.configure(partition, settings) ?? undefined;
+    return this.binding.configure(partition, settings) ?? undefined;
   }
 
   /** Applies the topic's committed compaction settings. Without any, the topic is not compacted. */
   configureCompaction(partition: number, settings: CompactionSettings | undefined): Failure | undefined {
-    return this.#native.configureCompaction(partition, settings) ?? undefined;
+    return this.binding.configureCompaction(partition, settings) ?? undefined;
   }
 
   /**
@@ -348,27 +318,17 @@ export class LogStore {
    * written to the partition, which then has no role.
    */
   setRole(partition: number, nodeId: number, role: Role): Failure | undefined {
-    return this.#native.setRole(partition, nodeId, role) ?? undefined;
+    return this.binding.setRole(partition, nodeId, role) ?? undefined;
   }
 
   /** Sets the nodes that may join in-sync replica sets. */
   setActiveNodes(nodes: readonly NodeEpoch[]): void {
-    this.#native.setActiveNodes(nodes);
-  }
-
-  /** Says that the node rejects producers for lack of disk space, so that the store saves what is left. */
-  setDiskFull(isFull: boolean): void {
-    this.#native.setDiskFull(isFull);
-  }
-
-  /** Whether a segment could not grow on the full disk since the last call, on a leader or a follower. */
-  takeLackOfSpace(): boolean {
-    return this.#native.takeLackOfSpace();
+    this.binding.setActiveNodes(nodes);
   }
 
   /** Call after an `isrProposed` event. */
   takeIsrProposals(): readonly ProposedIsr[] {
-    return this.#native.takeIsrProposals();
+    return this.binding.takeIsrProposals();
   }
 
   /**
@@ -376,48 +336,36 @@ export class LogStore {
    * than any known.
    */
   epochEnd(partition: number, leaderEpoch: number): EpochEnd | undefined {
-    return this.#native.epochEnd(partition, leaderEpoch) ?? undefined;
+    return this.binding.epochEnd(partition, leaderEpoch) ?? undefined;
   }
 
   /** Up to `countMax` of the partition's producers, most recent first, in `producerWords` numbers each. */
   producers(partition: number, countMax: number): Float64Array {
     const words = new Float64Array(Math.max(1, countMax) * producerWords);
-    return words.subarray(0, this.#native.producers(partition, words) * producerWords);
-  }
-
-  /** Advances log start offsets past expired segments and returns the number of partitions affected. Call periodically. */
-  applyRetention(): number {
-    return this.#native.applyRetention();
+    return words.subarray(0, this.binding.producers(partition, words) * producerWords);
   }
 
   /** Starts replication for this store's partitions. It must be closed before the store. */
   openReplication(receiveSizeMax: number, silenceMs: number, onWake: () => void): NativeReplication {
-    return new NativeReplication(this.#native, receiveSizeMax, silenceMs, onWake);
-  }
-
-  /** Gives `Net.openFastPath` access to the native store. */
-  withFastPath(open: (native: BindingStore) => BindingFastPath | string): BindingFastPath {
-    const opened = open(this.#native);
-    assert(typeof opened !== 'string', () => `failed to open the fast path: ${opened}`);
-    return opened;
+    return new NativeReplication(this.binding, receiveSizeMax, silenceMs, onWake);
   }
 
   /** Sets the number of the partition's watchers. Only a watched partition produces `advanced` events. */
   watchPartition(partition: number, watchersCount: number): void {
-    this.#native.watchPartition(partition, watchersCount);
+    this.binding.watchPartition(partition, watchersCount);
   }
 
   /** Runs one tick. Returns true if more work is ready immediately. */
   tick(events: LogEvents): boolean {
     this.#assertNotDelivering();
-    this.#native.tick(this.#clock.monotonicMs(), this.#syncExpiry(), this.#words);
+    this.binding.tick(this.#clock.monotonicMs(), this.#syncExpiry(), this.#words);
     return this.#deliver(events);
   }
 
   /** Like `tick`, but if any I/O is in flight, blocks the thread until some completes. */
   wait(events: LogEvents): void {
     this.#assertNotDelivering();
-    this.#native.wait(this.#clock.monotonicMs(), this.#syncExpiry(), this.#words);
+    this.binding.wait(this.#clock.monotonicMs(), this.#syncExpiry(), this.#words);
     this.#deliver(events);
   }
 
@@ -426,7 +374,7 @@ export class LogStore {
     const expiryMs = expiryTimeOf(this.#clock);
     const mayExpire = Number.isFinite(expiryMs);
     const wallMs = mayExpire ? expiryMs : this.#clock.wallMs();
-    if (mayExpire !== this.#mayExpire) this.#native.setMayExpire(mayExpire, this.#clock.monotonicMs(), wallMs);
+    if (mayExpire !== this.#mayExpire) this.binding.setMayExpire(mayExpire, this.#clock.monotonicMs(), wallMs);
     this.#mayExpire = mayExpire;
     return wallMs;
   }
@@ -441,7 +389,7 @@ export class LogStore {
     try {
       deliverEvents(words, events);
       while (words[3] === 1) {
-        this.#native.takeEvents(words);
+        this.binding.takeEvents(words);
         deliverEvents(words, events);
       }
     } finally {
@@ -468,7 +416,7 @@ export class LogStore {
     sizeMax: number,
   ): Result<ReadResult<ReadOutcome>, StoreFailure> {
     const words = this.#readWords;
-    const result = this.#native.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, false, words);
+    const result = this.binding.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, false, words);
     return this.#decodeRead(result);
   }
 
@@ -484,7 +432,7 @@ export class LogStore {
     sizeMax: number,
   ): Result<ReadResult<ReadOutcome | FileRegion>, StoreFailure> {
     const words = this.#readWords;
-    const result = this.#native.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, true, words);
+    const result = this.binding.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, true, words);
     if (result !== fileRegionResult) return this.#decodeRead(result);
     return ok(readResultOf(words, decodeFileRegion(words, readHeadWords)));
   }
@@ -498,13 +446,8 @@ export class LogStore {
     sizeMax: number,
   ): Result<ReadResult<ReadOutcome>, StoreFailure> {
     return this.#decodeRead(
-      this.#native.reread(partition, exact(requestId), generation, exact(offset), sizeMax, this.#readWords),
+      this.binding.reread(partition, exact(requestId), generation, exact(offset), sizeMax, this.#readWords),
     );
-  }
-
-  /** Releases the lease on a file region that is no longer being sent. */
-  releaseLease(lease: number): void {
-    this.#native.releaseLease(lease);
   }
 
   #decodeRead(result: number): Result<ReadResult<ReadOutcome>, StoreFailure> {
@@ -532,22 +475,22 @@ export class LogStore {
 
   /** Copies the bytes announced by a read event, once. Returns false if the target is too small or no such read is waiting. */
   takeRead(partition: number, requestId: number, target: Uint8Array): boolean {
-    return this.#native.takeRead(partition, exact(requestId), target) !== null;
+    return this.binding.takeRead(partition, exact(requestId), target) !== null;
   }
 
   /** Searches for the first record at or after a timestamp. The result arrives as a `found` event. */
   find(partition: number, requestId: number, timestamp: number): Failure | undefined {
-    return this.#native.find(partition, exact(requestId), timestamp) ?? undefined;
+    return this.binding.find(partition, exact(requestId), timestamp) ?? undefined;
   }
 
   /** Returns true if all rings are empty and this thread may sleep. */
   beforeSleep(): boolean {
-    return this.#native.beforeSleep();
+    return this.binding.beforeSleep();
   }
 
   /** Call after every wake-up, before the tick, so that producers stop ringing the doorbell. */
   awake(): void {
-    this.#native.awake();
+    this.binding.awake();
   }
 
   /**
@@ -555,32 +498,13 @@ export class LogStore {
    * need no JavaScript are handled without it. For stores whose rings have doorbells.
    */
   watch(callback: () => void): BindingWakeup {
-    return wakeupOrThrow(this.#native.watch(callback));
-  }
-
-  /** The eventfd for I/O completions. Pass it to `watchEvent` to be called back for every completion. */
-  wakeupDescriptor(): number {
-    return this.#native.wakeupDescriptor();
-  }
-
-  isIdle(): boolean {
-    return this.#native.isIdle();
+    return wakeupOrThrow(this.binding.watch(callback));
   }
 
   counters(): StoreCounters {
-    const counters = this.#native.counters();
+    const counters = this.binding.counters();
     assert(counters !== null, 'the store was released');
     return counters;
-  }
-
-  /** Starts recording journal write latencies in a histogram with these upper bounds, in seconds. */
-  timeJournalWrites(bounds: readonly number[]): void {
-    this.#native.timeJournalWrites(bounds);
-  }
-
-  /** Journal write latencies since the last call: the count in each bucket, followed by the sum of all latencies. */
-  takeJournalWriteTimes(): readonly number[] {
-    return this.#native.takeJournalWriteTimes();
   }
 
   /**
@@ -589,8 +513,8 @@ export class LogStore {
    */
   close(events: LogEvents): Failure | undefined {
     this.#assertNotDelivering();
-    const failure = this.#native.close(this.#clock.monotonicMs(), this.#clock.wallMs()) ?? undefined;
-    this.#native.takeEvents(this.#words);
+    const failure = this.binding.close(this.#clock.monotonicMs(), this.#clock.wallMs()) ?? undefined;
+    this.binding.takeEvents(this.#words);
     this.#deliver(events);
     this.release();
     return failure;
@@ -601,7 +525,7 @@ export class LogStore {
    * repeatedly.
    */
   release(): void {
-    this.#native.release();
+    this.binding.release();
     this.#memory.length = 0;
     open.delete(this);
   }

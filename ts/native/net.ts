@@ -210,12 +210,14 @@ export class Net {
    */
   openFastPath(store: LogStore, rings: readonly (readonly Uint8Array[])[], options: BindingFastPathOptions): FastPath {
     this.#memories.push(...rings.flat());
-    return new FastPath(store.withFastPath((native) => this.#native.openFastPath(native, rings, options)));
+    const opened = this.#native.openFastPath(store.binding, rings, options);
+    assert(typeof opened !== 'string', () => `failed to open the fast path: ${opened}`);
+    return new FastPath(opened);
   }
 
   /** Lets `fastPath` also serve the eligible messages of these WebSocket clients. */
   joinFastPath(fastPath: FastPath, limits: MessageLimits): void {
-    fastPath.withNative((native) => this.#native.joinFastPath(native, limits));
+    this.#native.joinFastPath(fastPath.binding, limits);
   }
 
   /** Runs one tick. Returns true if more work is ready immediately. Everything queued earlier must have been flushed. */

@@ -81,7 +81,7 @@ export class AssignmentHandler {
     this.#roles = roles;
     this.#keyIndexes = keyIndexes;
     this.#byHandle = partitions;
-    for (const state of store.partitions()) this.#add(state);
+    for (const state of store.binding.partitions()) this.#add(state);
   }
 
   #add({ handle, topic, index }: PartitionState): void {

@@ -66,7 +66,7 @@ export class MetricsSampler {
     const bound = gauges.map((name) => [name, writer.gauge(name)]);
     this.#gauges = Object.fromEntries(bound) as Record<(typeof gauges)[number], Gauge>;
     this.#commitLatency = writer.histogram('commitLatency');
-    store.timeJournalWrites(shardMetrics.commitLatency.bounds);
+    store.binding.timeJournalWrites(shardMetrics.commitLatency.bounds);
   }
 
   /** Disk usage by topic, as of the last sample. */
@@ -88,11 +88,13 @@ export class MetricsSampler {
     const counters = { keyIndexRead, keyIndexFailures, ...this.#store.counters() };
     this.#setJournalBusy(nowMs, counters.journalBusyTime);
     for (const [name, counter] of this.#counters) counter.add(counters[name] - counter.value);
-    this.#commitLatency.add(this.#store.takeJournalWriteTimes());
+    this.#commitLatency.add(this.#store.binding.takeJournalWriteTimes());
     this.#gauges.journalUsed.set(counters.journalUsed);
     this.#gauges.isBacklogged.set(Number(counters.isBacklogged));
     const indexSizes = this.#sampleKeyIndexes();
-    this.#usage = this.#store.topics().map((topic) => ({ ...topic, size: topic.size + (indexSizes.get(topic.topicId) ?? 0) }));
+    this.#usage = this.#store.binding
+      .topics()
+      .map((topic) => ({ ...topic, size: topic.size + (indexSizes.get(topic.topicId) ?? 0) }));
     this.#gauges.partitions.set(sumOf(this.#usage, ({ partitionsCount }) => partitionsCount));
     this.#gauges.heldAcks.set(counters.heldAcks);
     this.#gauges.followerLagMax.set(this.#usage.reduce((most, { followerLagMax }) => Math.max(most, followerLagMax), 0));

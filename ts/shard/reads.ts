@@ -206,7 +206,7 @@ export class Reads {
     const { base, next, leaderEpoch } = slice;
     // A reply with aborted transactions goes by message port, where the recall of its lease could overtake it.
     if (abortedBelow(read.allowed, next) !== undefined) {
-      this.#store.releaseLease(slice.lease);
+      this.#store.binding.releaseLease(slice.lease);
       this.#readBatches(read, this.#requestIds.next(), false);
       return;
     }
@@ -226,7 +226,7 @@ export class Reads {
       this.#replyWithFileRegion(read, this.#offsetsAfter(read.partition, slice.next), slice);
       return;
     }
-    this.#store.releaseLease(slice.lease);
+    this.#store.binding.releaseLease(slice.lease);
     this.read(read.gateway, read.partition, read.requestId, read.range);
   }
 
@@ -238,7 +238,7 @@ export class Reads {
   /** Releases a lease that the gateway has finished with, even if its partition no longer exists. */
   releaseLease(lease: number): void {
     this.#leaseHolders.delete(lease);
-    this.#store.releaseLease(lease);
+    this.#store.binding.releaseLease(lease);
   }
 
   recalled(handle: number, lease: number): void {

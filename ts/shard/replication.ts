@@ -69,7 +69,7 @@ export class Replication {
     this.#dialer = new LeaderDialer({
       ...ports,
       dial: (address, hello) => dialPeer(address, hello, ports.peerTls, ports.timeouts.dialMs),
-      missingLinks: () => [...(this.#native?.missingLinks() ?? []), ...this.#wanted],
+      missingLinks: () => [...(this.#native?.binding.missingLinks() ?? []), ...this.#wanted],
       adopt: (socket, leader, brokerEpoch) => {
         const connection = detach(socket);
         if (connection === undefined) return 'the connection was lost';
@@ -100,7 +100,7 @@ export class Replication {
     this.#update = { ...update, roles: [] };
     if (haveNodesChanged) this.#setNodes();
     if (update.roles.some(({ replicas }) => replicas.length > 1)) this.#open();
-    if (update.throttles !== undefined) this.#open().setThrottles(update.throttles);
+    if (update.throttles !== undefined) this.#open().binding.setThrottles(update.throttles);
     for (const role of update.roles) {
       this.#setLeaderShard(role);
       this.#setWhenFull(role);
@@ -133,7 +133,7 @@ export class Replication {
   setPaused(isPaused: boolean): void {
     if (this.#isClosed || isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
-    this.#native?.setPaused(isPaused);
+    this.#native?.binding.setPaused(isPaused);
   }
 
   /** Takes over the connection of a follower, or closes it. */
@@ -160,20 +160,20 @@ export class Replication {
   }
 
   #setNodes(): void {
-    if (this.#update !== undefined) this.#native?.setNodes(this.#update.nodeId, this.#update.nodes);
+    if (this.#update !== undefined) this.#native?.binding.setNodes(this.#update.nodeId, this.#update.nodes);
   }
 
   #open(): NativeReplication {
     if (this.#native !== undefined) return this.#native;
     const { store, receiveSizeMax, timeouts } = this.#ports;
     const native = store.openReplication(receiveSizeMax, timeouts.sessionMs, () => {
-      for (const notice of native.takeNotices()) this.#log(notice);
-      if (native.mayLackLinks()) this.#dialer.dialMissing();
+      for (const notice of native.binding.takeNotices()) this.#log(notice);
+      if (native.binding.mayLackLinks()) this.#dialer.dialMissing();
       this.#ports.wake();
     });
     this.#native = native;
     this.#setNodes();
-    native.setPaused(this.#isPaused);
+    native.binding.setPaused(this.#isPaused);
     return native;
   }
 

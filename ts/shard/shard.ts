@@ -204,7 +204,7 @@ export class Shard implements LogEvents {
     const now = this.#ports.clock.monotonicMs();
     if (now < this.#retentionDueMs) return;
     this.#retentionDueMs = now + retentionIntervalMs;
-    this.#ports.store.applyRetention();
+    this.#ports.store.binding.applyRetention();
   }
 
   /** When the next tick is due even without a wake-up. */
@@ -298,7 +298,7 @@ export class Shard implements LogEvents {
 
   #isServedByFollower(handle: number, kind: number): boolean {
     if (kind === requestKind.describe || kind === requestKind.unwatch) return true;
-    return consumerRequests.has(kind) && this.#ports.store.servesConsumers(handle);
+    return consumerRequests.has(kind) && this.#ports.store.binding.servesConsumers(handle);
   }
 
   #read(gateway: ShardEnd, partition: Partition, slot: RingSlot): void {

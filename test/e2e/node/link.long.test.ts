@@ -304,7 +304,7 @@ test('a new watch reports the current log start after retention moved it silentl
   const logStart = () => subsystem.store.extent(handles[0])?.logStart;
   subsystem.store.configure(handles[0], { segmentSizeMax: 120, retentionSize: 0 });
   for (const value of ['a', 'b', 'c']) await append(port, handles[0], batchOf([value]));
-  subsystem.store.applyRetention();
+  subsystem.store.binding.applyRetention();
   duty.wakeSoon();
   await expect.poll(logStart, { timeout: 20_000 }).toBeGreaterThan(0);
   const watched = await request<PartitionOffsets>((done) => port.watch(handles[0], () => undefined, done));

@@ -85,7 +85,7 @@ class BrokerRun {
   #applyAssignment(number: number, { shard, host, remove }: ShardAssignment): void {
     const store = this.stores[shard];
     if (!runs.has(this) || store === undefined) return;
-    const known = new Map(store.partitions().map((state) => [`${state.topic}/${state.index}`, state]));
+    const known = new Map(store.binding.partitions().map((state) => [`${state.topic}/${state.index}`, state]));
     const results = host.map(({ topicId, partition, settings }) => {
       const leaderEpoch = this.#leaderEpochs.get(`${topicId}/${partition}`) ?? -1;
       const found = known.get(`${topicId}/${partition}`);
@@ -98,7 +98,7 @@ class BrokerRun {
       this.#lastRequestId += 1;
       expect(store.startOperation(handle, this.#lastRequestId, 'delete')).toBeUndefined();
     }
-    tickUntil(store, this.events, () => store.isIdle());
+    tickUntil(store, this.events, () => store.binding.isIdle());
     this.controlPlane.assigned(number, shard, results);
   }
 

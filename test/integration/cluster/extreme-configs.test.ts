@@ -48,7 +48,7 @@ test.each([
   const again = open();
   expect(again.topics()).toEqual([topic]);
   const recovered = opened(LogStore.open(again.id, 0, clock));
-  expect(recovered.partitions()[0]).toMatchObject({ end: 20, isDamaged: false });
+  expect(recovered.binding.partitions()[0]).toMatchObject({ end: 20, isDamaged: false });
   recovered.release();
   again.close();
 });

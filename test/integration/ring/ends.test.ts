@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { layout } from '../../../ts/rpc/ring/layout.js';
 import { type RingMemory, RingViews, word } from '../../../ts/rpc/ring/memory.js';
 import { RingReader } from '../../../ts/rpc/ring/reader.js';
-import { noDoorbell } from '../../../ts/rpc/ring/wakeup.js';
 import { claimError, RingWriter } from '../../../ts/rpc/ring/writer.js';
+import { noDoorbell } from './native-ends.js';
 import { capacity, counter, newRing, pattern } from './rings.js';
 
 interface Ends {

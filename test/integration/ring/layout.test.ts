@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { describeRingLayout } from '../../../ts/native/ring.js';
 import { layout, slotSize } from '../../../ts/rpc/ring/layout.js';
+import { describeRingLayout } from './native-ends.js';
 
 const golden = JSON.parse(readFileSync(new URL('../../fixtures/ring-layout.json', import.meta.url), 'utf8'));
 const own = Object.fromEntries(Object.entries(layout).map(([name, value]) => [name, String(value)]));

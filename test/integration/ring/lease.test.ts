@@ -1,9 +1,8 @@
 import { expect, it } from 'vitest';
-import { dropDeadLease, NativeRingReader } from '../../../ts/native/ring.js';
 import { Lease } from '../../../ts/rpc/ring/lease.js';
 import { ringBytes } from '../../../ts/rpc/ring/memory.js';
-import { noDoorbell } from '../../../ts/rpc/ring/wakeup.js';
 import { claimError, RingWriter } from '../../../ts/rpc/ring/writer.js';
+import { attachRingReader, dropDeadLease, noDoorbell } from './native-ends.js';
 import { capacity, counter, newRing } from './rings.js';
 
 /** A full ring of four slots, all read but none freed. */
@@ -11,7 +10,7 @@ function fullRing(start = 0n) {
   const memory = newRing({ leaseCount: 2, start });
   const bell = counter();
   const writer = new RingWriter(memory, bell);
-  const reader = new NativeRingReader(ringBytes(memory));
+  const reader = attachRingReader(ringBytes(memory));
   const positions: bigint[] = [];
   for (let quarter = 0; quarter < 4; quarter++) writer.publish(writer.claim(capacity / 4 - 32), 0, 0, quarter);
   for (let slot = reader.next(); slot !== null; slot = reader.next()) positions.push(slot.position);

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { MessageChannel, type Transferable, Worker } from 'node:worker_threads';
 import { expect, it } from 'vitest';
-import { declareProducerDead, NativeRingReader } from '../../../ts/native/ring.js';
 import { createDoorbell } from '../../../ts/native/wakeup.js';
 import { ringBytes } from '../../../ts/rpc/ring/memory.js';
+import { attachRingReader, declareProducerDead } from './native-ends.js';
 import { capacity, newRing, pattern } from './rings.js';
 
 const dist = new URL('../../../dist/', import.meta.url).href;
@@ -43,7 +43,7 @@ it('the ring stays readable when its producer is terminated with an open claim',
   const worker = start(dying);
   await once(worker, 'message');
   await worker.terminate();
-  const ring = new NativeRingReader(ringBytes(memory));
+  const ring = attachRingReader(ringBytes(memory));
   for (const requestId of [0, 1, 2]) {
     const slot = ring.next();
     expect(slot?.requestId).toBe(BigInt(requestId));

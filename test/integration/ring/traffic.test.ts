@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { declareProducerDead, NativeRingReader, NativeRingWriter } from '../../../ts/native/ring.js';
+import { attachRingWriter } from '../../../ts/native/ring.js';
 import { ringBytes } from '../../../ts/rpc/ring/memory.js';
 import { RingReader } from '../../../ts/rpc/ring/reader.js';
-import { noDoorbell } from '../../../ts/rpc/ring/wakeup.js';
 import { claimError, RingWriter } from '../../../ts/rpc/ring/writer.js';
+import { attachRingReader, declareProducerDead, noDoorbell } from './native-ends.js';
 import { capacity, newRing, pattern } from './rings.js';
 
 // Sends the same random traffic from TypeScript to Rust and back, to check that both implementations agree.
@@ -62,7 +62,7 @@ const flagsOf = (requestId: number): number => ~requestId >>> 0;
 function fromTypescript(first: bigint): Direction {
   const memory = newRing({ start: first });
   const writer = new RingWriter(memory, noDoorbell);
-  const reader = new NativeRingReader(ringBytes(memory));
+  const reader = attachRingReader(ringBytes(memory));
   const claim = (payloadSize: number) => {
     const at = writer.claim(payloadSize);
     expect(at === claimError.tooLarge).toBe(payloadSize > capacity / 4);
@@ -90,7 +90,7 @@ function fromTypescript(first: bigint): Direction {
 
 function fromRust(first: bigint): Direction {
   const memory = newRing({ start: first });
-  const writer = new NativeRingWriter(ringBytes(memory));
+  const writer = attachRingWriter(ringBytes(memory));
   const reader = new RingReader(memory, noDoorbell);
   return {
     put(requestId, payload) {
@@ -137,10 +137,10 @@ it('both writers reject the same claims', () => {
 it('both readers are drained when the producer ends or is declared dead', () => {
   const memories = [newRing(), newRing(), newRing()] as const;
   new RingWriter(memories[0], noDoorbell).end();
-  new NativeRingWriter(ringBytes(memories[1])).end();
+  attachRingWriter(ringBytes(memories[1])).end();
   declareProducerDead(ringBytes(memories[2]));
   for (const memory of memories) {
-    expect(new NativeRingReader(ringBytes(memory)).isDrained()).toBe(true);
+    expect(attachRingReader(ringBytes(memory)).isDrained()).toBe(true);
     expect(new RingReader(memory, noDoorbell).isDrained()).toBe(true);
   }
 });
@@ -148,9 +148,9 @@ it('both readers are drained when the producer ends or is declared dead', () => 
 it('both writers reject claims after either reader closes', () => {
   const memories = [newRing(), newRing()] as const;
   new RingReader(memories[0], noDoorbell).close();
-  new NativeRingReader(ringBytes(memories[1])).close();
+  attachRingReader(ringBytes(memories[1])).close();
   for (const memory of memories) {
     expect(new RingWriter(memory, noDoorbell).claim(1)).toBe(claimError.closed);
-    expect(new NativeRingWriter(ringBytes(memory)).put(0, 0, 0, new Uint8Array(1))).toBe('closed');
+    expect(attachRingWriter(ringBytes(memory)).put(0, 0, 0, new Uint8Array(1))).toBe('closed');
   }
 });

@@ -94,9 +94,9 @@ test('new settings apply from the next batch, and absent ones stay unchanged', a
   expect(events.rejections).toMatchObject([{ requestId: 1, code: 'too-large' }]);
   expect(events.acks[0]?.timestamp).toBeGreaterThan(1_600_000_000_000);
   expect(store.partition(handle)).toMatchObject({ durability: 'fsync', segmentsCount: 3 });
-  expect(store.applyRetention()).toBe(0);
+  expect(store.binding.applyRetention()).toBe(0);
   expect(store.configure(handle, { retentionSize: 0 })).toBeUndefined();
-  expect(store.applyRetention()).toBe(1);
+  expect(store.binding.applyRetention()).toBe(1);
   tickUntil(store, events, () => (store.partition(handle)?.logStart ?? 0) > 0);
   store.release();
   directory.close();
@@ -178,7 +178,7 @@ test('an offline store rejects appends and still serves reads', async () => {
   const writer = attachRing(store);
   store.appendLarge(other, 1, batchOf(['from its file']));
   publish(writer, handle, 2, batchOf(['from the ring']));
-  tickUntil(store, events, () => events.acks.length === 2 && store.isIdle());
+  tickUntil(store, events, () => events.acks.length === 2 && store.binding.isIdle());
   // Remove the directory so that creating the next segment fails.
   await rm(join(data, 'topics', `${id}-0`), { recursive: true });
   store.configure(handle, { segmentSizeMax: 1 });

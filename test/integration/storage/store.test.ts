@@ -36,7 +36,7 @@ test('a batch in a ring is acknowledged, read from the ring, and read from its f
 
   const again = openLog(data);
   expect(again.directory.report).toMatchObject({ isFresh: false, incarnation: 2, entries: 0 });
-  expect(again.store.partitions()).toMatchObject([
+  expect(again.store.binding.partitions()).toMatchObject([
     { handle: again.handle, logStart: 0, end: 3, localDurableOffset: 3, durability: 'fsync' },
   ]);
   expect(again.store.read(again.handle, 9, 0, 3, 1 << 20)).toEqual({
@@ -190,7 +190,7 @@ test('the lock is held until the last holder closes, and closed objects fail wit
   store.release();
   expect(store.appendLarge(handle, 2, batchOf(['x']))).toMatchObject({ code: 'closed' });
   expect(store.tick(events)).toBe(false);
-  expect(store.partitions()).toEqual([]);
+  expect(store.binding.partitions()).toEqual([]);
   expect(LogStore.open(directory.id, 0, clock)).toMatchObject({ ok: false, error: { code: 'closed' } });
   const third = openDirectory(data);
   expect(third.report.entries).toBe(1);

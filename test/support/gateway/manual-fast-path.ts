@@ -53,7 +53,7 @@ export class ManualFastPath {
     // This stops only its timer and its doorbell.
     this.#listeners.kafka.close();
     const wanted = { pushSizeMax: 1 << 20, roundSize: 1000, latestValuesSizeMax: 1 << 20, stepCost: 1024, ...changes };
-    const native = this.#listeners.kafka.fastPath.native.openCursors(wanted, unsentSizeMax);
+    const native = this.#listeners.kafka.fastPath.native.binding.openCursors(wanted, unsentSizeMax);
     this.clock.onAdvanced = () => this.#schedule();
     this.options = {
       shard: 0,

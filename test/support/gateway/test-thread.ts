@@ -78,7 +78,7 @@ export class TestThread {
       doorbell: this.#doorbell,
       largeSizeMax: 8 << 20,
       largeReadSizeMax: 8 << 20,
-      hold: (shard, isHeld) => fastPath.setShardPaused(shard, isHeld),
+      hold: (shard, isHeld) => fastPath.binding.setShardPaused(shard, isHeld),
       onRecall: none,
     });
   }

@@ -307,7 +307,7 @@ export class DataThread {
     this.#heap.set(getHeapStatistics().total_physical_size);
     for (const [number, { shard, store, groups, replication }] of this.#shards) {
       // The shard reports a leader's rejections at once, but does not see a follower's.
-      if (this.#isDiskFull && store.takeLackOfSpace()) this.#cluster.noSpace(number);
+      if (this.#isDiskFull && store.binding.takeLackOfSpace()) this.#cluster.noSpace(number);
       shard.metricsSampler.sample(clock.monotonicMs());
       replication.sampleMetrics();
       groups.updateMetrics();
@@ -354,7 +354,7 @@ export class DataThread {
     const isDiskFull = [...this.#shards.keys()].some((shard) => driveOfShard(condition.drives, shard)?.state === 'full');
     if (isDiskFull === this.#isDiskFull) return;
     this.#isDiskFull = isDiskFull;
-    for (const { store } of this.#shards.values()) store.setDiskFull(isDiskFull);
+    for (const { store } of this.#shards.values()) store.binding.setDiskFull(isDiskFull);
     this.#loop.wakeSoon();
   }
 

@@ -4,7 +4,7 @@ import { Semaphore } from '@millrace/common/semaphore';
 import { encodeMarker, type TransactionMarker } from '@millrace/protocol/records/marker';
 import { crc32c } from '../../native/codec.js';
 import { selectByKey } from '../../native/key-index.js';
-import { NativeRingWriter } from '../../native/ring.js';
+import { attachRingWriter } from '../../native/ring.js';
 import { openDoorbell } from '../../native/wakeup.js';
 import { Lease } from '../../rpc/ring/lease.js';
 import type { BatchRing } from '../../rpc/ring/link/appends.js';
@@ -75,7 +75,7 @@ function gatewayEnd(
   const { loop, largeSizeMax } = options;
   const doorbellOf = (id: number): Doorbell => (id === options.doorbell ? loop.ownDoorbell : openDoorbell(id));
   const bell = doorbellOf(doorbell);
-  const writer = new NativeRingWriter(ringBytes(memory.batches), wiring.gateway, openDoorbell(doorbell));
+  const writer = attachRingWriter(ringBytes(memory.batches), wiring.gateway, openDoorbell(doorbell));
   const batchRing: BatchRing = {
     put: (handle, flags, requestId, batch, prefix) => {
       options.onCopy?.();

@@ -1,6 +1,7 @@
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '../../native/failure.js';
 import type {
+  Consensus,
   ConsensusMember,
   ConsensusReady,
   ConsensusState,
@@ -11,27 +12,7 @@ import type {
 } from '../../native/raft.js';
 
 /** The metadata log, as implemented by ts/native/raft.ts. Only `foundWith` and `close` wait for the disk. */
-export interface MetadataLog {
-  state(): ConsensusState;
-  members(): readonly ConsensusMember[];
-  snapshot(): LogEntry;
-  entries(): readonly LogEntry[];
-  foundWith(content: Uint8Array): Failure | undefined;
-  join(member: number): Failure | undefined;
-  setElectionTicks(ticks: number): void;
-  campaign(): Failure | undefined;
-  guardVotes(waitTicks: number): void;
-  addWitness(member: number): void;
-  forgetLeader(): void;
-  transferLeadership(member: number): void;
-  propose(content: Uint8Array): Result<LogPosition, Failure>;
-  proposeChange(kind: MemberChangeKind, member: number): Result<LogPosition, Failure>;
-  step(from: number, message: Uint8Array): Failure | undefined;
-  tick(): Failure | undefined;
-  processReady(): Result<ConsensusReady, Failure>;
-  write(compaction: LogCompaction | undefined, done: (failure: Failure | undefined) => void): void;
-  close(): Failure | undefined;
-}
+export type MetadataLog = Omit<Consensus, 'keepCopiesIn' | 'copies' | 'isWriting' | 'beginWrite' | 'awaitWrite' | 'release'>;
 
 export interface RaftEvents {
   /** Replaces all applied state with a snapshot. */

@@ -49,7 +49,7 @@ export function createSubscriptions({ settings, ports, metrics, deadlines, parti
   const { limits, readsMax, partitionsPerConnectionMax, unsentSizeMax } = settings;
   const { leaders, followerReads, tails } = partitions;
   const { fastPath, wake } = ports.webSockets;
-  const cursors = new Cursors(fastPath.native.openCursors(cursorSettings(settings), unsentSizeMax), wake);
+  const cursors = new Cursors(fastPath.native.binding.openCursors(cursorSettings(settings), unsentSizeMax), wake);
   const sendBudget = new SendBudget(sendBudgetSettings(settings), ports.clock, deadlines);
   const framer = new Framer((routed, batches, done) => operations.fetch.reread(routed, batches, done));
   return new Subscriptions({

@@ -122,7 +122,11 @@ export class WebClients {
   #reportStatus(): void {
     const { operations, ports } = this.#context;
     const { isIsolated, hasUnreachableLeader } = operations.leaders.reachability;
-    ports.webSockets.fastPath.native.setNodeStatus(isIsolated, hasUnreachableLeader, visitorPaceMs(this.#connectionPorts));
+    ports.webSockets.fastPath.native.binding.setNodeStatus(
+      isIsolated,
+      hasUnreachableLeader,
+      visitorPaceMs(this.#connectionPorts),
+    );
   }
 
   /** Closes all WebSocket connections except those of the node's own services. */

@@ -67,7 +67,7 @@ export class KafkaFastPath {
       });
     native.setPolicies(policiesOf([...cluster.view.topics()].map(({ name }) => name)));
     cluster.onChange((changed) => {
-      for (const { topicId } of changed) native.removePolicy(topicId);
+      for (const { topicId } of changed) native.binding.removePolicy(topicId);
       native.setPolicies(policiesOf(changed.map(({ name }) => name)));
     });
   }
@@ -83,21 +83,21 @@ export class KafkaFastPath {
 
   /** Enables or disables writes on the fast path, according to the node's health. */
   setAcceptsWrites(acceptsWrites: boolean): void {
-    this.#ports.native.setAcceptsWrites(acceptsWrites);
+    this.#ports.native.binding.setAcceptsWrites(acceptsWrites);
   }
 
   /** Marks a listener as requiring authentication. Its connections use the fast path only after `admit`. */
   requireAuthentication(listener: number): void {
-    this.#ports.native.requireAuthentication(listener);
+    this.#ports.native.binding.requireAuthentication(listener);
   }
 
   admit(connection: number): void {
-    this.#ports.native.admit(connection);
+    this.#ports.native.binding.admit(connection);
   }
 
   /** Routes the connection's produce requests to the slow path until `admit` is called again. */
   forceSlowPath(connection: number): void {
-    this.#ports.native.forceSlowPath(connection);
+    this.#ports.native.binding.forceSlowPath(connection);
   }
 
   /**
@@ -130,7 +130,7 @@ export class KafkaFastPath {
   }
 
   counters(): FastPathCounters {
-    return this.#ports.native.counters();
+    return this.#ports.native.binding.counters();
   }
 
   /** See `FastPath.stalled`. */
@@ -140,6 +140,6 @@ export class KafkaFastPath {
 
   /** Called at shutdown. The fast path starts no more requests, and fetches stop waiting for data. */
   stop(): void {
-    this.#ports.native.stop();
+    this.#ports.native.binding.stop();
   }
 }

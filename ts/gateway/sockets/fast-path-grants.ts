@@ -43,9 +43,9 @@ export class FastPathGrants {
     this.#authorizer = authorizer;
     this.#wake = wake;
     if (!authorizer.isEnforced) return;
-    fastPath.requireGrants();
+    fastPath.binding.requireGrants();
     authorizer.onChange(() => {
-      fastPath.revokeAllGrants();
+      fastPath.binding.revokeAllGrants();
       wake();
     });
   }

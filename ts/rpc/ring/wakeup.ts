@@ -3,9 +3,6 @@ export interface Doorbell {
   ring(): void;
 }
 
-/** A no-op doorbell for rings with both ends on one thread, where the consumer cannot be asleep while there is work. */
-export const noDoorbell: Doorbell = { ring: () => undefined };
-
 /** The sleep protocol of a ring's consumer. */
 export interface Sleeper {
   beforeSleep(): boolean;

@@ -1,9 +1,11 @@
 // Consumes the ring through the native reader. Checks every byte, keeps the floor half a ring behind the read position, and
 // announces every eighth slot to the reader thread.
 import { parentPort, workerData } from 'node:worker_threads';
-import { check, consumerBell, memory, native, nativeRing, producerBell, ringBytes, Wakeup } from './shared.mjs';
+import { check, consumerBell, loadAddon, memory, native, producerBell, ringBytes, Wakeup } from './shared.mjs';
 
-const ring = new nativeRing.NativeRingReader(ringBytes(memory), producerBell);
+const reader = loadAddon().attachRingReader(ringBytes(memory), producerBell);
+if (typeof reader === 'string') throw new Error(reader);
+const ring = reader;
 const lag = BigInt(memory.capacity / 2);
 let [count, lastRequestId] = [0, -1];
 

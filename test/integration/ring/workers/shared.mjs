@@ -5,8 +5,8 @@ const built = (/** @type {string} */ path) => import(new URL(path, workerData.di
 
 /** @type {typeof import('../../../../ts/native/wakeup.js')} */
 export const native = await built('native/wakeup.js');
-/** @type {typeof import('../../../../ts/native/ring.js')} */
-export const nativeRing = await built('native/ring.js');
+/** @type {typeof import('../../../../ts/native/load.js')} */
+export const { loadAddon } = await built('native/load.js');
 /** @type {typeof import('../../../../ts/rpc/ring/writer.js')} */
 export const { RingWriter, claimError } = await built('rpc/ring/writer.js');
 /** @type {typeof import('../../../../ts/rpc/ring/lease.js')} */

@@ -63,7 +63,7 @@ function appendToEach(directory: DataDirectory, shards: number, names: readonly 
   const topics = directory.topics().filter(({ name }) => names.includes(name));
   for (let shard = 0; shard < shards; shard++) {
     const store = opened(LogStore.open(directory.id, shard, clock));
-    for (const { handle, index: partition, topic: id } of store.partitions()) {
+    for (const { handle, index: partition, topic: id } of store.binding.partitions()) {
       const topic = topics.find((candidate) => candidate.id === id)?.name;
       if (topic === undefined) continue;
       expect(lead(store, handle, directory.report.incarnation)).toBeUndefined();
@@ -100,7 +100,7 @@ test('the golden directory keeps its producer state, so resent batches get their
   const directory = openDirectory(data, { clock: frozenClock });
   const store = opened(LogStore.open(directory.id, 0, frozenClock));
   const topic = directory.topics().find(({ name }) => name === 'idempotent');
-  const known = store.partitions().find((state) => state.topic === topic?.id);
+  const known = store.binding.partitions().find((state) => state.topic === topic?.id);
   expect(lead(store, known?.handle ?? -1)).toBeUndefined();
   const events = new EventRecorder();
   const resent = last.map((batch) => storedBytes(data, batch));

@@ -25,7 +25,7 @@ const plan = new BatchPlan([{ timestamp: 0, key: null, value: new Uint8Array(300
 function partition() {
   const created = store.createPartitions(0, [{ topic, index, config: {} }]);
   if (created.ok) return created.value[0] ?? 0;
-  const known = store.partitions().find((state) => state.topic === topic && state.index === index);
+  const known = store.binding.partitions().find((state) => state.topic === topic && state.index === index);
   if (known === undefined) throw new Error(created.error.message);
   return known.handle;
 }
@@ -82,7 +82,7 @@ function tick() {
   store.tick(events);
 }
 
-const watch = watchEvent(store.wakeupDescriptor(), tick);
+const watch = watchEvent(store.binding.wakeupDescriptor(), tick);
 fill();
 tick();
 

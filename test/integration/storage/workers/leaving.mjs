@@ -43,7 +43,7 @@ function tick() {
   store.tick(events);
 }
 
-const watch = watchEvent(store.wakeupDescriptor(), tick);
+const watch = watchEvent(store.binding.wakeupDescriptor(), tick);
 tick();
 const workerData = { directory: directory.id, shard: 1, end: '', topic, index: partitionOf(1) };
 const worker = new Worker(new URL('./appending.worker.mjs', import.meta.url), { workerData });

@@ -59,7 +59,7 @@ function partition(name, index) {
   const { id, settings: config } = topicNamed(name);
   const shard = must(directory.shardOf(id, index));
   const store = stores[shard] ?? fail('no such shard');
-  const known = store.partitions().find((state) => state.topic === id && state.index === index)?.handle;
+  const known = store.binding.partitions().find((state) => state.topic === id && state.index === index)?.handle;
   const handle = known ?? create(store, { topic: id, index, config });
   lead(store, handle, directory.report.incarnation);
   named.set(`${shard} ${handle}`, { topic: name, partition: index });
