@@ -4,7 +4,6 @@ import type {
   BindingDirectory,
   BindingDiskTimings,
   BindingDiskWorkload,
-  BindingRoundTrip,
   BindingSockets,
   BindingUring,
 } from './generated/addon.js';
@@ -14,7 +13,6 @@ export type {
   BindingDirectory,
   BindingDiskTimings,
   BindingDiskWorkload,
-  BindingRoundTrip,
   BindingSockets,
   BindingUring,
 } from './generated/addon.js';
@@ -33,8 +31,4 @@ export function probeDirectory(path: string): BindingDirectory {
 
 export function measureDisk(path: string, workload: BindingDiskWorkload): BindingDiskTimings {
   return loadAddon().measureDisk(path, workload);
-}
-
-export function measureRoundTrip(budgetMs: number): BindingRoundTrip {
-  return loadAddon().measureRoundTrip(budgetMs);
 }

@@ -43,11 +43,6 @@ const server: Measurements = {
   preallocation: { size: 2 ** 24, p50Us: 100, p99Us: 200 },
   backgroundLoad: 0,
   segmentWriteDepths: [4, 16, 64].map((depth) => ({ depth, rate: 1000 })),
-  reads: [],
-  roundTrip: { p50Us: 40, p99Us: 90 },
-  copyRate: 6000,
-  crcRate: 40_000,
-  codecs: [],
 };
 
 const chosen = (found: Partial<Measurements>) => settingsOf(choose({ ...server, ...found }));

@@ -20,7 +20,7 @@ import { diskOf } from './topology.js';
 const freeNeeded = 4 * 2 ** 30;
 
 /** Approximate duration of the measurements. */
-const measuringSeconds = 20;
+const measuringSeconds = 15;
 
 export const probedDirectory = (data: string) => realpathSync(nearestExisting(resolve(data)));
 

@@ -1,18 +1,13 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import { brokerSettings } from '../../model/config/broker-config.js';
-import { crc32c } from '../../native/codec.js';
-import { copierOf } from '../../native/copy.js';
-import { measureDisk, measureRoundTrip, probeUring } from '../../native/doctor.js';
+import { measureDisk, probeUring } from '../../native/doctor.js';
 import { availableResources } from '../../native/resources.js';
 import { backendNames } from './backends.js';
 import {
-  type CodecPoint,
   type DepthPoint,
   type DrivePoint,
   type Measurements,
   type PreallocationLatency,
-  type ReadPoint,
   type SyncPoint,
   type WriteKind,
   type WritePoint,
@@ -69,11 +64,6 @@ export class MachineProbe {
       writes: await this.#writes(),
       preallocation: await this.#step('segment preallocation', () => this.#preallocation()),
       segmentWriteDepths: await this.#segmentWriteDepths(),
-      reads: await this.#reads(),
-      roundTrip: await this.#step('loopback round trip', () => measureRoundTrip(this.#budgetMs * 2)),
-      copyRate: await this.#step('memory copies', () => this.#copyRate()),
-      crcRate: await this.#step('checksums', () => this.#rateOf(64 * 1024, crc32c)),
-      codecs: await this.#codecs(),
     };
   }
 
@@ -117,19 +107,16 @@ export class MachineProbe {
     return [...best.values()];
   }
 
-  async #syncs(): Promise<readonly SyncPoint[]> {
-    const each = (size: number, depths: readonly number[]) => depths.map((depth) => ({ depth, size, areCoresAwake: false }));
+  #syncs(): Promise<readonly SyncPoint[]> {
     const singles = [false, true].map((areCoresAwake) => ({ depth: 1, size: 4096, areCoresAwake }));
-    const compared = [...singles, ...each(256 * 1024, [1, 2, 3, 4])];
-    const curve = [...each(4096, [2, 3, 4, 8]), ...each(MiB, [1, 2, 3, 4])];
+    const compared = [...singles, ...[1, 2, 3, 4].map((depth) => ({ depth, size: 256 * 1024, areCoresAwake: false }))];
     const label = ({ depth, size }: SyncParams) => `synced writes, ${size / 1024} KiB at queue depth ${depth}`;
-    const sync = (params: SyncParams) => this.#sync(params);
-    const points = [...(await this.#bestOfRuns(compared, label, sync, ({ p50Us }) => p50Us))];
-    for (const params of curve) {
-      const point = await this.#step(label(params), () => sync(params));
-      if (point !== undefined) points.push(point);
-    }
-    return points;
+    return this.#bestOfRuns(
+      compared,
+      label,
+      (params) => this.#sync(params),
+      ({ p50Us }) => p50Us,
+    );
   }
 
   #sync(params: SyncParams): SyncPoint | undefined {
@@ -187,79 +174,4 @@ export class MachineProbe {
       ({ rate }) => 1 / rate,
     );
   }
-
-  async #reads(): Promise<readonly ReadPoint[]> {
-    const points: ReadPoint[] = [];
-    for (const size of [4096, 64 * 1024, MiB]) {
-      for (const depth of [1, 4, 16]) {
-        const bounds = { budgetMs: this.#budgetMs / runCount, countMax: 1_000_000 };
-        const params = { io: this.#io, method: 'read', areCoresAwake: false, size, depth, ...bounds } as const;
-        const label = `reads, ${size / 1024} KiB at queue depth ${depth}`;
-        const { error, p50Us, p99Us, count, elapsedMs } = await this.#step(label, () => measureDisk(this.#directory, params));
-        if (error === '') points.push({ size, depth, p50Us, p99Us, rate: (count * size) / 1000 / elapsedMs });
-      }
-    }
-    return points;
-  }
-
-  /** Measures memory copy throughput with a buffer larger than the CPU caches. */
-  #copyRate(): number {
-    const copy = copierOf(() => undefined);
-    const target = new Uint8Array(64 * MiB);
-    return this.#rateOf(target.length, (source) => copy(target, 0, source));
-  }
-
-  #rateOf(size: number, work: (bytes: Uint8Array) => void): number {
-    const bytes = new Uint8Array(size).fill(7);
-    const { count, elapsedMs } = this.#repeat(() => work(bytes));
-    return (count * size) / million / (elapsedMs / 1000);
-  }
-
-  /** Times repeated calls of `work`, after a warm-up for the JIT and for page faults. */
-  #repeat(work: () => void): { readonly count: number; readonly elapsedMs: number } {
-    const warmUntil = performance.now() + this.#budgetMs / 4;
-    do work();
-    while (performance.now() < warmUntil);
-    const startedAt = performance.now();
-    let count = 0;
-    do {
-      work();
-      count += 1;
-    } while (performance.now() - startedAt < this.#budgetMs / 2);
-    return { count, elapsedMs: performance.now() - startedAt };
-  }
-
-  async #codecs(): Promise<readonly CodecPoint[]> {
-    const text = new TextEncoder().encode(sample());
-    const points: CodecPoint[] = [];
-    for (const name of ['snappy', 'lz4', 'zstd', 'gzip'] as const) {
-      this.#onProgress(`compression, ${name}`);
-      const codec = await codecLoaders[name]();
-      let count = 0;
-      let compressedSize = 0;
-      const startedAt = performance.now();
-      do {
-        compressedSize = (await codec.compress(text)).length;
-        count += 1;
-      } while (performance.now() - startedAt < this.#budgetMs / 2);
-      points.push({
-        name,
-        rate: (count * text.length) / 1000 / (performance.now() - startedAt),
-        ratio: compressedSize / text.length,
-      });
-    }
-    return points;
-  }
-}
-
-/** Typical JSON records: the same fields with varying values. */
-function sample(): string {
-  const record = (id: number) =>
-    JSON.stringify({
-      id,
-      user: `user-${(id * 7919) % 10_007}`,
-      amount: ((id * 31) % 9973) / 100,
-      state: id % 3 === 0 ? 'open' : 'paid',
-    });
-  return Array.from({ length: 1000 }, (_, id) => record(id)).join('\n');
 }

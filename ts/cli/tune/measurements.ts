@@ -32,27 +32,11 @@ export interface DepthPoint {
   readonly rate: number;
 }
 
-/** Random reads of data that is not in the page cache. */
-export interface ReadPoint {
-  readonly size: number;
-  readonly depth: number;
-  readonly p50Us: number;
-  readonly p99Us: number;
-  readonly rate: number;
-}
-
 /** Latency of preallocating `size` bytes for a segment. */
 export interface PreallocationLatency {
   readonly size: number;
   readonly p50Us: number;
   readonly p99Us: number;
-}
-
-export interface CodecPoint {
-  readonly name: 'gzip' | 'snappy' | 'lz4' | 'zstd';
-  readonly rate: number;
-  /** Compressed size as a fraction of the original, for text records. */
-  readonly ratio: number;
 }
 
 /** One of several drives. A figure is absent if its measurement has failed. */
@@ -80,10 +64,4 @@ export interface Measurements {
   readonly writes: readonly WritePoint[];
   readonly preallocation: PreallocationLatency | undefined;
   readonly segmentWriteDepths: readonly DepthPoint[];
-  readonly reads: readonly ReadPoint[];
-  /** Loopback round trip between threads that were asleep. */
-  readonly roundTrip: { readonly p50Us: number; readonly p99Us: number };
-  readonly copyRate: number;
-  readonly crcRate: number;
-  readonly codecs: readonly CodecPoint[];
 }

@@ -3,7 +3,7 @@ import { columns } from '../client/columns.js';
 import { microseconds } from '../doctor/format.js';
 import { backendNames, betterBackend, ioChoice } from './backends.js';
 import type { Choice } from './choice.js';
-import { type DrivePoint, type Measurements, type ReadPoint, type SyncPoint, writeKinds } from './measurements.js';
+import { type DrivePoint, type Measurements, type SyncPoint, writeKinds } from './measurements.js';
 
 const million = 1e6;
 
@@ -16,7 +16,7 @@ export function rowsText(rows: readonly Row[]): string {
 
 /** Formats the measurements, one row per subject. */
 export function measurementRows(measurements: Measurements): readonly Row[] {
-  const { topology, roundTrip } = measurements;
+  const { topology } = measurements;
   const nodes = topology.numaNodes.length;
   return [
     [
@@ -25,15 +25,9 @@ export function measurementRows(measurements: Measurements): readonly Row[] {
     ],
     ...syncRows(measurements.syncs),
     ...backendRows(measurements),
-    ...readRows(measurements.reads),
+
     ...(measurements.drives ?? []).map((drive) => [`drive ${drive.disk}`, driveText(drive)] as const),
     ['network', nicsText(topology.nics)],
-    ['loopback', `${microseconds(roundTrip.p50Us)} round trip (p99 ${microseconds(roundTrip.p99Us)})`],
-    ['memory', `copies ${rate(measurements.copyRate)}, checksums ${rate(measurements.crcRate)}`],
-    [
-      'compression',
-      measurements.codecs.map(({ name, rate: packed, ratio }) => `${name} ${rate(packed)} to ${percent(ratio)}`).join(', '),
-    ],
   ];
 }
 
@@ -61,28 +55,9 @@ function syncRows(points: readonly SyncPoint[]): readonly Row[] {
   const latencies = single.map(({ areCoresAwake, p50Us, p99Us }) => {
     return `${areCoresAwake ? 'cores busy' : 'cores idle'} ${microseconds(p50Us)} (p99 ${microseconds(p99Us)})`;
   });
-  const deep = points.filter(({ size, depth }) => size === 4096 && depth > 1);
-  const counts = deep.map(({ depth, countPerSecond }) => `${depth}: ${Math.round(countPerSecond)}/s`);
-  const large = [256, 1024].map((kib) => {
-    const rates = points.filter(({ size }) => size === kib * 1024);
-    return `${kib} KiB ${rates.map(({ countPerSecond, size }) => Math.round((countPerSecond * size) / million)).join(', ')} MB/s`;
-  });
-  return [
-    ['syncs', `4 KiB ${latencies.join(', ')}; by queue depth ${counts.join(', ')}`],
-    ['', `${large.join('; ')} at queue depths 1, 2, 3 and 4`],
-  ];
-}
-
-/** One row per read size: the latency of a single read, and throughput by queue depth. */
-function readRows(reads: readonly ReadPoint[]): readonly Row[] {
-  const sizes = [...new Set(reads.map(({ size }) => size))];
-  return sizes.map((size, index) => {
-    const points = reads.filter((point) => point.size === size);
-    const rates = points.map(({ depth, rate: read }) => `${depth}: ${rate(read)}`).join(', ');
-    const [single] = points;
-    const latency = single === undefined ? '' : `${microseconds(single.p50Us)} (p99 ${microseconds(single.p99Us)})`;
-    return [index === 0 ? 'reads' : '', `${size / 1024} KiB ${latency}; by queue depth ${rates}`];
-  });
+  const large = points.filter(({ size }) => size === 256 * 1024);
+  const rates = large.map(({ depth, countPerSecond, size }) => `${depth}: ${rate((countPerSecond * size) / million)}`);
+  return [['syncs', `4 KiB ${latencies.join(', ')}; 256 KiB by queue depth ${rates.join(', ')}`]];
 }
 
 function nicsText(nics: readonly NetworkCard[]): string {
@@ -108,8 +83,4 @@ function indented(text: string): string {
 
 function rate(value: number): string {
   return value >= 1000 ? `${(value / 1000).toFixed(1)} GB/s` : `${Math.round(value)} MB/s`;
-}
-
-function percent(share: number): string {
-  return `${Math.round(share * 100)} %`;
 }
