@@ -3,24 +3,23 @@ import { counter, gauge } from '@millrace/common/metrics/definitions';
 import type { ReplicationCounters } from '../native/replication.js';
 
 const counters = {
-  sentBatches: counter('replication_sent_batches', 'none', 'Batches sent to followers, counted once per follower.'),
-  sentSize: counter('replication_sent', 'bytes', 'Bytes of batches sent to followers.'),
+  sentBatches: counter('replication_sent_batches', 'Batches sent to followers, counted once per follower.'),
+  sentSize: counter('replication_sent_bytes', 'Bytes of batches sent to followers.'),
   throttledSize: counter(
-    'replication_throttled',
-    'bytes',
+    'replication_throttled_bytes',
     'Bytes of batches sent under a throttle to followers that were not in sync.',
   ),
-  receivedBatches: counter('replication_received_batches', 'none', 'Batches received from leaders.'),
-  receivedSize: counter('replication_received', 'bytes', 'Bytes of batches received from leaders.'),
-  fileReads: counter('replication_file_reads', 'none', 'Segment reads for followers too far behind to be served from memory.'),
-  truncations: counter('replication_truncations', 'none', 'Truncations of a replica to where it diverged from its leader.'),
-  resets: counter('replication_resets', 'none', "Times that a replica's log was discarded to be copied again from its leader."),
-  failedSessions: counter('replication_failures', 'none', 'Times that copying a partition was interrupted by a storage error.'),
+  receivedBatches: counter('replication_received_batches', 'Batches received from leaders.'),
+  receivedSize: counter('replication_received_bytes', 'Bytes of batches received from leaders.'),
+  fileReads: counter('replication_file_reads', 'Segment reads for followers too far behind to be served from memory.'),
+  truncations: counter('replication_truncations', 'Truncations of a replica to where it diverged from its leader.'),
+  resets: counter('replication_resets', "Times that a replica's log was discarded to be copied again from its leader."),
+  failedSessions: counter('replication_failures', 'Times that copying a partition was interrupted by a storage error.'),
 } as const;
 
 const gauges = {
-  links: gauge('replication_links', 'none', 'Open connections to leaders and followers.'),
-  receiveMemorySize: gauge('replication_receive_memory', 'bytes', 'Memory allocated for batches received from leaders.'),
+  links: gauge('replication_links', 'Open connections to leaders and followers.'),
+  receiveMemorySize: gauge('replication_receive_memory_bytes', 'Memory allocated for batches received from leaders.'),
 } as const;
 
 /** The replication metrics of a shard. They share the shard's metrics buffer. */
@@ -35,10 +34,7 @@ export class ReplicationMetrics {
   }
 
   sample(values: ReplicationCounters): void {
-    for (const name of Object.keys(counters) as (keyof typeof counters)[]) {
-      const metric = this.#writer.counter(name);
-      metric.add(values[name] - metric.value);
-    }
+    for (const name of Object.keys(counters) as (keyof typeof counters)[]) this.#writer.counter(name).raiseTo(values[name]);
     for (const name of Object.keys(gauges) as (keyof typeof gauges)[]) this.#writer.gauge(name).set(values[name]);
   }
 }

@@ -2,7 +2,7 @@ import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
 import { ok } from '@millrace/common/result';
 import { offset } from '@millrace/protocol/offset';
 import { expect, test } from 'vitest';
-import { CoordinatorCounters, coordinatorMetrics } from '../../../ts/coordinator/groups/metrics.js';
+import { coordinatorCounters, coordinatorMetrics } from '../../../ts/coordinator/groups/metrics.js';
 import { Replay } from '../../../ts/coordinator/groups/replay.js';
 import { Serving } from '../../../ts/coordinator/groups/serving.js';
 import { coordinatorDefaults } from '../../../ts/coordinator/groups/settings.js';
@@ -36,7 +36,7 @@ function createHarness(isReplicated = false) {
       clock,
       guard: (callback) => callback(),
       settings: { ...coordinatorDefaults, group: { ...coordinatorDefaults.group, initialRebalanceDelayMs: 0 } },
-      counters: new CoordinatorCounters(createMetricsBuffer(coordinatorMetrics)),
+      counters: coordinatorCounters(createMetricsBuffer(coordinatorMetrics)),
       onReply: (_requestId, response) => responses.push(response),
       onNote: () => undefined,
       onFailure: unused,

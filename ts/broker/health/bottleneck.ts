@@ -62,7 +62,6 @@ function isWaitingForJournal({ journalBusy, threadBusy }: LoadIndicators): boole
 
 export const limitMetric = gauge(
   'bottleneck',
-  'none',
   '1 for the resource that is currently the bottleneck, or all 0 if none is saturated. The resources are cores, data-thread, disk, memory, network and clients. The last means that many clients are not reading the data they requested.',
   valuesOf('resource', resources),
 );

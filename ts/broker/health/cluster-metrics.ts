@@ -13,71 +13,56 @@ import { policyDifferences } from '../../model/security/node-policies.js';
 export const clusterMetricDefinitions = {
   nodes: gauge(
     'cluster_nodes',
-    'none',
     'Registered nodes in the whole cluster, by state. A fenced node has stopped, or the controller cannot reach it.',
     valuesOf('state', ['active', 'stopping', 'fenced']),
   ),
   voters: gauge(
     'cluster_voters',
-    'none',
     'Voters of the metadata quorum, by the state of their nodes. The controller needs a majority of them. See millrace cluster voters.',
     valuesOf('state', ['active', 'stopping', 'fenced']),
   ),
   failingLink: gauge(
     'cluster_failing_link',
-    'none',
     '1 for each node that cannot reach another running node. The labels from and to have their IDs.',
   ),
-  isVoter: gauge('voter', 'none', '1 if this node is a voter of the metadata quorum, and 0 if it is a learner.'),
-  offline: gauge('cluster_offline_partitions', 'none', 'Partitions in the whole cluster that have no leader to serve them.'),
+  isVoter: gauge('voter', '1 if this node is a voter of the metadata quorum, and 0 if it is a learner.'),
+  offline: gauge('cluster_offline_partitions', 'Partitions in the whole cluster that have no leader to serve them.'),
   notOnPreferredLeader: gauge(
     'cluster_preferred_leader_imbalance',
-    'none',
     'Partitions in the whole cluster whose preferred leader is in sync but does not lead. See millrace cluster elect-leaders.',
   ),
   securityDiffers: gauge(
     'cluster_security_settings_differ',
-    'none',
     '1 if the nodes differ in security.enable, super.users or allow.everyone.if.no.acl.found. The log says how.',
   ),
   dynamicSettings: gauge(
     'dynamic_settings',
-    'none',
     'Settings of this node that were set at run time, and so override its file. See millrace cluster settings.',
   ),
   metadataVersion: gauge(
     'cluster_metadata_version',
-    'none',
     'The metadata version that the cluster uses. It rises when the last node is upgraded. See millrace cluster versions.',
   ),
-  isController: gauge('active_controller', 'none', '1 if this node is the controller. The sum over all nodes should be 1.'),
+  isController: gauge('active_controller', '1 if this node is the controller. The sum over all nodes should be 1.'),
   knowsController: gauge(
     'controller_known',
-    'none',
     '1 if this node knows a controller. While it is 0, the other cluster metrics of this node may be out of date.',
   ),
   exceptions: counter(
     'controller_internal_errors',
-    'none',
     'Commands that failed on this node because of a bug. The node log has the stack trace.',
   ),
-  leaders: gauge('leader_partitions', 'none', 'Partitions that this node leads.'),
-  replicas: gauge('replicas', 'none', 'Partitions of which this node has a replica, including those that it leads.'),
-  inSyncReplicas: gauge('in_sync_replicas', 'none', "This node's replicas that are in their partition's in-sync replica set."),
-  underReplicated: gauge(
-    'under_replicated_partitions',
-    'none',
-    'Partitions led by this node that have a replica that is not in sync.',
-  ),
+  leaders: gauge('leader_partitions', 'Partitions that this node leads.'),
+  replicas: gauge('replicas', 'Partitions of which this node has a replica, including those that it leads.'),
+  inSyncReplicas: gauge('in_sync_replicas', "This node's replicas that are in their partition's in-sync replica set."),
+  underReplicated: gauge('under_replicated_partitions', 'Partitions led by this node that have a replica that is not in sync.'),
   underMinIsr: gauge(
     'under_min_isr_partitions',
-    'none',
     'Partitions led by this node with fewer in-sync replicas than min.insync.replicas, not counting those on full disks. They reject writes with acks=all.',
   ),
-  reassigning: gauge('reassigning_partitions', 'none', 'Partitions led by this node that are being reassigned.'),
+  reassigning: gauge('reassigning_partitions', 'Partitions led by this node that are being reassigned.'),
   moved: gauge(
     'moved_replicas',
-    'none',
     "This node's replicas that have been moved from their default shard. Each start moves them again.",
   ),
 } as const;
@@ -132,12 +117,11 @@ export function clusterMetrics(view: ClusterView, exceptionsCount = 0): readonly
 export const balanceMetricDefinitions = {
   electedLeaders: counter(
     'automatic_leader_elections',
-    'none',
     'Leaderships that this node, as the controller, gave back to their preferred replicas by itself.',
   ),
-  completedMoves: counter('rebalance_completed_moves', 'none', 'Moves of rebalances that this node completed as the controller.'),
-  remainingMoves: gauge('rebalance_remaining_moves', 'none', 'On the controller, the moves that the running rebalance has left.'),
-  remainingSize: gauge('rebalance_remaining', 'bytes', 'On the controller, the bytes that those moves copy.'),
+  completedMoves: counter('rebalance_completed_moves', 'Moves of rebalances that this node completed as the controller.'),
+  remainingMoves: gauge('rebalance_remaining_moves', 'On the controller, the moves that the running rebalance has left.'),
+  remainingSize: gauge('rebalance_remaining_bytes', 'On the controller, the bytes that those moves copy.'),
 } as const;
 
 export function balanceMetrics(counts: BalanceCounts | undefined): readonly Collected[] {

@@ -328,17 +328,14 @@ function timeAt({ times }: Series, { partition, offset, end }: Backlog): number 
 export const groupLagMetricDefinitions = {
   records: gauge(
     'group_lag_records',
-    'none',
     "Consumer group lag in records, summed over the partitions of a topic in which the group has committed offsets. For a share group, the records that are not finished. Reported by the node that coordinates the group, and absent while a partition's leader does not respond. Updated every few seconds, or in turns if a shard has over 100 groups without members.",
   ),
   seconds: gauge(
-    'group_lag',
-    'seconds',
+    'group_lag_seconds',
     "Age of the oldest record of a topic that a group has not committed, or a queue has neither finished nor postponed, by the timestamp of the record's batch. Reported like millrace_group_lag_records, but updated less often if the node's groups are moving through more than 1000 partitions.",
   ),
   missing: gauge(
     'group_lag_missing_series',
-    'none',
     `Pairs of group and topic that this node coordinates, but whose lag it does not report: because a partition is offline or its leader did not respond (no-leader), or because they are beyond its limit of ${groupCommitsMax} pairs, which prefers groups that have members (limit).`,
     valuesOf('reason', ['no-leader', 'limit']),
   ),

@@ -22,12 +22,8 @@ import type { ServiceLogLine, ServiceViewChange } from './messages.js';
 
 /** Each series has the label `service`. */
 export const serviceMetrics = {
-  running: gauge('service_running', 'none', "1 while the service's thread runs. A service starts when it is first used."),
-  restarts: counter(
-    'service_restarts',
-    'none',
-    "Times that the service's thread ended unexpectedly. The node log gives the reason.",
-  ),
+  running: gauge('service_running', "1 while the service's thread runs. A service starts when it is first used."),
+  restarts: counter('service_restarts', "Times that the service's thread ended unexpectedly. The node log gives the reason."),
 };
 
 /** What the cluster thread knows about a service. Its code is named in service-worker.ts, and only its own thread loads it. */

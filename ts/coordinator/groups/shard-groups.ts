@@ -19,7 +19,7 @@ import type { DebugLog, Random } from '../../model/ports.js';
 import { type LedPartition, type OpenLog, Terms } from '../log/terms.js';
 import { type GroupCommits, groupCommitsMax, idlePerReport, type ReportedCommits } from './group-commits.js';
 import { groupSizeMaxIn } from './machine/settings.js';
-import { CoordinatorCounters } from './metrics.js';
+import { type CoordinatorCounters, coordinatorCounters } from './metrics.js';
 import { GroupRuntime } from './runtime.js';
 import { type GroupTopic, SeriesSelector } from './series-selector.js';
 import { type CommittedTopic, responseWhileLoading } from './serving.js';
@@ -55,7 +55,7 @@ export class ShardGroups implements GroupCoordinator {
     this.#options = options;
     this.#terms = new Terms(options.openLog);
     this.#requests = new PacedQueue(options.clock, options.settings.requestsMax);
-    this.#counters = new CoordinatorCounters(options.metricsBuffer);
+    this.#counters = coordinatorCounters(options.metricsBuffer);
   }
 
   /** Sets the partitions that this shard leads. */

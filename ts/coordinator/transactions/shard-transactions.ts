@@ -1,10 +1,11 @@
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
+import { bindMetrics } from '@millrace/common/metrics/buffer';
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { PacedQueue } from '../../model/paced-queue.js';
 import { partitionOfCall, type TransactionCall, type TransactionCoordinator } from '../../model/transactions.js';
 import { type LedPartition, type OpenLog, Terms } from '../log/terms.js';
-import { type TransactionCounters, transactionCounters } from './metrics.js';
+import { type TransactionCounters, transactionMetrics } from './metrics.js';
 import { type RuntimeOptions, TransactionRuntime } from './runtime.js';
 
 export interface ShardTransactionsOptions
@@ -22,7 +23,7 @@ export class ShardTransactions implements TransactionCoordinator {
 
   constructor(options: ShardTransactionsOptions) {
     this.#options = options;
-    this.#counters = transactionCounters(options.metricsBuffer);
+    this.#counters = bindMetrics(options.metricsBuffer, transactionMetrics);
     this.#requests = new PacedQueue(options.clock, options.settings.requestsMax);
     this.#terms = new Terms(options.openLog);
   }

@@ -1,4 +1,4 @@
-import { type Counter, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import { type BoundMetrics, bindMetrics, type Counter, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { ResourceType } from '@millrace/protocol/security/acl';
 import { quotaNames } from '@millrace/protocol/security/quotas';
 import { type AuditStream, auditStreams } from '../../model/security/audit.js';
@@ -45,23 +45,16 @@ const reasonOf: ReadonlyMap<number, string> = new Map([
 
 /** Records this gateway's metrics in its shared-memory buffer. `gatewayMetricDefinitions` defines the metrics. */
 export class GatewayMetrics implements ConnectionCounts {
+  /** The first series of every metric. */
+  readonly each: BoundMetrics<typeof gatewayMetricDefinitions>;
   readonly #writer: MetricsWriter;
   readonly #requests;
   readonly #closed;
-  readonly #received;
-  readonly #failed;
-  readonly pushed;
-  readonly publishes;
-  readonly deliveries;
-  readonly caughtUp;
-  readonly filterScanned;
-  readonly latestValuesEvicted;
   readonly opened;
   readonly rejected: (by: Rejection['by']) => void;
   readonly denied: (resourceType: ResourceType) => void;
   readonly schemaValidated: (verdict: (typeof schemaVerdicts)[number]) => void;
   readonly produce: ProduceCounts;
-  readonly #produceTime;
   readonly kafka: KafkaServerMetrics;
   readonly logins: LoginCounts;
   readonly quotas: QuotaCounts;
@@ -78,22 +71,14 @@ export class GatewayMetrics implements ConnectionCounts {
   constructor(metricsBuffer: MetricsBuffer) {
     const writer = new MetricsWriter(metricsBuffer);
     this.#writer = writer;
+    this.each = bindMetrics(metricsBuffer, gatewayMetricDefinitions);
     this.#requests = requestNames.map((_, index) => writer.counter('requests', index));
     this.#closed = reasons.map((_, index) => writer.counter('connectionsClosed', index));
-    this.#received = writer.counter('received');
-    this.#failed = writer.counter('requestsFailed');
-    this.pushed = writer.counter('pushed');
-    this.publishes = writer.counter('publishes');
-    this.deliveries = writer.counter('deliveries');
-    this.caughtUp = writer.counter('caughtUp');
-    this.filterScanned = writer.counter('filterScanned');
-    this.latestValuesEvicted = writer.counter('latestValuesEvicted');
     this.opened = writer.counter('connectionsOpened');
     this.rejected = labeledCounter(writer, 'connectionsRejected', rejectionKinds);
     this.denied = labeledCounter<ResourceType>(writer, 'authorizationDenials', deniedResourceTypes);
     this.schemaValidated = labeledCounter(writer, 'schemaValidations', schemaVerdicts);
-    this.#produceTime = writer.histogram('produceTime');
-    this.produce = { recordLatency: (ms) => this.#produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
+    this.produce = { recordLatency: (ms) => this.each.produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
     this.kafka = kafkaServerMetrics(writer);
     this.logins = loginCounts(writer);
     this.quotas = quotaCounts(writer);
@@ -112,7 +97,7 @@ export class GatewayMetrics implements ConnectionCounts {
   }
 
   received(size: number): void {
-    this.#received.add(size);
+    this.each.received.add(size);
   }
 
   started(request: RequestName): void {
@@ -120,7 +105,7 @@ export class GatewayMetrics implements ConnectionCounts {
   }
 
   failed(): void {
-    this.#failed.add();
+    this.each.requestsFailed.add();
   }
 
   closed(code: number): void {
@@ -135,62 +120,32 @@ export class GatewayMetrics implements ConnectionCounts {
     this.#writer.counter('httpRequests', Math.min(3, Math.max(0, Math.floor(status / 100) - 2))).add();
   }
 
-  set(
-    gauge:
-      | 'connections'
-      | 'subscriptions'
-      | 'latestValues'
-      | 'completeViews'
-      | 'incompleteViews'
-      | 'followerFeeds'
-      | 'unsent'
-      | 'stalled'
-      | 'unreadSockets'
-      | 'congestedSockets'
-      | 'queuedAppends'
-      | 'waitingSize'
-      | 'delayedFetches'
-      | 'sharePartitions'
-      | 'kafkaRequestMemory'
-      | 'kafkaMemoryBlocked'
-      | 'kafkaFetchSessions'
-      | 'kafkaFetchSessionsSize',
-    value: number,
-  ) {
-    this.#writer.gauge(gauge).set(value);
-  }
-
   /** Updates the copied-bytes counters from running totals since startup. */
   copied(totals: Readonly<Record<(typeof copySites)[number], number>>): void {
-    for (const [index, site] of copySites.entries()) raiseTo(this.#writer.counter('copied', index), totals[site]);
+    for (const [index, site] of copySites.entries()) this.#writer.counter('copied', index).raiseTo(totals[site]);
   }
 
   /** Sets the full-socket gauges, summed over the Kafka and WebSocket listeners. An absent listener is `undefined`. */
   fullSockets(all: readonly (NetCounters | undefined)[]): void {
     const sum = (select: (counters: NetCounters) => number) =>
       all.reduce((total, counters) => total + (counters === undefined ? 0 : select(counters)), 0);
-    this.set(
-      'unreadSockets',
-      sum(({ unreadSockets }) => unreadSockets),
-    );
-    this.set(
-      'congestedSockets',
-      sum(({ fullSockets, unreadSockets }) => fullSockets - unreadSockets),
-    );
+    this.each.unreadSockets.set(sum(({ unreadSockets }) => unreadSockets));
+    this.each.congestedSockets.set(sum(({ fullSockets, unreadSockets }) => fullSockets - unreadSockets));
   }
 
+  // A total can drop, because closed sockets no longer report their counts.
   sockets({ nativeCalls, fileSize, sentSize }: NetCounters): void {
-    raiseTo(this.#writer.counter('nativeCalls'), nativeCalls);
-    raiseTo(this.#writer.counter('zeroCopy'), fileSize);
-    raiseTo(this.#writer.counter('sent'), sentSize);
+    this.each.nativeCalls.raiseTo(nativeCalls);
+    this.each.zeroCopy.raiseTo(fileSize);
+    this.each.sent.raiseTo(sentSize);
   }
 
   kafkaSockets({ nativeCalls, receivedSize, sentSize, fileSize }: NetCounters, isFallback: boolean): void {
-    raiseTo(this.#writer.counter('kafkaNativeCalls'), nativeCalls);
-    raiseTo(this.#writer.counter('kafkaReceived'), receivedSize);
-    raiseTo(this.#writer.counter('kafkaSent'), sentSize);
-    raiseTo(this.#writer.counter('kafkaZeroCopy'), fileSize);
-    this.#writer.gauge('kafkaFallback').set(isFallback ? 1 : 0);
+    this.each.kafkaNativeCalls.raiseTo(nativeCalls);
+    this.each.kafkaReceived.raiseTo(receivedSize);
+    this.each.kafkaSent.raiseTo(sentSize);
+    this.each.kafkaZeroCopy.raiseTo(fileSize);
+    this.each.kafkaFallback.set(isFallback ? 1 : 0);
   }
 
   /** Adds the fast path's counters. `times` covers the period since the previous call; the other values are running totals. */
@@ -201,26 +156,21 @@ export class GatewayMetrics implements ConnectionCounts {
     this.#writer.counter('proxyRequests', proxyRoles.indexOf('served')).add(increaseOf('served'));
     this.proxy.bytes('sent', increaseOf('forwardedSize'));
     this.proxy.bytes('received', increaseOf('servedSize'));
-    const messagesCounter = this.#writer.counter('fastPathRequests');
+    const messagesCounter = this.each.fastPathRequests;
     this.#requests[requestIndex.get('produce') ?? 0]?.add(Math.max(0, messages - messagesCounter.value));
-    raiseTo(messagesCounter, messages);
-    this.#received.add(increaseOf('messagesSize'));
-    this.#writer.counter('threadMessages').add(increaseOf('threadMessages'));
+    messagesCounter.raiseTo(messages);
+    this.each.received.add(increaseOf('messagesSize'));
+    this.each.threadMessages.add(increaseOf('threadMessages'));
     this.#lastFastPath = counters;
-    const counter = this.#writer.counter('kafkaFastPathRequests');
-    this.#writer.counter('kafkaRequests').add(Math.max(0, requests - counter.value));
-    raiseTo(counter, requests);
-    this.#produceTime.add(times);
+    const counter = this.each.kafkaFastPathRequests;
+    this.each.kafkaRequests.add(Math.max(0, requests - counter.value));
+    counter.raiseTo(requests);
+    this.each.produceTime.add(times);
   }
 
   #countClosed(reason: string): void {
     this.#closed[reasons.indexOf(reason)]?.add();
   }
-}
-
-function raiseTo(counter: Counter, total: number): void {
-  // The total can drop, because closed sockets no longer report their counts.
-  counter.add(Math.max(0, total - counter.value));
 }
 
 /** Returns a function that increments the series for a label value. `values` must be in the order of the metric's series. */

@@ -69,16 +69,16 @@ export class MetricsSampler {
   #sampleCursors(): void {
     const { metrics, subscriptions, tables } = this.#sources;
     const counters = subscriptions.cursors.native.takeCounters();
-    metrics.pushed.add(counters.publishedSize);
-    metrics.publishes.add(counters.publishes);
-    metrics.deliveries.add(counters.deliveries);
-    metrics.caughtUp.add(counters.caughtUpSize);
-    metrics.filterScanned.add(counters.scannedSize);
-    metrics.latestValuesEvicted.add(counters.evictedSize);
+    metrics.each.pushed.add(counters.publishedSize);
+    metrics.each.publishes.add(counters.publishes);
+    metrics.each.deliveries.add(counters.deliveries);
+    metrics.each.caughtUp.add(counters.caughtUpSize);
+    metrics.each.filterScanned.add(counters.scannedSize);
+    metrics.each.latestValuesEvicted.add(counters.evictedSize);
     const { size, completeCount, incompleteCount } = tables.usage;
-    metrics.set('latestValues', size);
-    metrics.set('completeViews', completeCount);
-    metrics.set('incompleteViews', incompleteCount);
+    metrics.each.latestValues.set(size);
+    metrics.each.completeViews.set(completeCount);
+    metrics.each.incompleteViews.set(incompleteCount);
   }
 
   #sampleStalled(): void {
@@ -89,24 +89,18 @@ export class MetricsSampler {
 
   #sampleGauges(fastPath: FastPathCounters): void {
     const { metrics, kafkaServer, sendBudget, subscriptions, fetch, connectionsCount } = this.#sources;
-    metrics.set('connections', connectionsCount());
-    metrics.set('subscriptions', subscriptions.count + this.#sources.tables.count);
-    metrics.set('followerFeeds', [...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
-    metrics.set('unsent', sendBudget.used);
-    metrics.set('stalled', sendBudget.stalledCount);
-    metrics.set('kafkaRequestMemory', kafkaServer.requestMemorySize);
-    metrics.set('kafkaMemoryBlocked', kafkaServer.postponedCount);
-    metrics.set('kafkaFetchSessions', fastPath.sessions);
-    metrics.set('kafkaFetchSessionsSize', fastPath.sessionsSize);
-    metrics.set('sharePartitions', this.#sources.sharePartitions.count);
-    metrics.set('delayedFetches', fetch.waiting.size + fastPath.waiting);
-    metrics.set(
-      'queuedAppends',
-      this.#sum(({ waiting }) => waiting.count),
-    );
-    metrics.set(
-      'waitingSize',
-      this.#sum(({ waiting }) => waiting.size),
-    );
+    metrics.each.connections.set(connectionsCount());
+    metrics.each.subscriptions.set(subscriptions.count + this.#sources.tables.count);
+    metrics.each.followerFeeds.set([...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
+    metrics.each.unsent.set(sendBudget.used);
+    metrics.each.stalled.set(sendBudget.stalledCount);
+    metrics.each.kafkaRequestMemory.set(kafkaServer.requestMemorySize);
+    metrics.each.kafkaMemoryBlocked.set(kafkaServer.postponedCount);
+    metrics.each.kafkaFetchSessions.set(fastPath.sessions);
+    metrics.each.kafkaFetchSessionsSize.set(fastPath.sessionsSize);
+    metrics.each.sharePartitions.set(this.#sources.sharePartitions.count);
+    metrics.each.delayedFetches.set(fetch.waiting.size + fastPath.waiting);
+    metrics.each.queuedAppends.set(this.#sum(({ waiting }) => waiting.count));
+    metrics.each.waitingSize.set(this.#sum(({ waiting }) => waiting.size));
   }
 }

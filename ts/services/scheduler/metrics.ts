@@ -1,8 +1,8 @@
 import { counter, gauge } from '@millrace/common/metrics/definitions';
 
 export const schedulerMetrics = {
-  jobs: gauge('scheduled_jobs', 'none', 'Jobs that are scheduled. Only the node that leads __scheduled_jobs reports them.'),
-  overdue: gauge('scheduled_jobs_overdue', 'seconds', 'How long ago the oldest job that has not been sent was due.'),
-  sent: counter('scheduled_jobs_sent', 'none', 'Due jobs that were appended to their topics.'),
-  rejected: counter('scheduled_jobs_rejected', 'none', "Due jobs that were lost because their topic's rules had changed."),
+  jobs: gauge('scheduled_jobs', 'Jobs that are scheduled. Only the node that leads __scheduled_jobs reports them.'),
+  overdue: gauge('scheduled_jobs_overdue_seconds', 'How long ago the oldest job that has not been sent was due.'),
+  sent: counter('scheduled_jobs_sent', 'Due jobs that were appended to their topics.'),
+  rejected: counter('scheduled_jobs_rejected', "Due jobs that were lost because their topic's rules had changed."),
 };

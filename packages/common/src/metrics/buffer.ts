@@ -32,6 +32,11 @@ export class Counter {
     this.#words[this.#at] = (this.#words[this.#at] ?? 0) + count;
   }
 
+  /** Follows a running total that is kept elsewhere. If that total drops, the counter stays. */
+  raiseTo(total: number): void {
+    this.add(Math.max(0, total - this.value));
+  }
+
   get value(): number {
     return this.#words[this.#at] ?? 0;
   }
@@ -48,14 +53,6 @@ export class Gauge {
 
   set(value: number): void {
     this.#words[this.#at] = value;
-  }
-
-  add(count: number): void {
-    this.set(this.value + count);
-  }
-
-  get value(): number {
-    return this.#words[this.#at] ?? 0;
   }
 }
 
@@ -152,4 +149,14 @@ export class MetricsWriter {
     assert(metric.kind === kind && series < metric.series.length, `${key} is not a ${kind} with series ${series}`);
     return (this.#starts[key] ?? 0) + series * wordsPerSeries(metric);
   }
+}
+
+export type BoundMetrics<D extends MetricDefinitions> = {
+  readonly [Key in keyof D]: { counter: Counter; gauge: Gauge; histogram: Histogram }[D[Key]['kind']];
+};
+
+/** The first series of each of these metrics, bound to its words in the buffer. */
+export function bindMetrics<D extends MetricDefinitions>(buffer: MetricsBuffer, definitions: D): BoundMetrics<D> {
+  const writer = new MetricsWriter(buffer);
+  return Object.fromEntries(Object.entries(definitions).map(([key, { kind }]) => [key, writer[kind](key)])) as BoundMetrics<D>;
 }

@@ -1,20 +1,9 @@
-// Metric definitions. Each subsystem declares its metrics once, next to the code that updates them. The declaration fixes
-// the memory layout, so every thread writes its own buffer and the thread that serves /metrics reads all of them.
-//
-// ```
-//   8-byte words in declaration order, each written by one thread only:
-//   counter, gauge   one word per series
-//   histogram        per series: one word per bound, one for values above the last bound, then the sum
-// ```
-
-export type Unit = 'none' | 'bytes' | 'seconds' | 'ratio';
 export type Kind = 'counter' | 'gauge' | 'histogram';
 
-export interface Metric {
-  readonly kind: Kind;
-  /** The name without prefix, unit or `_total`, which the exposition adds. */
+export interface Metric<K extends Kind = Kind> {
+  readonly kind: K;
+  /** The name, which ends in its unit. The exposition adds the prefix, and `_total` for a counter. */
   readonly name: string;
-  readonly unit: Unit;
   readonly help: string;
   /** Every label combination that can occur. They are fixed in advance, so that updates allocate nothing. */
   readonly series: readonly Readonly<Record<string, string>>[];
@@ -24,16 +13,16 @@ export interface Metric {
 
 const unlabelled = [{}] as const;
 
-export function counter(name: string, unit: Unit, help: string, series: Metric['series'] = unlabelled): Metric {
-  return { kind: 'counter', name, unit, help, series, bounds: [] };
+export function counter(name: string, help: string, series: Metric['series'] = unlabelled): Metric<'counter'> {
+  return { kind: 'counter', name, help, series, bounds: [] };
 }
 
-export function gauge(name: string, unit: Unit, help: string, series: Metric['series'] = unlabelled): Metric {
-  return { kind: 'gauge', name, unit, help, series, bounds: [] };
+export function gauge(name: string, help: string, series: Metric['series'] = unlabelled): Metric<'gauge'> {
+  return { kind: 'gauge', name, help, series, bounds: [] };
 }
 
-export function histogram(name: string, unit: Unit, help: string, bounds: readonly number[], series = unlabelled): Metric {
-  return { kind: 'histogram', name, unit, help, series, bounds };
+export function histogram(name: string, help: string, bounds: readonly number[], series = unlabelled): Metric<'histogram'> {
+  return { kind: 'histogram', name, help, series, bounds };
 }
 
 /** One series for each value of a label. */
@@ -46,9 +35,8 @@ export const latencyBounds = [1e-4, 2e-4, 5e-4, 1e-3, 2e-3, 5e-3, 1e-2, 2e-2, 5e
 
 export type MetricDefinitions = Readonly<Record<string, Metric>>;
 
-export function fullName({ kind, name, unit }: Metric): string {
-  const suffix = unit === 'none' ? '' : `_${unit}`;
-  return `millrace_${name}${suffix}${kind === 'counter' ? '_total' : ''}`;
+export function fullName({ kind, name }: Metric): string {
+  return `millrace_${name}${kind === 'counter' ? '_total' : ''}`;
 }
 
 /** Number of words per series. */

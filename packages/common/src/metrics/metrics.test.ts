@@ -5,9 +5,9 @@ import { exposition } from './exposition.js';
 import { MetricsRegistry } from './registry.js';
 
 const definitions = {
-  batches: counter('batches', 'none', 'Batches taken.', valuesOf('acks', ['all', 'none'])),
-  depth: gauge('queue_size', 'bytes', 'Waiting.'),
-  time: histogram('wait', 'seconds', 'How long.', [0.1, 1]),
+  batches: counter('batches', 'Batches taken.', valuesOf('acks', ['all', 'none'])),
+  depth: gauge('queue_size_bytes', 'Waiting.'),
+  time: histogram('wait_seconds', 'How long.', [0.1, 1]),
 };
 
 test('appends the unit and kind suffixes to metric names', () => {
@@ -26,7 +26,7 @@ test('groups the series of all buffers under one HELP and TYPE header', () => {
   first?.counter('batches', 1).add(3);
   second?.gauge('depth').set(-2);
   for (const value of [0.1, 0.5, 7]) second?.histogram('time').observe(value);
-  registry.collect(() => [{ metric: gauge('topic_size', 'bytes', 'Of it.'), samples: [{ labels: { topic: 'a"b' }, value: 5 }] }]);
+  registry.collect(() => [{ metric: gauge('topic_size_bytes', 'Of it.'), samples: [{ labels: { topic: 'a"b' }, value: 5 }] }]);
   const lines = exposition(registry).split('\n');
   expect(lines.filter((line) => line.startsWith('# TYPE millrace_batches_total'))).toHaveLength(1);
   expect(lines).toContain('millrace_batches_total{gateway="0",acks="none"} 3');

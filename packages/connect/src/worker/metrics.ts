@@ -7,57 +7,50 @@ import type { TaskSupervisor } from '../tasks/supervisor.js';
 const taskLabels = { connector: '', task: '' };
 
 export const connectMetrics = {
-  joined: gauge('connect_worker_joined', 'none', '1 while the worker is a member of its group.'),
-  memory: gauge('connect_worker_resident_memory', 'bytes', 'Resident memory of the worker.'),
-  state: gauge('connect_task_state', 'none', '1 for the state that the task is in, and 0 for the others.', [
+  joined: gauge('connect_worker_joined', '1 while the worker is a member of its group.'),
+  memory: gauge('connect_worker_resident_memory_bytes', 'Resident memory of the worker.'),
+  state: gauge('connect_task_state', '1 for the state that the task is in, and 0 for the others.', [
     { ...taskLabels, state: '' },
   ]),
-  records: counter('connect_task_records', 'none', 'Records that a source has committed or a sink has written or buffered.', [
+  records: counter('connect_task_records', 'Records that a source has committed or a sink has written or buffered.', [
     taskLabels,
   ]),
-  deadLetters: counter('connect_task_dead_letters', 'none', 'Records written to the dead-letter topic.', [taskLabels]),
-  failures: counter('connect_task_failures', 'none', 'Failures after which the task was restarted.', [taskLabels]),
+  deadLetters: counter('connect_task_dead_letters', 'Records written to the dead-letter topic.', [taskLabels]),
+  failures: counter('connect_task_failures', 'Failures after which the task was restarted.', [taskLabels]),
 };
 
 /** The gauges that built-in connectors report, by the names that their tasks use. */
 export const builtInTaskMetrics = {
   postgres_retained_wal_bytes: gauge(
-    'connect_task_postgres_retained_wal',
-    'bytes',
+    'connect_task_postgres_retained_wal_bytes',
     "WAL that PostgreSQL keeps for the source's slot.",
   ),
-  postgres_lag_bytes: gauge('connect_task_postgres_lag', 'bytes', 'WAL after the position that the source has confirmed.'),
+  postgres_lag_bytes: gauge('connect_task_postgres_lag_bytes', 'WAL after the position that the source has confirmed.'),
   postgres_failover_ready: gauge(
     'connect_task_postgres_failover_ready',
-    'none',
     'With slot.failover, 1 if the servers in database.hostname are ready for a failover, and otherwise 0.',
   ),
   postgres_unwritable_tables: gauge(
     'connect_task_postgres_unwritable_tables',
-    'none',
     "Published tables on which PostgreSQL rejects the application's UPDATE and DELETE, because of their replica identity.",
   ),
   postgres_snapshot_tables_remaining: gauge(
     'connect_task_postgres_snapshot_tables_remaining',
-    'none',
     'Tables whose snapshot is not complete.',
   ),
   postgres_snapshot_table_rows_read: gauge(
     'connect_task_postgres_snapshot_table_rows_read',
-    'none',
     'Rows that the snapshot has read from its current table.',
   ),
   postgres_snapshot_table_rows_estimated: gauge(
     'connect_task_postgres_snapshot_table_rows_estimated',
-    'none',
     "PostgreSQL's estimate of the rows in the snapshot's current table.",
   ),
   s3_buffered_bytes: gauge(
-    'connect_task_s3_buffered',
-    'bytes',
+    'connect_task_s3_buffered_bytes',
     "Estimated memory of the S3 sink's files that are not yet in the bucket.",
   ),
-  s3_buffered_records: gauge('connect_task_s3_buffered_records', 'none', 'Records in those files.'),
+  s3_buffered_records: gauge('connect_task_s3_buffered_records', 'Records in those files.'),
 };
 const knownGauges = new Map(Object.entries(builtInTaskMetrics));
 
@@ -85,7 +78,7 @@ export function metricsText(supervisors: readonly TaskSupervisor[], hasJoined: b
     { metric: connectMetrics.deadLetters, samples: perTask((status) => status.dead_letters) },
     { metric: connectMetrics.failures, samples: perTask((status) => status.failures) },
     ...[...gaugeNames].map((name) => ({
-      metric: knownGauges.get(name) ?? gauge(`connect_task_${name}`, 'none', 'Reported by the task.'),
+      metric: knownGauges.get(name) ?? gauge(`connect_task_${name}`, 'Reported by the task.'),
       samples: perTask((status) => status.gauges[name]),
     })),
   ]);

@@ -1,4 +1,4 @@
-import { createMetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import { bindMetrics, createMetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import { counter, gauge, histogram, latencyBounds, valuesOf } from '@millrace/common/metrics/definitions';
 import { exposition } from '@millrace/common/metrics/exposition';
 import { MetricsRegistry } from '@millrace/common/metrics/registry';
@@ -15,20 +15,16 @@ export interface TaskStatus {
 const dropReasons: readonly DropReason[] = ['late', 'null', 'skipped', 'dead-letter'];
 
 const definitions = {
-  processed: counter('streams_processed_records', 'none', 'Input records processed, including repeats after a rollback.'),
-  written: counter('streams_written_records', 'none', 'Records written to output, repartition and changelog topics.'),
-  dropped: counter('streams_dropped_records', 'none', 'Records that produced no result.', valuesOf('reason', dropReasons)),
-  restored: counter('streams_restored_records', 'none', 'Records read into local state, for tasks, standbys and global tables.'),
-  commits: counter('streams_commits', 'none', 'Commits that included any work.'),
-  rollbacks: counter('streams_rollbacks', 'none', 'Times that the work since the last commit was discarded.'),
-  commitTime: histogram('streams_commit', 'seconds', 'Time for which a commit paused processing.', latencyBounds),
-  cacheSize: gauge('streams_cache', 'bytes', 'Estimated memory of the state that is kept as objects.'),
+  processed: counter('streams_processed_records', 'Input records processed, including repeats after a rollback.'),
+  written: counter('streams_written_records', 'Records written to output, repartition and changelog topics.'),
+  dropped: counter('streams_dropped_records', 'Records that produced no result.', valuesOf('reason', dropReasons)),
+  restored: counter('streams_restored_records', 'Records read into local state, for tasks, standbys and global tables.'),
+  commits: counter('streams_commits', 'Commits that included any work.'),
+  rollbacks: counter('streams_rollbacks', 'Times that the work since the last commit was discarded.'),
+  commitTime: histogram('streams_commit_seconds', 'Time for which a commit paused processing.', latencyBounds),
+  cacheSize: gauge('streams_cache_bytes', 'Estimated memory of the state that is kept as objects.'),
 };
-const taskLag = gauge(
-  'streams_task_lag',
-  'none',
-  'Offsets that a task has left: of its input if running, else of its changelogs.',
-);
+const taskLag = gauge('streams_task_lag', 'Offsets that a task has left: of its input if running, else of its changelogs.');
 
 export type Metrics = ReturnType<typeof createMetrics>;
 
@@ -37,13 +33,7 @@ export function createMetrics(application: string) {
   const writer = new MetricsWriter(buffer);
   const dropped = dropReasons.map((_, index) => writer.counter('dropped', index));
   return {
-    processed: writer.counter('processed'),
-    written: writer.counter('written'),
-    restored: writer.counter('restored'),
-    commits: writer.counter('commits'),
-    rollbacks: writer.counter('rollbacks'),
-    commitTime: writer.histogram('commitTime'),
-    cacheSize: writer.gauge('cacheSize'),
+    ...bindMetrics(buffer, definitions),
     countDropped: (reason: DropReason) => dropped[dropReasons.indexOf(reason)]?.add(),
     /** In the Prometheus text format. */
     text(tasks: readonly TaskStatus[]): string {

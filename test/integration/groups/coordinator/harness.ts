@@ -1,6 +1,6 @@
 import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
 import type { TopicId } from '@millrace/protocol/ids';
-import { CoordinatorCounters, coordinatorMetrics } from '../../../../ts/coordinator/groups/metrics.js';
+import { coordinatorCounters, coordinatorMetrics } from '../../../../ts/coordinator/groups/metrics.js';
 import { GroupRuntime } from '../../../../ts/coordinator/groups/runtime.js';
 import { type CoordinatorSettings, coordinatorDefaults } from '../../../../ts/coordinator/groups/settings.js';
 import type { GroupOperation, GroupOperations, JoinRequest } from '../../../../ts/model/groups/group-requests.js';
@@ -10,7 +10,7 @@ import { failOnInternalError } from '../../../support/internal-errors.js';
 import { MemoryLog } from './memory-log.js';
 import { expectOk, type PendingResponse } from './scenario.js';
 
-export const newCounters = () => new CoordinatorCounters(createMetricsBuffer(coordinatorMetrics));
+export const newCounters = () => coordinatorCounters(createMetricsBuffer(coordinatorMetrics));
 
 /** Runs pending microtasks without advancing time. */
 export const flushMicrotasks = async () => {
