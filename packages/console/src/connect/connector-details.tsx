@@ -122,8 +122,7 @@ function DeleteConnector({ monitor, connector: { name, deletionWarning } }: Deta
   const remove = async () => {
     await monitor.control.delete(name);
     await monitor.refresh();
-    app.close();
-    app.notify(`Connector ${name} was deleted.`);
+    app.close(`Connector ${name} was deleted.`);
     app.navigate({ view: 'connectors', group: monitor.group });
   };
   return (

@@ -2,7 +2,7 @@ import { type ConnectorOverview, overallState } from '@millrace/connect/admin';
 import { totalOf } from '@millrace/connect/internal/control/status';
 import { useEffect, useMemo } from 'preact/hooks';
 import { count } from '../format/numbers.js';
-import { Empty, Loading } from '../parts/basics.js';
+import { Empty, Loading, Options } from '../parts/basics.js';
 import { numeric, Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
 import { useConsole } from '../views/context.js';
@@ -49,9 +49,7 @@ function Title({ monitor }: { readonly monitor: ConnectorsMonitor }) {
             value={monitor.group}
             onChange={(event) => app.navigate({ view: 'connectors', group: event.currentTarget.value })}
           >
-            {monitor.groups.value.map((group) => (
-              <option key={group}>{group}</option>
-            ))}
+            <Options of={monitor.groups.value} />
           </select>
         )}
         <span class="muted">{workerCount === 1 ? '1 worker' : `${workerCount} workers`}</span>

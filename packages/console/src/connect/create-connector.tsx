@@ -1,6 +1,7 @@
 import { ConnectorRequestError, type PluginSummary } from '@millrace/connect/admin';
 import type { FieldError } from '@millrace/connect/internal/api/config';
 import { useSignal } from '@preact/signals';
+import { Options } from '../parts/basics.js';
 import { Field } from '../parts/field.js';
 import { ActionDialog } from '../views/action-dialog.js';
 import { useConsole } from '../views/context.js';
@@ -56,9 +57,7 @@ export function CreateConnector({
       </Field>
       <Field label="Class" hint={description} problem={problemOf('connector.class')}>
         <select name="connector.class" value={pluginName} onChange={(event) => choose(event.currentTarget.value)}>
-          {plugins.map(({ name }) => (
-            <option key={name}>{name}</option>
-          ))}
+          <Options of={plugins.map(({ name }) => name)} />
         </select>
       </Field>
       {settings.map((setting) => (

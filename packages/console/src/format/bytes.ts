@@ -1,4 +1,4 @@
-import { indentJson } from '@millrace/common/json';
+import { indentJson, tryParseJson } from '@millrace/common/json';
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -23,13 +23,8 @@ export function text(bytes: Uint8Array): string {
  */
 export function json(bytes: Uint8Array): string | undefined {
   const source = utf8(bytes);
-  if (source === undefined || !/^\s*[[{"]/.test(source)) return undefined;
-  try {
-    JSON.parse(source);
-    return indentJson(source);
-  } catch {
-    return undefined;
-  }
+  const isJson = source !== undefined && /^\s*[[{"]/.test(source) && tryParseJson(source) !== undefined;
+  return isJson ? indentJson(source) : undefined;
 }
 
 const perLine = 16;

@@ -2,7 +2,7 @@ const whole = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 const none = '–';
 
 /** Formats an integer with thousands separators: 1,234,567. */
-export function count(value: number): string {
+export function count(value = Number.NaN): string {
   return Number.isFinite(value) ? whole.format(value) : none;
 }
 
@@ -17,7 +17,7 @@ export function short(value: number): string {
 }
 
 /** Formats a byte count: 0 B, 1.5 KiB, 64 MiB. */
-export function size(value: number): string {
+export function size(value = Number.NaN): string {
   return scaled(value, 1024, [' B', ' KiB', ' MiB', ' GiB', ' TiB', ' PiB']);
 }
 

@@ -3,7 +3,7 @@ import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
 import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
 import type { RebalanceStatus } from '@millrace/protocol/admin/rebalance';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
-import { type ReadonlySignal, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { follow, poll } from './http.js';
 import { type Loaded, loading } from './loaded.js';
 
@@ -15,8 +15,8 @@ const usageIntervalMs = 3_000;
 export class BalanceMonitor {
   readonly #usage = signal<Loaded<{ readonly nodes: readonly NodeUsage[] }>>(loading);
   readonly #drives = signal<Loaded<{ readonly drives: readonly DriveDescription[] }>>(loading);
-  readonly #rebalance = signal<Loaded<RebalanceStatus>>(loading);
-  readonly #reassignments = signal<Loaded<ReassignmentList>>(loading);
+  readonly rebalance = signal<Loaded<RebalanceStatus>>(loading);
+  readonly reassignments = signal<Loaded<ReassignmentList>>(loading);
   readonly #scrub = signal<Loaded<{ readonly nodes: readonly NodeScrubStatus[] }>>(loading);
 
   get scrubs(): readonly NodeScrubStatus[] {
@@ -27,14 +27,6 @@ export class BalanceMonitor {
   get drives(): readonly DriveDescription[] {
     const drives = this.#drives.value;
     return drives.is === 'ready' ? drives.value.drives : [];
-  }
-
-  get reassignments(): ReadonlySignal<Loaded<ReassignmentList>> {
-    return this.#reassignments;
-  }
-
-  get rebalance(): ReadonlySignal<Loaded<RebalanceStatus>> {
-    return this.#rebalance;
   }
 
   /** Undefined if the node has not responded. */
@@ -48,8 +40,8 @@ export class BalanceMonitor {
       follow(() => poll('describeUsage'), usageIntervalMs, this.#usage),
       follow(() => poll('describeDrives'), usageIntervalMs, this.#drives),
       follow(() => poll('describeScrub'), usageIntervalMs, this.#scrub),
-      follow(() => poll('describeRebalance'), progressIntervalMs, this.#rebalance),
-      follow(() => poll('listReassignments'), progressIntervalMs, this.#reassignments),
+      follow(() => poll('describeRebalance'), progressIntervalMs, this.rebalance),
+      follow(() => poll('listReassignments'), progressIntervalMs, this.reassignments),
     ];
     return () => {
       for (const stop of stops) stop();

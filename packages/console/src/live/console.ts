@@ -16,15 +16,11 @@ const noticeMs = 8_000;
 
 /** Polls the cluster's status, as the console's node knows it. */
 class ClusterMonitor {
-  readonly #status = signal<Loaded<ClusterStatus>>(loading);
+  readonly status = signal<Loaded<ClusterStatus>>(loading);
   /** Unlike the status, it is not kept after a failure, because an old verdict could say that all is well. */
   readonly health = signal<Loaded<ClusterHealth>>(loading);
   /** The number of registered nodes, or 1 until it is known. */
-  readonly nodesCount = computed(() => (this.#status.value.is === 'ready' ? this.#status.value.value.nodes.length : 1));
-
-  get status(): ReadonlySignal<Loaded<ClusterStatus>> {
-    return this.#status;
-  }
+  readonly nodesCount = computed(() => (this.status.value.is === 'ready' ? this.status.value.value.nodes.length : 1));
 
   start(): () => void {
     const stops = [
@@ -38,10 +34,10 @@ class ClusterMonitor {
 
   async #poll(): Promise<void> {
     try {
-      this.#status.value = ready(await poll('describeCluster', { includeTopics: false }));
+      this.status.value = ready(await poll('describeCluster', { includeTopics: false }));
     } catch (error) {
       // The last known status lists the other nodes, which the user needs most when this one is down.
-      if (this.#status.value.is !== 'ready' || isDenial(error)) this.#status.value = loadFailure(error);
+      if (this.status.value.is !== 'ready' || isDenial(error)) this.status.value = loadFailure(error);
     }
   }
 }
@@ -71,25 +67,17 @@ export class Console {
   readonly cluster = new ClusterMonitor();
   readonly theme = new ThemePreference();
   readonly #hash = signal(location.hash);
-  readonly #dialog = signal<DialogName | undefined>(undefined);
-  readonly #notice = signal('');
+  readonly dialog = signal<DialogName | undefined>(undefined);
+  /** The latest status message, shown on screen for a few seconds and announced by screen readers. */
+  readonly notice = signal('');
   #noticeTimer: ReturnType<typeof setTimeout> | undefined;
   readonly #actionHandlers = new Set<(action: Action) => boolean>();
   readonly route: ReadonlySignal<Route> = computed(() => routeOf(this.#hash.value));
 
-  get dialog(): ReadonlySignal<DialogName | undefined> {
-    return this.#dialog;
-  }
-
-  /** The latest status message, shown on screen for a few seconds and announced by screen readers. */
-  get notice(): ReadonlySignal<string> {
-    return this.#notice;
-  }
-
   start(): void {
     window.addEventListener('hashchange', () => {
       this.#hash.value = location.hash;
-      this.#dialog.value = undefined;
+      this.dialog.value = undefined;
     });
     this.#run().catch((error: unknown) => this.notify(String(error)));
   }
@@ -113,17 +101,19 @@ export class Console {
   }
 
   open(dialog: DialogName): void {
-    this.#dialog.value = dialog;
+    this.dialog.value = dialog;
   }
 
-  close(): void {
-    this.#dialog.value = undefined;
+  /** Closes the dialog. `outcome` is a notice of what it did. */
+  close(outcome?: string): void {
+    this.dialog.value = undefined;
+    if (outcome !== undefined) this.notify(outcome);
   }
 
   notify(notice: string): void {
-    this.#notice.value = notice;
+    this.notice.value = notice;
     clearTimeout(this.#noticeTimer);
-    this.#noticeTimer = setTimeout(() => (this.#notice.value = ''), noticeMs);
+    this.#noticeTimer = setTimeout(() => (this.notice.value = ''), noticeMs);
   }
 
   /**

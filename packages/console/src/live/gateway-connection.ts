@@ -2,7 +2,7 @@ import { type Client, connect } from '@millrace/client';
 import type { ConsoleAddress } from '@millrace/client/admin';
 import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
-import { type ReadonlySignal, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { setGatewayOrigins, storedToken } from './http.js';
 import { codeOf, messageOf } from './loaded.js';
 
@@ -18,34 +18,14 @@ const foreverMs = 2 ** 31 - 1;
  * permanently, as when a different cluster appears at the same address. All views then start over.
  */
 export class GatewayConnection {
-  readonly #client = signal<Client | undefined>(undefined);
-  readonly #state = signal<ConnectionState>('connecting');
-  readonly #lastError = signal('');
-  readonly #nodeId = signal<number | undefined>(undefined);
-  readonly #fallback = signal<ConsoleAddress | undefined>(undefined);
-
-  /** The node that the console has moved to. Undefined while it uses the node that served this page. */
-  get fallback(): ReadonlySignal<ConsoleAddress | undefined> {
-    return this.#fallback;
-  }
-
-  get client(): ReadonlySignal<Client | undefined> {
-    return this.#client;
-  }
-
-  get state(): ReadonlySignal<ConnectionState> {
-    return this.#state;
-  }
-
-  /** The id of the node. It is kept while the connection is down. */
-  get nodeId(): ReadonlySignal<number | undefined> {
-    return this.#nodeId;
-  }
-
+  readonly client = signal<Client | undefined>(undefined);
+  readonly state = signal<ConnectionState>('connecting');
   /** The error message of the last failed attempt. */
-  get lastError(): ReadonlySignal<string> {
-    return this.#lastError;
-  }
+  readonly lastError = signal('');
+  /** The id of the node. It is kept while the connection is down. */
+  readonly nodeId = signal<number | undefined>(undefined);
+  /** The node that the console has moved to. Undefined while it uses the node that served this page. */
+  readonly fallback = signal<ConsoleAddress | undefined>(undefined);
 
   /** Stays connected. Resolves only when the node rejects the tab's credentials. */
   async runUntilRejected([, ...fallbacks]: readonly ConsoleAddress[]): Promise<void> {
@@ -62,15 +42,15 @@ export class GatewayConnection {
           connectTimeoutMs: attemptTimeoutMs,
           reconnect: { initialMs: 100, maxMs: 1_000 },
         });
-        this.#client.value = client;
+        this.client.value = client;
         await this.#watch(client, (nodeId) => {
-          this.#fallback.value = fallbacks.find((each) => each.nodeId === nodeId);
-          setGatewayOrigins(this.#fallback.value?.origin ?? location.origin, origins);
+          this.fallback.value = fallbacks.find((each) => each.nodeId === nodeId);
+          setGatewayOrigins(this.fallback.value?.origin ?? location.origin, origins);
         });
       } catch (error) {
         if (codeOf(error) === 'authentication-failed') return;
-        this.#lastError.value = messageOf(error);
-        this.#state.value = this.#client.value === undefined ? 'connecting' : 'reconnecting';
+        this.lastError.value = messageOf(error);
+        this.state.value = this.client.value === undefined ? 'connecting' : 'reconnecting';
         await sleep(systemClock, pollIntervalMs * 5);
       }
     }
@@ -81,12 +61,12 @@ export class GatewayConnection {
     for (;;) {
       if (client.isConnected) {
         onNode(client.nodeId);
-        this.#state.value = 'connected';
-        this.#lastError.value = '';
-        this.#nodeId.value = client.nodeId;
+        this.state.value = 'connected';
+        this.lastError.value = '';
+        this.nodeId.value = client.nodeId;
         await sleep(systemClock, pollIntervalMs);
       } else {
-        this.#state.value = 'reconnecting';
+        this.state.value = 'reconnecting';
         await client.waitUntilConnected(foreverMs);
       }
     }

@@ -1,6 +1,6 @@
 import type { Admin, GroupStatus } from '@millrace/client';
 import { partitionKey, type TopicPartition } from '@millrace/protocol/ids';
-import { type ReadonlySignal, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
 
@@ -10,7 +10,7 @@ const pollIntervalMs = 1_000;
 export class GroupMonitor {
   readonly #admin: Admin;
   readonly #groupId: string;
-  readonly #status = signal<Loaded<GroupStatus>>(loading);
+  readonly status = signal<Loaded<GroupStatus>>(loading);
 
   /** The offset of each partition that has lag, and since when the group has been at that offset. */
   #waiting: ReadonlyMap<string, { readonly offset: number | undefined; readonly sinceMs: number }> = new Map();
@@ -18,10 +18,6 @@ export class GroupMonitor {
   constructor(admin: Admin, groupId: string) {
     this.#admin = admin;
     this.#groupId = groupId;
-  }
-
-  get status(): ReadonlySignal<Loaded<GroupStatus>> {
-    return this.#status;
   }
 
   /** How long the partition has had lag without a change of its offset, while this monitor has been watching. */
@@ -47,6 +43,6 @@ export class GroupMonitor {
   async refresh(): Promise<void> {
     const status = await this.#admin.describeGroup(this.#groupId).then(ready, loadFailure);
     if (status.is === 'ready') this.#trackWaiting(status.value.partitions);
-    this.#status.value = status;
+    this.status.value = status;
   }
 }

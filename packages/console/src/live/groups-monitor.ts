@@ -1,5 +1,5 @@
 import type { Admin, GroupStatus, GroupSummary } from '@millrace/client';
-import { type ReadonlySignal, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
 
@@ -11,19 +11,11 @@ const concurrency = 8;
 /** Polls the group list, and the members and lag of the groups on screen. */
 export class GroupsMonitor {
   readonly #admin: Admin;
-  readonly #groups = signal<Loaded<readonly GroupSummary[]>>(loading);
-  readonly #statuses = signal<ReadonlyMap<string, GroupStatus>>(new Map());
+  readonly groups = signal<Loaded<readonly GroupSummary[]>>(loading);
+  readonly statuses = signal<ReadonlyMap<string, GroupStatus>>(new Map());
 
   constructor(admin: Admin) {
     this.#admin = admin;
-  }
-
-  get groups(): ReadonlySignal<Loaded<readonly GroupSummary[]>> {
-    return this.#groups;
-  }
-
-  get statuses(): ReadonlySignal<ReadonlyMap<string, GroupStatus>> {
-    return this.#statuses;
   }
 
   /** `select` picks the groups on screen. Only they are described, because a cluster may have thousands. */
@@ -33,9 +25,9 @@ export class GroupsMonitor {
 
   async #refresh(select: Select): Promise<void> {
     const groups = await this.#admin.listGroups().then(ready, loadFailure);
-    this.#groups.value = groups;
+    this.groups.value = groups;
     const shown = groups.is === 'ready' ? select(groups.value) : [];
-    this.#statuses.value = await describeGroups(
+    this.statuses.value = await describeGroups(
       this.#admin,
       shown.map(({ groupId }) => groupId),
     );

@@ -1,6 +1,6 @@
 import type { NodeReport } from '@millrace/client/admin';
 import { parseExposition, total } from '@millrace/common/metrics/parse';
-import { type ReadonlySignal, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { getPage, poll, pollMetrics } from './http.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
@@ -22,32 +22,21 @@ const pollIntervalMs = 1_000;
 
 /** Polls the node's health every second. */
 export class NodeMonitor {
-  readonly #facts = signal<Loaded<NodeReport>>(loading);
-  readonly #readiness = signal<Loaded<Readiness>>(loading);
-  readonly #clients = signal<ClientCounts | undefined>(undefined);
-
-  get facts(): ReadonlySignal<Loaded<NodeReport>> {
-    return this.#facts;
-  }
-
-  get readiness(): ReadonlySignal<Loaded<Readiness>> {
-    return this.#readiness;
-  }
-
-  get clients(): ReadonlySignal<ClientCounts | undefined> {
-    return this.#clients;
-  }
+  readonly facts = signal<Loaded<NodeReport>>(loading);
+  readonly readiness = signal<Loaded<Readiness>>(loading);
+  readonly clients = signal<ClientCounts | undefined>(undefined);
 
   start(): () => void {
     return startPolling(pollIntervalMs, async () => {
-      await Promise.all([this.#pollReadiness(), this.#pollInfo()]);
+      const info = poll('describeNode').then(ready, loadFailure);
+      await Promise.all([this.#pollReadiness(), info.then((facts) => (this.facts.value = facts))]);
     });
   }
 
   /** Keeps `clients` up to date. The metrics are large, so only the page that shows these counts polls them. */
   startCountingClients(): () => void {
     return startPolling(pollIntervalMs, async () => {
-      this.#clients.value = await pollMetrics().then(clientCounts, () => undefined);
+      this.clients.value = await pollMetrics().then(clientCounts, () => undefined);
     });
   }
 
@@ -55,17 +44,9 @@ export class NodeMonitor {
     try {
       const response = await getPage('/readyz');
       const lines = (await response.text()).split('\n').filter((line) => line !== '');
-      this.#readiness.value = ready({ isReady: response.ok, reasons: response.ok ? [] : lines });
+      this.readiness.value = ready({ isReady: response.ok, reasons: response.ok ? [] : lines });
     } catch (error) {
-      this.#readiness.value = loadFailure(error);
-    }
-  }
-
-  async #pollInfo(): Promise<void> {
-    try {
-      this.#facts.value = ready(await poll('describeNode'));
-    } catch (error) {
-      this.#facts.value = loadFailure(error);
+      this.readiness.value = loadFailure(error);
     }
   }
 }

@@ -1,6 +1,6 @@
 import type { ConsoleAddress } from '@millrace/client/admin';
 import { anonymousName } from '@millrace/protocol/security/principal';
-import { type ReadonlySignal, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { gatewayOrigins, quickAdmin, storedToken, storeToken } from './http.js';
 
 /** `principal` is undefined if security is off. `reason` says why the login page is shown, if that is not obvious. */
@@ -14,7 +14,7 @@ const ended = 'Your session has ended. Log in again.';
 
 /** This tab's login. Logging in or out reloads the page, so that no view keeps what another principal has seen. */
 export class Session {
-  readonly #state = signal<SessionState>({ is: 'checking' });
+  readonly state = signal<SessionState>({ is: 'checking' });
   #consoles: readonly ConsoleAddress[] = [];
 
   /** The node that served this page, then the nodes that it has named for the page to move to. The list may be empty. */
@@ -22,13 +22,9 @@ export class Session {
     return this.#consoles;
   }
 
-  get state(): ReadonlySignal<SessionState> {
-    return this.#state;
-  }
-
   /** Undefined if security is off. */
   get principal(): string | undefined {
-    return this.#state.value.is === 'active' ? this.#state.value.principal : undefined;
+    return this.state.value.is === 'active' ? this.state.value.principal : undefined;
   }
 
   get isAnonymous(): boolean {
@@ -42,7 +38,7 @@ export class Session {
       .catch(() => undefined);
     this.#consoles = identity?.consoles ?? [];
     if (identity?.mustLogIn) this.onRejected();
-    else this.#state.value = { is: 'active', principal: identity?.isSecurityEnabled ? identity.principal : undefined };
+    else this.state.value = { is: 'active', principal: identity?.isSecurityEnabled ? identity.principal : undefined };
     return identity?.mustLogIn !== true;
   }
 
@@ -63,7 +59,7 @@ export class Session {
   }
 
   showLogin(reason = ''): void {
-    if (!openCurrentConsole()) this.#state.value = { is: 'logged-out', reason };
+    if (!openCurrentConsole()) this.state.value = { is: 'logged-out', reason };
   }
 
   /** Called when the node does not accept this tab's token, or requires one. */

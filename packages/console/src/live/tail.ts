@@ -1,7 +1,7 @@
 import type { Client, Consumer, ConsumerEvent, RawBatch, Skip } from '@millrace/client';
 import type { SearchGap, SearchPage } from '@millrace/client/admin';
 import { parseQuery } from '@millrace/protocol/record-query';
-import { batch, type ReadonlySignal, signal } from '@preact/signals';
+import { batch, signal } from '@preact/signals';
 import { count } from '../format/numbers.js';
 import { eventText } from '../tail/event-text.js';
 import { type Row, rowOf, rowOfFound, type SourceRecord, sizeOf, sourceOf } from '../tail/row.js';
@@ -58,13 +58,16 @@ export class Tail {
    */
   readonly #liveRows = new RowBuffer(rowLimits);
   #sampler = new Sampler(sampling);
-  readonly #reading = signal<ReadState>({ phase: { name: 'opening' }, isPaused: false });
-  readonly #counts = signal(noCounts);
-  readonly #isSampling = signal(false);
-  readonly #renderVersion = signal(0);
-  readonly #view = signal(liveView);
-  readonly #searchCounts = signal(noSearch);
-  readonly #gaps = signal<readonly SearchGap[]>([]);
+  readonly reading = signal<ReadState>({ phase: { name: 'opening' }, isPaused: false });
+  readonly counts = signal(noCounts);
+  /** Whether records are being skipped because they arrive faster than they can be shown. */
+  readonly isSampling = signal(false);
+  /** Incremented when the rows change, at most once per frame. */
+  readonly renderVersion = signal(0);
+  readonly view = signal(liveView);
+  readonly searchCounts = signal(noSearch);
+  /** The parts of the topic that the list lacks because they could not be read. */
+  readonly gaps = signal<readonly SearchGap[]>([]);
   /** The searches that continue the list at each end, and the number of the row at that end after their last page. */
   #ends: { [D in Direction]?: { readonly search: Search; number: number } } = {};
   /** Whether live reading has stopped for an older page. No search continues after the live rows. */
@@ -86,47 +89,16 @@ export class Tail {
     this.topic = topic;
   }
 
-  get reading(): ReadonlySignal<ReadState> {
-    return this.#reading;
-  }
-
-  get counts(): ReadonlySignal<TailCounts> {
-    return this.#counts;
-  }
-
-  /** Whether records are being skipped because they arrive faster than they can be shown. */
-  get isSampling(): ReadonlySignal<boolean> {
-    return this.#isSampling;
-  }
-
-  /** Incremented when the rows change, at most once per frame. */
-  get renderVersion(): ReadonlySignal<number> {
-    return this.#renderVersion;
-  }
-
-  get view(): ReadonlySignal<RecordsView> {
-    return this.#view;
-  }
-
-  get searchCounts(): ReadonlySignal<SearchCounts> {
-    return this.#searchCounts;
-  }
-
-  /** The parts of the topic that the list lacks because they could not be read. */
-  get gaps(): ReadonlySignal<readonly SearchGap[]> {
-    return this.#gaps;
-  }
-
   get direction(): Direction {
     return this.#direction;
   }
 
   /** Discards the rows and shows a view. If only the query of a live view changes, the rows are filtered instead. */
   open(view: RecordsView): void {
-    const { at, partition, query } = this.#view.peek();
+    const { at, partition, query } = this.view.peek();
     const isSameStream =
-      at === 'live' && view.at === 'live' && partition === view.partition && this.#reading.peek().phase.name === 'live';
-    this.#view.value = view;
+      at === 'live' && view.at === 'live' && partition === view.partition && this.reading.peek().phase.name === 'live';
+    this.view.value = view;
     if (isSameStream && query !== view.query) {
       this.#setFilter(view.query);
       return;
@@ -140,8 +112,8 @@ export class Tail {
     this.#ends = {};
     this.#hasLeftLive = false;
     batch(() => {
-      this.#searchCounts.value = noSearch;
-      this.#gaps.value = [];
+      this.searchCounts.value = noSearch;
+      this.gaps.value = [];
       this.#enter({ name: 'opening' });
     });
     this.#run((generation) => (view.at === 'live' ? this.#readLive(generation) : this.#readFirstPage(generation, view)));
@@ -149,7 +121,7 @@ export class Tail {
 
   /** Whether more stored records may lie beyond that end of the list. */
   hasMore(direction: Direction): boolean {
-    const { phase } = this.#reading.value;
+    const { phase } = this.reading.value;
     const isLive = this.#consumer !== undefined;
     if (phase.name === 'opening' || (isLive && (direction === 'forward' || !this.#filter.isEmpty))) return false;
     return this.#hasLostRows(direction) || this.#ends[direction]?.search.isDone === false;
@@ -162,7 +134,7 @@ export class Tail {
       // The median of the rows at that end is safe from a few records that were written late. The new list overlaps this one.
       const times = (direction === 'forward' ? records.slice(-101) : records.slice(0, 101)).map(({ timestamp }) => timestamp);
       const time = Math.max(0, times.sort((a, b) => a - b)[times.length >> 1] ?? 0);
-      return { ...this.#view.value, at: direction === 'forward' ? { time } : { before: time + 1 } };
+      return { ...this.view.value, at: direction === 'forward' ? { time } : { before: time + 1 } };
     }
     if (this.#consumer !== undefined) this.#hasLeftLive = true;
     this.#stop();
@@ -196,7 +168,7 @@ export class Tail {
 
   /** Pauses or resumes the live records. None is skipped. */
   togglePause(): void {
-    const { phase, isPaused } = this.#reading.value;
+    const { phase, isPaused } = this.reading.value;
     this.#enter(phase, !isPaused);
   }
 
@@ -213,7 +185,7 @@ export class Tail {
   }
 
   #enter(phase: Phase, isPaused = false): void {
-    this.#reading.value = { phase, isPaused };
+    this.reading.value = { phase, isPaused };
     this.#wake?.();
     this.#scheduleRender();
   }
@@ -239,14 +211,14 @@ export class Tail {
 
   /** Reads a page of stored records. A plain list that reaches the end of the topic continues with live records. */
   async #readPage(generation: number, direction: Direction): Promise<void> {
-    const { query, toMs, isHistory } = this.#view.value;
+    const { query, toMs, isHistory } = this.view.value;
     this.#direction = direction;
     this.#enter({ name: 'searching' });
     const last = await this.#fill(generation, direction, isHistory ? pageCounts.versions : pageCounts.records);
     if (generation !== this.#generation) return;
     if (last?.ends !== undefined && query === '' && toMs === undefined) await this.#readLive(generation, last.ends);
     else if (last?.cursor !== undefined) this.#enter({ name: 'held' });
-    else this.#enter({ name: this.#gaps.value.length === 0 ? 'done' : 'incomplete' });
+    else this.#enter({ name: this.gaps.value.length === 0 ? 'done' : 'incomplete' });
   }
 
   /** Asks the node until the list has `countMax` more rows at one end, or the search is done. Returns the last response. */
@@ -268,10 +240,10 @@ export class Tail {
       left -= rows.length;
       size += rows.reduce((sum, row) => sum + sizeOf(row), 0);
       this.#count(rows.length, kept.length, kept.length);
-      const { found, undecoded } = this.#searchCounts.value;
+      const { found, undecoded } = this.searchCounts.value;
       const { gaps, undecodedCount, progress } = page;
-      this.#searchCounts.value = { found: found + rows.length, undecoded: undecoded + undecodedCount, progress };
-      if (gaps.length > 0) this.#gaps.value = [...this.#gaps.value, ...gaps].slice(0, gapsMax);
+      this.searchCounts.value = { found: found + rows.length, undecoded: undecoded + undecodedCount, progress };
+      if (gaps.length > 0) this.gaps.value = [...this.gaps.value, ...gaps].slice(0, gapsMax);
       this.#scheduleRender();
       last = page;
     }
@@ -280,7 +252,7 @@ export class Tail {
 
   /** Says so if a list that was opened at an offset does not start with a record at that offset. */
   #noteMissingOffset({ records: [first], ends = [] }: SearchPage): void {
-    const { at, partition: chosen, query } = this.#view.value;
+    const { at, partition: chosen, query } = this.view.value;
     if (typeof at !== 'object' || !('offset' in at) || query !== '') return;
     const note = (partition: number, text: string) =>
       this.rows.push({ kind: 'event', partition, text: `Offset ${count(at.offset)} ${text}` });
@@ -292,7 +264,7 @@ export class Tail {
 
   /** Subscribes at `starts`. Without them, it subscribes at the end and first lists the newest records before that. */
   async #readLive(generation: number, starts?: SearchPage['ends']): Promise<void> {
-    const { partition } = this.#view.value;
+    const { partition } = this.view.value;
     const consumer = this.#client.consumer({
       topics: [{ topic: this.topic, from: 'end', ...(partition === undefined ? {} : { partitions: [partition] }) }],
       filter: this.#filter.keys,
@@ -306,7 +278,7 @@ export class Tail {
     if (generation !== this.#generation) return;
     if (starts === undefined) await this.#listNewest(generation, consumer);
     if (generation !== this.#generation) return;
-    this.#enter({ name: 'live' }, this.#reading.value.isPaused);
+    this.#enter({ name: 'live' }, this.reading.value.isPaused);
     await this.#readAll(generation, consumer);
     if (generation === this.#generation) this.#enter({ name: 'ended', why: 'The topic was deleted.' });
   }
@@ -371,7 +343,7 @@ export class Tail {
       const records: SourceRecord[] = [];
       for (; next !== undefined && records.length < chunkMax; next = nextRecord(raw)) records.push(next);
       await this.#loadSchemas(records);
-      while (this.#reading.value.isPaused && generation === this.#generation) await this.#waitForStateChange();
+      while (this.reading.value.isPaused && generation === this.#generation) await this.#waitForStateChange();
       if (generation !== this.#generation) return;
       this.#showSample(records);
       this.#behind.set(raw.partition, Math.max(0, raw.highWatermark - (next?.offset ?? raw.nextOffset)));
@@ -430,9 +402,9 @@ export class Tail {
       const behind = [...this.#behind.values()].reduce((sum, each) => sum + each, 0);
       const isSampling = this.#sampler.isSampling(performance.now());
       batch(() => {
-        this.#counts.value = { ...this.#pendingCounts, behind };
-        this.#isSampling.value = isSampling;
-        this.#renderVersion.value++;
+        this.counts.value = { ...this.#pendingCounts, behind };
+        this.isSampling.value = isSampling;
+        this.renderVersion.value++;
       });
       // Schedule a refresh, because if the stream stops no record would arrive to clear the sampling indicator.
       if (isSampling && !this.#isIndicatorTimerArmed) this.#scheduleIndicatorRefresh();

@@ -1,4 +1,4 @@
-import { type ReadonlySignal, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 
 export const themes = ['system', 'light', 'dark'] as const;
 export type Theme = (typeof themes)[number];
@@ -7,25 +7,17 @@ const storageKey = 'millrace.theme';
 
 /** The color theme. It follows the system setting unless the user has chosen one. */
 export class ThemePreference {
-  readonly #theme = signal<Theme>(loadStoredTheme());
-  readonly #renderVersion = signal(0);
+  readonly theme = signal<Theme>(loadStoredTheme());
+  /** Incremented when the colors change, so that canvases can redraw. */
+  readonly renderVersion = signal(0);
 
   constructor() {
-    matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => this.#renderVersion.value++);
+    matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => this.renderVersion.value++);
     this.#apply();
   }
 
-  get theme(): ReadonlySignal<Theme> {
-    return this.#theme;
-  }
-
-  /** Incremented when the colors change, so that canvases can redraw. */
-  get renderVersion(): ReadonlySignal<number> {
-    return this.#renderVersion;
-  }
-
   choose(theme: Theme): void {
-    this.#theme.value = theme;
+    this.theme.value = theme;
     try {
       localStorage.setItem(storageKey, theme);
     } catch {
@@ -35,12 +27,12 @@ export class ThemePreference {
   }
 
   next(): void {
-    this.choose(themes[(themes.indexOf(this.#theme.value) + 1) % themes.length] ?? 'system');
+    this.choose(themes[(themes.indexOf(this.theme.value) + 1) % themes.length] ?? 'system');
   }
 
   #apply(): void {
-    document.documentElement.dataset['theme'] = this.#theme.value;
-    this.#renderVersion.value++;
+    document.documentElement.dataset['theme'] = this.theme.value;
+    this.renderVersion.value++;
   }
 }
 

@@ -1,6 +1,6 @@
 import type { Admin, TopicDescription } from '@millrace/client';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import { type ReadonlySignal, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { type Usage, usageOf } from '../metrics/usage.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
@@ -15,20 +15,12 @@ function byNameWithInternalLast(a: TopicDescription, b: TopicDescription): numbe
 /** Polls the topic list, and the size and growth rate of the topics on screen. */
 export class TopicsMonitor {
   readonly #admin: Admin;
-  readonly #topics = signal<Loaded<readonly TopicDescription[]>>(loading);
-  readonly #usages = signal<ReadonlyMap<string, Usage>>(new Map());
+  readonly topics = signal<Loaded<readonly TopicDescription[]>>(loading);
+  readonly usages = signal<ReadonlyMap<string, Usage>>(new Map());
   #visible: readonly string[] = [];
 
   constructor(admin: Admin) {
     this.#admin = admin;
-  }
-
-  get topics(): ReadonlySignal<Loaded<readonly TopicDescription[]>> {
-    return this.#topics;
-  }
-
-  get usages(): ReadonlySignal<ReadonlyMap<string, Usage>> {
-    return this.#usages;
   }
 
   /** Sets the visible topics. Usage is fetched only for these, because a cluster may have thousands. */
@@ -43,10 +35,10 @@ export class TopicsMonitor {
   async refresh(): Promise<void> {
     try {
       const topics = await this.#admin.listTopics();
-      this.#topics.value = ready([...topics].sort(byNameWithInternalLast));
+      this.topics.value = ready([...topics].sort(byNameWithInternalLast));
       await this.#describe(topics);
     } catch (error) {
-      if (this.#topics.value.is !== 'ready') this.#topics.value = loadFailure(error);
+      if (this.topics.value.is !== 'ready') this.topics.value = loadFailure(error);
     }
   }
 
@@ -54,10 +46,10 @@ export class TopicsMonitor {
     const existing = new Set(topics.map(({ name }) => name));
     const names = this.#visible.length > 0 ? this.#visible : topics.slice(0, 20).map(({ name }) => name);
     const wanted = names.filter((name) => existing.has(name));
-    const found = new Map([...this.#usages.value].filter(([name]) => existing.has(name)));
+    const found = new Map([...this.usages.value].filter(([name]) => existing.has(name)));
     const next = wanted[Symbol.iterator]();
     await Promise.all(Array.from({ length: concurrencyMax }, () => this.#describeEach(next, found)));
-    this.#usages.value = found;
+    this.usages.value = found;
   }
 
   async #describeEach(names: Iterator<string>, found: Map<string, Usage>): Promise<void> {

@@ -50,17 +50,17 @@ interface LoadStatusProps {
   /** What is being loaded, such as "topics". */
   readonly what: string;
   /** What happens next, or what to do, after a failure. */
-  readonly children?: ComponentChildren;
+  readonly next?: ComponentChildren;
 }
 
 /** Says that data is loading, or why it failed to load. Shows nothing once the data is ready. */
-export function LoadStatus({ loaded, what, children }: LoadStatusProps) {
+export function LoadStatus({ loaded, what, next }: LoadStatusProps) {
   if (loaded.is === 'ready') return null;
   if (loaded.is === 'loading') return <Loading what={what} />;
   return (
     <Empty title={`Failed to load the ${what}`} isAlert>
       <p>{loaded.why}</p>
-      {children && <p>{children}</p>}
+      {next && <p>{next}</p>}
     </Empty>
   );
 }
@@ -73,4 +73,14 @@ export function Fact({ name, value }: { readonly name: string; readonly value: C
       <dd>{value}</dd>
     </div>
   );
+}
+
+/** The options of a `<select>`, from their values, or from pairs of a value and its text. */
+export function Options({ of }: { readonly of: readonly (string | number | readonly [value: string | number, text: string])[] }) {
+  const pairs = of.map((each) => (typeof each === 'object' ? each : [String(each), each]));
+  return pairs.map(([value, text]) => (
+    <option key={value} value={value}>
+      {text}
+    </option>
+  ));
 }

@@ -2,6 +2,7 @@ import { type Acl, type AclOperation, clusterResourceName, patternTypes } from '
 import { aclWarnings, principalFromInput, whyAclNeverMatches } from '@millrace/protocol/security/acl-mistakes';
 import { useSignal } from '@preact/signals';
 import { admin, poll } from '../live/http.js';
+import { Options } from '../parts/basics.js';
 import { Field } from '../parts/field.js';
 import { SecurityList } from './security-list.js';
 
@@ -92,12 +93,12 @@ function AclFields() {
       <div class="pair">
         <Field label="Resource type">
           <select name="resourceType" onChange={(event) => (type.value = event.currentTarget.value)}>
-            <Options values={Object.keys(operationsByType)} />
+            <Options of={Object.keys(operationsByType)} />
           </select>
         </Field>
         <Field label="Operation">
           <select key={type.value} name="operation">
-            <Options values={operationsByType[type.value] ?? []} />
+            <Options of={operationsByType[type.value] ?? []} />
           </select>
         </Field>
       </div>
@@ -107,25 +108,15 @@ function AclFields() {
         </Field>
         <Field label="Pattern" hint="A prefix matches names that start with it.">
           <select name="patternType" disabled={isCluster}>
-            <Options values={patternTypes} />
+            <Options of={patternTypes} />
           </select>
         </Field>
       </div>
       <Field label="Permission" hint="An ACL that denies wins over any that allows.">
         <select name="permission">
-          <Options values={['allow', 'deny']} />
+          <Options of={['allow', 'deny']} />
         </select>
       </Field>
-    </>
-  );
-}
-
-function Options({ values }: { readonly values: readonly string[] }) {
-  return (
-    <>
-      {values.map((value) => (
-        <option key={value}>{value}</option>
-      ))}
     </>
   );
 }

@@ -33,9 +33,7 @@ export function BackupsView() {
           </button>
         )}
       </div>
-      <LoadStatus loaded={loaded} what="backups">
-        Retrying automatically.
-      </LoadStatus>
+      <LoadStatus loaded={loaded} what="backups" next="Retrying automatically." />
       {loaded.is === 'ready' && <Schedule {...loaded.value} />}
       {loaded.is === 'ready' && <Jobs jobs={loaded.value.jobs} />}
       {loaded.is === 'ready' && loaded.value.runs.length > 0 && <Runs runs={loaded.value.runs} />}

@@ -7,6 +7,7 @@ import { useSignal } from '@preact/signals';
 import { count, counted } from '../format/numbers.js';
 import { admin } from '../live/http.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
+import { Options } from '../parts/basics.js';
 import { Field, TextInput } from '../parts/field.js';
 import { numeric, Table } from '../parts/table.js';
 import { ActionDialog } from './action-dialog.js';
@@ -24,8 +25,7 @@ export function AddPartitions({ watch, partitionsCount, isCompacted }: Partition
     const partitions = parseCount(field('partitions').trim());
     if (partitions === undefined || partitions <= partitionsCount) throw new Error(`Enter a total above ${partitionsCount}.`);
     await admin().alterTopic({ topic: watch.name, partitions, force: isForced.value });
-    app.close();
-    app.notify(`Topic ${watch.name} now has ${count(partitions)} partitions.`);
+    app.close(`Topic ${watch.name} now has ${count(partitions)} partitions.`);
     void watch.refresh();
   };
   return (
@@ -99,8 +99,7 @@ export function TrimTopic({ watch, partitionsCount }: PartitionsProps) {
       const error = partitions[0]?.error;
       if (error) throw new Error(`Partition ${number} and those after it may not have been trimmed: ${error.message}`);
     }
-    app.close();
-    app.notify(`Trimmed ${counted(total ?? 0, 'offset')} of ${topic}.`);
+    app.close(`Trimmed ${counted(total ?? 0, 'offset')} of ${topic}.`);
     void watch.refresh();
   };
 
@@ -116,18 +115,12 @@ export function TrimTopic({ watch, partitionsCount }: PartitionsProps) {
         <Field label="Partition">
           <select value={partition} onChange={(event) => edit({ partition: event.currentTarget.value })}>
             <option value="">All partitions</option>
-            {Array.from({ length: partitionsCount }, (_, number) => (
-              <option key={number}>{number}</option>
-            ))}
+            <Options of={[...Array(partitionsCount).keys()]} />
           </select>
         </Field>
         <Field label="Delete">
           <select value={kind} onChange={(event) => edit({ kind: event.currentTarget.value as TrimKind, text: '' })}>
-            {Object.entries(trimKinds).map(([value, { name }]) => (
-              <option key={value} value={value}>
-                {name}
-              </option>
-            ))}
+            <Options of={Object.entries(trimKinds).map(([value, { name }]) => [value, name] as const)} />
           </select>
         </Field>
       </div>
@@ -151,8 +144,8 @@ function TrimPreview({ partitions, total }: { readonly partitions: readonly Trim
             <th scope="row" class="number">
               {each.partition}
             </th>
-            <td class="number">{count(each.previousLogStart ?? Number.NaN)}</td>
-            <td class="number">{count(each.logStart ?? Number.NaN)}</td>
+            <td class="number">{count(each.previousLogStart)}</td>
+            <td class="number">{count(each.logStart)}</td>
             <td class="number">{count(trimmedCount(each))}</td>
           </tr>
         ))}

@@ -86,13 +86,13 @@ function NodeRow({
       </td>
       <td>{node.nodeId === status.controllerId ? 'Controller' : role}</td>
       {hasRacks && <td>{node.rack ?? '–'}</td>}
-      <td class="number">{count(member?.lag ?? Number.NaN)}</td>
+      <td class="number">{count(member?.lag)}</td>
       <td class="number">{count(node.leaders)}</td>
       <td class="number">{count(node.replicas)}</td>
       <td class="number" title="Records that the node's followers lack">
-        {count(usage?.replicationLag ?? Number.NaN)}
+        {count(usage?.replicationLag)}
       </td>
-      <td class="number">{size(usage?.dataSize ?? Number.NaN)}</td>
+      <td class="number">{size(usage?.dataSize)}</td>
       <td>{usage === undefined ? '–' : <Disk usage={usage} />}</td>
       <td class="row-actions">{status.nodes.length > 1 && <DrainButton node={node} onDrain={onDrain} />}</td>
     </tr>

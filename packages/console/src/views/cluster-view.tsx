@@ -117,9 +117,7 @@ export function ClusterView() {
           </button>
         )}
       </div>
-      <LoadStatus loaded={status} what="cluster status">
-        Retrying every second.
-      </LoadStatus>
+      <LoadStatus loaded={status} what="cluster status" next="Retrying every second." />
       {status.is === 'ready' && (
         <>
           {status.value.controllerId === 0 && <NoController />}
@@ -180,7 +178,7 @@ function Facts({ status: { clusterId, controllerId, quorum, counts } }: StatusPr
   return (
     <dl class="facts">
       <Fact name="Controller" value={controllerId === 0 ? 'none' : `Node ${controllerId}`} />
-      <Fact name="Quorum epoch" value={count(quorum?.epoch ?? Number.NaN)} />
+      <Fact name="Quorum epoch" value={count(quorum?.epoch)} />
       <Fact name="Topics" value={count(counts.topics)} />
       <Fact name="Partitions" value={count(counts.partitions)} />
       <Fact name="Under-replicated" value={count(counts.underReplicated)} />

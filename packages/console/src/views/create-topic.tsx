@@ -1,6 +1,7 @@
 import { type TopicKind, topicKinds } from '@millrace/protocol/topic-kinds';
 import { useSignal } from '@preact/signals';
 import { parseTopicForm, type TopicForm } from '../forms/new-topic.js';
+import { Options } from '../parts/basics.js';
 import { Field, TextInput } from '../parts/field.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
@@ -41,8 +42,7 @@ export function CreateTopic() {
     if (client === undefined) throw new Error('Not connected to the node yet. Try again in a moment.');
     const { name, ...options } = result.request;
     await client.admin.createTopic(name, options);
-    app.close();
-    app.notify(`Topic ${name} was created.`);
+    app.close(`Topic ${name} was created.`);
     app.navigate({ view: 'topic', topic: name, tab: 'records' });
   };
 
@@ -53,9 +53,7 @@ export function CreateTopic() {
       </Field>
       <Field label="Kind" hint={kindHints[form.value.kind]}>
         <select value={form.value.kind} onChange={(event) => set({ kind: event.currentTarget.value as TopicKind })}>
-          {topicKinds.map((kind) => (
-            <option key={kind}>{kind}</option>
-          ))}
+          <Options of={topicKinds} />
         </select>
       </Field>
       <Field label="Partitions" problem={errorFor('partitions')} hint={partitionsHint}>

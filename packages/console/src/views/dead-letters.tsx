@@ -90,8 +90,7 @@ export function DeadLetters({ client, status, topic }: DeadLettersProps) {
     }
     const sent = `${counted(oldestFirst.length - problems.length, 'record')} sent again`;
     if (problems.length > 0) throw new Error(`${sent}, and ${count(problems.length)} failed. The first failure: ${problems[0]}.`);
-    app.close();
-    app.notify(`${sent}.`);
+    app.close(`${sent}.`);
   };
 
   return (

@@ -38,8 +38,7 @@ export function DrainDialog({ node: { nodeId, replicas, leaders } }: { readonly 
   const app = useConsole();
   const drain = async (field: (name: string) => string) => {
     await admin().drainNode({ node: nodeId, ...throttleField(field('throttle')) });
-    app.close();
-    app.notify(`Node ${nodeId} is draining.`);
+    app.close(`Node ${nodeId} is draining.`);
   };
   return (
     <ActionDialog title={`Drain node ${nodeId}`} action="Drain" busyAction="Starting…" onSubmit={drain}>

@@ -98,7 +98,7 @@ function DriveRow({ drive, onDrain }: RowProps) {
       <td class="number">{count(replicasCount)}</td>
       <td class="number">{count(drive.leavingCount)}</td>
       <td class="number">{count(drive.arrivingCount)}</td>
-      <td class="number">{size((isOpen ? dataSize : undefined) ?? Number.NaN)}</td>
+      <td class="number">{size(isOpen ? dataSize : undefined)}</td>
       <td>
         {isOpen && totalSize > 0 ? (
           <Bar label={`Usage of ${nameOf(drive)}`} part={1 - freeSize / totalSize} isAlarming={state === 'full'}>
@@ -127,8 +127,7 @@ function DrainDialog({ drive }: { readonly drive: DriveDescription }) {
   const app = useConsole();
   const drain = async () => {
     await admin().drainDrive({ nodeId: drive.nodeId, path: drive.path, isDraining: true });
-    app.close();
-    app.notify(`The drive ${nameOf(drive)} is draining.`);
+    app.close(`The drive ${nameOf(drive)} is draining.`);
   };
   return (
     <ActionDialog title={`Drain ${nameOf(drive)}`} action="Drain" busyAction="Starting…" onSubmit={drain}>

@@ -27,8 +27,7 @@ function DeleteGroup({ client, groupId }: { readonly client: Client; readonly gr
 
   const remove = async () => {
     await client.admin.deleteGroup(groupId);
-    app.close();
-    app.notify(`Group ${groupId} was deleted.`);
+    app.close(`Group ${groupId} was deleted.`);
     app.navigate({ view: 'groups' });
   };
 
@@ -77,15 +76,13 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
           </p>
         </Empty>
       ) : (
-        <LoadStatus loaded={loaded} what="group">
-          Retrying automatically.
-        </LoadStatus>
+        <LoadStatus loaded={loaded} what="group" next="Retrying automatically." />
       )}
       {client && watch && status && (
         <>
           {status.type === 'share' && <Jobs client={client} status={status} />}
           <dl class="facts">
-            {status.type !== 'share' && <Fact name="Lag" value={count(totalLagOf(status.partitions) ?? Number.NaN)} />}
+            {status.type !== 'share' && <Fact name="Lag" value={count(totalLagOf(status.partitions))} />}
             <Fact name="Type" value={status.type} />
             <Fact name="Members" value={count(status.members.length)} />
             <Fact name="Assignor" value={status.assignor || '–'} />
@@ -118,7 +115,7 @@ function Jobs({ client, status }: { readonly client: Client; readonly status: Gr
     <>
       <dl class="facts" aria-label="Jobs">
         {Object.entries(counts).map(([name, value]) => (
-          <Fact key={name} name={name} value={count(value ?? Number.NaN)} />
+          <Fact key={name} name={name} value={count(value)} />
         ))}
         <Fact name="Oldest due job" value={oldestAt === undefined ? '–' : duration(Math.max(0, Date.now() - oldestAt))} />
         <Fact name="Next scheduled" value={nextAt === undefined ? '–' : dateTime(nextAt)} />
@@ -197,9 +194,9 @@ function Partitions({ client, status, watch }: PartitionsProps) {
                 {standstillMs >= standstillMsMin && <small class="state warning">No progress for {duration(standstillMs)}</small>}
               </th>
               <td class="number">{partition}</td>
-              <td class="number">{count(lag ?? Number.NaN)}</td>
+              <td class="number">{count(lag)}</td>
               <td class="number">
-                {hasNext ? <RecordLink topic={topic} partition={partition} offset={offset} /> : count(offset ?? Number.NaN)}
+                {hasNext ? <RecordLink topic={topic} partition={partition} offset={offset} /> : count(offset)}
               </td>
               {type !== 'share' && (
                 <td class="row-actions">
@@ -214,9 +211,9 @@ function Partitions({ client, status, watch }: PartitionsProps) {
                   )}
                 </td>
               )}
-              <td class="number">{count(highWatermark ?? Number.NaN)}</td>
-              {type === 'share' && <td class="number">{count(postponed ?? Number.NaN)}</td>}
-              {type === 'share' && <td class="number">{count(archiving ?? Number.NaN)}</td>}
+              <td class="number">{count(highWatermark)}</td>
+              {type === 'share' && <td class="number">{count(postponed)}</td>}
+              {type === 'share' && <td class="number">{count(archiving)}</td>}
               <td>{owners.length > 1 ? `${count(owners.length)} members` : <code>{owners[0]?.memberId ?? '–'}</code>}</td>
             </tr>
           );

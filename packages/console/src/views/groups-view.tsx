@@ -33,9 +33,7 @@ export function GroupsView() {
         <GroupTabs />
         <FilterField what="groups" placeholder="Filter by ID" filter={filter} />
       </div>
-      <LoadStatus loaded={loaded} what="groups">
-        Retrying automatically.
-      </LoadStatus>
+      <LoadStatus loaded={loaded} what="groups" next="Retrying automatically." />
       {loaded.is === 'ready' && loaded.value.length === 0 && !mayHideGroups && (
         <Empty title="No groups yet">
           <p>A group is created when its first member joins.</p>
@@ -93,11 +91,11 @@ function GroupRow({ group, status }: { readonly group: GroupSummary; readonly st
       <th scope="row">
         <a href={hashOf({ view: 'group', groupId })}>{groupId}</a>
       </th>
-      <td class="number">{count(totalLagOf(status?.partitions ?? []) ?? Number.NaN)}</td>
+      <td class="number">{count(totalLagOf(status?.partitions ?? []))}</td>
       <td>
         <GroupState groupId={groupId} state={state} />
       </td>
-      <td class="number">{count(status?.members.length ?? Number.NaN)}</td>
+      <td class="number">{count(status?.members.length)}</td>
       <td>{type}</td>
       <td>
         {topics.slice(0, 3).join(', ')}

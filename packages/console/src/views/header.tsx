@@ -1,6 +1,8 @@
 import type { ConnectionState } from '../live/gateway-connection.js';
 import { storedToken } from '../live/http.js';
 import { type Theme, themes } from '../live/theme.js';
+import { Options } from '../parts/basics.js';
+import type { Route } from '../route.js';
 import { useConsole } from './context.js';
 import { useVerdict } from './health.js';
 
@@ -11,10 +13,28 @@ const linkTexts: Readonly<Record<ConnectionState, string>> = {
 };
 const themeTexts: Readonly<Record<Theme, string>> = { system: 'System', light: 'Light', dark: 'Dark' };
 
+/** The navigation. Each entry links to the first of its views. */
+const pages: readonly { readonly title: string; readonly views: readonly Route['view'][]; readonly needsLogin?: true }[] = [
+  { title: 'Overview', views: ['overview'] },
+  { title: 'Topics', views: ['topics', 'topic'] },
+  { title: 'Groups', views: ['groups', 'group', 'streams'] },
+  { title: 'Schemas', views: ['schemas', 'subject'] },
+  { title: 'Transactions', views: ['transactions'] },
+  { title: 'Mirrors', views: ['mirrors'] },
+  { title: 'Connectors', views: ['connectors'] },
+  { title: 'Cluster', views: ['cluster'] },
+  { title: 'Backups', views: ['backups'] },
+  { title: 'Node', views: ['node'] },
+  { title: 'Settings', views: ['settings'] },
+  { title: 'Users', views: ['users'], needsLogin: true },
+  { title: 'ACLs', views: ['acls'], needsLogin: true },
+  { title: 'Visitors', views: ['visitors'], needsLogin: true },
+  { title: 'Quotas', views: ['quotas'] },
+];
+
 export function Header() {
   const app = useConsole();
   const { view } = app.route.value;
-  const ariaCurrent = (isCurrent: boolean) => (isCurrent ? 'page' : undefined);
   return (
     <header class="header">
       <button type="button" class="skip" onClick={focusMain}>
@@ -24,55 +44,13 @@ export function Header() {
         Millrace
       </a>
       <nav aria-label="Views">
-        <a href="#/overview" aria-current={ariaCurrent(view === 'overview')}>
-          Overview
-        </a>
-        <a href="#/topics" aria-current={ariaCurrent(view === 'topics' || view === 'topic')}>
-          Topics
-        </a>
-        <a href="#/groups" aria-current={ariaCurrent(view === 'groups' || view === 'group' || view === 'streams')}>
-          Groups
-        </a>
-        <a href="#/schemas" aria-current={ariaCurrent(view === 'schemas' || view === 'subject')}>
-          Schemas
-        </a>
-        <a href="#/transactions" aria-current={ariaCurrent(view === 'transactions')}>
-          Transactions
-        </a>
-        <a href="#/mirrors" aria-current={ariaCurrent(view === 'mirrors')}>
-          Mirrors
-        </a>
-        <a href="#/connectors" aria-current={ariaCurrent(view === 'connectors')}>
-          Connectors
-        </a>
-        <a href="#/cluster" aria-current={ariaCurrent(view === 'cluster')}>
-          Cluster
-        </a>
-        <a href="#/backups" aria-current={ariaCurrent(view === 'backups')}>
-          Backups
-        </a>
-        <a href="#/node" aria-current={ariaCurrent(view === 'node')}>
-          Node
-        </a>
-        <a href="#/settings" aria-current={ariaCurrent(view === 'settings')}>
-          Settings
-        </a>
-        {app.session.principal !== undefined && (
-          <>
-            <a href="#/users" aria-current={ariaCurrent(view === 'users')}>
-              Users
+        {pages
+          .filter(({ needsLogin }) => !needsLogin || app.session.principal !== undefined)
+          .map(({ title, views }) => (
+            <a key={title} href={`#/${views[0]}`} aria-current={views.includes(view) ? 'page' : undefined}>
+              {title}
             </a>
-            <a href="#/acls" aria-current={ariaCurrent(view === 'acls')}>
-              ACLs
-            </a>
-            <a href="#/visitors" aria-current={ariaCurrent(view === 'visitors')}>
-              Visitors
-            </a>
-          </>
-        )}
-        <a href="#/quotas" aria-current={ariaCurrent(view === 'quotas')}>
-          Quotas
-        </a>
+          ))}
       </nav>
       <span class="grow" />
       <ClusterHealth />
@@ -84,11 +62,7 @@ export function Header() {
       <label class="theme">
         <span class="hidden">Theme</span>
         <select value={app.theme.theme.value} onChange={(event) => choose(event.currentTarget.value)}>
-          {themes.map((theme) => (
-            <option key={theme} value={theme}>
-              {themeTexts[theme]}
-            </option>
-          ))}
+          <Options of={themes.map((theme) => [theme, themeTexts[theme]] as const)} />
         </select>
       </label>
       <button

@@ -8,7 +8,7 @@ import { count, latency, short, sizeRate } from '../format/numbers.js';
 import { dayAndTime } from '../format/times.js';
 import { poll } from '../live/http.js';
 import { messageOf } from '../live/loaded.js';
-import { LoadStatus } from '../parts/basics.js';
+import { LoadStatus, Options } from '../parts/basics.js';
 import { Chart, type ChartProps, MarkLetter } from '../parts/chart.js';
 import { Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
@@ -47,9 +47,7 @@ export function RangeSelect({ range, onChange }: { readonly range: string; reado
     <label class="range">
       Period{' '}
       <select value={range} onChange={(event) => onChange(event.currentTarget.value)}>
-        {[...new Set([...ranges, range])].map((each) => (
-          <option key={each}>{each}</option>
-        ))}
+        <Options of={[...new Set([...ranges, range])]} />
       </select>
     </label>
   );

@@ -2,6 +2,7 @@ import { parseTimestamp } from '@millrace/common/quantities';
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { dateTime } from '../format/times.js';
+import { Options } from '../parts/basics.js';
 import { TextInput } from '../parts/field.js';
 import { type JumpKind, parseJump } from '../tail/jump.js';
 import type { RecordsView } from '../tail/view.js';
@@ -95,21 +96,13 @@ export function JumpForm({ view, partitions, show }: JumpFormProps) {
           onChange={({ currentTarget: { value } }) => show({ partition: value === '' ? undefined : Number(value) })}
         >
           <option value="">All</option>
-          {Array.from({ length: Math.min(partitions ?? 0, listedMax) }, (_, index) => (
-            <option key={String(index)} value={String(index)}>
-              {index}
-            </option>
-          ))}
+          <Options of={[...Array(Math.min(partitions ?? 0, listedMax)).keys()]} />
         </select>
       </label>
       <label>
         <span>Jump to</span>
         <select ref={select} value={kind} onChange={(event) => choose({ kind: event.currentTarget.value as Kind, texts: [] })}>
-          {kinds.map(([name, label]) => (
-            <option key={name} value={name}>
-              {label}
-            </option>
-          ))}
+          <Options of={kinds} />
         </select>
       </label>
       {fieldNames[kind].map((name, index, names) => (

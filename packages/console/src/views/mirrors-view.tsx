@@ -14,8 +14,6 @@ const problemsShownMax = 10;
 const stateStyles: Partial<Readonly<Record<MirrorState, string>>> = { running: 'connected', promoted: '' };
 const problemTitles = { stopped: 'Stopped.', retrying: 'Retrying.', warning: 'Warning.' };
 
-const countOrDash = (value: number | undefined) => (value === undefined ? '–' : count(value));
-
 async function loadMirrors(): Promise<readonly MirrorStatus[]> {
   const { mirrors } = await poll('listMirrors');
   return Promise.all(mirrors.map(({ name }) => poll('describeMirror', { mirror: name })));
@@ -57,8 +55,8 @@ function Mirror({ mirror }: { readonly mirror: MirrorStatus }) {
         <Fact name="Source" value={bootstrap.join(', ')} />
         <Fact name="Topics" value={topics} />
         <Fact name="Partitions" value={`${pendingCount === undefined ? 'at least ' : ''}${count(partitionsCount)}`} />
-        <Fact name="Pending" value={countOrDash(pendingCount)} />
-        <Fact name="Lag" value={countOrDash(lag)} />
+        <Fact name="Pending" value={count(pendingCount)} />
+        <Fact name="Lag" value={count(lag)} />
         {cutOver && (
           <Fact
             name="Safe to cut over"
@@ -126,9 +124,9 @@ function Partitions({ mirror }: { readonly mirror: MirrorStatus }) {
             )}
           </td>
           <td class="number">{partition}</td>
-          <td class="number">{countOrDash(position)}</td>
-          <td class="number">{countOrDash(sourceEnd)}</td>
-          <td class="number">{countOrDash(lag)}</td>
+          <td class="number">{count(position)}</td>
+          <td class="number">{count(sourceEnd)}</td>
+          <td class="number">{count(lag)}</td>
         </tr>
       ))}
     </Table>

@@ -80,9 +80,9 @@ function Facts({ facts }: { readonly facts: NodeReport }) {
           </Row>
           <Row name="Uptime">{duration(facts.uptimeMs)}</Row>
           <Row name="Shards">{count(facts.shards)}</Row>
-          <Row name="Kafka connections">{count(clients?.kafka ?? Number.NaN)}</Row>
-          <Row name="WebSocket connections">{count(clients?.webSocket ?? Number.NaN)}</Row>
-          <Row name="WebSocket subscriptions">{count(clients?.subscriptions ?? Number.NaN)}</Row>
+          <Row name="Kafka connections">{count(clients?.kafka)}</Row>
+          <Row name="WebSocket connections">{count(clients?.webSocket)}</Row>
+          <Row name="WebSocket subscriptions">{count(clients?.subscriptions)}</Row>
           <Row name="Topic data">{size(facts.dataSize)}</Row>
           <Row name="Disk free">{size(facts.diskFree)}</Row>
         </tbody>

@@ -51,9 +51,7 @@ export function Overview({ query = {} }: { readonly query: Query | undefined }) 
           </button>
         </form>
       </div>
-      <LoadStatus loaded={status} what="cluster status">
-        Retrying every second.
-      </LoadStatus>
+      <LoadStatus loaded={status} what="cluster status" next="Retrying every second." />
       {typeof period === 'string' && (
         <p class="banner" role="alert">
           {period}

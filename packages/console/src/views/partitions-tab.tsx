@@ -17,12 +17,7 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
   const { cluster } = app;
   const details = watch.details.value;
   const usage = watch.usage.value;
-  if (details.is === 'failed')
-    return (
-      <LoadStatus loaded={details} what="topic">
-        Retrying automatically.
-      </LoadStatus>
-    );
+  if (details.is === 'failed') return <LoadStatus loaded={details} what="topic" next="Retrying automatically." />;
   if (details.is === 'loading' || usage === undefined) return <Loading what="partitions" />;
   const { partitions, replicationFactor, minInSyncReplicas, durability, topicId, health, kind } = details.value;
   const showsReplication = cluster.nodesCount.value > 1 || health !== 'healthy';
@@ -146,9 +141,9 @@ function TieringFacts({ states }: { readonly states: readonly NonNullable<Partit
 function TieringCells({ state }: { readonly state: PartitionUsage['tiering'] }) {
   return (
     <>
-      <td class="number">{count(state?.localStartOffset ?? Number.NaN)}</td>
-      <td class="number">{size(state?.remoteSize ?? Number.NaN)}</td>
-      <td class="number">{size(state?.uploadLagSize ?? Number.NaN)}</td>
+      <td class="number">{count(state?.localStartOffset)}</td>
+      <td class="number">{size(state?.remoteSize)}</td>
+      <td class="number">{size(state?.uploadLagSize)}</td>
     </>
   );
 }
@@ -156,9 +151,9 @@ function TieringCells({ state }: { readonly state: PartitionUsage['tiering'] }) 
 function CompactionCells({ state }: { readonly state: PartitionUsage['compaction'] }) {
   return (
     <>
-      <td class="number">{count(state?.cleanedOffset ?? Number.NaN)}</td>
+      <td class="number">{count(state?.cleanedOffset)}</td>
       <td class="number">
-        {size(state?.dirtySize ?? Number.NaN)}
+        {size(state?.dirtySize)}
         {state?.isUncleanable && ' (compaction failed)'}
       </td>
     </>

@@ -5,6 +5,7 @@ import { count } from '../format/numbers.js';
 import { type Encoding, parseRecordForm, type RecordForm } from '../forms/new-record.js';
 import { messageOf } from '../live/loaded.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
+import { Options } from '../parts/basics.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field, TextInput } from '../parts/field.js';
 import { useConsole } from './context.js';
@@ -91,21 +92,13 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
                 set({ encoding: encodings.find(([name]) => name === event.currentTarget.value)?.[0] ?? 'text' })
               }
             >
-              {encodings.map(([name, text]) => (
-                <option key={name} value={name}>
-                  {text}
-                </option>
-              ))}
+              <Options of={encodings} />
             </select>
           </Field>
           <Field label="Partition">
             <select value={form.value.partition} onChange={(event) => set({ partition: event.currentTarget.value })}>
               <option value="">Automatic</option>
-              {partitions.map(({ partition }) => (
-                <option key={partition} value={String(partition)}>
-                  {partition}
-                </option>
-              ))}
+              <Options of={partitions.map(({ partition }) => partition)} />
             </select>
           </Field>
         </div>

@@ -3,6 +3,7 @@ import { type QuotaEntity, type QuotaName, quotaNames } from '@millrace/protocol
 import { useSignal } from '@preact/signals';
 import { count, sizeRate } from '../format/numbers.js';
 import { admin, poll } from '../live/http.js';
+import { Options } from '../parts/basics.js';
 import { Field } from '../parts/field.js';
 import { SecurityList } from './security-list.js';
 
@@ -96,9 +97,7 @@ function QuotaFields() {
       <div class="pair">
         <Field label="Quota" hint="It also applies to super users.">
           <select name="quota" onChange={(event) => (quota.value = event.currentTarget.value as QuotaName)}>
-            {quotaNames.map((name) => (
-              <option key={name}>{name}</option>
-            ))}
+            <Options of={quotaNames} />
           </select>
         </Field>
         <Field label="Limit on each node" hint={kinds[quota.value].hint}>

@@ -92,8 +92,7 @@ function CancelDialog({ reassignment }: { readonly reassignment: ReassignmentPro
     const { results } = await admin().cancelReassignments({ partitions: only });
     const failed = results.find(({ error }) => error !== undefined);
     if (failed !== undefined) throw new Error(`${failed.topic}-${failed.partition}: ${failed.error?.message}`);
-    app.close();
-    app.notify(`Cancelled ${counted(results.length, 'reassignment')}.`);
+    app.close(`Cancelled ${counted(results.length, 'reassignment')}.`);
   };
   const title = reassignment === undefined ? 'Cancel all reassignments' : `Cancel the reassignment of ${nameOf(reassignment)}`;
   return (

@@ -31,8 +31,7 @@ export function RebalanceDialog() {
   }, [loaded]);
   const start = async (field: (name: string) => string) => {
     await admin().startRebalance(throttleField(field('throttle')));
-    app.close();
-    app.notify('The rebalance has started.');
+    app.close('The rebalance has started.');
   };
   const plan = loaded.value;
   const hasMoves = plan.is === 'ready' && plan.value.movesCount > 0;

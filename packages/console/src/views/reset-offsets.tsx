@@ -2,6 +2,7 @@ import type { Client, GroupReset, GroupStatus, OffsetChange } from '@millrace/cl
 import { useSignal } from '@preact/signals';
 import { count } from '../format/numbers.js';
 import { parseResetTarget, type ResetKind } from '../forms/reset-target.js';
+import { Options } from '../parts/basics.js';
 import { Field, TextInput } from '../parts/field.js';
 import { numeric, Table } from '../parts/table.js';
 import { ActionDialog } from './action-dialog.js';
@@ -51,8 +52,7 @@ export function ResetOffsets({ client, status: { groupId, partitions }, onReset 
 
   const execute = async (reset: GroupReset) => {
     const { length } = await client.admin.resetGroupOffsets(groupId, reset);
-    app.close();
-    app.notify(`${count(length)} ${length === 1 ? 'offset' : 'offsets'} of ${groupId} ${length === 1 ? 'was' : 'were'} reset.`);
+    app.close(`${count(length)} ${length === 1 ? 'offset' : 'offsets'} of ${groupId} ${length === 1 ? 'was' : 'were'} reset.`);
     onReset();
   };
 
@@ -67,18 +67,12 @@ export function ResetOffsets({ client, status: { groupId, partitions }, onReset 
         <Field label="Topic">
           <select value={topic} onChange={(event) => edit({ topic: event.currentTarget.value })}>
             <option value="">All topics</option>
-            {[...new Set(partitions.map((each) => each.topic))].map((name) => (
-              <option key={name}>{name}</option>
-            ))}
+            <Options of={[...new Set(partitions.map((each) => each.topic))]} />
           </select>
         </Field>
         <Field label="Reset to">
           <select value={kind} onChange={(event) => edit({ kind: event.currentTarget.value as ResetKind, text: '' })}>
-            {Object.entries(kinds).map(([value, { name }]) => (
-              <option key={value} value={value}>
-                {name}
-              </option>
-            ))}
+            <Options of={Object.entries(kinds).map(([value, { name }]) => [value, name] as const)} />
           </select>
         </Field>
       </div>

@@ -50,8 +50,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
   useEffect(() => startPolling(pollIntervalMs, refresh), []);
   const finish = async (notice: string) => {
     await refresh();
-    app.close();
-    app.notify(notice);
+    app.close(notice);
   };
   const create = async (value: (name: string) => string) => {
     await props.create(value);
@@ -84,9 +83,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
           <strong>Check the new {noun}:</strong> {warning}
         </div>
       ))}
-      <LoadStatus loaded={loaded} what={`${noun}s`}>
-        {isDenied(loaded) && 'Reload this page once you have the permission.'}
-      </LoadStatus>
+      <LoadStatus loaded={loaded} what={`${noun}s`} next={isDenied(loaded) && 'Reload this page once you have the permission.'} />
       {loaded.is === 'ready' && <Rows {...props} items={loaded.value} filter={filter.value} onDelete={confirmDelete} />}
       {app.dialog.value === 'add' && (
         <ActionDialog title={`${action} ${noun}`} action={action} onSubmit={create}>

@@ -4,7 +4,7 @@ import { settingValueText } from '@millrace/protocol/admin/setting-values';
 import { useSignal } from '@preact/signals';
 import { unitHint } from '../format/topic-settings.js';
 import { admin, quickAdmin } from '../live/http.js';
-import { Empty, LoadStatus } from '../parts/basics.js';
+import { Empty, LoadStatus, Options } from '../parts/basics.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field } from '../parts/field.js';
 import { SubmitForm } from '../parts/submit-form.js';
@@ -50,11 +50,7 @@ export function SettingsView() {
         <h1 id="settings-title">Settings</h1>
         {status.is === 'ready' && status.value.nodes.length > 1 && (
           <select aria-label="Node" value={nodeId} onChange={(event) => (chosenNode.value = Number(event.currentTarget.value))}>
-            {status.value.nodes.map((node) => (
-              <option key={node.nodeId} value={node.nodeId}>
-                Node {node.nodeId}
-              </option>
-            ))}
+            <Options of={status.value.nodes.map((node) => [node.nodeId, `Node ${node.nodeId}`] as const)} />
           </select>
         )}
         <FilterField what="settings" placeholder="Filter by name or description" filter={filter} />

@@ -49,8 +49,7 @@ export function SkipRecord({ client, status, target, onSkipped }: SkipProps) {
   const skip = async () => {
     if (offset === undefined) return;
     const { isSkipped } = await admin().skipRecord({ group: status.groupId, ...target, offset, isolation });
-    app.close();
-    app.notify(`${status.groupId} ${isSkipped ? 'skipped' : 'had already passed'} offset ${offset} of ${topic}-${partition}.`);
+    app.close(`${status.groupId} ${isSkipped ? 'skipped' : 'had already passed'} offset ${offset} of ${topic}-${partition}.`);
     onSkipped();
   };
 
@@ -63,9 +62,11 @@ export function SkipRecord({ client, status, target, onSkipped }: SkipProps) {
       isDisabled={offset === undefined}
       onSubmit={skip}
     >
-      <LoadStatus loaded={loaded} what="record">
-        To move the offset to another place, stop all members and reset the offsets.
-      </LoadStatus>
+      <LoadStatus
+        loaded={loaded}
+        what="record"
+        next="To move the offset to another place, stop all members and reset the offsets."
+      />
       {located !== undefined && offset === undefined && <p>There is nothing to skip: {noRecordText(located)}.</p>}
       {offset !== undefined && (
         <>

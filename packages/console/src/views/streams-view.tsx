@@ -98,7 +98,7 @@ function ApplicationRow({ status, internalTopics }: Application) {
       <th scope="row">
         <a href={hashOf({ view: 'group', groupId })}>{groupId}</a>
       </th>
-      <td class="number">{count(totalLagOf(partitions) ?? Number.NaN)}</td>
+      <td class="number">{count(totalLagOf(partitions))}</td>
       <td>{members.length === 0 ? <span class="state">Stopped</span> : <GroupState groupId={groupId} state={state} />}</td>
       <td>
         {members.map(({ memberId, clientId, clientHost }) => (

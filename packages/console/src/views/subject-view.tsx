@@ -4,7 +4,7 @@ import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import { count } from '../format/numbers.js';
 import { registry } from '../live/schemas.js';
-import { Fact, LoadStatus } from '../parts/basics.js';
+import { Fact, LoadStatus, Options } from '../parts/basics.js';
 import { Diff, Json } from '../parts/json.js';
 import { hashOf } from '../route.js';
 import { useLoaded } from './use-loaded.js';
@@ -36,9 +36,15 @@ export function SubjectView({ subject }: { readonly subject: string }) {
         <VersionChoice label="Show" unset="Latest version" versions={versions} chosen={version} />
         <VersionChoice label="Compare with" unset="Nothing" versions={versions} chosen={otherVersion} />
       </div>
-      <LoadStatus loaded={loaded} what="schema">
-        Go to the <a href="#/schemas">list of subjects</a>.
-      </LoadStatus>
+      <LoadStatus
+        loaded={loaded}
+        what="schema"
+        next={
+          <>
+            Go to the <a href="#/schemas">list of subjects</a>.
+          </>
+        }
+      />
       {loaded.is === 'ready' && <Version {...loaded.value} />}
     </section>
   );
@@ -58,9 +64,7 @@ function VersionChoice({ label, unset, versions, chosen }: VersionChoiceProps) {
       <span class="muted">{label} </span>
       <select value={chosen.value ?? ''} onChange={(event) => (chosen.value = Number(event.currentTarget.value) || undefined)}>
         <option value="">{unset}</option>
-        {versions.toReversed().map((version) => (
-          <option key={version} value={version}>{`Version ${version}`}</option>
-        ))}
+        <Options of={versions.toReversed().map((version) => [version, `Version ${version}`] as const)} />
       </select>
     </label>
   );

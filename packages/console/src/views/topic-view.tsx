@@ -21,8 +21,7 @@ function DeleteTopic({ client, topic }: { readonly client: Client; readonly topi
 
   const remove = async () => {
     await client.admin.deleteTopic(topic);
-    app.close();
-    app.notify(`Topic ${topic} was deleted.`);
+    app.close(`Topic ${topic} was deleted.`);
     app.navigate({ view: 'topics' });
   };
 

@@ -59,12 +59,7 @@ function Content({ watch, filter, page: requestedPage, onPageChange }: ContentPr
   const names = shown.map(({ name }) => name).join('/');
   // Depend on the joined names, because the array is new on every render.
   useEffect(() => watch.setVisible(shown.map(({ name }) => name)), [watch, names]);
-  if (topics.is !== 'ready')
-    return (
-      <LoadStatus loaded={topics} what="topics">
-        Retrying automatically.
-      </LoadStatus>
-    );
+  if (topics.is !== 'ready') return <LoadStatus loaded={topics} what="topics" next="Retrying automatically." />;
   if (all.length === 0) {
     return (
       <Empty title="No topics yet">
@@ -127,9 +122,9 @@ function TopicRow({ topic, usage, isCluster }: TopicRowProps) {
         {tag !== 'events' && <span class="tag">{tag}</span>}
       </th>
       <td class="number">{count(topic.partitions.length)}</td>
-      <td class="number">{count(usage?.records ?? Number.NaN)}</td>
+      <td class="number">{count(usage?.records)}</td>
       <td class="number">{recordRate(usage?.recordRate)}</td>
-      <td class="number">{size(usage?.size ?? Number.NaN)}</td>
+      <td class="number">{size(usage?.size)}</td>
       <td class="number">{sizeRate(usage?.sizeRate)}</td>
       <td>{topic.durability}</td>
       {isCluster && (

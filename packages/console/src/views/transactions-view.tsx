@@ -29,8 +29,7 @@ function AbortTransaction({ client, transaction }: { readonly client: Client; re
     let isAborted = false;
     for (const target of isHanging ? hangingPartsOf(transaction) : [name])
       isAborted = await client.admin.abortTransaction(target);
-    app.close();
-    app.notify(`The transaction of ${name} ${isAborted ? 'was aborted' : 'had already ended'}.`);
+    app.close(`The transaction of ${name} ${isAborted ? 'was aborted' : 'had already ended'}.`);
   };
 
   return (
@@ -67,9 +66,7 @@ export function TransactionsView() {
       <div class="bar">
         <h1 id="transactions-title">Transactions</h1>
       </div>
-      <LoadStatus loaded={loaded} what="transactions">
-        Retrying automatically.
-      </LoadStatus>
+      <LoadStatus loaded={loaded} what="transactions" next="Retrying automatically." />
       {loaded.is === 'ready' && <TransactionList transactions={loaded.value} onAbort={onAbort} />}
       {app.dialog.value === 'abort' && client && chosen.value && <AbortTransaction client={client} transaction={chosen.value} />}
     </section>
