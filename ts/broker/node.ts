@@ -12,7 +12,7 @@ import type { Logger } from 'pino';
 import type { LocalUsage } from '../cluster/balance/usage-collector.js';
 import { ControlPlane } from '../cluster/control-plane.js';
 import type { ClusterTimeOptions } from '../cluster/node/cluster-time.js';
-import { defaultSettings } from '../gateway/settings.js';
+import { fixedSettings } from '../gateway/settings.js';
 import { selectBusiest } from '../gateway/sockets/traffic.js';
 import type { HostResult } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/config/broker-config.js';
@@ -140,7 +140,7 @@ export class Node {
   readonly #drives: DriveMonitor;
   readonly #machine: MachineWatch;
   readonly #stallDetector: StallDetector;
-  readonly #records = new RecordPool(defaultSettings.bodiesSizeMax);
+  readonly #records = new RecordPool(fixedSettings.bodiesSizeMax);
   readonly #cleaner: LogCleaner;
   readonly #repair: NodeRepair;
   readonly #history: NodeHistory;

@@ -1,9 +1,9 @@
 import { defaultVisitorLimits, recordBurstMs, type VisitorLimits } from '@millrace/protocol/security/visitor';
-import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
+import type { FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/config/listeners.js';
 import type { ClientAuth } from '../model/config/tls-config.js';
 import type { NodePolicy } from '../model/security/node-policies.js';
-import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
+import type { LoginSettings } from '../security/settings.js';
 import type { QuotaSettings } from './quotas/quota-enforcer.js';
 import type { RequestSettings } from './requests/scheduler.js';
 
@@ -144,68 +144,27 @@ export interface GatewaySettings {
 
 const mebibyte = 1 << 20;
 
-export const defaultLimits: SessionLimits = {
-  messageSizeMax: 8 * mebibyte,
-  batchSizeMax: mebibyte + 12,
-  requestsMax: 1024,
-  produceSizeInFlightMax: 32 * mebibyte,
-  subscriptionsMax: 256,
+/** The limits that no broker setting changes. */
+export const fixedLimits = {
   creditMax: 64 * mebibyte,
   fetchSizeMax: mebibyte,
-  idleMsMax: 60_000,
   helloMsMax: 10_000,
-};
+} satisfies Partial<SessionLimits>;
 
-export const defaultSettings: GatewaySettings = {
-  timeouts: defaultFailureTimeouts,
-  login: defaultLoginSettings,
-  quotas: { windowMs: 1000, windowsCount: 11 },
-  requests: { elementsMax: 65_536, elementRate: 500, waitingSizeMax: 32 * mebibyte, visitorsSizeMax: 64 * mebibyte },
-  hasAuditTopic: false,
-  webSockets: {
-    tls: undefined,
-    poolSize: 32 * mebibyte,
-    sharesPort: false,
-    socketBuffers: { receive: undefined, send: undefined },
-  },
-  httpServer: 'auto',
-  kafka: {
-    listeners: [],
-    tls: undefined,
-    sharesPort: false,
-    poolSize: mebibyte,
-    oversizeMemoryMax: mebibyte,
-    requestMemoryMax: mebibyte,
-    fastPathMemoryMax: 32 * mebibyte,
-    fetchSessions: { countMax: 1000, sizeMax: mebibyte },
-    requestSizeMax: mebibyte,
-    idleMs: 600_000,
-    socketBuffers: { receive: undefined, send: undefined },
-  },
-  listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],
-  advertised: [],
-  origins: [],
-  allowsLocalOrigins: false,
-  limits: defaultLimits,
+/** The settings that no broker setting replaces. */
+export const fixedSettings = {
   unsentSizeMax: 64 * mebibyte,
   stallMsMin: 1_000,
-  waitingSizeMax: 32 * mebibyte,
   waitingCallsMax: 20_000,
-  largeReadSizeMax: 16 * mebibyte,
-  fetchMemoryMax: 32 * mebibyte,
-  hasFollowerReads: true,
   readsMax: 32,
-  latestValuesSizeMax: 32 * mebibyte,
-  sharePartitionsSizeMax: 128 * mebibyte,
   waitingFetchesMax: 20_000,
   partitionsPerConnectionMax: 10_000,
   membersMax: 20_000,
-  messagesSizeMax: 32 * mebibyte,
   bodySizeMax: mebibyte,
   bodiesSizeMax: 16 * mebibyte,
   restRecordsMax: 1_000,
   unreadSizeMax: 4 * mebibyte,
-};
+} satisfies Partial<GatewaySettings>;
 
 /**
  * How long a drain waits for group members to leave and for audit events to be stored. The partitions of the other members are

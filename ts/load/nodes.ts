@@ -17,14 +17,7 @@ export interface MetricsSource extends GatewayTarget {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-interface NodeSample {
-  readonly atMs: number;
-  /** Whether the previous attempt to take a sample failed. */
-  readonly isAfterGap: boolean;
-  readonly cpuSeconds: number;
-  readonly syncs: ReadonlyMap<number, number>;
-  readonly bottleneck: string | undefined;
-}
+type NodeSample = Readonly<ReturnType<typeof sampleOf>>;
 
 const intervalMsMin = 1_000;
 const samplesCount = 240;
@@ -100,11 +93,12 @@ export class NodeWatch {
   }
 }
 
-function sampleOf(text: string, atMs: number, isAfterGap: boolean): NodeSample {
+function sampleOf(text: string, atMs: number, isAfterGap: boolean) {
   const metrics = parseExposition(text);
   const [labels] = [...(metrics.get('millrace_bottleneck') ?? [])].find(([, value]) => value === 1) ?? [];
   return {
     atMs,
+    /** Whether the previous attempt to take a sample failed. */
     isAfterGap,
     cpuSeconds: total(metrics, 'millrace_process_cpu_seconds_total') ?? 0,
     syncs: buckets(metrics, 'millrace_shard_journal_write_duration_seconds'),

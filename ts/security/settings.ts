@@ -1,5 +1,5 @@
 import type { BrokerConfig } from '../model/config/broker-config.js';
-import { isSaslMechanism, loginSettings, namesIn, type SaslMechanism } from '../model/config/login-config.js';
+import { isSaslMechanism, namesIn, type SaslMechanism } from '../model/config/login-config.js';
 import type { FailureMemory } from './failure-limiter.js';
 
 /** The OAuth provider for trusted services. Those for visitors are in the cluster's rule sets. */
@@ -30,19 +30,6 @@ export interface LoginSettings {
   /** The memory of the `FailureLimiter`s of all threads. If absent, this thread counts failures alone. */
   readonly failureMemory?: FailureMemory;
 }
-
-export const defaultLoginSettings: LoginSettings = {
-  saslMechanisms: namesIn(loginSettings['sasl.enabled.mechanisms'].default).filter(isSaslMechanism),
-  requestSizeMax: 32 * 1024,
-  timeoutMs: loginSettings['login-timeout-ms'].default,
-  reauthMsMax: loginSettings['connections.max.reauth.ms'].default,
-  failuresPerMinuteMax: loginSettings['login-failures-max'].default,
-  failureDelayMs: loginSettings['connection.failed.authentication.delay.ms'].default,
-  passwordLengthMin: loginSettings['password-length-min'].default,
-  tokenLifetimeMsMax: loginSettings['token.max.lifetime.ms'].default,
-  principalMappingRules: loginSettings['ssl.principal.mapping.rules'].default,
-  provider: undefined,
-};
 
 export function loginSettingsOf(config: BrokerConfig): LoginSettings {
   return {

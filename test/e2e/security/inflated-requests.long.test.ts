@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Attacker } from '../../../bench/load/hostile/attacker.js';
 import type { Scene } from '../../../bench/load/hostile/inflate.js';
 import * as hostile from '../../../bench/load/hostile/requests.js';
-import { defaultSettings } from '../../../ts/gateway/settings.js';
+import { defaultSettings } from '../../support/gateway/settings.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';
 import type { RunningNode } from '../../support/node-process.mjs';
 import { onPath } from '../../support/request-path.js';

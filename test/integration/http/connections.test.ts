@@ -5,7 +5,8 @@ import { Agent, request } from 'node:http';
 import { createConnection, type Socket } from 'node:net';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RelayedClients } from '../../../ts/gateway/http/relayed-clients.js';
-import { defaultLimits, defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
+import type { GatewaySettings } from '../../../ts/gateway/settings.js';
+import { defaultLimits, defaultSettings } from '../../support/gateway/settings.js';
 import { large, TestGateway } from '../../support/gateway/test-gateway.js';
 import { httpTransports, type Transport } from '../../support/gateway/transports.js';
 

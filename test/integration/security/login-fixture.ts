@@ -14,8 +14,9 @@ import { loginOperations } from '../../../ts/gateway/operations/login.js';
 import type { AuditEvent } from '../../../ts/model/security/audit.js';
 import type { LoginClient } from '../../../ts/model/security/login.js';
 import { SecurityReplica, securityChanges } from '../../../ts/model/security/tables.js';
-import { defaultLoginSettings, type LoginSettings } from '../../../ts/security/settings.js';
+import type { LoginSettings } from '../../../ts/security/settings.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
+import { defaultLoginSettings } from '../../support/gateway/settings.js';
 
 export const client: LoginClient = { protocol: 'kafka', host: '10.0.0.1' };
 export const origin = { protocol: 'http', request: 'test' } as const;

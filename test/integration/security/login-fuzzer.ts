@@ -9,7 +9,7 @@ import { mutated, SeededRandom } from '../../../tools/fuzz/mutations.js';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
 import { SecuredIdentity } from '../../../ts/gateway/kafka/authentication.js';
 import { type ConnectionContext, decodeFrame, dispatch } from '../../../ts/gateway/kafka/dispatch.js';
-import { defaultLoginSettings } from '../../../ts/security/settings.js';
+import { defaultLoginSettings } from '../../support/gateway/settings.js';
 import { toWireBytes } from '../../support/kafka/messages.js';
 import { ScramClient } from '../../support/scram-client.js';
 import { client, LoginFixture, origin, valueIn } from './login-fixture.js';

@@ -4,7 +4,6 @@ import { readBrokerConfig } from '../../../ts/model/config/broker-config-reader.
 import { type UserChange, usersMax } from '../../../ts/model/security/users.js';
 import { formatInitialUsers, parseInitialUsers } from '../../../ts/security/initial-users.js';
 import { deriveCredentials } from '../../../ts/security/scram-keys.js';
-import { defaultLoginSettings, loginSettingsOf } from '../../../ts/security/settings.js';
 import { admin, client, errorIn, LoginFixture, valueIn } from './login-fixture.js';
 
 test('creates, lists and deletes users, stores no password, and audits each change', async () => {
@@ -100,10 +99,6 @@ function configOf(options: Readonly<Record<string, string>>) {
   const config = readBrokerConfig({ options });
   return config.ok ? config.value : expect.fail(config.error);
 }
-
-test('the default login settings are those of the default configuration', () => {
-  expect(loginSettingsOf(configOf({}))).toEqual(defaultLoginSettings);
-});
 
 const provider = (url: string, audience = 'millrace') => ({
   'sasl.oauthbearer.jwks.endpoint.url': url,

@@ -18,7 +18,6 @@ import { Routing } from '../../../ts/gateway/partitions/routing.js';
 import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import { Tails } from '../../../ts/gateway/partitions/tails.js';
 import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
-import { defaultLimits } from '../../../ts/gateway/settings.js';
 import type { Frame } from '../../../ts/gateway/sockets/frame.js';
 import { SendBudget } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
@@ -37,6 +36,7 @@ import { MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { newProduce } from '../../support/gateway/produce-operation.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
+import { defaultLimits } from '../../support/gateway/settings.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 
 // Fuzzes a WebSocket connection with arbitrary messages. Nothing may throw, all output must be valid messages, each request

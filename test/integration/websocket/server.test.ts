@@ -7,6 +7,7 @@ import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { adminMessage, adminResponseOf } from '../../support/gateway/admin-message.js';
 import { Client } from '../../support/gateway/client.js';
+import { defaultLimits } from '../../support/gateway/settings.js';
 import { batchOf, TestGateway } from '../../support/gateway/test-gateway.js';
 
 let running: TestGateway[] = [];
@@ -371,7 +372,7 @@ test('closes the connection on a message far over the size limit', async () => {
 });
 
 test('rejects requests over the limit, and closes on a request id that is in flight', async () => {
-  const limits = (await import('../../../ts/gateway/settings.js')).defaultLimits;
+  const limits = defaultLimits;
   const server = await start({ limits: { ...limits, requestsMax: 2 } });
   server.cluster.add('t', 1);
   const client = await open(server);
@@ -388,7 +389,7 @@ test('rejects requests over the limit, and closes on a request id that is in fli
 });
 
 test('closes idle connections both before and after hello', async () => {
-  const { idleMsMax } = (await import('../../../ts/gateway/settings.js')).defaultLimits;
+  const { idleMsMax } = defaultLimits;
   const server = await start();
   const mute = new Client(server.port);
   clients.push(mute);

@@ -3,9 +3,9 @@ import { createAuthorization } from '../../../ts/gateway/operations/authorizatio
 import { Quotas } from '../../../ts/gateway/operations/quotas.js';
 import { QuotaEnforcer } from '../../../ts/gateway/quotas/quota-enforcer.js';
 import type { AuthorizationSettings } from '../../../ts/gateway/settings.js';
-import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
 import type { SecurityView } from '../../../ts/model/security/tables.js';
+import { defaultSettings } from './settings.js';
 
 const ignore = () => undefined;
 

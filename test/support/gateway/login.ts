@@ -2,7 +2,7 @@ import type { ClusterCommands } from '../../../ts/cluster/node/admin-commands.js
 import { loginOperations } from '../../../ts/gateway/operations/login.js';
 import type { ClusterWatch, SystemClock } from '../../../ts/model/ports.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
-import { defaultLoginSettings } from '../../../ts/security/settings.js';
+import { defaultLoginSettings } from './settings.js';
 
 const none = () => undefined;
 

@@ -1,5 +1,4 @@
 import { onTestFinished } from 'vitest';
-import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { Cursors } from '../../../ts/gateway/subscriptions/cursors.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
@@ -7,6 +6,7 @@ import type { CursorSettings } from '../../../ts/native/cursors.js';
 import { createDoorbell } from '../../../ts/native/wakeup.js';
 import { keyReads } from './key-reads.js';
 import { ManualClock } from './memory-cluster.js';
+import { defaultSettings } from './settings.js';
 import { TestThread } from './test-thread.js';
 
 const poolSize = 512 << 10;

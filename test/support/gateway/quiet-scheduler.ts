@@ -1,6 +1,6 @@
 import { RequestScheduler, type RequestSettings, type SchedulerPorts } from '../../../ts/gateway/requests/scheduler.js';
-import { defaultSettings } from '../../../ts/gateway/settings.js';
 import type { Authorizer } from '../../../ts/model/security/authorizer.js';
+import { defaultSettings } from './settings.js';
 
 const noop = () => undefined;
 const raise = (error: unknown) => {

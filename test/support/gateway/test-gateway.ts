@@ -5,7 +5,7 @@ import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { Gateway } from '../../../ts/gateway/gateway.js';
 import { decodeRecords } from '../../../ts/gateway/http/record-views.js';
-import { defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
+import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import type { LogLevel } from '../../../ts/model/config/log-level.js';
 import type { SystemClock } from '../../../ts/model/ports.js';
 import { recordWork } from '../../../ts/native/codec.js';
@@ -13,6 +13,7 @@ import { createConnectionLimiter } from '../../../ts/native/connection-limiter.j
 import type { FastPath } from '../../../ts/native/fast-path.js';
 import { MemoryCluster } from './memory-cluster.js';
 import { MemoryShard } from './memory-shard.js';
+import { defaultSettings } from './settings.js';
 import { TestThread } from './test-thread.js';
 import { library, type Transport } from './transports.js';
 

@@ -38,7 +38,7 @@ import { ProducerSequenceGuard } from '../../../ts/gateway/partitions/sequence-g
 import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import { Tails } from '../../../ts/gateway/partitions/tails.js';
 import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
-import { defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
+import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import { noGrants } from '../../../ts/gateway/sockets/fast-path-grants.js';
 import { readBrokerConfig } from '../../../ts/model/config/broker-config-reader.js';
 import { nodeSettings } from '../../../ts/model/config/node-settings.js';
@@ -54,6 +54,7 @@ import { keyReads } from '../gateway/key-reads.js';
 import { localLeaders, quietFollowerReads } from '../gateway/local-leaders.js';
 import { quietLoginOperations } from '../gateway/login.js';
 import { newProduce } from '../gateway/produce-operation.js';
+import { defaultSettings } from '../gateway/settings.js';
 import { openDirectory, opened } from '../store.js';
 import { toWireBytes } from './messages.js';
 import { type Peer, sendRequest } from './send-request.js';

@@ -1,5 +1,5 @@
 import { formatAddress } from '@millrace/common/quantities';
-import { defaultSettings, type GatewaySettings } from '../../gateway/settings.js';
+import { fixedLimits, fixedSettings, type GatewaySettings } from '../../gateway/settings.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { adminListenersOf } from '../../model/config/connection-config.js';
 import { failureTimeoutsOf } from '../../model/config/failure-timeouts.js';
@@ -34,7 +34,7 @@ export function gatewaySettings(
   const socketBuffers = { receive: config['socket.receive.buffer.bytes'], send: config['socket.send.buffer.bytes'] };
   const inFlightMax = Math.min(config['in-flight-size-max'], memory.receiveSizeMax);
   return {
-    ...defaultSettings,
+    ...fixedSettings,
     timeouts: failureTimeoutsOf(config),
     webSockets: { poolSize: memory.messagesPoolSize, sharesPort: gatewaysCount > 1, socketBuffers, tls: tlsFor(listeners) },
     authorization: nodePolicyOf(config),
@@ -81,10 +81,10 @@ export function gatewaySettings(
     },
     listeners: listeners.map(withClientAuth),
     advertised: (config['gateway-advertised'] ?? []).map(formatAddress),
-    origins: config.origins ?? defaultSettings.origins,
+    origins: config.origins ?? [],
     allowsLocalOrigins: config.dev,
     limits: {
-      ...defaultSettings.limits,
+      ...fixedLimits,
       messageSizeMax: config['message-size-max'],
       batchSizeMax,
       requestsMax: config['requests-max'],
@@ -93,8 +93,8 @@ export function gatewaySettings(
       idleMsMax: config['idle-seconds-max'] * 1000,
     },
     // Leave space for the largest response too, which a socket accepts only in several writes.
-    unreadSizeMax: defaultSettings.unreadSizeMax + config['message-size-max'],
-    unsentSizeMax: Math.min(defaultSettings.unsentSizeMax, memory.sendSizeMax),
+    unreadSizeMax: fixedSettings.unreadSizeMax + config['message-size-max'],
+    unsentSizeMax: Math.min(fixedSettings.unsentSizeMax, memory.sendSizeMax),
     waitingSizeMax: memory.receiveSizeMax,
     largeReadSizeMax: memory.readSizeMax,
     latestValuesSizeMax: config['latest-values-memory'] ?? memory.latestValuesSize,

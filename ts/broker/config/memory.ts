@@ -6,34 +6,7 @@ import { getHeapStatistics } from 'node:v8';
 // Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, and more only
 // with over 40 threads that have the least memory.
 
-export interface MemoryPlan {
-  readonly batchRingCapacity: number;
-  readonly followerRingCapacity: number;
-  readonly replyRingCapacity: number;
-  readonly requestRingCapacity: number;
-  /** This and the next three limits are per gateway. */
-  readonly receiveSizeMax: number;
-  readonly sendSizeMax: number;
-  readonly readSizeMax: number;
-  readonly fetchSizeMax: number;
-  /** Limit on response buffers, per gateway-shard pair. */
-  readonly responsesSizeMax: number;
-  /** Size of the receive pool for Kafka frames, and also the budget for oversize frames. */
-  readonly kafkaPoolSize: number;
-  /** Limit on the memory of Kafka requests in flight and their responses, excluding records. */
-  readonly kafkaRequestMemoryMax: number;
-  readonly fetchSessionsSize: number;
-  /** Size of the receive pool for WebSocket messages, and also the budget for oversize messages. */
-  readonly messagesPoolSize: number;
-  /** Limit on batches received from leaders and not yet written to their segments, per shard. */
-  readonly replicationSizeMax: number;
-  /** The default of `--latest-values-memory`, for all gateways together. */
-  readonly latestValuesSize: number;
-  /** Limit on the subscriptions of visitors, per gateway. */
-  readonly visitorsSizeMax: number;
-  /** Limit on the state of share partitions, per shard. */
-  readonly sharePartitionsSizeMax: number;
-}
+export type MemoryPlan = Readonly<ReturnType<typeof planMemory>>;
 
 const MiB = 1 << 20;
 
@@ -42,7 +15,7 @@ const replyRing = { min: 64 << 10, max: 16 * MiB };
 const replication = { min: MiB, max: 64 * MiB };
 const requestRing = { min: 64 << 10, max: 256 << 10 };
 
-export function planMemory(memory: number, gatewaysCount: number, shardsCount: number): MemoryPlan {
+export function planMemory(memory: number, gatewaysCount: number, shardsCount: number) {
   const shardShare = memory / 4 / shardsCount;
   const replyRingCapacity = capacity(shardShare / 4 / gatewaysCount, replyRing);
   const requestRingCapacity = capacity(replyRingCapacity / 4, requestRing);
@@ -52,18 +25,27 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
     followerRingCapacity: batchRing.min,
     replyRingCapacity,
     requestRingCapacity,
+    /** This and the next three limits are per gateway. */
     receiveSizeMax: Math.floor((memory * 3) / 32 / gatewaysCount),
     sendSizeMax: Math.floor((memory * 3) / 32 / gatewaysCount),
     readSizeMax: Math.floor(memory / 16 / gatewaysCount),
     fetchSizeMax: Math.floor(memory / 16 / gatewaysCount),
+    /** Limit on response buffers, per gateway-shard pair. */
     responsesSizeMax: Math.floor(memory / 32 / (gatewaysCount * shardsCount)),
+    /** Size of the receive pool for Kafka frames, and also the budget for oversize frames. */
     kafkaPoolSize: Math.floor(memory / 16 / gatewaysCount / 65536) * 65536,
+    /** Limit on the memory of Kafka requests in flight and their responses, excluding records. */
     kafkaRequestMemoryMax: Math.floor(memory / 16 / gatewaysCount),
     fetchSessionsSize: Math.floor(memory / 64 / gatewaysCount),
+    /** Size of the receive pool for WebSocket messages, and also the budget for oversize messages. */
     messagesPoolSize: Math.floor(memory / 32 / gatewaysCount / 65536) * 65536,
+    /** Limit on batches received from leaders and not yet written to their segments, per shard. */
     replicationSizeMax: capacity(memory / 16 / shardsCount, replication),
+    /** The default of `--latest-values-memory`, for all gateways together. */
     latestValuesSize: Math.floor(memory / 8),
+    /** Limit on the subscriptions of visitors, per gateway. */
     visitorsSizeMax: Math.floor(memory / 4 / gatewaysCount),
+    /** Limit on the state of share partitions, per shard. */
     sharePartitionsSizeMax: Math.floor(memory / 4 / shardsCount),
   };
 }

@@ -13,24 +13,7 @@ const resources = ['cores', 'data-thread', 'disk', 'memory', 'network', 'clients
 export type LimitingResource = (typeof resources)[number];
 
 /** Load indicators. Ratios cover the last few seconds, and counts are instantaneous. */
-export interface LoadIndicators {
-  /** Utilization of all cores, by any process. */
-  readonly coresBusy: number;
-  /** Utilization of the busiest data thread. */
-  readonly threadBusy: number;
-  /** Fraction of time in which the busiest journal had a write in flight. */
-  readonly journalBusy: number;
-  /** Utilization of the busiest network interface. */
-  readonly networkBusy: number;
-  /** Calls waiting for ring space, which shards free as journal and segment writes complete. */
-  readonly queuedAppends: number;
-  /** Kafka connections whose requests are waiting for memory. */
-  readonly postponedConnections: number;
-  /** Fraction of connections whose socket is full while data is still in flight on the network. */
-  readonly congestedShare: number;
-  /** Fraction of connections whose socket is full because the client is not reading the data that it has received. */
-  readonly unreadShare: number;
-}
+export type LoadIndicators = Readonly<ReturnType<typeof readIndicators>>;
 
 /** Above this utilization, a resource already adds latency. */
 const busyThreshold = 0.9;
@@ -76,7 +59,7 @@ export function limitMetrics(metricsBuffers: readonly MetricsBuffer[]): readonly
   ];
 }
 
-function readIndicators(metricsBuffers: readonly MetricsBuffer[]): LoadIndicators {
+function readIndicators(metricsBuffers: readonly MetricsBuffer[]) {
   const sum = (...keys: readonly (keyof typeof gatewayMetricDefinitions)[]) => {
     return keys.flatMap((key) => valuesIn(metricsBuffers, gatewayMetricDefinitions, key)).reduce((all, value) => all + value, 0);
   };
@@ -85,13 +68,21 @@ function readIndicators(metricsBuffers: readonly MetricsBuffer[]): LoadIndicator
   // A stalled connection counts as unread unless its socket is known to be congested.
   const unread = Math.max(sum('unreadSockets'), sum('stalled') - congested);
   return {
+    /** Utilization of all cores, by any process. */
     coresBusy: Math.max(0, ...valuesIn(metricsBuffers, machineMetrics, 'coresBusy')),
+    /** Utilization of the busiest data thread. */
     threadBusy: Math.max(0, ...valuesIn(metricsBuffers, threadMetrics, 'busy')),
+    /** Fraction of time in which the busiest journal had a write in flight. */
     journalBusy: Math.max(0, ...valuesIn(metricsBuffers, shardMetrics, 'journalBusy')),
+    /** Utilization of the busiest network interface. */
     networkBusy: Math.max(0, ...valuesIn(metricsBuffers, machineMetrics, 'networkBusy')),
+    /** Calls waiting for ring space, which shards free as journal and segment writes complete. */
     queuedAppends: sum('queuedAppends'),
+    /** Kafka connections whose requests are waiting for memory. */
     postponedConnections: sum('kafkaMemoryBlocked'),
+    /** Fraction of connections whose socket is full while data is still in flight on the network. */
     congestedShare: congested / connections,
+    /** Fraction of connections whose socket is full because the client is not reading the data that it has received. */
     unreadShare: unread / connections,
   };
 }

@@ -3,49 +3,19 @@ import { availableParallelism, release } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import {
-  type BindingDirectory,
   type BindingDiskTimings,
   type BindingDiskWorkload,
-  type BindingSockets,
-  type BindingUring,
   measureDisk,
   probeDirectory,
   probeSockets,
   probeUring,
 } from '../../native/doctor.js';
-import { type ServerLibrary, serverLibrary } from '../../native/server-library.js';
-import { type Device, devicesAt } from '../tune/topology.js';
-import { findMount, type Limit, type Mount, parseLimit, parseStatusNumber } from './proc.js';
+import { serverLibrary } from '../../native/server-library.js';
+import { devicesAt } from '../tune/topology.js';
+import { findMount, parseLimit, parseStatusNumber } from './proc.js';
 
 /** Raw facts about this machine. verdicts.ts evaluates them. */
-export interface Facts {
-  readonly kernel: string;
-  readonly node: string;
-  readonly server: ServerLibrary;
-  readonly coreCount: number;
-  readonly numaNodeCount: number;
-  readonly clockSource: string | undefined;
-  /** The transparent huge page mode: always, madvise or never. Undefined if the kernel has no support. */
-  readonly hugePages: string | undefined;
-  readonly uring: BindingUring;
-  /** The socket backend that the Kafka listener would use. */
-  readonly sockets: BindingSockets;
-  /** The value of kernel.io_uring_disabled. Undefined on kernels before 6.6, which lack it. */
-  readonly uringDisabled: number | undefined;
-  /** 0: disabled, 1: strict, 2: filter (usually a container's profile). */
-  readonly seccompMode: number | undefined;
-  readonly openFiles: Limit | undefined;
-  readonly memlock: Limit | undefined;
-  readonly isRoot: boolean;
-  readonly dataDirectory: string;
-  /** Where the probes ran: the data directory, or its nearest existing ancestor. */
-  readonly probedDirectory: string;
-  readonly mount: Mount | undefined;
-  /** The physical devices under the directory. Empty if the filesystem names none, as in a container's overlay. */
-  readonly devices: readonly Device[];
-  readonly directory: BindingDirectory;
-  readonly syncs: readonly SyncFact[];
-}
+export type Facts = Readonly<Awaited<ReturnType<typeof gatherFacts>>>;
 
 export interface SyncFact extends Pick<BindingDiskTimings, 'error' | 'p50Us' | 'p99Us' | 'count'> {
   readonly io: BindingDiskWorkload['io'];
@@ -54,7 +24,7 @@ export interface SyncFact extends Pick<BindingDiskTimings, 'error' | 'p50Us' | '
 
 const syncProbeOptions = { method: 'synced', size: 4096, depth: 1, budgetMs: 600, countMax: 200 } as const;
 
-export async function gatherFacts(data: string): Promise<Facts> {
+export async function gatherFacts(data: string) {
   const dataDirectory = resolve(data);
   const probedDirectory = realpathSync(nearestExisting(dataDirectory));
   const uring = probeUring();
@@ -68,17 +38,23 @@ export async function gatherFacts(data: string): Promise<Facts> {
     coreCount: availableParallelism(),
     numaNodeCount: numaNodeCount(),
     clockSource: read('/sys/devices/system/clocksource/clocksource0/current_clocksource')?.trim(),
+    /** The transparent huge page mode: always, madvise or never. Undefined if the kernel has no support. */
     hugePages: selected(read('/sys/kernel/mm/transparent_hugepage/enabled')),
     uring,
+    /** The socket backend that the Kafka listener would use. */
     sockets: probeSockets(),
+    /** The value of kernel.io_uring_disabled. Undefined on kernels before 6.6, which lack it. */
     uringDisabled: numberIn(read('/proc/sys/kernel/io_uring_disabled')),
+    /** 0: disabled, 1: strict, 2: filter (usually a container's profile). */
     seccompMode: parseStatusNumber(status, 'Seccomp'),
     openFiles: parseLimit(limits, 'Max open files'),
     memlock: parseLimit(limits, 'Max locked memory'),
     isRoot: process.geteuid?.() === 0,
     dataDirectory,
+    /** Where the probes ran: the data directory, or its nearest existing ancestor. */
     probedDirectory,
     mount: findMount(read('/proc/self/mountinfo') ?? '', probedDirectory),
+    /** The physical devices under the directory. Empty if the filesystem names none, as in a container's overlay. */
     devices: devicesAt(probedDirectory),
     directory,
     syncs: directory.error === '' ? await measureSyncs(probedDirectory, uring.error === '' ? 'uring' : 'fallback') : [],

@@ -33,23 +33,11 @@ export interface NodeRequest {
   readonly first: BrokerConfig | undefined;
 }
 
-export interface NodePlan {
-  /** The names for the node's certificate. */
-  readonly hosts: readonly string[];
-  /** The addresses that clients connect to. */
-  readonly kafka: Address;
-  readonly gateway: Address;
-  /** The address of the admin listener, or of the gateway if there is no admin listener. */
-  readonly admin: Address;
-  /** The hosts where clients probably find the other voters, on the same ports as this node. */
-  readonly otherHosts: readonly string[];
-  /** The content of the config file. */
-  readonly settings: Readonly<Record<string, string | number | boolean>>;
-}
+export type NodePlan = Readonly<ReturnType<typeof planNode>>;
 
 const inDirectory = (name: string) => `${configDirectoryVariable}/${name}`;
 
-export function planNode(request: NodeRequest): NodePlan {
+export function planNode(request: NodeRequest) {
   const { nodeId, first } = request;
   if (first?.['node-id'] === nodeId) throw new UsageError(`the node in --from has the ID ${nodeId}: choose another --node-id`);
   const { quorum, join } = membershipOf(request);
@@ -88,13 +76,18 @@ export function planNode(request: NodeRequest): NodePlan {
     ...secureLimits,
   };
   return {
+    /** The names for the node's certificate. */
     hosts: [...new Set([...names, 'localhost', '127.0.0.1', '::1'])],
+    /** The addresses that clients connect to. */
     kafka: { host, port: request.kafkaPort },
     gateway: { host, port: request.gatewayPort },
+    /** The address of the admin listener, or of the gateway if there is no admin listener. */
     admin: { host, port: adminPort ?? request.gatewayPort },
     // If clients use another name for this node than the voters do, the quorum says nothing about the names of the others.
+    /** The hosts where clients probably find the other voters, on the same ports as this node. */
     otherHosts:
       voter?.host === host ? [...new Set(quorum?.map(({ address }) => address.host))].filter((each) => each !== host) : [],
+    /** The content of the config file. */
     settings,
   };
 }

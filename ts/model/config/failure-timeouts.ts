@@ -40,30 +40,21 @@ export const failureTimeoutSettings = {
 
 type Config = Readonly<Record<keyof typeof failureTimeoutSettings, number>>;
 
-export interface FailureTimeouts {
-  readonly sessionMs: number;
-  readonly electionMs: number;
-  readonly replicaLagMs: number;
-  readonly diskStallMs: number;
-  /** For connecting to a node. Short, because the kernel's own retries of a lost SYN back off for minutes. */
-  readonly dialMs: number;
-  /** For an accepted connection's handshake, and for silence on a proxy connection. */
-  readonly peerMs: number;
-  /** For a request that waits for a controller. It outlasts any election. */
-  readonly controllerWaitMs: number;
-}
+export type FailureTimeouts = Readonly<ReturnType<typeof failureTimeoutsOf>>;
 
-export function failureTimeoutsOf(config: Partial<Config>): FailureTimeouts {
+export function failureTimeoutsOf(config: Partial<Config>) {
   const setting = (name: keyof Config) => config[name] ?? failureTimeoutSettings[name].default;
   const sessionMs = setting('broker.session.timeout.ms');
   const electionMs = setting('controller.quorum.election.timeout.ms');
   return {
     sessionMs,
     electionMs,
-    replicaLagMs: setting('replica.lag.time.max.ms'),
     diskStallMs: setting('disk.stall.timeout.ms'),
+    /** For connecting to a node. Short, because the kernel's own retries of a lost SYN back off for minutes. */
     dialMs: Math.round((2 * sessionMs) / 3),
+    /** For an accepted connection's handshake, and for silence on a proxy connection. */
     peerMs: Math.round((5 * sessionMs) / 3),
+    /** For a request that waits for a controller. It outlasts any election. */
     controllerWaitMs: 2 * electionMs + 2000,
   };
 }

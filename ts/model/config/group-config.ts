@@ -13,29 +13,10 @@ export type ShareOffsetReset =
   | { readonly kind: 'earliest' }
   | { readonly kind: 'by_duration'; readonly durationMs: number };
 
+type Isolation = 'read_uncommitted' | 'read_committed';
+
 /** The values in effect for one group. */
-export interface GroupConfig {
-  readonly consumerSessionTimeoutMs: number;
-  readonly consumerHeartbeatIntervalMs: number;
-  readonly shareSessionTimeoutMs: number;
-  readonly shareHeartbeatIntervalMs: number;
-  readonly shareRecordLockDurationMs: number;
-  readonly shareDeliveryCountLimit: number;
-  readonly sharePartitionMaxRecordLocks: number;
-  readonly shareRenewAcknowledgeEnable: boolean;
-  readonly shareIsolationLevel: 'read_uncommitted' | 'read_committed';
-  /** Applies instead while a partition has an SDK worker. It differs only in its default. */
-  readonly workerIsolationLevel: GroupConfig['shareIsolationLevel'];
-  /** Undefined unless the group sets it. See `configuredStart`. */
-  readonly shareAutoOffsetReset: ShareOffsetReset | undefined;
-  readonly lagMsMax: number | undefined;
-  readonly deadLetterTopic: string | undefined;
-  readonly deadLettersCopyRecords: boolean;
-  /** The broker setting `errors.deadletterqueue.topic.name.prefix`. A group cannot override it. */
-  readonly deadLetterTopicPrefix: string;
-  /** The broker setting `errors.deadletterqueue.auto.create.topics.enable`. A group cannot override it. */
-  readonly createsDeadLetterTopic: boolean;
-}
+export type GroupConfig = Readonly<ReturnType<typeof effectiveGroupConfig>>;
 
 /** A number whose default, minimum and maximum are the defaults of three broker settings. */
 interface NumberRow {
@@ -229,7 +210,7 @@ function textOf(configs: GroupConfigs, name: TextName): string {
   return value !== undefined && texts[name].isValid(value) ? value : texts[name].default;
 }
 
-export function effectiveGroupConfig(configs: GroupConfigs, settings: GroupConfigSettings): GroupConfig {
+export function effectiveGroupConfig(configs: GroupConfigs, settings: GroupConfigSettings) {
   const number = (name: NumberName) => numberOf(configs, name, settings);
   return {
     consumerSessionTimeoutMs: number('consumer.session.timeout.ms'),
@@ -240,13 +221,19 @@ export function effectiveGroupConfig(configs: GroupConfigs, settings: GroupConfi
     shareDeliveryCountLimit: number('share.delivery.count.limit'),
     sharePartitionMaxRecordLocks: number('share.partition.max.record.locks'),
     shareRenewAcknowledgeEnable: textOf(configs, 'share.renew.acknowledge.enable') === 'true',
-    shareIsolationLevel: textOf(configs, 'share.isolation.level') as GroupConfig['shareIsolationLevel'],
-    workerIsolationLevel: configs['share.isolation.level'] === 'read_uncommitted' ? 'read_uncommitted' : 'read_committed',
+    shareIsolationLevel: textOf(configs, 'share.isolation.level') as Isolation,
+    /** Applies instead while a partition has an SDK worker. It differs only in its default. */
+    workerIsolationLevel: (configs['share.isolation.level'] === 'read_uncommitted'
+      ? 'read_uncommitted'
+      : 'read_committed') as Isolation,
+    /** Undefined unless the group sets it. See `configuredStart`. */
     shareAutoOffsetReset: offsetResetOf(configs['share.auto.offset.reset'] ?? ''),
     lagMsMax: textOf(configs, 'lag.max.ms') === '' ? undefined : Number(textOf(configs, 'lag.max.ms')),
     deadLetterTopic: textOf(configs, 'errors.deadletterqueue.topic.name') || undefined,
     deadLettersCopyRecords: textOf(configs, 'errors.deadletterqueue.copy.record.enable') === 'true',
+    /** The broker setting `errors.deadletterqueue.topic.name.prefix`. A group cannot override it. */
     deadLetterTopicPrefix: settings['errors.deadletterqueue.topic.name.prefix'],
+    /** The broker setting `errors.deadletterqueue.auto.create.topics.enable`. A group cannot override it. */
     createsDeadLetterTopic: settings['errors.deadletterqueue.auto.create.topics.enable'],
   };
 }

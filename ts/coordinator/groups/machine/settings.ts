@@ -1,56 +1,39 @@
-import type { ModernGroupType } from '../../../model/groups/group-members.js';
-
 /** Limits and timings of a group. Each comment names the corresponding Kafka setting, if there is one. */
-export interface GroupSettings {
+export type GroupSettings = Readonly<typeof groupDefaults>;
+
+export const groupDefaults = {
   /** `group.min.session.timeout.ms`, `group.max.session.timeout.ms`. */
-  readonly sessionTimeoutMsMin: number;
-  readonly sessionTimeoutMsMax: number;
+  sessionTimeoutMsMin: 6_000,
+  sessionTimeoutMsMax: 1_800_000,
   /**
    * `group.initial.rebalance.delay.ms`: how long an empty group waits for more members after the first. The first consumer
    * of any group, including a console consumer, waits this long for its first record. In return, a service that starts many
    * consumers at once avoids a rebalance for each.
    */
-  readonly initialRebalanceDelayMs: number;
+  initialRebalanceDelayMs: 3_000,
   /** How long a new member may wait for its first join response. Its own timeouts start with that response. */
-  readonly newMemberTimeoutMs: number;
+  newMemberTimeoutMs: 300_000,
   /** `group.max.size`. The same limit applies separately to pending member IDs. */
-  readonly membersMax: number;
+  membersMax: 5_000,
   /** `group.consumer.max.size`, `group.share.max.size`. */
-  readonly modernMembersMax: Readonly<Record<ModernGroupType, number>>;
+  modernMembersMax: { consumer: 5_000, share: 200 },
   /** Bounds the time of an assignment in a consumer group or a share group. See `assignmentCostOf`. */
-  readonly assignmentCostMax: number;
+  assignmentCostMax: 200_000,
   /** The most members, topics and partitions that an assignor processes in one step, before other work gets the thread. */
-  readonly assignmentItemsMax: number;
+  assignmentItemsMax: 16_384,
   /** Sets the pause after an assignment. A step takes about a microsecond, so one group uses about a fifth of its thread. */
-  readonly assignmentStepsPerMs: number;
+  assignmentStepsPerMs: 200,
   /**
    * `group.consumer.migration.policy`: which conversions between classic and consumer groups may happen while they have members.
    */
-  readonly migrationPolicy: 'bidirectional' | 'upgrade' | 'downgrade' | 'disabled';
+  migrationPolicy: 'bidirectional' as 'bidirectional' | 'upgrade' | 'downgrade' | 'disabled',
   /** Maximum total size of the members' metadata and assignments. They are stored as one record, which must fit in a batch. */
-  readonly groupSizeMax: number;
-  /** `offset.metadata.max.bytes`. Kafka also counts it in characters. */
-  readonly offsetMetadataMax: number;
-  /** Maximum number of committed offsets per group. */
-  readonly offsetsMax: number;
-  /** `offsets.retention.minutes`. */
-  readonly offsetsRetentionMs: number;
-}
-
-export const groupDefaults: GroupSettings = {
-  sessionTimeoutMsMin: 6_000,
-  sessionTimeoutMsMax: 1_800_000,
-  initialRebalanceDelayMs: 3_000,
-  newMemberTimeoutMs: 300_000,
-  membersMax: 5_000,
-  modernMembersMax: { consumer: 5_000, share: 200 },
-  assignmentCostMax: 200_000,
-  assignmentItemsMax: 16_384,
-  assignmentStepsPerMs: 200,
-  migrationPolicy: 'bidirectional',
   groupSizeMax: 1 << 20,
+  /** `offset.metadata.max.bytes`. Kafka also counts it in characters. */
   offsetMetadataMax: 4_096,
+  /** Maximum number of committed offsets per group. */
   offsetsMax: 100_000,
+  /** `offsets.retention.minutes`. */
   offsetsRetentionMs: 7 * 24 * 3_600_000,
 };
 

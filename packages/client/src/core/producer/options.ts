@@ -91,22 +91,9 @@ export const producerShape: Shape<ProducerOptions> = {
 
 const acksByNumber = { [-1]: 'all', 0: 'none', 1: 'leader' } as const;
 
-export interface ProducerSettings {
-  readonly lingerMs: number;
-  readonly maxBatchSize: number;
-  readonly maxBufferedBytes: number;
-  readonly acks: Acks;
-  readonly isIdempotent: boolean;
-  readonly compression: CompressionName;
-  readonly partitioner: Partitioner | undefined;
-  readonly key: Serializer<unknown>;
-  readonly value: Serializer<unknown>;
-  readonly deliveryTimeoutMs: number;
-  readonly requestTimeoutMs: number;
-  readonly minDurability: AckedDurability;
-}
+export type ProducerSettings = Readonly<ReturnType<typeof producerSettings>>;
 
-export function producerSettings<Key, Value>(options: ProducerOptions<Key, Value>): ProducerSettings {
+export function producerSettings<Key, Value>(options: ProducerOptions<Key, Value>) {
   checkOptions('producer', options, producerShape);
   const acks = typeof options.acks === 'number' ? acksByNumber[options.acks] : (options.acks ?? 'all');
   if (acks === 'none' && options.idempotent === true) throw invalidArgument("idempotent cannot be enabled when acks is 'none'");
@@ -124,6 +111,6 @@ export function producerSettings<Key, Value>(options: ProducerOptions<Key, Value
     value: (options.valueSerializer ?? defaultSerializer('value')) as Serializer<unknown>,
     deliveryTimeoutMs,
     requestTimeoutMs: Math.min(requestTimeoutMs, deliveryTimeoutMs),
-    minDurability: options.minDurability ?? 'none',
+    minDurability: options.minDurability ?? ('none' as const),
   };
 }
