@@ -4,7 +4,6 @@ import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { decodeServerMessage } from '@millrace/protocol/proto/messages';
 import { type ByteString, hasKey, parseFilter } from '@millrace/protocol/record-filter';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
-import { type SparseRecord, sparseBatch } from '@millrace/protocol/records/sparse';
 import { expect } from 'vitest';
 import { Routing } from '../../../ts/gateway/partitions/routing.js';
 import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
@@ -26,6 +25,7 @@ import { ManualFastPath } from '../../support/gateway/manual-fast-path.js';
 import { type ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { recordsIn, storeMarker, storeValues } from '../../support/gateway/transactional-batches.js';
+import { type SparseRecord, sparseBatch } from './sparse-batch.js';
 
 // Filtered subscriptions and tables on one in-memory partition, checked against a list of everything that was written.
 

@@ -94,10 +94,6 @@ export class DiskStall {
     this.#threads = ports.threadPings.map((ping) => new RepeatedOperation(ping));
   }
 
-  get state(): DiskState {
-    return this.#state;
-  }
-
   /** Whether the disk is at least halfway to a stall. */
   get isSlow(): boolean {
     return this.#probe.waitedPolls >= slowPolls || this.#recentWaitsCount >= recentPolls.slow || this.#ports.hasStalledShard();

@@ -1,11 +1,10 @@
 // What `cluster drain` and `cluster remove` share: the NODE argument, and following the node's progress.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MillraceError } from '@millrace/client';
 import { parseAddress } from '@millrace/common/quantities';
 import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { adminAt } from '../client/admin.js';
+import { adminAt, isTransient } from '../client/admin.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { counted } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
@@ -46,8 +45,7 @@ export class ClusterPoller {
         const status = await this.learnAddresses();
         if (status.controllerId !== 0 || performance.now() - startedAt > silenceMsMax) return status;
       } catch (error) {
-        const isTransient = error instanceof MillraceError && ['connection-failed', 'unknown-error'].includes(error.code);
-        if (!isTransient || performance.now() - startedAt > silenceMsMax) throw error;
+        if (!isTransient(error) || performance.now() - startedAt > silenceMsMax) throw error;
       }
       this.#addresses = [...this.#addresses.slice(1), ...this.#addresses.slice(0, 1)];
     }

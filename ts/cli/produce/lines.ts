@@ -9,24 +9,21 @@ const lineSizeMax = 64 << 20;
 /** Within this many bytes, a loop finds the newline faster than a native call. */
 const inlineScanSize = 48;
 
-function checkDefaultLimit(size: number, lineNumber: number): void {
+function checkSize(size: number, lineNumber: number): void {
   if (size > lineSizeMax) throw new InputError(`line ${lineNumber} has more than ${lineSizeMax} bytes`);
 }
 
 /** Splits input chunks into lines. Only one partial line is kept between chunks. */
 export class LineSplitter {
   readonly #onLine: LineHandler;
-  readonly #checkSize: typeof checkDefaultLimit;
   #count = 0;
   #size = 0;
   /** Fragments of a line whose newline has not arrived yet. */
   #parts: Uint8Array[] = [];
   #partsSize = 0;
 
-  /** `checkSize` throws if an unfinished line has grown too long. */
-  constructor(onLine: LineHandler, checkSize = checkDefaultLimit) {
+  constructor(onLine: LineHandler) {
     this.#onLine = onLine;
-    this.#checkSize = checkSize;
   }
 
   /** Bytes of input received so far. */
@@ -58,7 +55,7 @@ export class LineSplitter {
 
   #bufferFragment(part: Uint8Array): void {
     this.#partsSize += part.length;
-    this.#checkSize(this.#partsSize, this.#count + 1);
+    checkSize(this.#partsSize, this.#count + 1);
     this.#parts.push(part);
   }
 

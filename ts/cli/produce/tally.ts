@@ -10,7 +10,7 @@ const durabilityDescriptions: Readonly<Record<AckedDurability, string>> = {
 /** Counts the acknowledged and failed records of `millrace produce`. */
 export class Tally {
   readonly callbacks: ProducerCallbacks;
-  readonly #topic: string;
+  readonly topic: string;
   readonly #onFailure: () => void;
   readonly #startedAt = performance.now();
   /** The weakest durability of any acknowledgement. */
@@ -21,16 +21,12 @@ export class Tally {
 
   /** `onFailure` is called on the first failure, so that the command stops reading input. */
   constructor(topic: string, onFailure: () => void) {
-    this.#topic = topic;
+    this.topic = topic;
     this.#onFailure = onFailure;
     this.callbacks = {
       onDelivery: (delivery) => this.#recordDelivery(delivery),
       onError: ({ error, count }: BatchFailure) => this.recordFailure(error, count),
     };
-  }
-
-  get topic(): string {
-    return this.#topic;
   }
 
   get acknowledged(): number {
@@ -63,7 +59,7 @@ export class Tally {
     const isTooLarge = error.code === 'batch-too-large' && count === 1;
     this.stop(
       isTooLarge
-        ? `${error.message} (raise the limit with millrace topic alter ${this.#topic} --config max.message.bytes=…)`
+        ? `${error.message} (raise the limit with millrace topic alter ${this.topic} --config max.message.bytes=…)`
         : error.message,
     );
   }

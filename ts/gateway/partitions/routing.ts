@@ -22,19 +22,15 @@ const noLeader: Failure = { error: 'leader-not-available' };
 /** Resolves topic names and partition numbers to shards, using the current cluster view. */
 export class Routing {
   readonly #watch: ClusterWatch;
-  readonly #shards: readonly ShardCalls[];
+  readonly shards: readonly ShardCalls[];
 
   constructor(watch: ClusterWatch, shards: readonly ShardCalls[]) {
     this.#watch = watch;
-    this.#shards = shards;
+    this.shards = shards;
   }
 
   get view(): ClusterView {
     return this.#watch.view;
-  }
-
-  get shards(): readonly ShardCalls[] {
-    return this.#shards;
   }
 
   topic(name: string): TopicRoute | undefined {
@@ -53,7 +49,7 @@ export class Routing {
       const isLedElsewhere = route.leader !== noNode && route.leader !== this.view.nodeId;
       return failed(route.offlineReason ?? (isLedElsewhere ? notLeader : noLeader));
     }
-    const calls = this.#shards[route.shard];
+    const calls = this.shards[route.shard];
     return calls === undefined ? failed(notLeader) : ok({ topic, route, calls });
   }
 }

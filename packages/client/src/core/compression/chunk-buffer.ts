@@ -1,3 +1,5 @@
+import { concatBytes } from '@millrace/common/bytes';
+
 /** Accumulates chunks of output whose final size is not known in advance, up to a limit. */
 export class ChunkBuffer {
   readonly #chunks: Uint8Array[] = [];
@@ -16,13 +18,6 @@ export class ChunkBuffer {
 
   get(): Uint8Array {
     const [only] = this.#chunks;
-    if (this.#chunks.length === 1 && only !== undefined) return only;
-    const joined = new Uint8Array(this.#size);
-    let at = 0;
-    for (const chunk of this.#chunks) {
-      joined.set(chunk, at);
-      at += chunk.length;
-    }
-    return joined;
+    return this.#chunks.length === 1 && only !== undefined ? only : concatBytes(this.#chunks);
   }
 }

@@ -1,11 +1,11 @@
 // Builds batches from records that were picked out of other batches. As after compaction, the records keep their offsets, and a
 // batch may cover offsets for which it has no records.
 
-import type { Offset } from '../offset.js';
-import { stampBatch } from './batch-writer.js';
-import type { Crc32c } from './crc32c.js';
-import { layout, magic, noTimestamp } from './header.js';
-import { putVarint, varintSize } from './varint.js';
+import type { Offset } from '@millrace/protocol/offset';
+import { stampBatch } from '@millrace/protocol/records/batch-writer';
+import type { Crc32c } from '@millrace/protocol/records/crc32c';
+import { layout, magic, noTimestamp } from '@millrace/protocol/records/header';
+import { putVarint, varintSize } from '@millrace/protocol/records/varint';
 
 export interface SparseRecord {
   readonly offset: Offset;
