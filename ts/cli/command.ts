@@ -90,6 +90,8 @@ export function defineCommand<const T extends OptionTable>(definition: Definitio
     bind(args) {
       const invocation = parseArguments<T>(options, args);
       checkPositionals(positionals, invocation.positionals);
+      const { json, tsv }: Readonly<Record<string, unknown>> = invocation.options;
+      if (json && tsv) throw new UsageError('--json and --tsv cannot be used together');
       return async (terminal, commands = []) => definition.run(invocation, terminal, commands);
     },
   };

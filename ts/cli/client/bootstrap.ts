@@ -1,5 +1,6 @@
 import { createSecureContext } from 'node:tls';
 import { type Address, parseAddress } from '@millrace/common/quantities';
+import type { Terminal } from '../command.js';
 import type { OptionTable } from '../options.js';
 import { UsageError } from '../usage-error.js';
 import { type Credentials, credentialOptions } from './credentials.js';
@@ -60,9 +61,15 @@ export const tableOptions = {
   tsv: { kind: 'flag', help: 'print tab-separated rows without a header' },
 } as const satisfies OptionTable;
 
-/** Rejects conflicting output formats. */
-export function checkTableOptions({ json, tsv }: { readonly json: boolean; readonly tsv: boolean }): void {
-  if (json && tsv) throw new UsageError('--json and --tsv cannot be used together');
+/** Ends a command by printing `value` if --json was given, and otherwise `text`. Pass a page as a function. */
+export function printResult(
+  terminal: Terminal,
+  { json }: { readonly json: boolean },
+  value: unknown,
+  text: string | (() => string),
+): 'done' {
+  terminal.out(json ? `${JSON.stringify(value)}\n` : typeof text === 'string' ? text : text());
+  return 'done';
 }
 
 /** Returns the gateways to try. Either all of them use TLS, or none. */

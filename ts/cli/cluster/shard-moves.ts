@@ -3,6 +3,7 @@ import type { ExitReason } from '../../model/exit-codes.js';
 import { shardMovesMax } from '../../model/shard-moves.js';
 import { adminAt } from '../client/admin.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
+import { printResult } from '../client/bootstrap.js';
 import { columns, counted } from '../client/columns.js';
 import type { Terminal } from '../command.js';
 
@@ -30,7 +31,6 @@ export async function rebalanceShards(
   if (execute && moves.length > 0) await admin.moveToShards({ moves });
   const more = moves.length === shardMovesMax ? '; run the command again for the rest' : '';
   const outcome = execute ? `moving ${counted(moves.length, 'replica')}${more}` : 'to run this plan, add --execute';
-  if (json) terminal.out(`${JSON.stringify({ moves })}\n`);
-  else terminal.out(moves.length === 0 ? 'nothing to move\n' : `${shardTable(moves, 'to shard')}${outcome}\n`);
-  return 'done';
+  const text = moves.length === 0 ? 'nothing to move\n' : `${shardTable(moves, 'to shard')}${outcome}\n`;
+  return printResult(terminal, { json }, { moves }, text);
 }

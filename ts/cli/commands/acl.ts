@@ -11,7 +11,7 @@ import {
   filtersOf,
   selectionOptions,
 } from '../access/acl-options.js';
-import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { counted, plainRows, printable } from '../client/columns.js';
 import { defineCommand } from '../command.js';
@@ -63,7 +63,6 @@ export const aclList = defineCommand({
     ...clientOptions,
   },
   run({ options }, terminal) {
-    checkTableOptions(options);
     const filters = filtersOf(options, 'match');
     return withClient(options, terminal, async ({ admin }) => {
       const acls = await aclsOfEach(filters, (filter) => admin.listAcls(filter));

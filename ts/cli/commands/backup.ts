@@ -10,7 +10,7 @@ import { BackupError } from '../../services/backup/errors.js';
 import { pruneText, schedulePage, timeText } from '../backup/pages.js';
 import { bucketOnlyOptions, bucketRequestOf, followJob, fromOptions, toOptions, withBucket } from '../backup/session.js';
 import { adminAt } from '../client/admin.js';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { columns, counted, sizeText } from '../client/columns.js';
 import { parseRecord } from '../client/pairs.js';
@@ -134,8 +134,7 @@ export const backupRestore = defineCommand({
       terminal,
       (admin) => admin.restoreBackup(request),
       ({ restored }) => {
-        terminal.out(options.json ? `${JSON.stringify(restored)}\n` : restoredText(restored as RestoreResult));
-        return 'done';
+        return printResult(terminal, options, restored, () => restoredText(restored as RestoreResult));
       },
     );
   },
@@ -192,8 +191,7 @@ export const backupSchedule = defineCommand({
       const admin = adminAt(address);
       await change?.(admin);
       const status = await admin.describeBackups();
-      terminal.out(given.json ? `${JSON.stringify(status)}\n` : schedulePage(status, Date.now()));
-      return 'done';
+      return printResult(terminal, given, status, () => schedulePage(status, Date.now()));
     });
   },
 });

@@ -11,7 +11,7 @@ import {
   periodAround,
 } from '@millrace/protocol/admin/history';
 import { adminAt } from '../client/admin.js';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { columns, printable, sizeText } from '../client/columns.js';
 import { defineCommand } from '../command.js';
@@ -42,8 +42,7 @@ export const clusterHistory = defineCommand({
       throw new UsageError(`--range must be a duration from 1s to 24h, such as 30m, not "${range}"`);
     const show = async (address: Parameters<typeof adminAt>[0]) => {
       const history = await adminAt(address).describeHistory({ ...periodAround(atMs, durationMs), points, node });
-      terminal.out(options.json ? `${JSON.stringify(history)}\n` : historyPage(history));
-      return 'done' as const;
+      return printResult(terminal, options, history, () => historyPage(history));
     };
     return withGateway(options, terminal, show, { isForStatus: true });
   },

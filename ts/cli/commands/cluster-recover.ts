@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
 import { type ClusterRecoveryReport, type RecoveredPartition, recoverDirectory } from '../../broker/cluster-recovery.js';
+import { printResult } from '../client/bootstrap.js';
 import { columns, counted } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 import { requestedDirectories } from '../settings.js';
@@ -28,8 +29,7 @@ export const command = defineCommand({
       terminal.error(`millrace: cannot recover from ${directories.join()}: ${result.error.message}\n`);
       return result.error.reason;
     }
-    terminal.out(options.json ? `${JSON.stringify(result.value)}\n` : describe(result.value, isDryRun));
-    return 'done';
+    return printResult(terminal, options, result.value, () => describe(result.value, isDryRun));
   },
 });
 

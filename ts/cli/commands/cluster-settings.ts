@@ -5,7 +5,7 @@ import { suggestion } from '@millrace/common/nearest';
 import { settingValueText } from '@millrace/protocol/admin/setting-values';
 import { nodeIdMax } from '../../model/config/broker-config.js';
 import { adminAt } from '../client/admin.js';
-import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
 import { withGateway, withNode } from '../client/client-session.js';
 import { columns, plainRows } from '../client/columns.js';
 import { parseConfigChanges, withPlainUnits } from '../client/pairs.js';
@@ -27,7 +27,6 @@ export const clusterSettings = defineCommand({
     ...clientOptions,
   },
   run({ options, positionals: [wanted] }, terminal) {
-    checkTableOptions(options);
     return withNode(options, terminal, async (address) => {
       const { nodeId, settings } = await adminAt(address).describeSettings({ node: options.node });
       const isNotable = ({ source, changeable }: SettingDescription) => source !== 'default' || changeable === 'node';

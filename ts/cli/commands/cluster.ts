@@ -7,7 +7,7 @@ import { durationText, parseAddress } from '@millrace/common/quantities';
 import { noNode } from '../../model/cluster.js';
 import { logLevels } from '../../model/config/log-level.js';
 import { adminAt } from '../client/admin.js';
-import { checkTableOptions, clientOptions, type GatewayAddress, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, type GatewayAddress, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withAddresses, withClient, withGateway, withNode } from '../client/client-session.js';
 import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
 import { probe } from '../client/probe.js';
@@ -39,7 +39,6 @@ export const clusterStatus = defineCommand({
     ...clientOptions,
   },
   run({ options }, terminal) {
-    checkTableOptions(options);
     const seconds = waitSecondsOf(options);
     const show = (report: StatusReport) => {
       if (options.json) terminal.out(`${JSON.stringify(jsonOf(report))}\n`);
@@ -114,8 +113,7 @@ export const clusterVersions = defineCommand({
   run: ({ options }, terminal) =>
     withGateway(options, terminal, async (address) => {
       const response = await adminAt(address).describeVersions();
-      terminal.out(options.json ? `${JSON.stringify(response)}\n` : versionsPage(response));
-      return 'done';
+      return printResult(terminal, options, response, () => versionsPage(response));
     }),
 });
 
@@ -211,8 +209,7 @@ export const clusterDrain = defineCommand({
     const { throttle, undo } = options;
     if (undo && throttle !== undefined) throw new UsageError('--undo takes no --throttle');
     const report = (state: string, text: string) => {
-      terminal.out(options.json ? `${JSON.stringify({ nodeId, state })}\n` : `${text}\n`);
-      return 'done' as const;
+      return printResult(terminal, options, { nodeId, state }, `${text}\n`);
     };
     return withGateway(options, terminal, async (address, others) => {
       const admin = adminAt(address);
@@ -238,8 +235,7 @@ export const clusterRemove = defineCommand({
   run({ options, positionals }, terminal) {
     const nodeId = nodeIdOf(positionals[0]);
     const report = (state: string, text: string) => {
-      terminal.out(options.json ? `${JSON.stringify({ nodeId, state })}\n` : `${text}\n`);
-      return 'done' as const;
+      return printResult(terminal, options, { nodeId, state }, `${text}\n`);
     };
     return withGateway(options, terminal, async (address, others) => {
       const poller = new ClusterPoller([address, ...others]);
@@ -317,7 +313,6 @@ export const clusterConnections = defineCommand({
   example: 'millrace cluster connections',
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
-    checkTableOptions(options);
     return withNode(options, terminal, async (address) => {
       const { connections } = await adminAt(address).listConnections();
       if (options.json) terminal.out(`${JSON.stringify({ connections })}\n`);
@@ -369,9 +364,8 @@ export const clusterLogLevel = defineCommand({
       const { set } = options;
       const admin = adminAt(address);
       const { level } = await (set === undefined ? admin.getLogLevel() : admin.setLogLevel({ level: set }));
-      if (options.json) terminal.out(`${JSON.stringify({ level })}\n`);
-      else terminal.out(set === undefined ? `${level}\n` : `log level set to ${level} until the node restarts\n`);
-      return 'done';
+      const text = set === undefined ? `${level}\n` : `log level set to ${level} until the node restarts\n`;
+      return printResult(terminal, options, { level }, text);
     });
   },
 });

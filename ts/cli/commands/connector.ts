@@ -3,7 +3,7 @@
 import { ServerError } from '@millrace/client';
 import { type ConnectorOverview, overallState } from '@millrace/connect/admin';
 import { activityOf, describeAuthor, totalOf } from '@millrace/connect/internal/control/status';
-import { checkTableOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { jsonOption, tableOptions } from '../client/bootstrap.js';
 import { columns, plainRows, printable } from '../client/columns.js';
 import { parseConfigChanges, parseRecord } from '../client/pairs.js';
 import { readFileOfOption } from '../client/secrets.js';
@@ -87,7 +87,6 @@ export const connectorList = defineCommand({
   example: 'millrace connector list',
   options: { ...tableOptions, ...controlOptions },
   run({ options }, terminal) {
-    checkTableOptions(options);
     return withControl(options, terminal, async (control) => {
       const { connectors } = await readOverview(control, terminal);
       const rows = connectors.map((each) => [

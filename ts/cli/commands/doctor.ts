@@ -1,4 +1,4 @@
-import { checkTableOptions, tableOptions } from '../client/bootstrap.js';
+import { tableOptions } from '../client/bootstrap.js';
 import { plainRows } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 import { checkHost } from '../doctor/check-host.js';
@@ -14,7 +14,6 @@ export const command = defineCommand({
     ...tableOptions,
   },
   async run({ options }, terminal) {
-    checkTableOptions(options);
     if (process.platform !== 'linux') {
       terminal.error(`Millrace requires Linux, but this platform is ${process.platform}.\n`);
       return 'failed';

@@ -7,7 +7,7 @@ import type { DriveDescription } from '@millrace/protocol/admin/generated/api';
 import { driveMovesMax, isOffline } from '../../model/drives.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { adminAt, adminAtAny } from '../client/admin.js';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { columns, counted, nodesText, printable, sizeText } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
@@ -172,8 +172,7 @@ export const driveMove = defineCommand({
     return withGateway(options, terminal, async (address) => {
       const move = { topic, partition, nodeId, path: pathOf(to) };
       await adminAt(address).moveToDrives({ moves: [move] });
-      terminal.out(options.json ? `${JSON.stringify(move)}\n` : `moving ${topic}-${partition} to ${nameOf(move)}\n`);
-      return 'done';
+      return printResult(terminal, options, move, `moving ${topic}-${partition} to ${nameOf(move)}\n`);
     });
   },
 });

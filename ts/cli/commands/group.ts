@@ -13,7 +13,7 @@ import {
 import { countJobs, type JobCounts } from '@millrace/client/internal/core/queue/job-counts';
 import { durationText, parseCount } from '@millrace/common/quantities';
 import { assignmentText, ownersIn, type PartitionSelection, totalLagOf } from '@millrace/protocol/admin/group-status';
-import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, counted, plainRows, printable } from '../client/columns.js';
 import { withGroupSuggestion } from '../client/groups.js';
@@ -34,7 +34,6 @@ export const groupList = defineCommand({
     ...clientOptions,
   },
   run({ options }, terminal) {
-    checkTableOptions(options);
     return withClient(options, terminal, async (client) => {
       const listed = (await client.admin.listGroups()).filter(({ type }) => type === (options.type ?? type));
       const groups: Awaited<ReturnType<typeof withDetails>>[] = [];
@@ -68,7 +67,6 @@ export const groupDescribe = defineCommand({
   positionals: [{ name: 'GROUP', help: 'group id' }],
   options: { ...tableOptions, ...clientOptions },
   run({ options, positionals: [groupId = ''] }, terminal) {
-    checkTableOptions(options);
     return withClient(options, terminal, async (client) => {
       const configs = await readableConfigs(client, groupId);
       const own = configs.filter(({ source }) => source === 'group').map(({ name, value }) => [name, value]);
@@ -165,10 +163,7 @@ export const groupAlter = defineCommand({
     if (changed.length === 0) throw new UsageError('nothing to change: pass --config k=v or --delete-config k');
     return withClient(options, terminal, async (client) => {
       await client.admin.alterGroupConfigs(groupId, changes);
-      terminal.out(
-        options.json ? `${JSON.stringify({ groupId, configs: changes })}\n` : `altered ${groupId}: ${changed.join(', ')}\n`,
-      );
-      return 'done';
+      return printResult(terminal, options, { groupId, configs: changes }, `altered ${groupId}: ${changed.join(', ')}\n`);
     });
   },
 });
@@ -203,8 +198,7 @@ export const groupReset = defineCommand({
         for (const partition of selection.partitions ?? []) checkedPartition(description, partition);
       }
       const changes = await withGroupSuggestion(client, groupId, () => client.admin.resetGroupOffsets(groupId, reset));
-      terminal.out(json ? `${JSON.stringify({ dryRun: !execute, changes })}\n` : formatChanges(changes, execute));
-      return 'done';
+      return printResult(terminal, { json }, { dryRun: !execute, changes }, () => formatChanges(changes, execute));
     });
   },
 });
@@ -254,8 +248,7 @@ export const groupDelete = defineCommand({
   run({ options, positionals: [groupId = ''] }, terminal) {
     return withClient(options, terminal, async (client) => {
       await withGroupSuggestion(client, groupId, () => client.admin.deleteGroup(groupId));
-      terminal.out(options.json ? `${JSON.stringify({ deleted: groupId })}\n` : `deleted ${groupId}\n`);
-      return 'done';
+      return printResult(terminal, options, { deleted: groupId }, `deleted ${groupId}\n`);
     });
   },
 });

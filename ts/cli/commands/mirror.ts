@@ -11,7 +11,7 @@ import {
   mirrorModes,
 } from '@millrace/protocol/admin/mirror';
 import { adminAt, adminAtAny } from '../client/admin.js';
-import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, type GatewayAddress, jsonOption, printResult } from '../client/bootstrap.js';
 import { warnOfClearText, withGateway } from '../client/client-session.js';
 import { columns, counted } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
@@ -67,10 +67,7 @@ export const mirrorCreate = defineCommand({
     if (secrets.some((each) => each !== undefined)) warnOfClearText(options, terminal, "the source's login");
     return withGateway(options, terminal, async (address) => {
       const mirror = await adminAt(address).createMirror({ name, mode, source, topics, groups, directOnly, acls, quotas });
-      terminal.out(
-        options.json ? `${JSON.stringify(mirror)}\n` : `created mirror ${name}; follow it with millrace mirror status ${name}\n`,
-      );
-      return 'done';
+      return printResult(terminal, options, mirror, `created mirror ${name}; follow it with millrace mirror status ${name}\n`);
     });
   },
 });
@@ -94,9 +91,7 @@ export const mirrorList = defineCommand({
         each.pendingCount ?? '-',
         each.stoppedCount,
       ]);
-      if (options.json) terminal.out(`${JSON.stringify({ mirrors })}\n`);
-      else terminal.out(rows.length === 0 ? noMirrors : columns(heading, rows));
-      return 'done';
+      return printResult(terminal, options, { mirrors }, rows.length === 0 ? noMirrors : columns(heading, rows));
     });
   },
 });

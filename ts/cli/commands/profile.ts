@@ -2,7 +2,7 @@
 
 import { resolve } from 'node:path';
 import { formatAddress } from '@millrace/common/quantities';
-import { bootstrapAddresses, checkTableOptions, connectionOptions, sslPathsOf, tableOptions } from '../client/bootstrap.js';
+import { bootstrapAddresses, connectionOptions, printResult, sslPathsOf, tableOptions } from '../client/bootstrap.js';
 import { columns, plainRows } from '../client/columns.js';
 import { credentialsOf } from '../client/credentials.js';
 import {
@@ -97,15 +97,13 @@ export const profileList = defineCommand({
   example: 'millrace profile list',
   options: tableOptions,
   run({ options }, terminal) {
-    checkTableOptions(options);
     const { current, byName } = readProfiles();
     const profiles = [...byName].map(([name, profile]) => {
       return { name, isCurrent: name === current, bootstrap: profile.bootstrap ?? '', login: loginText(profile) };
     });
     const rows = profiles.map(({ name, isCurrent, bootstrap, login }) => [name, isCurrent ? 'yes' : 'no', bootstrap, login]);
-    if (options.json) terminal.out(`${JSON.stringify(profiles)}\n`);
-    else terminal.out(options.tsv ? plainRows(rows) : columns(['profile', 'current', 'gateways', 'login'], rows));
-    return 'done';
+    const text = options.tsv ? plainRows(rows) : columns(['profile', 'current', 'gateways', 'login'], rows);
+    return printResult(terminal, options, profiles, text);
   },
 });
 

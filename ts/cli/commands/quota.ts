@@ -3,7 +3,7 @@
 import type { QuotaEntry } from '@millrace/client';
 import { suggestion } from '@millrace/common/nearest';
 import { type QuotaEntity, quotaChangeProblem, quotaNames } from '@millrace/protocol/security/quotas';
-import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, plainRows } from '../client/columns.js';
 import { defineCommand, type Invocation } from '../command.js';
@@ -37,8 +37,7 @@ export const quotaSet = defineCommand({
     if (problem !== undefined) throw new UsageError(problem);
     return withClient(given, terminal, async (client) => {
       await client.admin.setQuotas(change.entity, change.values);
-      terminal.out(given.json ? `${JSON.stringify(change)}\n` : 'changed the quotas; see millrace quota list\n');
-      return 'done';
+      return printResult(terminal, given, change, 'changed the quotas; see millrace quota list\n');
     });
   },
 });
@@ -76,7 +75,6 @@ export const quotaList = defineCommand({
   example: 'millrace quota list',
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
-    checkTableOptions(options);
     return withClient(options, terminal, async (client) => {
       const entries = await client.admin.listQuotas();
       const rows = entries.flatMap(rowsOf);

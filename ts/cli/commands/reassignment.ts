@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { parseSize } from '@millrace/common/quantities';
 import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
 import { adminAt } from '../client/admin.js';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withClientOf, withGateway } from '../client/client-session.js';
 import { columns, counted, sizeText } from '../client/columns.js';
 import {
@@ -105,8 +105,7 @@ export const reassignmentList = defineCommand({
     return withGateway(options, terminal, async (address) => {
       const list = await adminAt(address).listReassignments({ topic: options.topic });
       if (list.count === 0) await checkTopic(address, options.topic, terminal);
-      terminal.out(options.json ? `${JSON.stringify(list)}\n` : describe(list));
-      return 'done';
+      return printResult(terminal, options, list, () => describe(list));
     });
   },
 });

@@ -5,7 +5,7 @@ import { loadSource } from '@millrace/client/internal/registry/load';
 import { compatibilityLevels, registryModes } from '@millrace/client/internal/registry/schema';
 import type { SchemaRegistry, SchemaVersion } from '@millrace/client/registry';
 import { messageOf } from '@millrace/common/result';
-import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { columns, plainRows, printable } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 import {
@@ -31,12 +31,8 @@ export const schemaRegister = defineCommand({
     return withRegistry(options, terminal, async (registry) => {
       await registry.register(subject, definition);
       const { version, id, type } = await registry.lookup(subject, definition);
-      terminal.out(
-        options.json
-          ? `${JSON.stringify({ subject, version, id, type })}\n`
-          : `${subject} version ${version} has schema ID ${id}\n`,
-      );
-      return 'done';
+      const text = `${subject} version ${version} has schema ID ${id}\n`;
+      return printResult(terminal, options, { subject, version, id, type }, text);
     });
   },
 });
@@ -65,7 +61,6 @@ export const schemaList = defineCommand({
   positionals: [{ name: 'SUBJECT', help: 'list all versions of this subject', isOptional: true }],
   options: { ...tableOptions, ...clientOptions },
   run({ options, positionals: [name] }, terminal) {
-    checkTableOptions(options);
     return withRegistry(options, terminal, async (registry) => {
       const versions = await (name === undefined ? registry.listLatest() : versionsOf(registry, name));
       const entries = versions.map(({ subject, version, id, type }) => ({ subject, version, id, type }));

@@ -1,7 +1,7 @@
 // The commands that start with `millrace shard`.
 
 import { adminAt } from '../client/admin.js';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { shardTable } from '../cluster/shard-moves.js';
 import { defineCommand } from '../command.js';
@@ -15,8 +15,7 @@ export const shardList = defineCommand({
   run({ options, positionals: [topic = ''] }, terminal) {
     return withGateway(options, terminal, async (address) => {
       const response = await adminAt(address).describeShards({ topic });
-      terminal.out(options.json ? `${JSON.stringify(response)}\n` : shardTable(response.replicas, 'shard'));
-      return 'done';
+      return printResult(terminal, options, response, () => shardTable(response.replicas, 'shard'));
     });
   },
 });
@@ -39,10 +38,7 @@ export const shardMove = defineCommand({
     return withGateway(options, terminal, async (address) => {
       const move = { topic, partition, nodeId, shard };
       await adminAt(address).moveToShards({ moves: [move] });
-      terminal.out(
-        options.json ? `${JSON.stringify(move)}\n` : `moving ${topic}-${partition} to shard ${shard} of node ${nodeId}\n`,
-      );
-      return 'done';
+      return printResult(terminal, options, move, `moving ${topic}-${partition} to shard ${shard} of node ${nodeId}\n`);
     });
   },
 });

@@ -1,6 +1,6 @@
 import { GroupError } from '@millrace/client';
 import { isStreamsTopicOf } from '@millrace/protocol/internal-topics';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { counted } from '../client/columns.js';
 import { defineCommand } from '../command.js';
@@ -40,8 +40,7 @@ export const command = defineCommand({
       }
       const items = [...(hasGroup ? [`group ${id}`] : []), ...topics.sort().map((topic) => `topic ${topic}`)];
       const result = { dryRun: !execute, group: hasGroup ? id : null, topics };
-      terminal.out(json ? `${JSON.stringify(result)}\n` : format(id, items, execute));
-      return 'done';
+      return printResult(terminal, { json }, result, () => format(id, items, execute));
     });
   },
 });

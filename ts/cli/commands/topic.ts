@@ -11,7 +11,7 @@ import {
 import type { AdminRequest, AdminResponse } from '@millrace/client/admin';
 import { topicKinds } from '@millrace/protocol/topic-kinds';
 import { adminAt } from '../client/admin.js';
-import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withClient, withClientOf, withGateway } from '../client/client-session.js';
 import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
 import { parseConfigChanges, parseRecord, withPlainUnits } from '../client/pairs.js';
@@ -67,8 +67,7 @@ export const topicCreate = defineCommand({
     };
     return withClient(options, terminal, async (client) => {
       const topic = await client.admin.createTopic(name, newTopic);
-      terminal.out(options.json ? `${JSON.stringify(topic)}\n` : `created ${summarize(topic)}\n`);
-      return 'done';
+      return printResult(terminal, options, topic, `created ${summarize(topic)}\n`);
     });
   },
 });
@@ -83,7 +82,6 @@ export const topicList = defineCommand({
   example: 'millrace topic list --json',
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
-    checkTableOptions(options);
     return withClient(options, terminal, async (client) => {
       const topics = [...(await client.admin.listTopics())].sort((a, b) => (a.name < b.name ? -1 : 1));
       const rows = topics.map(({ name, partitions, replicationFactor, durability, health, kind }) => {
@@ -91,8 +89,7 @@ export const topicList = defineCommand({
       });
       const heading = ['topic', 'partitions', 'replicas', 'durability', 'health', 'kind'];
       const table = () => (options.tsv ? plainRows(rows) : columns(heading, rows));
-      terminal.out(options.json ? `${JSON.stringify(topics)}\n` : table());
-      return 'done';
+      return printResult(terminal, options, topics, table);
     });
   },
 });
@@ -107,13 +104,11 @@ export const topicDescribe = defineCommand({
     ...clientOptions,
   },
   run({ options, positionals: [name = ''] }, terminal) {
-    checkTableOptions(options);
     return withClient(options, terminal, async (client) => {
       await existingTopic(client, name);
       const topic = await client.admin.describeTopic(name);
       const shown = () => (options.tsv ? plainRows(partitionRows(topic, (size) => size)) : formatTopic(topic, options.all));
-      terminal.out(options.json ? `${JSON.stringify(jsonOf(topic))}\n` : shown());
-      return 'done';
+      return printResult(terminal, options, jsonOf(topic), shown);
     });
   },
 });
@@ -282,8 +277,7 @@ export const topicAlter = defineCommand({
           replicationFactor === undefined ? alter(client) : replicate(client, [address, ...others], replicationFactor);
         const done = await withTopicSuggestion(client, name, run);
         const [topic] = await client.admin.listTopics([name]);
-        terminal.out(options.json ? `${JSON.stringify(topic ?? null)}\n` : `altered ${name}: ${done}\n`);
-        return 'done';
+        return printResult(terminal, options, topic ?? null, `altered ${name}: ${done}\n`);
       }),
     );
   },
@@ -345,8 +339,7 @@ export const topicDelete = defineCommand({
     return withClient(options, terminal, (client) =>
       withTopicSuggestion(client, name, async () => {
         await client.admin.deleteTopic(name);
-        terminal.out(options.json ? `${JSON.stringify({ deleted: name })}\n` : `deleted ${name}\n`);
-        return 'done' as const;
+        return printResult(terminal, options, { deleted: name }, `deleted ${name}\n`);
       }),
     );
   },

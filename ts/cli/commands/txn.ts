@@ -3,7 +3,7 @@
 import type { HangingTransaction } from '@millrace/client';
 import { durationText } from '@millrace/common/quantities';
 import { hangingPartsOf, heldBackBy, type TransactionStatus } from '@millrace/protocol/admin/transaction-status';
-import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, plainRows } from '../client/columns.js';
 import { defineCommand, type Invocation } from '../command.js';
@@ -21,7 +21,6 @@ export const txnList = defineCommand({
     ...clientOptions,
   },
   run({ options }, terminal) {
-    checkTableOptions(options);
     return withClient(options, terminal, async (client) => {
       const all = await client.admin.listTransactions({ includeIdle: options.all });
       const shown = all.filter(({ state }) => !options.hanging || state === 'Hanging' || state === 'Unknown');
@@ -64,8 +63,7 @@ export const txnDescribe = defineCommand({
   run({ options, positionals: [id = ''] }, terminal) {
     return withClient(options, terminal, async (client) => {
       const status = await client.admin.describeTransaction(id);
-      terminal.out(options.json ? `${JSON.stringify(status)}\n` : format(status));
-      return 'done';
+      return printResult(terminal, options, status, () => format(status));
     });
   },
 });

@@ -1,7 +1,7 @@
 // The commands that start with `millrace user`.
 
 import { newPassword, newPasswordOption, userPositional } from '../access/new-password.js';
-import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { warnOfClearText, withClient } from '../client/client-session.js';
 import { columns, counted, plainRows } from '../client/columns.js';
 import { defineCommand } from '../command.js';
@@ -16,12 +16,8 @@ export const userCreate = defineCommand({
     warnOfClearText(options, terminal, 'the new password');
     return withClient(options, terminal, async ({ admin }) => {
       await admin.createUser(name, await newPassword(name, options['new-password-file'], terminal));
-      terminal.out(
-        options.json
-          ? `${JSON.stringify({ created: name })}\n`
-          : `created ${name}; give it permissions with millrace acl create\n`,
-      );
-      return 'done';
+      const text = `created ${name}; give it permissions with millrace acl create\n`;
+      return printResult(terminal, options, { created: name }, text);
     });
   },
 });
@@ -31,7 +27,6 @@ export const userList = defineCommand({
   example: 'millrace user list',
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
-    checkTableOptions(options);
     return withClient(options, terminal, async ({ admin }) => {
       const users = await admin.listUsers();
       const rows = users.map(({ name, credentials }) => [name, credentials.map(({ mechanism }) => mechanism).join(',')]);
@@ -54,8 +49,7 @@ export const userSetPassword = defineCommand({
     return withClient(options, terminal, async ({ admin }) => {
       await admin.setUserPassword(name, await newPassword(name, options['new-password-file'], terminal));
       const note = `its visitors' tokens stay valid; if the password has leaked, run: millrace token revoke --all --issuer ${name}`;
-      terminal.out(options.json ? `${JSON.stringify({ changed: name })}\n` : `changed the password of ${name}\n${note}\n`);
-      return 'done';
+      return printResult(terminal, options, { changed: name }, `changed the password of ${name}\n${note}\n`);
     });
   },
 });
