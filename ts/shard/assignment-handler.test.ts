@@ -33,7 +33,7 @@ function setUp(...handles: readonly number[]) {
     } as const;
   };
   const store = {
-    partitions: (): readonly PartitionState[] => handles.map(stateOf),
+    binding: { partitions: (): readonly PartitionState[] => handles.map(stateOf) },
     partition: stateOf,
     configure: () => undefined,
     configureCompaction: () => undefined,

@@ -154,7 +154,7 @@ function drivesIn({ partitions }: Facts, states: readonly string[]): readonly Fi
     }));
 }
 
-export const syncTimes = (readings: Readings) => readings.latencies('shard_journal_write_duration', 'drive', 0.1);
+export const syncTimes = (readings: Readings) => readings.latencies('shard_journal_write_duration_seconds', 'drive', 0.1);
 
 /** Warns if a group has `lag.max.ms` or has committed past the gap. Others may be abandoned, and share one notice for an hour. */
 function lostRecords({ groups, view, wallMs }: Facts): readonly Finding[] {
@@ -221,7 +221,8 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
     ifAny(ofBothProtocols(facts, 'rejected', recentMs, 'too-many-connections'), 'connection', 'rejected'),
   ),
   TransactionStuck: critical(0, ({ readings }) => {
-    const ageMs = 1000 * Math.max(readings.max('transaction_oldest_age'), readings.max('shard_oldest_transaction_age'));
+    const ageMs =
+      1000 * Math.max(readings.max('transaction_oldest_age_seconds'), readings.max('shard_oldest_transaction_age_seconds'));
     return ageMs > 15 * minute && { summary: `A transaction has been open for ${durationText(ageMs)}` };
   }),
   SlowDrive: warning(recentMs + 10 * second, ({ readings }) =>
@@ -235,7 +236,7 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
   ),
   SlowProduce: warning(lastingMs, ({ readings }) =>
     readings
-      .latencies('gateway_produce_duration', '', 0.5)
+      .latencies('gateway_produce_duration_seconds', '', 0.5)
       .map(({ slowShare }) => slowShare > 0.01 && { summary: `${Math.round(100 * slowShare)} % of writes take over 500 ms` }),
   ),
   RecordsDropped: warning(0, ({ readings }) => ifAny(readings.sum('dropped_record_files'), 'file', 'of dropped records')),
@@ -295,9 +296,9 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
   }),
   JournalFull: warning(
     5 * minute,
-    ({ readings }) => readings.max('shard_journal_used') > 0.8 && { summary: 'Journal nearly full' },
+    ({ readings }) => readings.max('shard_journal_used_ratio') > 0.8 && { summary: 'Journal nearly full' },
   ),
-  Busy: warning(15 * minute, ({ readings }) => readings.max('thread_busy') > 0.9 && { summary: 'Data thread saturated' }),
+  Busy: warning(15 * minute, ({ readings }) => readings.max('thread_busy_ratio') > 0.9 && { summary: 'Data thread saturated' }),
   StalledReaders: warning(30 * minute, (facts) =>
     ifAny(ofBothProtocols(facts, 'closed', 10 * minute, 'stalled'), 'client', 'closed for not reading'),
   ),
@@ -312,11 +313,12 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
   }),
   TieredStorageBehind: warning(
     hour,
-    ({ readings }) => readings.sum('tier_upload_lag') > 10 * 2 ** 30 && { summary: 'Uploads over 10 GiB behind' },
+    ({ readings }) => readings.sum('tier_upload_lag_bytes') > 10 * 2 ** 30 && { summary: 'Uploads over 10 GiB behind' },
   ),
   BackupOverdue: warning(
     minute,
-    ({ readings }) => readings.max('backup_age') > 2 * readings.max('backup_interval') && { summary: 'Backup overdue' },
+    ({ readings }) =>
+      readings.max('backup_age_seconds') > 2 * readings.max('backup_interval_seconds') && { summary: 'Backup overdue' },
   ),
   MirrorStopped: warning(0, ({ readings }) =>
     ifAny(readings.sum('mirror_stopped_partitions'), 'partition', 'no longer mirrored'),
@@ -331,7 +333,9 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
   SchemaRegistryNearlyFull: warning(
     0,
     ({ readings }) =>
-      readings.max('registry_used') > 0.8 * readings.max('registry_capacity') && { summary: 'Schema registry nearly full' },
+      readings.max('registry_used_bytes') > 0.8 * readings.max('registry_capacity_bytes') && {
+        summary: 'Schema registry nearly full',
+      },
   ),
   CertificateExpiresSoon: warning(0, ({ node: { tls, peerTls }, wallMs }) => {
     const leftMs = Math.min(tls?.expiresAtMs ?? Infinity, peerTls?.expiresAtMs ?? Infinity) - wallMs;

@@ -15,7 +15,7 @@ const samplesPerWindow = 6;
 const sumOf = (values: Iterable<number>) => [...values].reduce((sum, value) => sum + value, 0);
 
 /**
- * Names are those of the definitions, without prefix and unit. Windows start when they are first read, and must be read
+ * Names are those of the definitions, without prefix and `_total`. Windows start when they are first read, and must be read
  * regularly.
  */
 export class Readings {

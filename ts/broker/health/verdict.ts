@@ -185,7 +185,7 @@ export class HealthVerdict {
       this.exported = exported;
       onChange();
     }
-    const busy = { coresBusy: readings.max('machine_cores_busy'), threadBusy: readings.max('thread_busy') };
+    const busy = { coresBusy: readings.max('machine_cores_busy_ratio'), threadBusy: readings.max('thread_busy_ratio') };
     const syncs = syncTimes(readings).map(({ value, meanMs }) => ({ path: value, syncMeanMs: meanMs }));
     return {
       ofCluster,
@@ -257,13 +257,13 @@ export class HealthVerdict {
 
 /** Groups are on the heaps. What no gauge explains is mostly the buffers that `--memory` sizes, and the program's code. */
 function memoryUses(readings: Readings, residentSize: number, ownHeapSize: number): NodeLoad['memory']['uses'] {
-  const groups = readings.sum('coordinator_memory');
+  const groups = readings.sum('coordinator_memory_bytes');
   const known = {
     groups,
-    producers: readings.sum('shard_producer_state'),
-    tables: readings.sum('gateway_latest_values'),
-    'tiered reads': readings.sum('tier_cache'),
-    'other JavaScript objects': Math.max(0, ownHeapSize + readings.sum('thread_heap') - groups),
+    producers: readings.sum('shard_producer_state_bytes'),
+    tables: readings.sum('gateway_latest_values_bytes'),
+    'tiered reads': readings.sum('tier_cache_bytes'),
+    'other JavaScript objects': Math.max(0, ownHeapSize + readings.sum('thread_heap_bytes') - groups),
   };
   const rest = Object.values(known).reduce((left, size) => Math.max(0, left - size), residentSize);
   return Object.entries({ 'buffers and code': rest, ...known }).flatMap(([name, size]) =>
