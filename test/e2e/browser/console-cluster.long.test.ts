@@ -28,7 +28,7 @@ test("a page's client moves to the next address when its node stops, and reads e
   await page.goto(`${cluster.node(3).url}/healthz`);
   await page.evaluate(`(async () => {
     const { connect, text } = await import('/sdk.js');
-    const client = await connect(${JSON.stringify(cluster.gateways)});
+    const client = await connect(${JSON.stringify(cluster.gateways)}, { shuffleAddresses: false });
     await client.admin.createTopic('page', { partitions: 1 });
     const producer = client.producer();
     const consumer = client.consumer({ topics: ['page'], from: 'beginning', valueDeserializer: text.deserialize });
