@@ -1,5 +1,5 @@
-// Makes up the release after this one, for the upgrade test. It is a copy of the built program with other version constants, so
-// the shipped code needs no switch for it.
+// Makes this code the release after the baseline, for the upgrade test. It is a copy of the built program with higher version
+// constants, so the shipped code needs no switch for it.
 
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -11,17 +11,18 @@ import { secureMetricsOf, totalOf } from '../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
 import { initSecureCluster } from '../support/security/init.js';
 import { checkState, type Login, writeState } from '../support/stored-state.js';
+import { buildBaselineRelease } from './baseline-release.js';
 import { buildNextRelease, nextRelease } from './next-release.js';
 import { patience, type SecureCluster, transactionTimeoutMs, UpgradeLoad } from './upgrade-load.js';
 
-// Upgrades three nodes from this release to a made-up next one, as docs/operating/upgrading.md describes. They use mutual TLS,
-// logins and ACLs. The load never pauses, and none of its requests may fail. The tests are the steps, and run in order.
+// Upgrades three nodes from the baseline release to this code, as docs/operating/upgrading.md describes. They use mutual TLS, logins
+// and ACLs. The load never pauses, and none of its requests may fail. The tests are the steps, and run in order.
 
 /** `held` is the next release with `--metadata-version-max`. */
-type Release = 'current' | 'next' | 'held';
+type Release = 'baseline' | 'next' | 'held';
 
 let cluster: SecureCluster;
-let nextMain: string;
+let mains: { readonly baseline: string; readonly next: string };
 let client: Client;
 let load: UpgradeLoad;
 /** A token from before the upgrade, which may only read the topic `direct`. */
@@ -32,15 +33,15 @@ const stateNames: string[] = [];
 
 removeDirectoriesAfterwards();
 beforeAll(async () => {
-  nextMain = await buildNextRelease();
+  mains = { baseline: await buildBaselineRelease(), next: await buildNextRelease() };
   cluster = await initSecureCluster([1, 2, 3]);
   writeFileSync(join(cluster.directoryOf(1), 'password'), cluster.login.auth.password);
-  await Promise.all(cluster.nodeIds.map((nodeId) => start(nodeId, 'current')));
+  await Promise.all(cluster.nodeIds.map((nodeId) => start(nodeId, 'baseline')));
   client = await cluster.connect(cluster.nodeIds);
   await untilHealthy();
   load = await UpgradeLoad.start(cluster, client);
   ({ token } = await client.admin.issueToken({ readTopics: ['direct'], lifetimeMs: 3_600_000 }));
-}, 600_000);
+}, 1_800_000);
 afterAll(async () => {
   load?.stop();
   await Promise.all([client?.destroy(), killDrivers()]);
@@ -74,7 +75,7 @@ async function start(nodeId: number, release: Release): Promise<void> {
   ];
   runs.set(nodeId, {
     release,
-    node: await startNode(cluster.dataOf(nodeId), options, release === 'current' ? {} : { main: nextMain }),
+    node: await startNode(cluster.dataOf(nodeId), options, { main: release === 'baseline' ? mains.baseline : mains.next }),
   });
 }
 
@@ -138,25 +139,25 @@ async function administer(prefix: string): Promise<void> {
 }
 
 describe('an upgrade under load', { timeout: 600_000 }, () => {
-  test('a node of the next release serves under a controller of this one, and can be rolled back', async () => {
+  test('a node of the next release serves under a controller of the baseline, and can be rolled back', async () => {
     await load.progress();
     await administer('before');
     const first = ((await controllerId()) % 3) + 1;
     await restart(first, 'next');
     await administer('old-controller');
     expect(await cliAt(first).out(['cluster', 'versions'])).toContain(
-      `on ${nodesOf('current')
+      `on ${nodesOf('baseline')
         .map((nodeId) => `node ${nodeId}`)
         .join(', ')}\n`,
     );
-    await restart(first, 'current');
+    await restart(first, 'baseline');
     await restart(first, 'next');
   });
 
-  test('a node of this release serves under a controller of the next one, and is refilled after losing its data', async () => {
-    const [second = 0, last = 0] = nodesOf('current');
+  test('a node of the baseline serves under a controller of the next one, and is refilled after losing its data', async () => {
+    const [second = 0, last = 0] = nodesOf('baseline');
     await restart(second, 'next', 'killed');
-    await restart(last, 'current', 'wiped');
+    await restart(last, 'baseline', 'wiped');
     expect(await controllerId()).not.toBe(last);
     await administer('new-controller');
   });
@@ -167,15 +168,15 @@ describe('an upgrade under load', { timeout: 600_000 }, () => {
   });
 
   test('with metadata-version-max, the last node can be upgraded and still be rolled back', async () => {
-    const [last = 0] = nodesOf('current');
+    const [last = 0] = nodesOf('baseline');
     await restart(last, 'held');
     expect(await versions(last)).toMatchObject({ metadataVersion: metadataVersions.max });
-    await restart(last, 'current');
+    await restart(last, 'baseline');
     await checkStored();
   });
 
   test('the last upgrade raises the metadata version, and Kafka consumers still read from followers', async () => {
-    const [last = 0] = nodesOf('current');
+    const [last = 0] = nodesOf('baseline');
     await restart(last, 'next');
     expect(await versions(last)).toMatchObject({
       metadataVersion: nextRelease.metadataVersion,
@@ -194,10 +195,10 @@ describe('an upgrade under load', { timeout: 600_000 }, () => {
     await cliAt(1).out(chooseVoters);
   });
 
-  test('this release then refuses to start, and leaves the data usable', async () => {
+  test('the baseline then refuses to start, and leaves the data usable', async () => {
     const nodeId = load.nearNodeId;
     await stop(nodeId);
-    await expect(start(nodeId, 'current')).rejects.toThrow(/metadata/);
+    await expect(start(nodeId, 'baseline')).rejects.toThrow(/metadata/);
     await load.progress();
     await start(nodeId, 'next');
     await untilHealthy(nodeId);

@@ -2,7 +2,7 @@
 // and of stored formats use it. Frozen data directories hold what `writeState` wrote in the past, so only add checks that they
 // pass.
 
-import { type Client, type ConnectOptions, text } from '@millrace/client';
+import { type Client, type ConnectOptions, defineTopic, text } from '@millrace/client';
 import type { SchemaRegistry } from '@millrace/client/registry';
 import { expect } from 'vitest';
 import { countersSchema } from './order-schemas.js';
@@ -22,6 +22,15 @@ export async function valuesOf(client: Client, topic: string, partition: number)
 const aclOf = (name: string, operation: 'read' | 'write') =>
   ({ principal: `User:${name}`, resourceType: 'topic', resourceName: name, operation }) as const;
 
+const rulesOf = (name: string) => ({
+  name,
+  issuer: `https://${name.toLowerCase()}.example`,
+  audiences: ['app'],
+  readTopics: [name],
+});
+const stateTopicOf = (name: string) => defineTopic<number>(`${name}-keys`, { kind: 'state', partitions: 1 });
+const jobTimeMs = Date.UTC(2200, 0);
+
 /** `name` is the topic, user, transactional ID and subject, and the start of each group's ID. The client must be a super user. */
 export async function writeState(client: Client, registry: SchemaRegistry, name: string): Promise<void> {
   const { admin } = client;
@@ -32,7 +41,10 @@ export async function writeState(client: Client, registry: SchemaRegistry, name:
   await admin.createAcls([aclOf(name, 'read'), aclOf(name, 'write')]);
   await admin.deleteAcls(aclOf(name, 'write'));
   await admin.setQuotas({ user: name }, { consumer_byte_rate: 5_000_000 });
+  await admin.setVisitorRules(rulesOf(name));
   await registry.register(name, countersSchema('count'));
+  await client.update(stateTopicOf(name), 'key', () => 1);
+  await client.schedule({ topic: name, value: 'later' }, { id: 'later', at: jobTimeMs });
 
   await client.producer().send({ topic: name, value: 'plain' });
   const jobs = client.queue({ group: `${name}-queue`, topics: [name], from: 'beginning' });
@@ -69,6 +81,9 @@ export async function checkState(
     expect((await admin.describeTopic(name)).configs).toContainEqual(
       expect.objectContaining({ name: 'retention.ms', value: '-1' }),
     );
+    expect(await admin.listVisitorRules()).toContainEqual(expect.objectContaining({ name, issuer: rulesOf(name).issuer }));
+    expect(await client.get(stateTopicOf(name), 'key')).toMatchObject({ value: 1, offset: 0 });
+    expect(await admin.describeSchedule({ topic: name })).toMatchObject({ next: [{ id: 'later', atMs: jobTimeMs }] });
     expect(await registry.getVersion(name)).toMatchObject({ version: 1 });
     for (const [group, offset] of [
       ['plain', 1],
