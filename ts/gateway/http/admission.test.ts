@@ -38,6 +38,16 @@ test.each([
   expect(local.check(host, origin)).toMatchObject({ isAdmitted: false, reason: expect.stringContaining('node') });
 });
 
+test.each([
+  ['http://localhost:5173', true],
+  ['https://localhost:5173', false],
+  ['http://localhost:5173.evil.example', false],
+  ['http://localhost.evil.example:5173', false],
+])('with any port of localhost allowed, admitting the origin %s is %s', (origin, isAdmitted) => {
+  const admission = new Admission({ listeners: [], advertised: [], origins: ['http://localhost:*'] });
+  expect(admission.check('127.0.0.1:9080', origin).isAdmitted).toBe(isAdmitted);
+});
+
 test('accepts any IP address but no unknown host name when bound to all addresses', () => {
   const open = new Admission({ listeners: [{ host: '0.0.0.0' }], advertised: [], origins: [] });
   expect(open.check('10.0.0.1:9080', '')).toEqual({ isAdmitted: true });

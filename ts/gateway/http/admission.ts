@@ -132,7 +132,9 @@ export class Admission {
 
 function matchesOrigin([start = '', end]: readonly string[], origin: string): boolean {
   if (end === undefined) return origin === start;
-  return origin.startsWith(start) && origin.endsWith(end) && /^[\w-]+$/.test(origin.slice(start.length, -end.length));
+  return (
+    origin.startsWith(start) && origin.endsWith(end) && /^[\w-]+$/.test(origin.slice(start.length, origin.length - end.length))
+  );
 }
 
 /** Returns the lower-case host name without port or brackets, or `undefined` if `host` is malformed. */

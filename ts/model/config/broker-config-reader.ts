@@ -257,7 +257,7 @@ function parseVoters(text: string): readonly Voter[] | undefined {
 /** Origins must be written as browsers send them, without a path, because they are compared as plain strings. */
 function parseOrigins(text: string): readonly string[] | undefined {
   const origins = text.split(',').map((each) => each.trim());
-  // A * may be in the first label of a name that has at least three.
-  const isValid = (origin: string) => /^[a-z][a-z\d+.-]*:\/\/(?:[\w-]*\*[\w-]*\.[\w-]+\.)?[^\s/?#@*]+$/i.test(origin);
-  return origins.every(isValid) ? origins : undefined;
+  // One * may be in the first label of a name that has at least three, or stand for the port.
+  const valid = /^[a-z][a-z\d+.-]*:\/\/(?:(?:[\w-]*\*[\w-]*\.[\w-]+\.)?[^\s/?#@*]+|[\w.-]+:\*)$/i;
+  return origins.every((origin) => valid.test(origin)) ? origins : undefined;
 }

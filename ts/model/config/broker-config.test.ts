@@ -93,6 +93,10 @@ test.each([
     { options: { origins: 'http://a:1, b:2' } },
     '--origins must be a list of origins such as https://dashboard.example,http://localhost:8000, not "http://a:1, b:2"',
   ],
+  [
+    { options: { origins: 'https://*.a.example:*' } },
+    '--origins must be a list of origins such as https://dashboard.example,http://localhost:8000, not "https://*.a.example:*"',
+  ],
   [{ options: { kafka: 'a:1,b' } }, '--kafka must be HOST:PORT,HOST:PORT, not "a:1,b"'],
   [
     { options: { quorum: '1@a:1,1@b:1' } },
