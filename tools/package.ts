@@ -14,6 +14,7 @@ import { requireSupportedNode, updatePins, writeNodeRuntime } from './release/no
 import { writeNotices } from './release/notices.js';
 import { addonPath, writeProgramTree } from './release/program-tree.js';
 import { PackagingError, run } from './release/run.js';
+import { writeServerPackage } from './release/server-package.js';
 import { glibcVersionOf } from './release/system-libraries.js';
 
 // `npm run package`: writes the tarball, the .deb, the npm tarballs, their API reference and the checksums to dist/release.
@@ -39,13 +40,16 @@ async function buildRelease(scratch: string): Promise<void> {
   } else {
     console.error('no .deb is built, because dpkg-deb is not installed');
   }
+  console.error("collecting the broker's npm package");
+  await writeServerPackage(join(scratch, 'server'));
+  pack(join(scratch, 'server'));
   for (const library of publishedPackages) {
     console.error(`compiling @millrace/${library}`);
     const folder = join(scratch, library);
     await writeLibrary(library, folder);
     const { name, version, dependencies } = readManifest(folder);
     await writeNotices(folder, { ecosystem: 'npm', name, version }, libraryComponents(dependencies));
-    run('npm', ['pack', '--silent', '--pack-destination', output, folder]);
+    pack(folder);
   }
   console.error('writing the API reference');
   const reference = `millrace-api-reference-${version}`;
@@ -53,6 +57,10 @@ async function buildRelease(scratch: string): Promise<void> {
   const product = { ecosystem: 'generic', name: 'millrace-api-reference', version } as const;
   await writeNotices(join(scratch, reference), product, referenceComponents());
   writeTarball(scratch, reference);
+}
+
+function pack(folder: string): void {
+  run('npm', ['pack', '--silent', '--pack-destination', output, folder]);
 }
 
 function writeTarball(parent: string, name: string): void {

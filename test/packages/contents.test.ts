@@ -24,6 +24,7 @@ import { releaseFile } from './release.js';
 removeDirectoriesAfterwards();
 
 const tarball = /linux.*\.tar\.gz$/;
+const npmPackage = /^millrace-\d.*\.tgz$/;
 
 /** Unpacks outside the clone, because Node would find the clone's packages in a parent folder. */
 function unpack(file: RegExp): string {
@@ -35,18 +36,27 @@ function unpack(file: RegExp): string {
   return folder;
 }
 
+function nativeFilesIn(folder: string): readonly string[] {
+  const isNative = (path: string) => statSync(path).isFile() && readFileSync(path).toString('latin1', 0, 4) === '\x7fELF';
+  const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' });
+  return paths.filter((path) => isNative(join(folder, path))).sort();
+}
+
 test("the tarball's only native binaries are Node.js, the libraries that it loads, and the addon", () => {
   const folder = unpack(tarball);
-  const isNative = (path: string) => statSync(path).isFile() && readFileSync(path).toString('latin1', 0, 4) === '\x7fELF';
   const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' });
   const loaded = execFileSync('ldd', [join(folder, 'bin/node')], { encoding: 'utf8' }).split('\n');
   const libraries = loaded.filter((line) => line.includes(folder)).map((line) => `lib/${line.trim().split(' ')[0]}`);
-  expect(paths.filter((path) => isNative(join(folder, path))).sort()).toEqual([
-    'bin/node',
-    'dist/millrace.node',
-    ...libraries.sort(),
-  ]);
+  expect(nativeFilesIn(folder)).toEqual(['bin/node', 'dist/millrace.node', ...libraries.sort()]);
   expect(paths.filter((path) => /uwebsockets/i.test(path))).toEqual([]);
+});
+
+test('the .deb is smaller than 50 MB', () => {
+  expect(statSync(releaseFile(/\.deb$/)).size).toBeLessThan(50e6);
+});
+
+test("the only native binary in the broker's npm package is the addon", () => {
+  expect(nativeFilesIn(unpack(npmPackage))).toEqual(['dist/millrace.node']);
 });
 
 test('the bill of materials names the pinned conda-forge archive of the packaged Node.js', () => {
@@ -98,27 +108,32 @@ function hasHeading(page: string, anchor: string): boolean {
   return [...readFileSync(page, 'utf8').matchAll(/^#+ (.*)/gm)].some(([, heading = '']) => anchorOf(heading) === anchor);
 }
 
-test.each([tarball, /\.deb$/, /^millrace-client/, /^millrace-streams/, /^millrace-connect/, /^millrace-api-reference/])(
-  'every relative link in %s leads to a file or a heading in that package',
-  (file) => {
-    const folder = unpack(file);
-    const pages =
-      execFileSync('find', [folder, '-name', '*.md', '-o', '-name', '*.html'], { encoding: 'utf8' }).match(/.+/g) ?? [];
-    const dead = pages.flatMap((page) =>
-      linksOf(page).flatMap((link) => {
-        const [path, anchor] = link.split('#');
-        const target = path ? join(dirname(page), decodeURIComponent(path)) : page;
-        const exists = target.startsWith(folder) && existsSync(target);
-        return exists && (!anchor || !target.endsWith('.md') || hasHeading(target, anchor)) ? [] : `${page}: ${link}`;
-      }),
-    );
-    expect(dead).toEqual([]);
-  },
-);
+test.each([
+  tarball,
+  /\.deb$/,
+  npmPackage,
+  /^millrace-client/,
+  /^millrace-streams/,
+  /^millrace-connect/,
+  /^millrace-api-reference/,
+])('every relative link in %s leads to a file or a heading in that package', (file) => {
+  const folder = unpack(file);
+  const pages = execFileSync('find', [folder, '-name', '*.md', '-o', '-name', '*.html'], { encoding: 'utf8' }).match(/.+/g) ?? [];
+  const dead = pages.flatMap((page) =>
+    linksOf(page).flatMap((link) => {
+      const [path, anchor] = link.split('#');
+      const target = path ? join(dirname(page), decodeURIComponent(path)) : page;
+      const exists = target.startsWith(folder) && existsSync(target);
+      return exists && (!anchor || !target.endsWith('.md') || hasHeading(target, anchor)) ? [] : `${page}: ${link}`;
+    }),
+  );
+  expect(dead).toEqual([]);
+});
 
 test.each([
   // The runtime, the addon, the program, the console, the browser SDK and an unbundled package.
   [tarball, 'share/doc', ['nodejs', 'openssl', 'libstdcxx', 'rust-std', 'rustls', 'pg', 'preact', 'pako', 'piscina']],
+  [npmPackage, 'share/doc', ['rust-std', 'rustls', 'pg', 'preact', 'pako', 'piscina']],
   [/^millrace-client/, '', ['@bokuweb/zstd-wasm', 'ws']],
   [/^millrace-streams/, '', ['lmdb']],
   [/^millrace-connect/, '', ['re2js']],

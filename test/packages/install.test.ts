@@ -136,7 +136,7 @@ describe('the tarball', () => {
   });
 
   test("the compose file's commands form a cluster when io_uring is blocked, as it is in Docker", async () => {
-    const compose = readFileSync(join(root, 'packaging/compose.yaml'), 'utf8');
+    const compose = readFileSync(join(root, 'compose.yaml'), 'utf8');
     const commands = [...compose.matchAll(/command: >-\n((?: {6}.*\n)+)/g)].map(([, lines = '']) => lines.replace(/\s+/g, ' '));
     expect(commands).toHaveLength(3);
     const properties = '-p DynamicUser=yes -p SystemCallFilter=~io_uring_setup -p SystemCallErrorNumber=EPERM';
@@ -157,5 +157,5 @@ describe('the tarball', () => {
 
 test('SHA256SUMS matches the files', () => {
   const output = execFileSync('sha256sum', ['--check', 'SHA256SUMS'], { cwd: join(root, 'dist/release'), encoding: 'utf8' });
-  expect(output.match(/: OK$/gm)).toHaveLength(6);
+  expect(output.match(/: OK$/gm)).toHaveLength(7);
 });

@@ -78,8 +78,8 @@ ${campaign.replace('default: 60', 'default: until all mutants have run')}`,
     example: 'npm run sanitize',
   },
   package: {
-    text: `Writes the release to dist/release: a tarball and a .deb of the broker, and the npm tarballs of the client libraries.
-The broker's packages include conda-forge's Node.js, which is pinned by hash in packaging/. Downloading it needs micromamba.\n
+    text: `Writes the release to dist/release: a tarball, a .deb and an npm package of the broker, and the client libraries' npm packages.
+The tarball and the .deb include conda-forge's Node.js, which is pinned by hash in packaging/. Downloading it needs micromamba.\n
   --update-node             first pin the newest build of Node.js and of its libraries
   --allow-unsupported-node  include it even if it is past its end of life`,
     example: 'npm run package',

@@ -37,11 +37,12 @@ export function buildDebianPackage({ tree, version, nodeVersion, glibc }: Debian
   renameSync(tree, create(programFolder));
   symlinkSync('../lib/millrace/current/bin/millrace', create('usr/bin/millrace'));
   writeFileSync(create(`${sharedFiles.doc}/copyright`), copyright);
+  const architecture = run('dpkg', ['--print-architecture']).trim();
   const control = {
     Package: 'millrace',
     // A tilde sorts a pre-release before its release.
     Version: version.replace('-', '~'),
-    Architecture: run('dpkg', ['--print-architecture']).trim(),
+    Architecture: architecture,
     Maintainer: process.env['DEBEMAIL'] ?? 'Millrace maintainers <maintainers@millrace.invalid>',
     'Installed-Size': Number.parseInt(run('du', ['--summarize', '--apparent-size', '-k', stage]), 10),
     Depends: `libc6 (>= ${glibc}), passwd`,
@@ -58,7 +59,10 @@ export function buildDebianPackage({ tree, version, nodeVersion, glibc }: Debian
   const checksums = run('sh', ['-ec', 'cd "$0"; find lib usr -type f -exec md5sum {} +', stage]);
   writeFileSync(create('DEBIAN/md5sums'), checksums);
   run('chmod', ['-R', 'u=rwX,go=rX', stage]);
-  run('dpkg-deb', ['--root-owner-group', '-Zgzip', '-z6', '--build', stage, output]);
+  // dpkg-deb would put the tilde in the file's name, and GitHub renames such a file, which then fails SHA256SUMS.
+  const file = join(output, `millrace_${version}_${architecture}.deb`);
+  // The default level of xz takes several times as long.
+  run('dpkg-deb', ['--root-owner-group', '-Zxz', '-z2', '--build', stage, file]);
 }
 
 const copyright = `Copyright the Millrace authors. Licensed under the Apache License 2.0: see /usr/share/common-licenses/Apache-2.0.

@@ -11,12 +11,20 @@ export const publishedPackages = ['client', 'streams', 'connect'] as const;
 interface Manifest {
   readonly name: string;
   readonly version: string;
+  readonly description: string;
+  readonly engines: object;
   readonly exports: object;
   readonly dependencies?: object;
 }
 
 export function readManifest(folder: string): Manifest {
   return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
+}
+
+/** The `repository` of a published manifest. npm refuses provenance unless it names the repository whose workflow publishes. */
+export function repositoryField(): { readonly type: 'git'; readonly url: string } | undefined {
+  const name = process.env['GITHUB_REPOSITORY'];
+  return name ? { type: 'git', url: `git+https://github.com/${name}.git` } : undefined;
 }
 
 /**
@@ -48,7 +56,10 @@ export async function writeLibrary(name: (typeof publishedPackages)[number], tar
     write(join(target, 'node_modules', bundled, 'package.json'), JSON.stringify(own, undefined, 2));
   }
   // npm cannot install a workspace that has `bundleDependencies`, so only the published manifest has them.
-  write(join(target, 'package.json'), JSON.stringify({ ...manifest, bundleDependencies }, undefined, 2));
+  write(
+    join(target, 'package.json'),
+    JSON.stringify({ ...manifest, repository: repositoryField(), bundleDependencies }, undefined, 2),
+  );
   cpSync(join(root, 'LICENSE'), join(target, 'LICENSE'));
   if (existsSync(join(folder, 'README.md'))) copyDocuments(folder, ['README.md'], target);
   if (name === 'client') embedZstdWasm(target);

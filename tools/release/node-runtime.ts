@@ -55,6 +55,9 @@ export function writeNodeRuntime(target: string, scratch: string, pins = pinFile
   const loaded = [...run('ldd', [join(prefix, 'bin/node')]).matchAll(/=> (\/.*) \(0x/g)];
   const files = ['bin/node', ...loaded.map(([, path = '']) => relative(prefix, path)).filter((path) => path.startsWith('lib/'))];
   for (const file of files) cpSync(join(prefix, file), join(target, file), { dereference: true });
+  // GCC's libraries come with 21 MB of debugging information.
+  for (const file of files.filter((path) => /^lib\/lib(stdc\+\+|gcc_s)\./.test(path)))
+    run('strip', ['--strip-debug', join(target, file)]);
   const components = readdirSync(join(prefix, 'conda-meta'))
     .filter((name) => name.endsWith('.json'))
     .map((name): PackageRecord => JSON.parse(readFileSync(join(prefix, 'conda-meta', name), 'utf8')))

@@ -14,6 +14,11 @@ export function parseGlibcVersion(headers: string): string {
     if (!glibcLibrary.test(library) && !included.includes(library))
       throw new PackagingError(`Node.js or the addon needs ${library}, which a host may lack; link it statically or package it`);
   }
+  return newestGlibcVersion(headers);
+}
+
+/** The newest symbol version of glibc in the output of `objdump --private-headers`. */
+export function newestGlibcVersion(headers: string): string {
   const versions = [...headers.matchAll(/\bGLIBC_([\d.]+)$/gm)].map(([, version = '']) => version);
   const glibc = versions.toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true })).at(-1);
   if (glibc === undefined) throw new PackagingError('the binaries do not use glibc; run npm run package on a system that does');

@@ -107,6 +107,25 @@ export const lockNamesNoRegistry: Rule = (tree) =>
     text: 'the lock file must not name a registry: packages are pinned by hash, and each machine chooses its registry',
   });
 
+/** A command or URL that fetches one of our names from a public registry. A path such as `./millrace-1.0.0.tgz` is not a name. */
+const fetchesOurName =
+  /\b(?:npx|bunx|(?:npm|pnpm|yarn|bun|deno) (?:install|i|add|exec|dlx))(?: [\w@/:.=-]+)*? (?:npm:)?(?:@millrace\/\w+|millrace)(?![\w/-])|(?:unpkg\.com|esm\.sh|jsdelivr\.net\/npm)\/@?millrace/;
+
+/** Delete this rule once the first release is published. Until then, anyone could publish under our names. */
+export const noInstallByName: Rule = function* (tree) {
+  for (const [path, content] of tree) {
+    if (path.endsWith('.test.ts')) continue;
+    for (const [index, line] of content.split('\n').entries()) {
+      if (line.includes('millrace') && fetchesOurName.test(line))
+        yield {
+          path,
+          line: index + 1,
+          text: "our names are not registered yet, so this could run a stranger's package: name a file",
+        };
+    }
+  }
+};
+
 const linesMax = 700;
 
 /** Files above the line limit must be split. Files listed in file-sizes.ts may shrink but not grow. */

@@ -20,6 +20,20 @@ const off = ['sk', 'ip'].join('');
 const gone = ['GONE', 'md'].join('.');
 
 const cases: Readonly<Record<string, Case>> = {
+  noInstallByName: {
+    rule: repositoryRules.noInstallByName,
+    violations: {
+      'README.md': 'Run `npx millrace start`.',
+      'docs/a.md': 'npm install --save-dev vitest @millrace/client',
+      'docs/b.md': 'pnpm add millrace@next',
+      'ts/cli/x.ts': "throw new Error('run npm i @millrace/streams');",
+      'examples/x.html': "import 'https://esm.sh/@millrace/client';",
+    },
+    allowed: {
+      'README.md': 'npm install ./millrace-1.0.0.tgz ../millrace-sdk /path/to/millrace/dist/client',
+      'docs/a.md': 'Run `npm install`, and then `millrace start`.',
+    },
+  },
   workers: {
     rule: typescriptRules.workers,
     violations: { 'ts/shard/x.ts': 'const w = new Worker(url);' },

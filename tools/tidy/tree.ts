@@ -13,7 +13,7 @@ export interface Finding {
 
 export type Rule = (tree: Tree) => Iterable<Finding>;
 
-export const isText = /\.(tsx?|css|html|mjs|js|json|rs|c|toml|md|sh|yml|yaml|proto|txt|svg)$|(^|\/)(run|LICENSE|Dockerfile)$/;
+export const isText = /\.(tsx?|css|html|mjs|js|json|rs|c|toml|md|sh|yml|yaml|proto|txt|svg)$|(^|\/)(run|LICENSE|Containerfile)$/;
 
 /** Lists the files that git would commit: tracked and new files, but not ignored ones. */
 export function listFiles(root: string): string[] {

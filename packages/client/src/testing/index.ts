@@ -20,7 +20,7 @@ export interface BrokerOptions {
   readonly secure?: boolean;
   /** For example, `{ 'auto.create.topics.enable': false }`. */
   readonly settings?: BrokerSettings;
-  /** The path of the `millrace` command. Default: that of the clone which built this package, or else the one on the PATH. */
+  /** The path of the `millrace` command. Default: that of the `millrace` package or of a clone, or else the one on the PATH. */
   readonly command?: string;
 }
 
@@ -39,8 +39,8 @@ const brokerShape: Shape<BrokerOptions> = {
 /** Several test files run their nodes at once, and a Kafka consumer should not wait 3 s for its first assignment. */
 const defaultSettings: BrokerSettings = { shards: 1, memory: '256MiB', 'group-initial-rebalance-delay-ms': 0 };
 
-/** The command of a clone, relative to this file in packages/client, and in the package that is assembled in dist/client. */
-const commandsInClone = ['../../../../dist/cli/main.js', '../../../cli/main.js'];
+/** The command, relative to this file: beside the `millrace` package, in a clone's packages/client, and in its dist/client. */
+const nearbyCommands = ['../../../../millrace/bin/millrace.js', '../../../../dist/cli/main.js', '../../../cli/main.js'];
 
 /**
  * Starts a node on free ports, with an empty temporary directory. The node and its directory are removed by `stop`, or when this
@@ -76,17 +76,19 @@ async function createTopics({ gateway, adminAuth }: Broker, topics: NonNullable<
 }
 
 function findCommand(requested: string | undefined): readonly string[] {
+  if (process.platform !== 'linux')
+    throw new Error('startBroker: the broker needs Linux. Run the tests in a container or WSL 2.');
   if (requested !== undefined) {
     if (!existsSync(requested)) throw invalidArgument(`startBroker: the command ${requested} does not exist`);
     return [resolve(requested)];
   }
-  const inClone = commandsInClone.map((path) => fileURLToPath(new URL(path, import.meta.url))).find(existsSync);
-  if (inClone !== undefined) return [process.execPath, inClone];
+  const nearby = nearbyCommands.map((path) => fileURLToPath(new URL(path, import.meta.url))).find(existsSync);
+  if (nearby !== undefined) return [process.execPath, nearby];
   const folders = process.env['PATH']?.split(delimiter) ?? [];
   const installed = folders.map((folder) => resolve(folder, 'millrace')).find(existsSync);
   if (installed !== undefined) return [installed];
   throw new Error(
-    'startBroker: the millrace command is not on the PATH, and @millrace/client does not include the broker, which runs on Linux. ' +
-      "Install Millrace's .deb, or set the option command to bin/millrace of its tarball, or to node_modules/.bin/millrace of a built clone.",
+    'startBroker: the millrace command is not on the PATH, and @millrace/client does not include the broker. ' +
+      'Install the millrace-VERSION.tgz or the .deb of a release, or set the option command to node_modules/.bin/millrace of a built clone.',
   );
 }

@@ -1,0 +1,34 @@
+import { cpSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from '#paths';
+import { brokerComponents } from './components.js';
+import { readManifest, repositoryField } from './library-package.js';
+import { writeNotices } from './notices.js';
+import { addonPath, unbundledPackages, writeProgramTree } from './program-tree.js';
+import { run } from './run.js';
+import { newestGlibcVersion } from './system-libraries.js';
+
+/** Lays out the npm package `millrace`: the broker without Node.js. The image has the same files. */
+export async function writeServerPackage(target: string): Promise<void> {
+  writeProgramTree(target);
+  for (const path of ['bin/millrace', 'share/millrace.service', 'share/millrace.config.json']) rmSync(join(target, path));
+  cpSync(join(root, 'packaging/npm/millrace.js'), join(target, 'bin/millrace.js'));
+  cpSync(join(root, 'packaging/npm/README.md'), join(target, 'README.md'));
+  cpSync(join(root, 'LICENSE'), join(target, 'LICENSE'));
+  const { description, engines } = readManifest(root);
+  const included = unbundledPackages.map((path) => readManifest(join(root, path)));
+  const manifest = {
+    ...readManifest(target),
+    description,
+    repository: repositoryField(),
+    engines,
+    bin: { millrace: 'bin/millrace.js' },
+    // bin/millrace.js checks these. With npm's own `os` and `cpu`, a project that lists this package would not install elsewhere.
+    addon: { arch: process.arch, glibc: newestGlibcVersion(run('objdump', ['--private-headers', join(target, addonPath)])) },
+    dependencies: Object.fromEntries(included.map(({ name, version }) => [name, version])),
+    bundleDependencies: included.map(({ name }) => name),
+  };
+  writeFileSync(join(target, 'package.json'), JSON.stringify(manifest, undefined, 2));
+  const { name, version } = manifest;
+  await writeNotices(join(target, 'share/doc'), { ecosystem: 'npm', name, version }, brokerComponents());
+}
