@@ -94,11 +94,6 @@ describe('publishing', () => {
     ]);
   });
 
-  test('a pre-release gets the tag next, and leaves latest alone', async () => {
-    await publish({}, await emptyRelease({ version: '999.0.0-rc.1' }));
-    expect(await Promise.all(names.map(distTagsOf))).toEqual(names.map(() => ({ latest: version, next: '999.0.0-rc.1' })));
-  });
-
   test("a version that another repository has published does not count as this one's", async () => {
     const other = await emptyRelease({ version, repository: { url: 'git+https://example.com/other.git' } });
     await expect(publish({}, other)).rejects.toThrow('was published from another repository');
@@ -206,4 +201,10 @@ describe('a user with only Node.js', () => {
     writeFileSync(addon, readFileSync(addon, 'latin1').replace('GLIBC_2.34', 'GLIBC_9.34'), 'latin1');
     await expect(run(command, 'start')).rejects.toThrow(/glibc 2\.\d+ or later.*GLIBC_9\.34.*docker compose up/s);
   });
+});
+
+test('a release becomes latest, and a pre-release only next', async () => {
+  const tags = { latest: '998.0.0', next: '999.0.0-rc.1' };
+  for (const version of Object.values(tags)) await publish({}, await emptyRelease({ version }));
+  expect(await Promise.all(names.map(distTagsOf))).toEqual(names.map(() => tags));
 });

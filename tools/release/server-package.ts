@@ -16,7 +16,12 @@ export async function writeServerPackage(target: string): Promise<void> {
   cpSync(join(root, 'packaging/npm/README.md'), join(target, 'README.md'));
   cpSync(join(root, 'LICENSE'), join(target, 'LICENSE'));
   const { description, engines } = readManifest(root);
-  const included = unbundledPackages.map((path) => readManifest(join(root, path)));
+  const included = unbundledPackages.map((path) => {
+    // npm leaves the optional dependencies of a bundled package out of the user's lock file, and `npm ci` then rejects that file.
+    const own = { ...readManifest(join(target, path)), optionalDependencies: undefined };
+    writeFileSync(join(target, path, 'package.json'), JSON.stringify(own, undefined, 2));
+    return own;
+  });
   const manifest = {
     ...readManifest(target),
     description,
