@@ -1,21 +1,21 @@
-// The application's backend. It serves the page and gives each visitor a token. No price or order passes through it.
+// The backend creates the topics, serves the page and gives each visitor a token. No price or order passes through it.
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { connect } from '@millrace/client';
+import { topics } from './model.mjs';
 
 const { GATEWAY: gateways = '', MILLRACE_USER: username = '', MILLRACE_PASSWORD: password = '' } = process.env;
 const client = await connect(gateways, { auth: { username, password } });
 const origin = new URL(process.argv[2] ?? '');
 
-/** @param {string} visitor */
-async function tokenFor(visitor) {
-  const { token } = await client.admin.issueToken({
-    subject: visitor,
-    readTopics: ['prices', 'nodes', { topic: 'orders', keyPrefixes: [`${visitor}/`] }],
-    writeTopics: [{ topic: 'order-requests', keyPrefixes: [`${visitor}/`] }],
-  });
-  return token;
-}
+await Promise.all(Object.values(topics).map((topic) => client.admin.ensureTopic(topic)));
+const { prices, trades, nodes, online, accounts, reviews, requests, replies } = topics;
+const keys = ['{sub}'];
+await client.admin.setVisitorRules({
+  name: 'market',
+  readTopics: [prices, trades, nodes, online, ...[accounts, reviews, replies].map((topic) => ({ topic, keys }))],
+  writeTopics: [online, requests].map((topic) => ({ topic, keys })),
+});
 
 /** @param {URL} url @returns {Promise<[status: number, type: string, body: string | Buffer]>} */
 async function route({ pathname, searchParams }) {
@@ -25,9 +25,9 @@ async function route({ pathname, searchParams }) {
   if (pathname !== '/token') return [404, 'text/plain', 'not found'];
   // This example has no login page, so it trusts the name in the URL. A real backend must take it from the visitor's session.
   const visitor = searchParams.get('visitor') ?? '';
-  // A name with a slash could overlap another visitor's prefix.
   if (!/^[a-z]{1,20}$/.test(visitor)) return [400, 'text/plain', 'a name must have 1 to 20 lower-case letters'];
-  return [200, 'text/plain', await tokenFor(visitor)];
+  const { token } = await client.admin.issueToken({ subject: visitor, rules: 'market' });
+  return [200, 'text/plain', token];
 }
 
 createServer(async (request, response) => {

@@ -1,57 +1,91 @@
-// Simulates an exchange: it publishes 2,000 prices a second, and fills every order at the current price.
-import { setInterval as every } from 'node:timers/promises';
-import { connect, json, MillraceError } from '@millrace/client';
-import { allSymbols, topics } from './model.mjs';
+// The exchange places, fills and expires orders. It keeps nothing outside the topics, so it may be killed at any moment, and
+// several copies may run at once. Every step is safe to repeat.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ConflictError, connect } from '@millrace/client';
+import { available, close, expire, newAccount, place } from './account.mjs';
+import { topics } from './model.mjs';
+
+/** @import { Account, NewOrder, Order } from './model.mjs' */
 
 const { GATEWAY: gateways = '', MILLRACE_USER: username = '', MILLRACE_PASSWORD: password = '' } = process.env;
 const client = await connect(gateways, { auth: { username, password } });
 const producer = client.producer();
-for (const topic of Object.values(topics)) await client.admin.ensureTopic(topic);
+const prices = client.table(topics.prices, { intervalMs: 250 });
+const accounts = client.table(topics.accounts);
 
-const quotes = new Map(
-  allSymbols.map((symbol) => {
-    const open = Math.round(2000 + Math.random() * 40_000) / 100;
-    return [symbol, { open, price: open }];
-  }),
-);
+/** @param {string} visitor @param {NewOrder} order @param {number} receivedAt */
+async function placeOrder(visitor, order, receivedAt) {
+  if (Math.abs(order.placedAt - receivedAt) > 60_000) return { problem: 'The order’s time is wrong.' };
+  // The expiry comes first, so that no crash leaves an order without one.
+  const job = { id: `${visitor}/${order.id}`, at: order.placedAt + order.lifetimeMs };
+  await client.schedule({ topic: topics.expiries, key: visitor, value: order }, job);
+  const account = await client.update(topics.accounts, visitor, (old) => place(order, old));
+  const stored = account?.value.orders.find(({ id }) => id === order.id);
+  return { problem: stored ? stored.problem : 'The order came too late, or was placed before.' };
+}
 
-async function publishPrices() {
-  for await (const _ of every(250)) {
-    for (const [symbol, quote] of quotes) {
-      if (Math.random() < 0.5) continue;
-      quote.price = Math.round(quote.price * (1 + (Math.random() - 0.5) / 200) * 100) / 100;
-      await producer.write({ topic: topics.prices, key: symbol, value: { ...quote, time: Date.now() } });
-    }
-    await producer.flush();
+/** @param {string} visitor @param {string} id @param {Order['status']} status @param {number} [price] */
+async function closeOrder(visitor, id, status, price) {
+  const account = await client.update(topics.accounts, visitor, (old) => close(id, status, old, price));
+  if (account?.value.orders.find((order) => order.id === id)?.status !== status) return { problem: 'The order is not open.' };
+  // If a crash skips this, the job finds its order closed.
+  await client.cancel(topics.expiries, `${visitor}/${id}`);
+  return {};
+}
+
+/** Fills the orders whose limit the price has reached, and publishes the trades. @param {[string, Account]} row */
+async function trade([visitor, { orders, unpublishedTrades }]) {
+  for (const { id, status, side, symbol, price: limit, placedAt, lifetimeMs } of orders) {
+    const price = prices.status === 'live' ? prices.get(symbol)?.price : undefined;
+    if (status !== 'open' || price === undefined || client.clusterTimeMs >= placedAt + lifetimeMs) continue;
+    if (side === 'buy' ? price <= limit : price >= limit) await closeOrder(visitor, id, 'filled', price);
+  }
+  // A trade stays in its account until it is published. `ifOffset: null` rejects a second copy.
+  for (const value of unpublishedTrades) {
+    await producer.send({ topic: topics.trades, key: value.id, value, ifOffset: null }).catch(ignoreConflict);
+    await client.update(topics.accounts, visitor, (old = newAccount()) => ({
+      ...old,
+      unpublishedTrades: old.unpublishedTrades.filter(({ id }) => id !== value.id),
+    }));
   }
 }
 
-async function fillOrders() {
-  for await (const { key, value } of client.consumer({ topics: [topics.requests.name], from: 'beginning' })) {
-    // The token guarantees that the key starts with the visitor's name. The value could be anything, so it is read as bytes.
-    try {
-      const { symbol, side } = /** @type {import('./model.mjs').OrderRequest} */ (json.deserialize(value));
-      const price = quotes.get(symbol)?.price;
-      if (price === undefined || !['buy', 'sell'].includes(side)) throw new Error('unknown symbol or side');
-      await producer.send({ topic: topics.orders, key, value: { symbol, side, price, time: Date.now() } });
-    } catch (error) {
-      console.error(`an order was not filled: ${error}`);
-    }
+/** Streams a reply word by word, as a language model would. The page shows the key's latest value. @param {string} visitor */
+async function review(visitor) {
+  const account = (await client.get(topics.accounts, visitor))?.value ?? newAccount();
+  const held = Object.entries(account.shares).filter(([, count]) => count > 0);
+  const worth = held.reduce((sum, [symbol, count]) => sum + count * (prices.get(symbol)?.price ?? 0), 0);
+  const words = `Your shares make up ${Math.round((100 * worth) / (worth + account.cash))}% of your account, and open orders
+    reserve $${((account.cash - available(account).cash) / 100).toFixed(2)}. You hold ${held.length} of 1,000 symbols. Their
+    prices move at random, so no strategy will help you. Reload the page while I write, and you miss nothing.`.split(/\s+/);
+  let { offset } = await producer.send({ topic: topics.reviews, key: visitor, value: '' });
+  for (let count = 1; count <= words.length; count++) {
+    await sleep(120);
+    // Once a newer review has written to the key, the conflict ends this one.
+    const value = words.slice(0, count).join(' ');
+    ({ offset } = await producer.send({ topic: topics.reviews, key: visitor, value, ifOffset: offset }));
   }
 }
 
-/** Publishes the state of each node, so that the page can show a kill. */
-async function publishNodes() {
-  for await (const _ of every(1000)) {
-    try {
-      for (const { nodeId, state } of (await client.admin.describeCluster()).nodes)
-        await producer.write({ topic: topics.nodes, key: String(nodeId), value: state });
-    } catch (error) {
-      // The request fails if its node has just been killed.
-      if (!(error instanceof MillraceError && error.retriable)) throw error;
-    }
-  }
+function ignoreConflict(/** @type {unknown} */ error) {
+  if (!(error instanceof ConflictError)) throw error;
 }
 
+// The schema has checked the value, and the visitor's token has checked the key.
+const server = client.serve({ topic: topics.requests, group: 'exchange' }, async ({ key, value, timestamp }) => {
+  const visitor = String(key);
+  if (value.type === 'place') return placeOrder(visitor, value.order, timestamp);
+  if (value.type === 'cancel') return closeOrder(visitor, value.id, 'cancelled');
+  await review(visitor).catch(ignoreConflict);
+  return {};
+});
+
+// A group repeats a job until it is done, while a queue would give up after five crashes.
+const expiries = client.consumer({ group: 'expiries', topics: [topics.expiries], from: 'beginning', sessionTimeoutMs: 4000 });
+void expiries.run({
+  eachMessage: ({ key, value }) => client.update(topics.accounts, String(key), (old) => expire(value, old)),
+});
+
+await server.ready();
 console.log('the exchange is open');
-await Promise.all([publishPrices(), fillOrders(), publishNodes()]);
+for (;;) await Promise.all([sleep(250), ...[...accounts].map((row) => trade(row).catch(console.error))]);

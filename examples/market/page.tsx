@@ -1,15 +1,15 @@
 /** @jsxImportSource react */
 // The market page. This file has everything that concerns Millrace, and views.tsx only draws.
 import { connect } from '@millrace/client';
-import { MillraceProvider, useClient, useConnectionStatus, useStream, useTable } from '@millrace/client/react';
-import { StrictMode, useMemo, useState } from 'react';
+import { MillraceProvider, useClient, useConnectionStatus, useKey, useStream, useTable } from '@millrace/client/react';
+import { StrictMode, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
-import { type OrderRequest, topics } from './model.mjs';
-import { Chart, Cluster, Orders, Watchlist } from './views.js';
+import { newAccount } from './account.mjs';
+import { type NewOrder, popularSymbols, type Request, topics } from './model.mjs';
+import { Balance, Chart, Header, Orders, Review, Ticket, Trades, Watchlist } from './views.js';
 
 const query = new URLSearchParams(location.search);
 const visitor = query.get('visitor') ?? 'ann';
-const firstSymbols = query.get('watch')?.split(',') ?? ['BOLX', 'DATQ', 'LUMX', 'TORQ', 'ZENX'];
 
 async function fetchText(path: string): Promise<string> {
   const response = await fetch(path);
@@ -21,43 +21,64 @@ const logIn = async () =>
   connect(await fetchText('/gateways'), { auth: { token: () => fetchText(`/token?visitor=${visitor}`) } });
 
 function Market() {
-  const [symbols, setSymbols] = useState(firstSymbols);
+  const client = useClient();
+  const [symbols, setSymbols] = useState(query.get('watch')?.split(',') ?? popularSymbols);
+  const [symbol, setSymbol] = useState(symbols[0] ?? '');
+  const [problem, setProblem] = useState('');
+
   // The node sends only these keys, and only the latest value of each.
   const prices = useTable(topics.prices, { filter: { keys: symbols }, intervalMs: 250 });
-  // The token limits this table to the visitor's own orders.
-  const orders = useTable(topics.orders);
+  // One price a second for the last five minutes, from the same topic.
+  const chart = useStream(topics.prices, { filter: { keys: [symbol] }, windowMs: 300_000, sampleMs: 1000 });
+  // The newest trades. `loadOlder` adds the page before them.
+  const trades = useStream(topics.trades, { from: { last: 12 }, limit: 12 });
+  // The token opens only this visitor's key in these two topics.
+  const account = useKey(topics.accounts, visitor);
+  const review = useKey(topics.reviews, visitor);
+  const online = useTable(topics.online, { last: 8 });
+  const nodes = useTable(topics.nodes);
 
-  const client = useClient();
-  const producer = useMemo(() => client?.producer(), [client]);
-  const order = (value: OrderRequest) =>
-    producer?.send({ topic: topics.requests, key: `${visitor}/${crypto.randomUUID()}`, value });
+  // The key expires 15 s after the visitor's last tab has stopped writing it.
+  useEffect(() => {
+    const producer = client?.producer();
+    const beat = () => producer?.send({ topic: topics.online, key: visitor, value: true }).catch(console.warn);
+    const timer = setInterval(beat, 5000);
+    void beat();
+    return () => clearInterval(timer);
+  }, [client]);
 
+  async function ask(value: Request) {
+    setProblem('');
+    try {
+      const reply = await client?.request({ topic: topics.requests, key: visitor, value });
+      setProblem(reply?.value.problem ?? '');
+    } catch (error) {
+      setProblem((error as Error).message);
+    }
+  }
+  // The ID lets the exchange recognize a request that is delivered twice.
+  const place = (order: Omit<NewOrder, 'id' | 'placedAt'>) =>
+    ask({ type: 'place', order: { ...order, id: crypto.randomUUID(), placedAt: Math.round(client?.clusterTimeMs ?? 0) } });
+
+  const mine = account.value ?? (account.status === 'live' ? newAccount() : undefined);
   return (
     <main>
-      <Watchlist symbols={symbols} prices={prices} onChange={setSymbols} onOrder={order} />
-      <Orders visitor={visitor} orders={orders} />
-      <History symbols={symbols} />
+      <Header visitor={visitor} online={online.data} nodes={nodes.data} connection={useConnectionStatus()} />
+      <Watchlist symbols={symbols} chosen={symbol} prices={prices} onChange={setSymbols} onChoose={setSymbol} />
+      <Chart symbol={symbol} chart={chart}>
+        <Ticket symbol={symbol} price={prices.data.get(symbol)?.price} problem={problem} onPlace={place} />
+      </Chart>
+      <Balance account={mine} state={account} />
+      <Review text={review.value} onAsk={() => ask({ type: 'review' })} />
+      <Orders orders={mine?.orders ?? []} onCancel={(id) => ask({ type: 'cancel', id })} />
+      <Trades trades={trades} />
     </main>
   );
-}
-
-function History({ symbols }: { symbols: string[] }) {
-  const [chosen, setChosen] = useState('');
-  const symbol = symbols.includes(chosen) ? chosen : (symbols[0] ?? '');
-  // One price a second for the last five minutes, from the same topic as the table.
-  const history = useStream(topics.prices, { filter: { keys: [symbol] }, windowMs: 300_000, sampleMs: 1000 });
-  return <Chart symbols={symbols} symbol={symbol} history={history} onChoose={setChosen} />;
-}
-
-function Header() {
-  const nodes = useTable(topics.nodes);
-  return <Cluster nodes={nodes.data} connection={useConnectionStatus()} />;
 }
 
 createRoot(document.body.appendChild(document.createElement('div'))).render(
   <StrictMode>
     <MillraceProvider connect={logIn}>
-      <Header />
       <Market />
     </MillraceProvider>
   </StrictMode>,

@@ -1,20 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
-export const summary = 'Live data in React: visitors watch a few of 1,000 prices and their own orders, while nodes are killed';
+export const summary = 'A trading page in React with no other database, while its nodes and its exchange are killed';
 
 /** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {
   await example.bundle('page.tsx');
   const origin = await example.reserveOrigin();
   const nodes = await example.startSecuredCluster();
-  await example.start('the exchange', ['exchange.mjs']);
   await example.start('the backend', ['backend.mjs', origin]);
-  const links = { Ann: `${origin}/?visitor=ann`, Ben: `${origin}/?visitor=ben` };
-  await Promise.all([example.untilInterrupted(links), killInTurn(nodes)]);
-}
-
-/** @param {readonly import('../../tools/examples/example-run.js').ExampleNode[]} nodes */
-async function killInTurn(nodes) {
+  await example.start('the exchange', ['exchange.mjs']);
+  await example.start('the simulator', ['simulator.mjs']);
+  void example.untilInterrupted({ Ann: `${origin}/?visitor=ann`, Ben: `${origin}/?visitor=ben` });
   for (;;) {
     for (const node of nodes) {
       await sleep(20_000);
@@ -22,5 +18,7 @@ async function killInTurn(nodes) {
       await sleep(10_000);
       await node.start();
     }
+    await example.kill('the exchange');
+    await example.start('the exchange', ['exchange.mjs']);
   }
 }

@@ -1,203 +1,204 @@
 /** @jsxImportSource react */
 import type { ConnectionStatus, StreamResult, TableResult } from '@millrace/client/react';
-import { memo, useState } from 'react';
-import { allSymbols, type Order, type OrderRequest, type Price } from './model.mjs';
+import type { FormEvent, ReactNode } from 'react';
+import { available } from './account.mjs';
+import { type Account, allSymbols, type NewOrder, type Order, type Trade } from './model.mjs';
 
-const signed = new Intl.NumberFormat('en', { style: 'percent', minimumFractionDigits: 2, signDisplay: 'always' });
-const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+type Price = { price: number; open: number; time: number };
+type State = { status: string; lagMs?: number; error: Error | undefined };
 
-export function Cluster({ nodes, connection }: { nodes: ReadonlyMap<string, string>; connection: ConnectionStatus }) {
-  const { status, nodeId, error } = connection;
-  return (
-    <header>
-      <h1>Millrace Market</h1>
-      <p role="status" aria-label="Connection">
-        {status === 'connected' ? `This page uses node ${nodeId}` : status}
-        {error && `: ${error.message}`}
-      </p>
-      <ul aria-label="Nodes">
-        {[...nodes].sort().map(([id, state]) => (
-          <li key={id} className={`badge ${state === 'active' ? 'live' : 'closed'}`}>
-            node {id} {state === 'active' ? 'up' : 'killed'}
-          </li>
-        ))}
-      </ul>
-    </header>
-  );
-}
+const money = (cents: number) => (cents / 100).toLocaleString('en', { style: 'currency', currency: 'USD' });
+const percent = new Intl.NumberFormat('en', { style: 'percent', minimumFractionDigits: 2, signDisplay: 'always' }).format;
+const clock = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' }).format;
 
-function Freshness({ label, table: { status, lagMs, error } }: { label: string; table: TableResult<string, unknown> }) {
-  return (
-    <p role="status" aria-label={label} className={`badge ${status}`}>
-      {error === undefined ? `${status} · lag ${(lagMs / 1000).toFixed(1)} s` : `${status}: ${error.message}`}
+const Panel = ({ name, title = name, state, children }: { name: string; title?: string; state?: State; children: ReactNode }) => (
+  <section aria-label={name} className={state?.status} style={{ gridArea: name }}>
+    <h2>{title}</h2>
+    <p role="status" className={state && `badge ${state.status}`}>
+      {state?.error?.message ?? state?.status}{' '}
+      {state?.status === 'stale' && state.lagMs ? `${Math.round(state.lagMs / 1000)} s` : ''}
     </p>
-  );
-}
-
-interface WatchlistProps {
-  symbols: string[];
-  prices: TableResult<string, Price>;
-  onChange(symbols: string[]): void;
-  onOrder(request: OrderRequest): Promise<unknown> | undefined;
-}
-
-export function Watchlist({ symbols, prices, onChange, onOrder }: WatchlistProps) {
-  const [problem, setProblem] = useState('');
-  const add = (form: FormData) => {
-    const symbol = String(form.get('symbol')).trim().toUpperCase();
-    setProblem(allSymbols.includes(symbol) ? '' : `There is no symbol "${symbol}". Choose one from the list.`);
-    if (allSymbols.includes(symbol) && !symbols.includes(symbol)) onChange([...symbols, symbol]);
-  };
-  const order = (request: OrderRequest) => {
-    setProblem('');
-    onOrder(request)?.catch((error: Error) => setProblem(`The order failed: ${error.message}`));
-  };
-  return (
-    <section>
-      <div className="title">
-        <h2>
-          Watchlist <small>{symbols.length} of 1,000 symbols</small>
-        </h2>
-        <Freshness label="Prices" table={prices} />
-      </div>
-      <table aria-label="Prices" className={prices.status}>
-        <tbody>
-          {symbols.map((symbol) => (
-            <tr key={symbol}>
-              <th>{symbol}</th>
-              <Quote price={prices.data.get(symbol)} />
-              <td className="actions">
-                {(['buy', 'sell'] as const).map((side) => (
-                  <button key={side} type="button" disabled={!prices.data.has(symbol)} onClick={() => order({ symbol, side })}>
-                    {side}
-                  </button>
-                ))}
-                <button type="button" aria-label="remove" onClick={() => onChange(symbols.filter((other) => other !== symbol))}>
-                  ×
-                </button>
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-      <form action={add}>
-        <input name="symbol" aria-label="Symbol" placeholder="Symbol, such as VERX" list="symbols" autoComplete="off" required />
-        {symbolList}
-        <button type="submit">watch</button>
-        <span role="alert">{problem}</span>
-      </form>
-    </section>
-  );
-}
-
-const symbolList = (
-  <datalist id="symbols">
-    {allSymbols.map((symbol) => (
-      <option key={symbol} value={symbol} />
-    ))}
-  </datalist>
+    {children}
+  </section>
 );
 
-/** One watchlist row: a symbol's price, and a chart of its last 60 prices. React renders it again only when its props change. */
-const Quote = memo(({ price: latest }: { price: Price | undefined }) => {
-  const [history, setHistory] = useState<Price[]>([]);
-  if (latest === undefined) return <td colSpan={3} />;
-  if (latest.time !== history.at(-1)?.time) setHistory([...history.slice(-59), latest]);
-  const values = history.map(({ price }) => price);
-  const [low, high] = [Math.min(...values), Math.max(...values)];
-  const points = values.map((value, index) => `${index},${(high - value) / (high - low || 1)}`).join(' ');
-  const trend = latest.price < latest.open ? 'sell' : 'buy';
-  return (
-    <>
-      <td className={`chart ${trend}`}>
-        <svg viewBox={`0 0 ${values.length} 1`} preserveAspectRatio="none" aria-hidden="true">
-          <polyline points={points} />
-        </svg>
-      </td>
-      <td className="number" data-time={latest.time}>
-        {latest.price.toFixed(2)}
-      </td>
-      <td className={`number ${trend}`}>{signed.format(latest.price / latest.open - 1)}</td>
-    </>
-  );
-});
+type HeaderProps = { visitor: string; connection: ConnectionStatus } & Record<'online' | 'nodes', ReadonlyMap<string, unknown>>;
 
-interface ChartProps {
-  symbols: string[];
+export const Header = ({ visitor, online, nodes, connection: { status, nodeId, error } }: HeaderProps) => (
+  <header>
+    <h1>Millrace Market</h1>
+    <ul aria-label="Online">
+      {[...online.keys()].sort().map((name) => (
+        <li key={name} className={name === visitor ? 'person me' : 'person'}>
+          {name}
+        </li>
+      ))}
+    </ul>
+    <p role="status">{status === 'connected' ? `This page uses node ${nodeId}` : `${status} ${error?.message ?? ''}`}</p>
+    {[...nodes].sort().map(([id, state]) => (
+      <p
+        key={id}
+        className={state === 'active' ? 'badge live' : 'badge closed'}
+      >{`node ${id} ${state === 'active' ? 'up' : 'killed'}`}</p>
+    ))}
+  </header>
+);
+
+type WatchlistProps = { symbols: string[]; chosen: string; prices: TableResult<string, Price> };
+type WatchlistEvents = { onChange(symbols: string[]): void; onChoose(symbol: string): void };
+const symbolOptions = allSymbols.map((symbol) => <option key={symbol}>{symbol}</option>);
+
+export const Watchlist = ({ symbols, chosen, prices, onChange, onChoose }: WatchlistProps & WatchlistEvents) => (
+  <Panel name="Watchlist" state={prices}>
+    <div className="rows">
+      {symbols.map((symbol) => {
+        const { price = 0, open = 1, time } = prices.data.get(symbol) ?? {};
+        return (
+          <button key={symbol} type="button" aria-pressed={symbol === chosen} data-time={time} onClick={() => onChoose(symbol)}>
+            <b>{symbol}</b> <span>{time && money(price)}</span>
+            <span className={price < open ? 'sell' : 'buy'}>{time && percent(price / open - 1)}</span>
+          </button>
+        );
+      })}
+    </div>
+    <select aria-label="Watch" value="" onChange={({ target }) => onChange([...new Set([target.value, ...symbols])])}>
+      <option value="">Watch one of 1,000 symbols</option>
+      {symbolOptions}
+    </select>
+  </Panel>
+);
+
+export function Chart({
+  symbol,
+  chart,
+  children,
+}: {
   symbol: string;
-  history: StreamResult<unknown, Price>;
-  onChoose(symbol: string): void;
+  chart: StreamResult<string, Price | null>;
+  children: ReactNode;
+}) {
+  const prices = chart.records.flatMap(({ value }) => value ?? []);
+  const [low, high] = [Math.min(...prices.map(({ price }) => price)), Math.max(...prices.map(({ price }) => price))];
+  const [start, end] = [prices[0]?.time ?? 0, prices.at(-1)?.time ?? 0];
+  const points = prices
+    .map(({ time, price }) => [(time - start) / (end - start || 1), (high - price) / (high - low || 1)])
+    .join(' ');
+  return (
+    <Panel name="Chart" title={symbol} state={chart}>
+      <svg viewBox="0 0 1 1.1" preserveAspectRatio="none" role="img" aria-label={`${prices.length} prices`}>
+        <polygon points={`0,1.1 ${points} 1,1.1`} />
+        <polyline points={points} />
+      </svg>
+      <small>{prices.length > 0 && `${money(low)} to ${money(high)} since ${clock(start)}`}</small>
+      {children}
+    </Panel>
+  );
 }
 
-export function Chart({ symbols, symbol, history: { records, status, error }, onChoose }: ChartProps) {
-  const prices = records.map(({ value }) => value.price);
-  const [low, high] = [Math.min(...prices), Math.max(...prices)];
-  const [start, end] = [records[0]?.timestamp ?? 0, records.at(-1)?.timestamp ?? 0];
-  const points = records.map(({ timestamp, value }) => [
-    (timestamp - start) / (end - start || 1),
-    (high - value.price) / (high - low || 1),
-  ]);
+type TicketProps = { symbol: string; price: number | undefined; problem: string };
+
+export function Ticket({
+  symbol,
+  price,
+  problem,
+  onPlace,
+}: TicketProps & { onPlace(order: Omit<NewOrder, 'id' | 'placedAt'>): void }) {
+  function submit(event: FormEvent<HTMLFormElement>) {
+    event.preventDefault();
+    const form = new FormData(event.currentTarget, (event.nativeEvent as SubmitEvent).submitter);
+    const side = form.get('side') === 'buy' ? 'buy' : 'sell';
+    const limit = Math.round(100 * Number(form.get('limit')) || (price ?? 0) * (side === 'buy' ? 1.01 : 0.99));
+    onPlace({
+      side,
+      symbol,
+      price: limit,
+      quantity: Number(form.get('quantity')),
+      lifetimeMs: 1000 * Number(form.get('seconds')),
+    });
+  }
   return (
-    <section className="history">
-      <div className="title">
-        <h2>
-          <select aria-label="Chart of" value={symbol} onChange={({ target }) => onChoose(target.value)}>
-            {symbols.map((each) => (
-              <option key={each}>{each}</option>
-            ))}
-          </select>
-          <small>up to five minutes, one price a second</small>
-        </h2>
-        <p role="status" aria-label="History" className={`badge ${status}`}>
-          {status} · {error?.message ?? `${records.length} points`}
-        </p>
-      </div>
-      {records.length > 0 && (
-        <figure className={status}>
-          <svg viewBox="0 0 1 1" preserveAspectRatio="none" role="img" aria-label={`${symbol} between ${low} and ${high}`}>
-            <polyline points={points.join(' ')} />
-          </svg>
-          <p className="note">
-            <span>{high.toFixed(2)}</span>
-            <span>{low.toFixed(2)}</span>
-          </p>
-          <p className="note">
-            <span>{timeOfDay.format(start)}</span>
-            <span>{timeOfDay.format(end)}</span>
-          </p>
-        </figure>
+    <form onSubmit={submit}>
+      <label>
+        Shares <input name="quantity" type="number" min="1" max="10000" defaultValue="10" required />
+      </label>
+      <label>
+        Limit ($) <input name="limit" type="number" min="0.01" max="100000" step="0.01" placeholder="market" />
+      </label>
+      <label>
+        Valid for (s) <input name="seconds" type="number" min="1" max="300" defaultValue="30" required />
+      </label>
+      {['buy', 'sell'].map((side) => (
+        <button key={side} type="submit" name="side" value={side} className={side} disabled={price === undefined}>
+          {side}
+        </button>
+      ))}
+      <p role="alert">{problem}</p>
+    </form>
+  );
+}
+
+export const Balance = ({ account, state }: { account: Account | undefined; state: State }) => (
+  <Panel name="Balance" state={state}>
+    <strong>{account && money(available(account).cash)}</strong>
+    <small>{account && `to spend, and ${money(account.cash - available(account).cash)} reserved`}</small>
+    <ul>
+      {Object.entries(account?.shares ?? {}).map(([symbol, count]) => count > 0 && <li key={symbol}>{`${count} ${symbol}`}</li>)}
+    </ul>
+  </Panel>
+);
+
+export const Review = ({ text, onAsk }: { text: string | undefined; onAsk(): void }) => (
+  <Panel name="Analyst">
+    <blockquote>{text}</blockquote>
+    <button type="button" onClick={onAsk}>
+      Review my account
+    </button>
+  </Panel>
+);
+
+export const Orders = ({ orders, onCancel }: { orders: Order[]; onCancel(id: string): void }) => (
+  <Panel name="Orders" title="Your orders">
+    <ol className="rows">
+      {orders.map(({ id, side, quantity, symbol, price, status, problem, placedAt, lifetimeMs }) => (
+        <li key={id}>
+          <b>
+            <span className={side}>{side}</span> {quantity} {symbol}
+          </b>{' '}
+          <span>{money(price)}</span>
+          <span>
+            <i className={`badge ${status}`} title={problem}>
+              {status}
+            </i>
+          </span>
+          <small>{status === 'open' ? `until ${clock(placedAt + lifetimeMs)}` : clock(placedAt)}</small>
+          <span>
+            {status === 'open' && (
+              <button type="button" onClick={() => onCancel(id)}>
+                cancel
+              </button>
+            )}
+          </span>
+        </li>
+      ))}
+    </ol>
+  </Panel>
+);
+
+export const Trades = ({ trades }: { trades: StreamResult<string, Trade | null> }) => (
+  <Panel name="Trades" title="All trades" state={trades}>
+    <ol className="rows">
+      {trades.records.toReversed().map(
+        ({ key, timestamp, value }) =>
+          value && (
+            <li key={key} data-id={key}>
+              <b className={value.side}>{`${value.quantity} ${value.symbol}`}</b> <span>{money(value.price)}</span>
+              <small>{clock(timestamp)}</small>
+            </li>
+          ),
       )}
-    </section>
-  );
-}
-
-export function Orders({ visitor, orders }: { visitor: string; orders: TableResult<string, Order> }) {
-  const other = visitor === 'ann' ? 'ben' : 'ann';
-  const newest = [...orders.data].sort(([, a], [, b]) => b.time - a.time).slice(0, 10);
-  return (
-    <section>
-      <div className="title">
-        <h2>{visitor}’s orders</h2>
-        <Freshness label="Orders" table={orders} />
-      </div>
-      <table aria-label="Orders" className={orders.status}>
-        <tbody>
-          {newest.map(([key, { symbol, side, price, time }]) => (
-            <tr key={key}>
-              <td className={side}>{side}</td>
-              <th>{symbol}</th>
-              <td className="number">{price.toFixed(2)}</td>
-              <td className="number note">{timeOfDay.format(time)}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-      <p className="note">
-        This page’s token can read only the keys that start with <code>{visitor}/</code>.{' '}
-        <a href={`/?visitor=${other}`} target="_blank" rel="noreferrer">
-          Open as {other}
-        </a>
-      </p>
-    </section>
-  );
-}
+    </ol>
+    <button type="button" disabled={!trades.hasOlder} onClick={trades.loadOlder}>
+      Older trades
+    </button>
+  </Panel>
+);

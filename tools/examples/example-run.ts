@@ -98,7 +98,7 @@ export class ExampleRun {
         ...['--gateway', gateway, '--peer', peers[index] ?? '', '--kafka', 'SASL_SSL://127.0.0.1:0'],
         ...['--shards', '1', '--log-level', 'error', ...this.#originsOption],
       ];
-      return { start: async () => void (await this.start(name, program)), kill: () => this.#kill(name) };
+      return { start: async () => void (await this.start(name, program)), kill: () => this.kill(name) };
     });
     await Promise.all(nodes.map((node) => node.start()));
     const admin = parseEnv(readFileSync(join(this.directory, 'secure/admin.env'), 'utf8')) as NodeJS.ProcessEnv;
@@ -134,6 +134,17 @@ export class ExampleRun {
         onFirstLine(first);
       }),
     );
+  }
+
+  /** Kills a program that `start` has started. The example continues. */
+  async kill(name: string): Promise<void> {
+    const child = this.#named.get(name);
+    if (child === undefined) return;
+    console.log(`killing ${name} with SIGKILL`);
+    this.#named.delete(name);
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    this.#children.delete(child);
   }
 
   /** Runs a program to its end and shows its output, unless it is `quiet`. If it fails, the example ends. */
@@ -178,16 +189,6 @@ export class ExampleRun {
 
   get #originsOption(): readonly string[] {
     return this.#origins.length > 0 ? ['--origins', this.#origins.join(',')] : [];
-  }
-
-  async #kill(name: string): Promise<void> {
-    const child = this.#named.get(name);
-    if (child === undefined) return;
-    console.log(`killing ${name} with SIGKILL`);
-    this.#named.delete(name);
-    child.kill('SIGKILL');
-    await once(child, 'exit');
-    this.#children.delete(child);
   }
 
   #spawn([file, ...args]: Program, stdout: 'pipe' | 'inherit' | 'ignore'): ChildProcess {

@@ -1,17 +1,19 @@
 import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { connect } from '@millrace/client';
 import type { Browser, Page } from 'playwright-core';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { startSlowLink } from '../../../bench/load/slow-link.js';
 import { allSymbols } from '../../../examples/market/model.mjs';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { startExample } from '../../support/example.js';
+import { auditMarket } from '../../support/market.js';
 import { launch } from './chromium.js';
 
 // Runs what `npm run example` runs. SCREENSHOT_FILE names a file for a picture of the page.
 
 removeDirectoriesAfterwards();
-vi.setConfig({ testTimeout: 400_000 });
+vi.setConfig({ testTimeout: 600_000 });
 
 const patiently = { timeout: 120_000 };
 
@@ -26,24 +28,43 @@ async function startMarket() {
 const gatewaysOf = async (origin: string) => (await (await fetch(`${origin}/gateways`)).text()).split(',');
 
 async function open(browser: Browser, url: string, gateways?: string): Promise<Page> {
-  const page = await browser.newPage({ viewport: { width: 1060, height: 760 }, deviceScaleFactor: 1.5 });
+  const page = await browser.newPage({ viewport: { width: 1200, height: 750 }, deviceScaleFactor: 1.25 });
   const errors: Error[] = [];
   page.on('pageerror', (error) => errors.push(error));
   onTestFinished(() => expect(errors).toEqual([]));
   if (gateways !== undefined) await page.route('**/gateways', (route) => route.fulfill({ body: gateways }));
   await page.goto(url);
-  await expectStatus(page, 'Prices', /^live · lag/);
+  await expectStatus(page, 'Watchlist', /^live/);
   return page;
 }
 
-const status = async (page: Page, name: string) => (await page.locator(`[role=status][aria-label=${name}]`).textContent()) ?? '';
+const panel = (page: Page, name: string) => page.getByRole('region', { name });
 const expectStatus = (page: Page, name: string, expected: RegExp) =>
-  expect.poll(() => status(page, name), patiently).toMatch(expected);
-const symbolsIn = (page: Page, table: string) => page.locator(`table[aria-label=${table}] th`).allInnerTexts();
-const click = (page: Page, symbol: string, name: string) =>
-  page.getByRole('row', { name: symbol }).getByRole('button', { name }).click();
+  expect.poll(() => panel(page, name).getByRole('status').textContent(), patiently).toMatch(expected);
+const connection = (page: Page) => page.locator('header').getByRole('status').textContent();
+const click = (page: Page, name: string) => page.getByRole('button', { name }).first().click();
+const expectText = (page: Page, name: string, expected: RegExp) =>
+  expect.poll(async () => (await panel(page, name).allInnerTexts()).join().replace(/\s+/g, ' '), patiently).toMatch(expected);
+const online = (page: Page) => page.getByRole('list', { name: 'Online' }).getByRole('listitem').allTextContents();
+const statuses = (page: Page) => panel(page, 'Orders').locator('.badge').allTextContents();
+const tradeIds = (page: Page) =>
+  page.evaluate<string[]>(`[...document.querySelectorAll('[data-id]')].map((row) => row.dataset.id)`);
 
-/** When the exchange published each of the prices that the page shows. */
+async function fillIn(page: Page, symbol: string, shares: number, limit = '', seconds = 300): Promise<void> {
+  await click(page, symbol);
+  await page.getByLabel('Shares').fill(String(shares));
+  await page.getByLabel('Limit').fill(limit);
+  await page.getByLabel('Valid for').fill(String(seconds));
+}
+
+async function buyNow(page: Page, symbol: string, shares: number): Promise<void> {
+  // No price reaches this limit.
+  await fillIn(page, symbol, shares, '400');
+  await click(page, 'buy');
+  await expectText(page, 'Orders', new RegExp(`buy ${shares} ${symbol} \\S+ filled`));
+}
+
+/** When the simulator published each of the prices that the page shows. */
 const timesScript = `[...document.querySelectorAll('[data-time]')].map(({ dataset }) => Number(dataset.time))`;
 
 /** Waits until the page shows `count` prices, all of which were published after this call. */
@@ -53,58 +74,101 @@ async function expectNewPrices(page: Page, count: number): Promise<void> {
   await expect.poll(newPrices, patiently).toHaveLength(count);
 }
 
-test('two visitors see only their own orders, prices continue when a node is killed, and Ctrl-C cleans up', async () => {
+test('visitors trade on the page while nodes and the exchange are killed, no money is lost, and Ctrl-C cleans up', async () => {
   const { browser, origin, output, interrupt, exited, temporary } = await startMarket();
+  const gateways = await gatewaysOf(origin);
+  const admin = await connect(gateways, { auth: { username: 'admin', password: /password (\w+)/.exec(output())?.[1] ?? '' } });
+  onTestFinished(() => admin.destroy());
   const ann = await open(browser, `${origin}/?visitor=ann`);
+  const otherTab = await open(browser, `${origin}/?visitor=ann`);
   const ben = await open(browser, `${origin}/?visitor=ben`);
+  await expect.poll(() => online(ann), patiently).toEqual(['ann', 'ben']);
 
-  await click(ann, 'BOLX', 'remove');
-  for (const symbol of ['verx', 'KAPQ']) {
-    await ann.getByLabel('Symbol').fill(symbol);
-    await ann.getByRole('button', { name: 'watch' }).click();
-  }
-  await expect.poll(() => symbolsIn(ann, 'Prices')).toEqual(['DATQ', 'LUMX', 'TORQ', 'ZENX', 'VERX', 'KAPQ']);
-  await expectNewPrices(ann, 6);
+  // Two tabs race for the balance. No price falls to this limit, so the winner stays open.
+  const tabs = [ann, otherTab];
+  for (const tab of tabs) await fillIn(tab, 'BOLX', 6000, '1');
+  await Promise.all(tabs.map((tab) => click(tab, 'buy')));
+  for (const tab of tabs) await expect.poll(() => statuses(tab), patiently).toEqual(['rejected', 'open']);
+  const alerts = async () => (await Promise.all(tabs.map((tab) => tab.getByRole('alert').textContent()))).sort();
+  await expect.poll(alerts, patiently).toEqual(['', 'You do not have enough cash.']);
+  await expectText(ann, 'Balance', /\$4,000.00 to spend, and \$6,000.00 reserved/);
+  await click(otherTab, 'cancel');
+  await expectText(ann, 'Balance', /\$10,000.00 to spend, and \$0.00 reserved/);
+  await otherTab.close();
 
-  const place = async (page: Page, symbol: string, side: string) => {
-    await click(page, symbol, side);
-    await expect.poll(() => symbolsIn(page, 'Orders'), patiently).toContain(symbol);
-  };
-  await place(ann, 'LUMX', 'buy');
-  await place(ben, 'BOLX', 'sell');
-  await place(ann, 'VERX', 'sell');
-  await place(ann, 'DATQ', 'buy');
+  await fillIn(ann, 'DATQ', 25, '12.50', 2);
+  await click(ann, 'buy');
+  await expect.poll(() => statuses(ann), patiently).toEqual(['expired', 'rejected', 'cancelled']);
+  await expectText(ann, 'Balance', /\$10,000.00 to spend/);
+
+  await buyNow(ben, 'TORQ', 3);
+  await fillIn(ben, 'TORQ', 4, '1');
+  await click(ben, 'sell');
+  await ben.getByText('You have 3 TORQ to sell.').waitFor(patiently);
+  await ann.getByLabel('Watch', { exact: true }).selectOption('VERX');
+  await expectNewPrices(ann, 9);
+  await ann.reload();
+
+  // The reply grows, and continues in a page that is loaded meanwhile.
+  await click(ben, 'Review my account');
+  await expectText(ben, 'Analyst', /Your shares make up \d+%/);
+  await ben.reload();
+  await expectText(ben, 'Analyst', /You hold 1 of 1,000 symbols.*you miss nothing\./);
+  expect(await panel(ann, 'Analyst').locator('blockquote').textContent()).toBe('');
 
   // The example kills each node in turn, so it soon kills the one that this page uses.
-  const [, nodeId] = /node (\d)/.exec(await status(ann, 'Connection')) ?? [];
-  await ann.getByText(`node ${nodeId} killed`).waitFor(patiently);
-  await expectNewPrices(ann, 6);
-  await expectStatus(ann, 'Connection', new RegExp(`uses node [^${nodeId}]`));
-  await place(ann, 'ZENX', 'buy');
-  await expectStatus(ann, 'Prices', /^live/);
-  await ann.getByLabel('Chart of').selectOption('LUMX');
-  await expectStatus(ann, 'History', /^live · \d{2,} points/);
-  const screenshot = process.env['SCREENSHOT_FILE'];
-  if (screenshot !== undefined) await ann.mouse.click(0, 0).then(() => ann.screenshot({ path: screenshot }));
-  await place(ben, 'TORQ', 'buy');
+  await buyNow(ann, 'LUMX', 10);
+  await buyNow(ann, 'KAPQ', 5);
+  await fillIn(ann, 'GEMX', 40, '15');
+  await click(ann, 'buy');
+  await expectText(ann, 'Balance', /\$600.00 reserved/);
+  const [, nodeId] = /node (\d)/.exec((await connection(ann)) ?? '') ?? [];
   await ann.getByText(`node ${nodeId} up`).waitFor(patiently);
-  expect(output()).toContain(`killing node ${nodeId}`);
+  await ann.getByText(`node ${nodeId} killed`).waitFor(patiently);
+  await expectNewPrices(ann, 8);
+  await expect.poll(() => connection(ann), patiently).toMatch(new RegExp(`uses node [^${nodeId}]`));
+  await buyNow(ann, 'ZENX', 8);
+  await expect.poll(() => ann.getByRole('img').getAttribute('aria-label'), patiently).toMatch(/^\d{2,} prices/);
+  await ann.evaluate(`{
+    const quote = document.querySelector('blockquote');
+    window.reviews = new Set();
+    new MutationObserver(() => reviews.add(quote.textContent)).observe(quote, { subtree: true, characterData: true });
+  }`);
+  await click(ann, 'Review my account');
+  await expectText(ann, 'Analyst', /move at random/);
+  const screenshot = process.env['SCREENSHOT_FILE'];
+  if (screenshot !== undefined) {
+    await ann.getByLabel('Limit').clear();
+    await ann.mouse.click(0, 0).then(() => ann.screenshot({ path: screenshot }));
+  }
+  await expectText(ann, 'Analyst', /you miss nothing\./);
+  expect(await ann.evaluate('reviews.size')).toBeGreaterThan(2);
 
-  // Orders have one partition, so each page's last order arrived after the other's earlier ones would have.
-  await place(ann, 'KAPQ', 'buy');
-  expect(await symbolsIn(ann, 'Orders')).toEqual(['KAPQ', 'ZENX', 'DATQ', 'VERX', 'LUMX']);
-  expect(await symbolsIn(ben, 'Orders')).toEqual(['TORQ', 'BOLX']);
-  await ben.reload();
-  await expect.poll(() => symbolsIn(ben, 'Orders'), patiently).toEqual(['TORQ', 'BOLX']);
+  await expect.poll(output, patiently).toContain('killing the exchange');
+  await buyNow(ben, 'MINQ', 2);
+  expect(await statuses(ben)).toEqual(['filled', 'rejected', 'filled']);
+  await ben.close();
+  await expect.poll(() => online(ann), patiently).toEqual(['ann']);
 
-  const gateways = await gatewaysOf(origin);
+  // Older pages join the list without a gap or a repeat.
+  expect(await tradeIds(ann)).toHaveLength(12);
+  for (const count of [24, 36]) {
+    await expect.poll(async () => (await admin.history('trades')).records.length, patiently).toBeGreaterThan(count);
+    await click(ann, 'Older trades');
+    await expect.poll(() => tradeIds(ann), patiently).toHaveLength(count);
+  }
+  const shown = (await tradeIds(ann)).reverse();
+  const { tape, accounts } = await auditMarket(admin);
+  expect(tape.join()).toContain(shown.join());
+  expect(accounts.get('ann')?.shares).toEqual({ LUMX: 10, KAPQ: 5, ZENX: 8 });
+  expect(accounts.get('ben')?.shares).toEqual({ TORQ: 3, MINQ: 2 });
+
   interrupt();
   expect(await exited).toEqual([0, null]);
   expect(readdirSync(temporary)).toEqual([]);
   for (const url of [origin, ...gateways.map((gateway) => `http://${gateway}`)]) await expect(fetch(url)).rejects.toThrow();
-  await expectStatus(ann, 'Prices', /^stale/);
-  await expectStatus(ann, 'History', /^stale/);
-  await expectStatus(ann, 'Connection', /^reconnecting/);
+  for (const name of ['Watchlist', 'Chart', 'Balance']) await expectStatus(ann, name, /^stale/);
+  await expect.poll(() => connection(ann), patiently).toMatch(/^reconnecting/);
 });
 
 test('a page skips old prices after a freeze and on a slow link, and says when it is behind', async () => {
@@ -140,7 +204,7 @@ test('a page skips old prices after a freeze and on a slow link, and says when i
   const thawedAt = Date.now();
   await session.send('Debugger.resume');
   expect(await oldPricesShown(thawedAt)).toBeLessThanOrEqual(8);
-  await expectStatus(page, 'Prices', /^live/);
+  await expectStatus(page, 'Watchlist', /^live/);
 
   // After 30 s at this rate, a queue of all updates would hold 32 prices for each symbol.
   limitTo(6000);
@@ -151,8 +215,8 @@ test('a page skips old prices after a freeze and on a slow link, and says when i
 
   // At this rate, one price for each symbol takes more than 10 s.
   limitTo(500);
-  await expectStatus(page, 'Prices', /^stale · lag ([3-9]|\d\d+)\./);
+  await expectStatus(page, 'Watchlist', /^stale ([3-9]|\d\d+) s/);
   limitTo(Number.POSITIVE_INFINITY);
-  await expectStatus(page, 'Prices', /^live/);
+  await expectStatus(page, 'Watchlist', /^live/);
   await expectNewPrices(page, count);
 });
