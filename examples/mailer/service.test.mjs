@@ -46,8 +46,9 @@ test('a message gets a ticket and is delivered', async () => {
   await expect.poll(() => attempts, patience).toContain('ann@example.com');
 });
 
-test('the caller learns that an address is invalid', async () => {
-  await expect(send('ann')).rejects.toMatchObject({ name: 'RequestFailedError', remoteName: 'TypeError' });
+test('the caller learns that an address is invalid or blocked', async () => {
+  await expect(send('ann')).rejects.toThrow('to: Invalid email address');
+  await expect(send('ann@spam.example')).rejects.toMatchObject({ name: 'RequestFailedError', remoteName: 'RangeError' });
 });
 
 test('a postponed message is tried again', async () => {

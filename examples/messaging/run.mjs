@@ -1,4 +1,4 @@
-export const summary = 'Messaging between services: a shop changes its schema while billing keeps running';
+export const summary = 'Requests between services: a shop changes its schema while billing keeps running';
 
 /** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {

@@ -25,16 +25,11 @@ const valueSerializer = await registry.serializer({ topic: 'orders', schema: rel
 const client = await connect(gateway);
 /** @type {import('@millrace/client').Deserializer<import('./schemas.mjs').Payment>} */
 const valueDeserializer = registry.deserializer({ readerSchema: payment });
-const payments = client.consumer({ topics: ['payments'], from: 'end', valueDeserializer });
-// Subscribe first, so that a quick response is not missed.
-await payments.ready();
-
+console.log(`shop ${number}: ordering ${JSON.stringify(release.order)}`);
 const id = randomUUID();
-await client.producer({ valueSerializer }).send({ topic: 'orders', key: id, value: { id, ...release.order } });
-console.log(`shop ${number}: ordered ${JSON.stringify(release.order)}`);
-for await (const { value } of payments) {
-  if (value.order_id !== id) continue;
-  console.log(`shop ${number}: the ${release.order.item} is ${value.status}`);
-  break;
-}
+const { value } = await client.request(
+  { topic: 'orders', key: id, value: { id, ...release.order } },
+  { replyTopic: 'payments', valueSerializer, valueDeserializer },
+);
+console.log(`shop ${number}: the ${release.order.item} is ${value.status}`);
 await client.close();

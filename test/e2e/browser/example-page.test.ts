@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -14,10 +14,9 @@ import { killAll, startNode } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
 import { launch } from './chromium.js';
 
-// Tests examples/page and the README's dashboard, served by a web server other than the node, and the SDK inside such a page.
+// Tests the README's dashboard, and the SDK inside a page that a web server other than the node serves.
 
-const html = readFileSync(new URL('../../../examples/page/index.html', import.meta.url));
-const server = createServer((_, reply) => reply.setHeader('content-type', 'text/html').end(html));
+const server = createServer((_, reply) => reply.setHeader('content-type', 'text/html').end('<!doctype html>'));
 const data = mkdtempSync(join(tmpdir(), 'millrace-page-'));
 /** Starts a node with one shard, because the subject of these tests is the page. */
 const startSmallNode = (name: string, options: readonly string[] = []) =>
@@ -44,46 +43,21 @@ afterAll(async () => {
   rmSync(data, { recursive: true, force: true });
 });
 
-test('the example page connects two browsers across a node restart, and is rejected by a node that does not allow its origin', async () => {
-  const options = ['--origins', `https://other.example,${origin}`];
-  const node = await startSmallNode('a', options);
-  const open = async () => {
-    const opened = await (await browser.newContext()).newPage();
-    await opened.goto(`${origin}/?gateway=${node.gateway}`);
-    return opened;
-  };
-  const [ann, ben] = await Promise.all([open(), open()]);
-  const sendMessage = async (from: typeof ann, message: string) => {
-    await from.getByRole('textbox', { name: 'Message' }).fill(message);
-    await from.getByRole('button', { name: 'Send' }).click();
-    await from.getByRole('status').filter({ hasText: 'is stored (fsync)' }).waitFor();
-  };
-  const messages = (of: typeof ann) => of.getByRole('list', { name: 'Messages' }).getByRole('listitem');
-  await ann.getByRole('status').filter({ hasText: 'connected' }).waitFor();
-  await sendMessage(ann, 'hello');
-  await expect.poll(() => messages(ben).allInnerTexts()).toEqual(['hello']);
-  await node.kill('SIGKILL');
-  await startSmallNode('a', [...options, '--gateway', node.gateway]);
-  await sendMessage(ben, 'still here');
-  for (const each of [ann, ben]) await expect.poll(() => messages(each).allInnerTexts()).toEqual(['hello', 'still here']);
-
-  const strict = await startSmallNode('b');
-  const rejectedPage = await (await browser.newContext()).newPage();
-  const rejected = rejectedPage.waitForResponse(`${strict.url}/sdk.js`);
-  await rejectedPage.goto(`${origin}/?gateway=${strict.gateway}`);
-  expect((await rejected).status()).toBe(403);
-  await rejectedPage
-    .getByRole('status')
-    .filter({ hasText: `--origins ${origin}` })
-    .waitFor();
+test('a page cannot import the SDK from a node that does not allow its origin', async () => {
+  const node = await startSmallNode('b', ['--origins', 'https://other.example']);
+  const page = await (await browser.newContext()).newPage();
+  await page.goto(origin);
+  const response = page.waitForResponse(`${node.url}/sdk.js`);
+  await expect(page.evaluate(`import('${node.url}/sdk.js')`)).rejects.toThrow('sdk.js');
+  expect((await response).status()).toBe(403);
 });
 
 test('a table in a page has the latest committed value of each key, live and across a node restart', async () => {
-  const options = ['--origins', origin, ...smallInternalTopics];
+  const options = ['--origins', `https://other.example,${origin}`, ...smallInternalTopics];
   const node = await startSmallNode('c', options);
   const page = await (await browser.newContext()).newPage();
   const load = async () => {
-    await page.goto(`${origin}/?gateway=${node.gateway}`);
+    await page.goto(origin);
     await page.evaluate(`(async () => {
       const { connect, text } = await import('${node.url}/sdk.js');
       const client = await connect('${node.gateway}');
@@ -136,7 +110,7 @@ test('two tabs work on a queue, and the job of a closed tab goes to the other be
     await client.producer({ compression }).send({ topic: 'jobs', value: compression.padEnd(1000) });
   const openWorker = async () => {
     const page = await (await browser.newContext()).newPage();
-    await page.goto(`${origin}/?gateway=${node.gateway}`);
+    await page.goto(origin);
     await page.evaluate(`(async () => {
       const { connect, text } = await import('${node.url}/sdk.js');
       const options = { group: 'tabs', topics: ['jobs'], from: 'beginning', valueDeserializer: text.deserialize };

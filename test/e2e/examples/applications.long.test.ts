@@ -13,7 +13,7 @@ test('an unknown example is a usage error, and --list names the known ones', asy
   expect(await (await startExample('nonsense')).exited).toEqual([2, null]);
   const { exited, output } = await startExample('--list');
   await exited;
-  expect(output()).toMatch(/^ {2}commit-log +A commit log/m);
+  expect(output()).toMatch(/^ {2}market +A trading page/m);
 });
 
 test('metrics: summarizes the samples of both agents, and known samples exactly', async () => {
@@ -44,17 +44,4 @@ test('messaging: billing handles a newer order, and an incompatible shop does no
   expect(output()).toContain('shop 1: the teapot is PAID');
   expect(output()).toContain('shop 2: the piano is DECLINED');
   expect(output()).toMatch(/shop 3: may not start: .*cents/);
-});
-
-test('commit-log: one of two competing transfers wins, and a replay gives the same balances', async () => {
-  const { output, exited } = await startExample('commit-log');
-  expect(await exited).toEqual([0, null]);
-  expect(output()).toContain('transfer ada bob 30: ada 70, bob 30 (entries replayed: 1)');
-  expect(
-    output()
-      .match(/(?<=transfer ada eve 50: ).*(?= \()/g)
-      ?.sort(),
-  ).toEqual(['ada 20, bob 30, eve 50', 'rejected']);
-  expect(output()).toContain('show: ada 20, bob 30, eve 50 (entries replayed: 4)');
-  expect(output()).toContain('show 2: ada 70, bob 30 (entries replayed: 2)');
 });

@@ -1,7 +1,6 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '@millrace/client';
-import { transformSync } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { root } from '../../support/cli/command-wrapper.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -9,7 +8,7 @@ import { killAll } from '../../support/node-process.mjs';
 import { type ExampleFolder, examples, prepareExamples, shipped } from './example-folder.js';
 
 // Runs the programs in examples/ as a reader would, in the order of its README. Those that use groups, queues and transactions
-// are in delivery.long.test.ts. The example page is tested in test/e2e/browser.
+// are in delivery.long.test.ts.
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -84,13 +83,6 @@ test('the resume example counts each order once across Ctrl-C and kill -9', asyn
   await order(10_000);
   await runUntil('SIGINT', 11_451);
   await client.close();
-});
-
-test('the typed example prints its reading', async () => {
-  // Strips the types, as Node 22.18 does. They are checked with the rest of the repository.
-  const { code } = transformSync(readFileSync(join(folder.path, 'typed.ts'), 'utf8'), { loader: 'ts', format: 'esm' });
-  writeFileSync(join(folder.path, 'typed.mjs'), code);
-  expect(await example('typed.mjs')).toBe('roof: 21.5 °C\n');
 });
 
 test('the REST example creates, writes, reads and deletes a topic', async () => {

@@ -61,7 +61,8 @@ function readmeProgram(): string {
   const names = [...imports].flatMap((line) => /\{ (.*) \} from '@millrace\/client'/.exec(line)?.[1]?.split(', ') ?? []);
   const others = [...imports].filter((line) => !line.includes('@millrace/client'));
   const given =
-    'client: Client, producer: Producer, consumer: Consumer, lines: string[], stock: DeclaredTopic<{ count: number }>';
+    'client: Client, producer: Producer, consumer: Consumer, lines: string[], stock: DeclaredTopic<{ count: number }>, ' +
+    'orders: DeclaredTopic, emails: DeclaredTopic';
   const functions = blocks.map((code, index) => {
     const body = code.replace(/^import .*$/gm, '');
     const own = given.split(', ').filter((one) => !body.includes(`const ${one.split(':')[0]} =`));
