@@ -62,7 +62,7 @@ async function review(visitor) {
   for (let count = 1; count <= words.length; count++) {
     await sleep(120);
     // Once a newer review has written to the key, the conflict ends this one.
-    const value = words.slice(0, count).join(' ');
+    const value = words.slice(0, count).join(' ') + (count < words.length ? ' …' : '');
     ({ offset } = await producer.send({ topic: topics.reviews, key: visitor, value, ifOffset: offset }));
   }
 }

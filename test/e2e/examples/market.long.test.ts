@@ -79,9 +79,11 @@ test('money is conserved and each order closes once, while two exchanges are kil
     const client = await logIn(visitor);
     for (let step = 0; isRunning; step++) {
       const price = [9000, 10_000, 11_000][step % 3] ?? 0;
-      const order = newOrder({ side: step % 2 ? 'sell' : 'buy', quantity: 10 + (step % 5) * 10, price, lifetimeMs: 1000 });
+      const isCancelled = step % 7 < 2;
+      const lifetimeMs = isCancelled ? 300_000 : 1000 + (step % 4) * 1000;
+      const order = newOrder({ side: step % 2 ? 'sell' : 'buy', quantity: 10 + (step % 5) * 10, price, lifetimeMs });
       problems.set(order.id, await place(client, visitor, order));
-      if (step % 7 < 2) await ask(client, visitor, { type: 'cancel', id: order.id });
+      if (isCancelled) await ask(client, visitor, { type: 'cancel', id: order.id });
       await sleep(200);
     }
   }
