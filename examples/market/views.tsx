@@ -125,7 +125,7 @@ export function Ticket({
         Limit ($) <input name="limit" type="number" min="0.01" max="100000" step="0.01" placeholder="market" />
       </label>
       <label>
-        Valid for (seconds) <input name="seconds" type="number" min="1" max="300" defaultValue="30" required />
+        Valid for (s) <input name="seconds" type="number" min="1" max="300" defaultValue="30" required />
       </label>
       {['buy', 'sell'].map((side) => (
         <button key={side} type="submit" name="side" value={side} className={side} disabled={price === undefined}>

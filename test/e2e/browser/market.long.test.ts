@@ -28,7 +28,7 @@ async function startMarket() {
 const gatewaysOf = async (origin: string) => (await (await fetch(`${origin}/gateways`)).text()).split(',');
 
 async function open(browser: Browser, url: string, gateways?: string): Promise<Page> {
-  const page = await browser.newPage({ viewport: { width: 1200, height: 768 }, deviceScaleFactor: 1.25 });
+  const page = await browser.newPage({ viewport: { width: 1200, height: 776 }, deviceScaleFactor: 1.25 });
   const errors: Error[] = [];
   page.on('pageerror', (error) => errors.push(error));
   onTestFinished(() => expect(errors).toEqual([]));
