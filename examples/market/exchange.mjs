@@ -15,7 +15,7 @@ const accounts = client.table(topics.accounts);
 
 /** @param {string} visitor @param {NewOrder} order @param {number} receivedAt */
 async function placeOrder(visitor, order, receivedAt) {
-  if (Math.abs(order.placedAt - receivedAt) > 60_000) return { problem: 'The order’s time is wrong.' };
+  if (Math.abs(order.placedAt - receivedAt) > 120_000) return { problem: 'The order’s time is wrong.' };
   // The expiry comes first, so that no crash leaves an order without one.
   const job = { id: `${visitor}/${order.id}`, at: order.placedAt + order.lifetimeMs };
   await client.schedule({ topic: topics.expiries, key: visitor, value: order }, job);

@@ -50,7 +50,8 @@ function Market() {
   async function ask(value: Request) {
     setProblem('');
     try {
-      const reply = await client?.request({ topic: topics.requests, key: visitor, value });
+      // Until the timeout, a restarted exchange runs the requests that a crash has interrupted.
+      const reply = await client?.request({ topic: topics.requests, key: visitor, value }, { timeoutMs: 120_000 });
       setProblem(reply?.value.problem ?? '');
     } catch (error) {
       setProblem((error as Error).message);
