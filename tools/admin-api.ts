@@ -77,7 +77,10 @@ function checksOf(schema: JsonSchema): JsonSchema {
 
 /** The SDK's methods also take a declaration where a request names a topic. */
 const withTopics = (type: string) =>
-  type.replace(/\btopic(\??): string/g, 'topic$1: Topic').replace('PartitionSelection', '$&<Topic>');
+  type
+    .replace(/\btopic(\??): string/g, 'topic$1: Topic')
+    .replace(/(Topics\?: ReadonlyArray<)string \|/g, '$1Topic |')
+    .replace('PartitionSelection', '$&<Topic>');
 
 function methodType(writer: TypeWriter, operation: AdminOperation, { arguments: names = [], result }: Signature): string {
   const { properties = {}, required = [] } = shown(requestOf(operation));

@@ -2131,13 +2131,13 @@ export interface AdminCalls<Topic = string> {
     /** Names the holder of a limited token, which gets its own quotas and can be revoked. */
     readonly subject?: string | undefined;
     /** Limits the token to these topics, or to some of their keys. */
-    readonly readTopics?: ReadonlyArray<string | {
+    readonly readTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
     }> | undefined;
     /** Limits the token to these topics, or to some of their keys. */
-    readonly writeTopics?: ReadonlyArray<string | {
+    readonly writeTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
@@ -2224,7 +2224,7 @@ export interface AdminCalls<Topic = string> {
     /** Keys in PEM format, for a backend that signs tokens itself. */
     readonly publicKeys?: ReadonlyArray<string> | undefined;
     /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
-    readonly readTopics?: ReadonlyArray<string | {
+    readonly readTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
@@ -2232,7 +2232,7 @@ export interface AdminCalls<Topic = string> {
       readonly when?: Readonly<Record<string, string | boolean>> | undefined;
     }> | undefined;
     /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
-    readonly writeTopics?: ReadonlyArray<string | {
+    readonly writeTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
@@ -2527,7 +2527,7 @@ export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describ
     /** Keys in PEM format, for a backend that signs tokens itself. */
     readonly publicKeys?: ReadonlyArray<string> | undefined;
     /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
-    readonly readTopics?: ReadonlyArray<string | {
+    readonly readTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
@@ -2535,7 +2535,7 @@ export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describ
       readonly when?: Readonly<Record<string, string | boolean>> | undefined;
     }> | undefined;
     /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
-    readonly writeTopics?: ReadonlyArray<string | {
+    readonly writeTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
