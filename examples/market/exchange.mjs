@@ -50,7 +50,7 @@ async function trade([visitor, { orders, unpublishedTrades }]) {
   }
 }
 
-/** Streams a reply word by word, as a language model would. The page shows the key's latest value. @param {string} visitor */
+/** Streams a reply in pieces, as a language model would. The page shows the key's latest value. @param {string} visitor */
 async function review(visitor) {
   const account = (await client.get(topics.accounts, visitor))?.value ?? newAccount();
   const held = Object.entries(account.shares).filter(([, count]) => count > 0);
@@ -59,8 +59,8 @@ async function review(visitor) {
     reserve $${((account.cash - available(account).cash) / 100).toFixed(2)}. You hold ${held.length} of 1,000 symbols. Their
     prices move at random, so no strategy will help you. Reload the page while I write, and you miss nothing.`.split(/\s+/);
   let { offset } = await producer.send({ topic: topics.reviews, key: visitor, value: '' });
-  for (let count = 1; count <= words.length; count++) {
-    await sleep(120);
+  for (let count = 3; count < words.length + 3; count += 3) {
+    await sleep(300);
     // Once a newer review has written to the key, the conflict ends this one.
     const value = words.slice(0, count).join(' ') + (count < words.length ? ' …' : '');
     ({ offset } = await producer.send({ topic: topics.reviews, key: visitor, value, ifOffset: offset }));
