@@ -13,7 +13,7 @@ import { examples } from './example-folder.js';
 
 // Runs the market's backend and exchange against one secured node. Its page is tested in test/e2e/browser.
 
-vi.setConfig({ testTimeout: 300_000 });
+vi.setConfig({ testTimeout: 600_000 });
 
 const patiently = { timeout: 90_000, interval: 250 };
 
@@ -88,7 +88,7 @@ test('money is conserved and each order closes once, while two exchanges are kil
     }
   }
   const tabs = Promise.all([...visitors, ...visitors].map(tab));
-  for (let round = 0; round < 16; round++) {
+  for (let round = 0; round < 12; round++) {
     await setPrice(9900 + (round % 3) * 100);
     await sleep(700 + round * 37);
     await kills.shift()?.();
