@@ -196,7 +196,7 @@ export class RequestServer {
 
   readonly #refuse = async (request: ConsumerRecord) => {
     const address = this.#returnAddress(request);
-    const error = new LimitExceededError('overloaded', 'too many requests of this caller are waiting; this one was not run');
+    const error = new LimitExceededError('overloaded', 'too many requests of this caller are waiting; try again later');
     this.#report(new RecordError(error.code, request, 'the request was refused', { cause: error }));
     if (address instanceof RecordError || address.deadline <= this.#context.connection.clusterTimeMs) return;
     await this.#reply(request, address, null, errorHeaders(error, false), () => false).catch(() => undefined);
