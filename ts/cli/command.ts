@@ -24,6 +24,19 @@ export interface Terminal {
   onOutputLost(shouldContinue: (error: NodeJS.ErrnoException) => boolean): void;
 }
 
+/** Prints why a command ends, and returns the reason for its exit code. */
+export function failWith(terminal: Terminal, message: string, reason: ExitReason = 'failed'): ExitReason {
+  terminal.error(`millrace: ${message}\n`);
+  return reason;
+}
+
+/** Returns a signal that Ctrl-C aborts, instead of ending the process. */
+export function interruptSignal(terminal: Terminal): AbortSignal {
+  const interruption = new AbortController();
+  terminal.onInterrupt(() => interruption.abort());
+  return interruption.signal;
+}
+
 export interface Positional {
   /** The name shown in the help, such as TOPIC or DIR. */
   readonly name: string;

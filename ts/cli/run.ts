@@ -1,7 +1,7 @@
 import { suggestion } from '@millrace/common/nearest';
 import { version } from '../broker/version.js';
 import type { ExitReason } from '../model/exit-codes.js';
-import type { Command, Terminal } from './command.js';
+import { type Command, failWith, type Terminal } from './command.js';
 import { commandHelp, generalHelp, groupHelp } from './help.js';
 import type { OptionTable } from './options.js';
 import { registry } from './registry.js';
@@ -13,35 +13,25 @@ export async function runCommandLine(args: readonly string[], terminal: Terminal
     return await dispatch(args, terminal);
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
-    terminal.error(`millrace: ${error.message}\n`);
-    return 'wrongUsage';
+    return failWith(terminal, error.message, 'wrongUsage');
   }
 }
 
 async function dispatch(args: readonly string[], terminal: Terminal): Promise<ExitReason> {
-  if (args.length === 0 || isHelpRequested(args.slice(0, 1))) {
-    const text = await generalHelp();
-    if (args.length > 0) {
-      terminal.out(text);
-      return 'done';
-    }
-    terminal.error(text);
+  const print = (text: string): ExitReason => {
+    terminal.out(text);
+    return 'done';
+  };
+  const [first] = args;
+  if (first === undefined) {
+    terminal.error(await generalHelp());
     return 'wrongUsage';
   }
-  if (args[0] === '--version' || args[0] === '-V') {
-    terminal.out(`millrace ${version}\n`);
-    return 'done';
-  }
-  const [group = ''] = args;
-  if (isGroup(group) && isHelpRequested(args.slice(1, 2))) {
-    terminal.out(await groupHelp(group));
-    return 'done';
-  }
+  if (isHelpRequested([first])) return print(await generalHelp());
+  if (first === '--version' || first === '-V') return print(`millrace ${version}\n`);
+  if (isGroup(first) && isHelpRequested(args.slice(1, 2))) return print(await groupHelp(first));
   const { commandName, command, rest } = await find(args);
-  if (isHelpRequested(rest, command.options)) {
-    terminal.out(commandHelp(commandName, command, rest.includes('--help-all')));
-    return 'done';
-  }
+  if (isHelpRequested(rest, command.options)) return print(commandHelp(commandName, command, rest.includes('--help-all')));
   return command.bind(rest)(terminal, registry);
 }
 

@@ -1,7 +1,4 @@
 /** Invalid command-line usage. It is printed without a stack trace, and the process exits with code 2. */
 export class UsageError extends Error {
-  constructor(message: string) {
-    super(message);
-    this.name = 'UsageError';
-  }
+  override readonly name = 'UsageError';
 }

@@ -12,7 +12,7 @@ import {
 } from '@millrace/protocol/security/acl';
 import { principalFromInput } from '@millrace/protocol/security/acl-mistakes';
 import { aclKey } from '../../model/security/acl-table.js';
-import { columns } from '../client/columns.js';
+import { listing } from '../client/columns.js';
 import type { OptionTable, OptionValues } from '../options.js';
 import { UsageError } from '../usage-error.js';
 
@@ -97,18 +97,8 @@ export async function aclsOfEach(
   return [...byKey.values()];
 }
 
-export function aclRows(acls: readonly Acl[]): readonly (readonly string[])[] {
-  return acls.map((acl) => [
-    acl.principal,
-    acl.permission,
-    acl.operation,
-    acl.resourceType,
-    acl.patternType,
-    acl.resourceName,
-    acl.host,
-  ]);
-}
-
-export function aclTable(acls: readonly Acl[]): string {
-  return columns(['principal', 'permission', 'operation', 'resource', 'pattern', 'name', 'host'], aclRows(acls));
+export function aclTable(acls: readonly Acl[], options = { tsv: false }, ifEmpty?: string): string {
+  const fields = ['principal', 'permission', 'operation', 'resourceType', 'patternType', 'resourceName', 'host'] as const;
+  const rows = acls.map((acl) => fields.map((field) => acl[field]));
+  return listing(options, ['principal', 'permission', 'operation', 'resource', 'pattern', 'name', 'host'], rows, ifEmpty);
 }

@@ -19,7 +19,7 @@ import type { ClientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { printable } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
-import type { Terminal } from '../command.js';
+import { interruptSignal, type Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 const location = { kind: 'text', value: 's3://BUCKET/PREFIX' } as const;
@@ -124,10 +124,7 @@ export function followJob(
   return withClient(options, terminal, async (_, addresses) => {
     const admin = connectAdmin(addresses, true);
     let job: BackupJob | undefined;
-    let isInterrupted = false;
-    terminal.onInterrupt(() => {
-      isInterrupted = true;
-    });
+    const interruption = interruptSignal(terminal);
     const { notify, end } = showProgress(terminal, () => job ?? { size: 0, part: 0 });
     const follow = async () => {
       job = await start(admin);
@@ -135,19 +132,19 @@ export function followJob(
         for (const notice of job.notices.slice(shownCount)) notify(notice);
         shownCount = job.notices.length;
         if (job.state !== 'running') return job;
-        if (isInterrupted) await admin.cancelBackupJob({ id: job.id });
+        if (interruption.aborted) await admin.cancelBackupJob({ id: job.id });
       }
     };
     const restartIfLost = (error: unknown, restartsCount: number) => {
       const isLost = error instanceof MillraceError && error.code === 'unknown-backup-job';
-      if (!isLost || isInterrupted || restartsCount === restartsMax) return undefined;
+      if (!isLost || interruption.aborted || restartsCount === restartsMax) return undefined;
       notify('the node that ran the job has stopped; continuing on another');
       return 0;
     };
     try {
       const ended = await retry(systemClock, follow, restartIfLost).finally(end);
       if (ended.state === 'succeeded') return onSuccess(ended, notify);
-      notify(ended.error ?? (isInterrupted ? interruptedText : 'the job was cancelled'));
+      notify(ended.error ?? (interruption.aborted ? interruptedText : 'the job was cancelled'));
       if (ended.reason === 'damaged' || ended.reason === 'no-object') notify(lostObjectAdvice);
       return ended.reason === 'settings' ? 'wrongUsage' : 'failed';
     } catch (error) {
@@ -170,12 +167,7 @@ function firstRetryNotifier(notify: Job['notify']): (error: S3Error | undefined)
 
 /** Returns a terminal that clears the progress line before it prints. */
 function showProgress(terminal: Terminal, progress: () => Pick<JobProgress, 'size' | 'part'>) {
-  const startMs = performance.now();
-  const snapshot = () => ({
-    count: Math.round(progress().size / 2 ** 20),
-    elapsedMs: performance.now() - startMs,
-    part: progress().part,
-  });
+  const snapshot = () => ({ count: Math.round(progress().size / 2 ** 20), part: progress().part });
   const line = new Progress(terminal, snapshot, { unit: 'MiB' });
   const printTo = (stream: 'out' | 'error') => (text: string) => {
     line.clear();

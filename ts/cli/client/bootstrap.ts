@@ -1,5 +1,6 @@
 import { createSecureContext } from 'node:tls';
 import { type Address, parseAddress } from '@millrace/common/quantities';
+import { kafkaProtocols, parsePrefixedAddress } from '../../model/config/listeners.js';
 import type { Terminal } from '../command.js';
 import type { OptionTable } from '../options.js';
 import { UsageError } from '../usage-error.js';
@@ -53,6 +54,9 @@ export interface GatewayAddress extends Address {
   readonly auth?: Credentials | undefined;
 }
 
+/** The address of the gateway that was found, followed by those to fall back on. */
+export type Addresses = readonly [GatewayAddress, ...GatewayAddress[]];
+
 export const jsonOption = { json: { kind: 'flag', short: 'j', help: 'print JSON' } } as const satisfies OptionTable;
 
 /** Options shared by all commands that print a table. */
@@ -85,6 +89,15 @@ export function bootstrapAddresses(
     const address = parseAddress(text.replace(/^(https?|wss?):\/\//, '').replace(/\/$/, ''));
     if (address !== undefined && address.port !== 0) return { ...address, ...(ssl && { ssl }) };
     throw new UsageError(`${source} must be HOST:PORT, such as ${defaultGateway}, not "${text}"`);
+  });
+}
+
+/** Parses an option that lists Kafka listeners, each with an optional protocol in front. */
+export function kafkaListeners(option: string, list: string) {
+  return list.split(',').map((text) => {
+    const address = parsePrefixedAddress(text.trim(), kafkaProtocols);
+    if (address === undefined) throw new UsageError(`${option} must be a Kafka listener, such as kafka-1:9092, not "${text}"`);
+    return address;
   });
 }
 

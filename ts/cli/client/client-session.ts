@@ -3,8 +3,8 @@ import { AuthorizationError, type Client, ConnectionError, connect, MillraceErro
 import { isNotFound } from '@millrace/client/internal/registry/errors';
 import { formatAddress, isLoopback } from '@millrace/common/quantities';
 import type { ExitReason } from '../../model/exit-codes.js';
-import type { Terminal } from '../command.js';
-import { bootstrapAddresses, type ClientOptions, type GatewayAddress } from './bootstrap.js';
+import { failWith, type Terminal } from '../command.js';
+import { type Addresses, bootstrapAddresses, type ClientOptions, type GatewayAddress } from './bootstrap.js';
 import { credentialsOf } from './credentials.js';
 import { findGateway } from './find-gateway.js';
 import { explainMissingGateway } from './no-gateway.js';
@@ -148,24 +148,19 @@ export function withNode(
 export function withClient(
   options: ClientOptions,
   terminal: Terminal,
-  use: (client: Client, addresses: readonly GatewayAddress[]) => Promise<ExitReason>,
+  use: (client: Client, addresses: Addresses) => Promise<ExitReason>,
 ): Promise<ExitReason> {
   return withGateway(options, terminal, (address, others) => withClientOf([address, ...others], terminal, use));
 }
 
 export async function withClientOf(
-  addresses: readonly GatewayAddress[],
+  addresses: Addresses,
   terminal: Terminal,
-  use: (client: Client, addresses: readonly GatewayAddress[]) => Promise<ExitReason>,
+  use: (client: Client, addresses: Addresses) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  const { ssl = false, auth } = addresses[0] ?? {};
-  const client = await connect(addresses.map(formatAddress), {
-    clientId: 'millrace-cli',
-    connectTimeoutMs,
-    closeTimeoutMs,
-    ssl,
-    ...(auth && { auth }),
-  });
+  const [{ ssl = false, auth }] = addresses;
+  const options = { clientId: 'millrace-cli', connectTimeoutMs, closeTimeoutMs, ssl, ...(auth && { auth }) };
+  const client = await connect(addresses.map(formatAddress), options);
   const stopReporting = reportConnectionChanges(terminal);
   try {
     return await use(client, addresses);
@@ -185,6 +180,5 @@ function isolationWarning(address: GatewayAddress): string {
 /** Prints an SDK error and returns the exit reason for it. */
 function reportError(error: unknown, terminal: Terminal): ExitReason {
   if (!(error instanceof MillraceError)) throw error;
-  terminal.error(`millrace: ${withNextStep(error)}\n`);
-  return usageCodes.has(error.code) ? 'wrongUsage' : 'failed';
+  return failWith(terminal, withNextStep(error), usageCodes.has(error.code) ? 'wrongUsage' : 'failed');
 }

@@ -1,7 +1,8 @@
 type Cell = string | number;
+type Rows = readonly (readonly Cell[])[];
 
 /** Formats a table with a header. Columns fit their content, and numeric columns are right-aligned. `-` is a missing value. */
-export function columns(heading: readonly string[], rawRows: readonly (readonly Cell[])[]): string {
+export function columns(heading: readonly string[], rawRows: Rows): string {
   const rows = rawRows.map((row) => row.map((cell) => (typeof cell === 'string' ? printable(cell) : cell)));
   const widths = heading.map((title, at) => Math.max(title.length, ...rows.map((row) => String(row[at] ?? '').length)));
   const isNumber = heading.map(
@@ -19,8 +20,14 @@ export function columns(heading: readonly string[], rawRows: readonly (readonly 
 }
 
 /** Formats tab-separated rows without a header, for cut, awk and sort. */
-export function plainRows(rows: readonly (readonly Cell[])[]): string {
+export function plainRows(rows: Rows): string {
   return rows.map((row) => `${row.map((cell) => printable(String(cell))).join('\t')}\n`).join('');
+}
+
+/** Formats the rows as --tsv asks for, or else as a table. A table without rows is replaced by the sentence `ifEmpty`. */
+export function listing({ tsv }: { readonly tsv: boolean }, heading: readonly string[], rows: Rows, ifEmpty?: string): string {
+  if (tsv) return plainRows(rows);
+  return rows.length === 0 && ifEmpty !== undefined ? `${ifEmpty}\n` : columns(heading, rows);
 }
 
 /** Replaces control characters, so that untrusted names cannot inject newlines or terminal escape sequences. */

@@ -62,11 +62,7 @@ function defaultHint(kind: ProbeResult['kind']): string {
  */
 async function findOtherGateway(address: GatewayAddress, advertised: string | undefined): Promise<string | undefined> {
   const defaultAddress = { host: address.host, port: parseAddress(defaultGateway)?.port ?? 0 };
-  const candidates = [
-    advertised === undefined ? undefined : parseAddress(advertised),
-    gatewayFromDataDirectory(),
-    defaultAddress,
-  ];
+  const candidates = [parseAddress(advertised ?? ''), gatewayFromDataDirectory(), defaultAddress];
   for (const candidate of candidates) {
     if (candidate === undefined || formatAddress(candidate) === formatAddress(address)) continue;
     if ((await probe(candidate)).kind === 'gateway') return formatAddress(candidate);

@@ -1,6 +1,9 @@
 import { settingValue } from '@millrace/common/quantities';
 import { UsageError } from '../usage-error.js';
 
+/** The `--config` option, without its help. */
+export const configOption = { kind: 'list', short: 'c', value: 'k=v' } as const;
+
 /** Parses a `name=value` option. The value may be empty or contain `=`. */
 export function parsePair(option: string, text: string): readonly [string, string] {
   const equals = text.indexOf('=');

@@ -11,7 +11,7 @@ test.each([
   [{ count: 20, elapsedMs: 1000, part: 1.4 }, '[####################] 100 %, 20 records, 20/s, 0 s left'],
   [{ count: 0, elapsedMs: 0, part: 0 }, '0 records, 0/s'],
 ])('%j', (snapshot, text) => {
-  expect(progressText(snapshot, 'records')).toBe(text);
+  expect(progressText(snapshot, snapshot.elapsedMs, 'records')).toBe(text);
 });
 
 function captureProgress({ isScreen: isStdoutTty = false, prints = false } = {}) {
@@ -28,10 +28,7 @@ function captureProgress({ isScreen: isStdoutTty = false, prints = false } = {})
     onOutputLost: () => undefined,
   };
   vi.useFakeTimers();
-  const progress = new Progress(terminal, () => ({ count: 5, elapsedMs: performance.now(), part: undefined }), {
-    unit: 'lines',
-    prints,
-  });
+  const progress = new Progress(terminal, () => ({ count: 5 }), { unit: 'lines', prints });
   vi.advanceTimersByTime(900);
   const early = shown;
   vi.advanceTimersByTime(400);

@@ -4,19 +4,18 @@ import type { Terminal } from '../command.js';
 const refreshIntervalMs = 250;
 /** Commands that finish sooner than this show no progress. */
 const initialDelayMs = 1_000;
-const clearLine = '\r\u001b[K';
+export const clearLine = '\r\u001b[K';
 
 export interface ProgressSnapshot {
   readonly count: number;
-  readonly elapsedMs: number;
   /** Fraction completed, from 0 to 1. Undefined if the total is unknown. */
-  readonly part: number | undefined;
+  readonly part?: number | undefined;
 }
 
 const barWidth = 20;
 
 /** Formats the progress line: percentage, count, rate and estimated time remaining. */
-export function progressText({ count, elapsedMs, part }: ProgressSnapshot, unit: string): string {
+export function progressText({ count, part }: ProgressSnapshot, elapsedMs: number, unit: string): string {
   const rate = elapsedMs > 0 ? Math.round((count * 1000) / elapsedMs) : 0;
   const summary = `${count.toLocaleString('en')} ${unit}, ${rate.toLocaleString('en')}/s`;
   if (part === undefined || part <= 0) return summary;
@@ -36,6 +35,7 @@ export class Progress {
   readonly #getSnapshot: () => ProgressSnapshot;
   readonly #unit: string;
   readonly #timer: NodeJS.Timeout | undefined;
+  readonly #startMs = performance.now();
   #isShown = false;
 
   constructor(terminal: Terminal, getSnapshot: () => ProgressSnapshot, { unit = 'records', prints = false } = {}) {
@@ -48,10 +48,10 @@ export class Progress {
   }
 
   #show(): void {
-    const snapshot = this.#getSnapshot();
-    if (snapshot.elapsedMs < initialDelayMs) return;
+    const elapsedMs = performance.now() - this.#startMs;
+    if (elapsedMs < initialDelayMs) return;
     this.#isShown = true;
-    this.#terminal.error(`${clearLine}${progressText(snapshot, this.#unit)}`);
+    this.#terminal.error(`${clearLine}${progressText(this.#getSnapshot(), elapsedMs, this.#unit)}`);
   }
 
   /** Stops updating and clears the progress line. */
@@ -65,4 +65,15 @@ export class Progress {
     if (this.#isShown) this.#terminal.error(clearLine);
     this.#isShown = false;
   }
+}
+
+/** Shows the progress for as long as `work` runs. */
+export function withProgress<T>(
+  terminal: Terminal,
+  unit: string,
+  getSnapshot: () => ProgressSnapshot,
+  work: (progress: Progress) => Promise<T>,
+): Promise<T> {
+  const progress = new Progress(terminal, getSnapshot, { unit });
+  return work(progress).finally(() => progress.end());
 }

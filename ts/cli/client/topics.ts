@@ -4,15 +4,12 @@ import { suggestion } from '@millrace/common/nearest';
 /** Describes an existing topic. If it does not exist, throws an error that suggests the closest name. */
 export async function existingTopic(client: Client, name: string): Promise<TopicDescription> {
   const [topic] = await client.admin.listTopics([name]);
-  if (topic !== undefined) return topic;
-  throw await unknownTopic(client, name);
+  return topic ?? throwUnknownTopic(client, name);
 }
 
 /** Like `existingTopic`, but lets the node auto-create the topic. */
 export async function getOrCreateTopic(client: Client, name: string): Promise<TopicDescription> {
-  const topic = await client.admin.ensureTopic(name);
-  if (topic !== undefined) return topic;
-  throw await unknownTopic(client, name);
+  return (await client.admin.ensureTopic(name)) ?? throwUnknownTopic(client, name);
 }
 
 /** Runs a request and adds a name suggestion to an unknown-topic error. */
@@ -20,22 +17,17 @@ export async function withTopicSuggestion<T>(client: Client, name: string, reque
   try {
     return await request();
   } catch (error) {
-    if (error instanceof MillraceError && error.code === 'unknown-topic') throw await unknownTopic(client, name);
+    if (error instanceof MillraceError && error.code === 'unknown-topic') return throwUnknownTopic(client, name);
     throw error;
   }
 }
 
-async function unknownTopic(client: Client, name: string): Promise<MillraceError> {
-  const others = await client.admin.listTopics();
-  const near = suggestion(
-    name,
-    others.map((topic) => topic.name),
-  );
+async function throwUnknownTopic(client: Client, name: string): Promise<never> {
+  const others = (await client.admin.listTopics()).map((topic) => topic.name);
+  const near = suggestion(name, others);
   const next = `create it with millrace topic create ${name}, or see millrace topic list`;
-  return new UnknownTopicError(
-    'unknown-topic',
-    `topic '${name}' does not exist${near === '' ? `; ${next}` : `${near} (${next})`}`,
-  );
+  const advice = near === '' ? `; ${next}` : `${near} (${next})`;
+  throw new UnknownTopicError('unknown-topic', `topic '${name}' does not exist${advice}`);
 }
 
 /** Returns `partition` if the topic has it, and throws otherwise. */

@@ -7,8 +7,8 @@ import type { ExitReason } from '../../model/exit-codes.js';
 import { adminAt, isTransient } from '../client/admin.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { counted } from '../client/columns.js';
-import { Progress } from '../client/progress.js';
-import type { Positional, Terminal } from '../command.js';
+import { withProgress } from '../client/progress.js';
+import { failWith, type Positional, type Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 export const nodeArgument: Positional = { name: 'NODE', help: 'the ID of a node, as millrace cluster status shows it' };
@@ -71,38 +71,48 @@ export interface Following {
 }
 
 /** Shows the progress of a departure until it is done. Ctrl-C ends only the waiting. */
-export async function followDeparture({ poller, nodeId, isDone }: Following, terminal: Terminal): Promise<ExitReason> {
-  const startedAt = performance.now();
+export function followDeparture({ poller, nodeId, isDone }: Following, terminal: Terminal): Promise<ExitReason> {
+  let hasSeenDeparture = false;
+  return followEvacuation(terminal, `node ${nodeId} has `, pollIntervalMs, async () => {
+    const cluster = await poller.status();
+    const node = cluster.nodes.find((each) => each.nodeId === nodeId);
+    if (isDone(node)) return 'done';
+    if (hasSeenDeparture && node?.departure === undefined)
+      return { failure: `node ${nodeId} is no longer leaving: another command has undone this one` };
+    hasSeenDeparture ||= node?.departure !== undefined;
+    return { left: node?.replicas ?? 0, cause: downNodes(cluster, nodeId) };
+  });
+}
+
+/** The replicas that are left on a node or a drive, and what they may be waiting for, or why they will not leave. */
+type Evacuation = 'done' | { readonly left: number; readonly cause: string } | { readonly failure: string };
+
+/** Polls until a node or a drive is empty, and shows the progress. `subject` begins the lines that report it. */
+export function followEvacuation(
+  terminal: Terminal,
+  subject: string,
+  intervalMs: number,
+  poll: () => Promise<Evacuation>,
+): Promise<ExitReason> {
   let total = 0;
   let left = 0;
-  let reportedAt = startedAt;
-  let hasSeenDeparture = false;
-  const now = () => ({
-    count: total - left,
-    elapsedMs: performance.now() - startedAt,
-    part: total > 0 ? 1 - left / total : undefined,
-  });
-  const progress = new Progress(terminal, now, { unit: 'replicas moved' });
-  try {
-    for (; ; await sleep(pollIntervalMs)) {
-      const cluster = await poller.status();
-      const node = cluster.nodes.find((each) => each.nodeId === nodeId);
-      if (isDone(node)) return 'done';
-      if (hasSeenDeparture && node?.departure === undefined) {
-        terminal.error(`millrace: node ${nodeId} is no longer leaving: another command has undone this one\n`);
-        return 'failed';
+  const snapshot = () => ({ count: total - left, part: total > 0 ? 1 - left / total : undefined });
+  return withProgress(terminal, 'replicas moved', snapshot, async (progress) => {
+    for (let reportedAt = performance.now(); ; await sleep(intervalMs)) {
+      const state = await poll();
+      if (state === 'done') return state;
+      if ('failure' in state) {
+        progress.clear();
+        return failWith(terminal, state.failure);
       }
-      hasSeenDeparture ||= node?.departure !== undefined;
-      left = node?.replicas ?? 0;
+      left = state.left;
       total = Math.max(total, left);
-      if (performance.now() - reportedAt < reportIntervalMs || (terminal.isStderrTty && downNodes(cluster, nodeId) === ''))
-        continue;
+      if (performance.now() - reportedAt < reportIntervalMs || (terminal.isStderrTty && state.cause === '')) continue;
       reportedAt = performance.now();
-      terminal.error(`node ${nodeId} has ${counted(left, 'replica')} left${downNodes(cluster, nodeId)}\n`);
+      progress.clear();
+      terminal.error(`${subject}${counted(left, 'replica')} left${state.cause}\n`);
     }
-  } finally {
-    progress.end();
-  }
+  });
 }
 
 function downNodes({ nodes }: ClusterStatus, leaving: number): string {

@@ -4,14 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { PartitionResult, PartitionResults } from '@millrace/client/admin';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { adminAtAny } from '../client/admin.js';
-import type { GatewayAddress } from '../client/bootstrap.js';
+import type { Addresses, GatewayAddress } from '../client/bootstrap.js';
 import { withClientOf } from '../client/client-session.js';
 import { counted, printable } from '../client/columns.js';
-import { Progress } from '../client/progress.js';
+import { withProgress } from '../client/progress.js';
 import { existingTopic } from '../client/topics.js';
 import type { Terminal } from '../command.js';
-
-export type Addresses = readonly [GatewayAddress, ...GatewayAddress[]];
 
 const pollIntervalMs = 500;
 const mebibyte = 1 << 20;
@@ -63,17 +61,15 @@ export function reportResults(
 /** Shows the progress until no partition of these topics is being reassigned. */
 export async function awaitReassignments(addresses: Addresses, topics: readonly string[], terminal: Terminal): Promise<void> {
   const admin = adminAtAny(addresses);
-  const startMs = performance.now();
   // A reassignment that has ended leaves the list, so its bytes are remembered here.
   const peaks = new Map<string, number>();
   const remaining = new Map<string, number>();
   const sum = (sizes: ReadonlyMap<string, number>) => [...sizes.values()].reduce((total, size) => total + size, 0);
   const snapshot = () => {
     const copied = sum(peaks) - sum(remaining);
-    return { count: Math.floor(copied / mebibyte), elapsedMs: performance.now() - startMs, part: copied / (sum(peaks) || 1) };
+    return { count: Math.floor(copied / mebibyte), part: copied / (sum(peaks) || 1) };
   };
-  const bar = new Progress(terminal, snapshot, { unit: 'MiB' });
-  try {
+  await withProgress(terminal, 'MiB', snapshot, async () => {
     for (let waiting = topics; waiting.length > 0; ) {
       const unfinished: string[] = [];
       for (const topic of waiting) {
@@ -87,7 +83,5 @@ export async function awaitReassignments(addresses: Addresses, topics: readonly 
       waiting = unfinished;
       if (waiting.length > 0) await sleep(pollIntervalMs);
     }
-  } finally {
-    bar.end();
-  }
+  });
 }

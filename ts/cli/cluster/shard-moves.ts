@@ -2,23 +2,17 @@ import type { ReplicaShard } from '@millrace/protocol/admin/generated/api';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { shardMovesMax } from '../../model/shard-moves.js';
 import { adminAt } from '../client/admin.js';
-import type { GatewayAddress } from '../client/bootstrap.js';
-import { printResult } from '../client/bootstrap.js';
+import { type GatewayAddress, printResult } from '../client/bootstrap.js';
 import { columns, counted } from '../client/columns.js';
 import type { Terminal } from '../command.js';
 
 export function shardTable(replicas: readonly ReplicaShard[], shardHeading: string): string {
   const hasDrives = replicas.some(({ drive }) => drive !== undefined);
-  return columns(
-    ['topic', 'partition', 'node', shardHeading, ...(hasDrives ? ['drive'] : [])],
-    replicas.map(({ topic, partition, nodeId, shard, drive = '-' }) => [
-      topic,
-      partition,
-      nodeId,
-      shard,
-      ...(hasDrives ? [drive] : []),
-    ]),
-  );
+  const rows = replicas.map(({ topic, partition, nodeId, shard, drive = '-' }) => {
+    const cells = [topic, partition, nodeId, shard];
+    return hasDrives ? [...cells, drive] : cells;
+  });
+  return columns(['topic', 'partition', 'node', shardHeading, ...(hasDrives ? ['drive'] : [])], rows);
 }
 
 export async function rebalanceShards(

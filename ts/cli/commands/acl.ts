@@ -2,19 +2,11 @@
 
 import { patternTypes, permissions } from '@millrace/protocol/security/acl';
 import { aclWarnings, whyAclNeverMatches } from '@millrace/protocol/security/acl-mistakes';
-import {
-  aclRows,
-  aclsOfEach,
-  aclTable,
-  combinationsOf,
-  filterOptions,
-  filtersOf,
-  selectionOptions,
-} from '../access/acl-options.js';
-import { clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { aclsOfEach, aclTable, combinationsOf, filterOptions, filtersOf, selectionOptions } from '../access/acl-options.js';
+import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { counted, plainRows, printable } from '../client/columns.js';
-import { defineCommand } from '../command.js';
+import { counted, printable } from '../client/columns.js';
+import { defineCommand, failWith } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 const prefixOption = '--pattern prefixed';
@@ -66,10 +58,8 @@ export const aclList = defineCommand({
     const filters = filtersOf(options, 'match');
     return withClient(options, terminal, async ({ admin }) => {
       const acls = await aclsOfEach(filters, (filter) => admin.listAcls(filter));
-      if (options.json) terminal.out(`${JSON.stringify(acls)}\n`);
-      else if (options.tsv) terminal.out(plainRows(aclRows(acls)));
-      else terminal.out(acls.length > 0 ? aclTable(acls) : 'no ACL matches; create one with millrace acl create\n');
-      return 'done';
+      const ifEmpty = 'no ACL matches; create one with millrace acl create';
+      return printResult(terminal, options, acls, () => aclTable(acls, options, ifEmpty));
     });
   },
 });
@@ -124,8 +114,7 @@ export const aclDelete = defineCommand({
       else if (acls.length > 0) terminal.out(`${aclTable(acls)}${outcome}\n`);
       if (acls.length > 0) return 'done';
       // A revocation with a misspelled name must not look like a success.
-      terminal.error('millrace: no ACL matches; see millrace acl list, and pass --pattern prefixed for a prefix\n');
-      return 'failed';
+      return failWith(terminal, 'no ACL matches; see millrace acl list, and pass --pattern prefixed for a prefix');
     });
   },
 });

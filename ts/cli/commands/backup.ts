@@ -133,9 +133,7 @@ export const backupRestore = defineCommand({
       options,
       terminal,
       (admin) => admin.restoreBackup(request),
-      ({ restored }) => {
-        return printResult(terminal, options, restored, () => restoredText(restored as RestoreResult));
-      },
+      ({ restored }) => printResult(terminal, options, restored, () => restoredText(restored as RestoreResult)),
     );
   },
 });
@@ -162,8 +160,7 @@ export const backupPrune = defineCommand({
   run({ options }, terminal) {
     return withBucket(options, terminal, async (job, output) => {
       const pruned = await pruneBackups(job, { keep: options.keep });
-      output.out(options.json ? `${JSON.stringify(pruned)}\n` : pruneText(pruned));
-      return 'done';
+      return printResult(output, options, pruned, pruneText(pruned));
     });
   },
 });

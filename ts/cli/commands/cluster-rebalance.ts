@@ -4,10 +4,10 @@ import { durationText } from '@millrace/common/quantities';
 import { movesPerNodeLimit, partDone, type RebalancePreview, type RebalanceProgress } from '@millrace/protocol/admin/rebalance';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { adminAt, adminAtAny } from '../client/admin.js';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { counted } from '../client/columns.js';
-import { Progress } from '../client/progress.js';
+import { withProgress } from '../client/progress.js';
 import { planPage } from '../cluster/plan-page.js';
 import { rebalanceShards } from '../cluster/shard-moves.js';
 import { defineCommand, type Terminal } from '../command.js';
@@ -50,8 +50,7 @@ export const command = defineCommand({
       const admin = adminAt(address);
       if (stop) {
         const response = await admin.stopRebalance();
-        terminal.out(json ? `${JSON.stringify(response)}\n` : 'no further moves will start; those in progress continue\n');
-        return 'done';
+        return printResult(terminal, options, response, 'no further moves will start; those in progress continue\n');
       }
       const plan = await admin.planRebalance();
       if (!json) terminal.out(planPage(plan));
@@ -76,7 +75,7 @@ async function nextStep(admin: Admin, { movesCount }: RebalancePreview): Promise
 async function awaitBalance(admin: Admin, plan: RebalancePreview, isJson: boolean, terminal: Terminal): Promise<ExitReason> {
   const startMs = performance.now();
   if (plan.movesCount > 0) terminal.error('millrace: rebalancing; this continues after Ctrl-C, and --stop ends it\n');
-  await follow(admin, startMs, terminal);
+  await follow(admin, terminal);
   const { movesCount: remainingCount } = await admin.planRebalance();
   const elapsed = durationText(performance.now() - startMs);
   if (isJson) terminal.out(`${JSON.stringify({ ...plan, remainingCount })}\n`);
@@ -89,22 +88,15 @@ async function awaitBalance(admin: Admin, plan: RebalancePreview, isJson: boolea
   return 'failed';
 }
 
-async function follow(admin: Admin, startMs: number, terminal: Terminal): Promise<void> {
+async function follow(admin: Admin, terminal: Terminal): Promise<void> {
   let latest: RebalanceProgress | undefined;
-  const snapshot = () => ({
-    count: latest?.doneCount ?? 0,
-    elapsedMs: performance.now() - startMs,
-    part: latest && partDone(latest),
-  });
-  const bar = new Progress(terminal, snapshot, { unit: 'moves' });
-  try {
+  const snapshot = () => ({ count: latest?.doneCount ?? 0, part: latest && partDone(latest) });
+  await withProgress(terminal, 'moves', snapshot, async () => {
     for (;;) {
       const status = await admin.describeRebalance();
       if (!status.isRunning) return;
       latest = status.progress ?? latest;
       await sleep(pollIntervalMs);
     }
-  } finally {
-    bar.end();
-  }
+  });
 }

@@ -3,7 +3,7 @@ import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
 import { type ClusterRecoveryReport, type RecoveredPartition, recoverDirectory } from '../../broker/cluster-recovery.js';
 import { printResult } from '../client/bootstrap.js';
 import { columns, counted } from '../client/columns.js';
-import { defineCommand } from '../command.js';
+import { defineCommand, failWith } from '../command.js';
 import { requestedDirectories } from '../settings.js';
 import { UsageError } from '../usage-error.js';
 
@@ -25,10 +25,8 @@ export const command = defineCommand({
     const isDryRun = options['dry-run'];
     const gone = options.gone?.split(',').map(Number) ?? [];
     const result = await recoverDirectory({ directories, gone, isDryRun, quarantineCorrupt: options['quarantine-corrupt'] });
-    if (!result.ok) {
-      terminal.error(`millrace: cannot recover from ${directories.join()}: ${result.error.message}\n`);
-      return result.error.reason;
-    }
+    if (!result.ok)
+      return failWith(terminal, `cannot recover from ${directories.join()}: ${result.error.message}`, result.error.reason);
     return printResult(terminal, options, result.value, () => describe(result.value, isDryRun));
   },
 });

@@ -5,10 +5,10 @@ import { suggestion } from '@millrace/common/nearest';
 import { settingValueText } from '@millrace/protocol/admin/setting-values';
 import { nodeIdMax } from '../../model/config/broker-config.js';
 import { adminAt } from '../client/admin.js';
-import { clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withGateway, withNode } from '../client/client-session.js';
 import { columns, plainRows } from '../client/columns.js';
-import { parseConfigChanges, withPlainUnits } from '../client/pairs.js';
+import { configOption, parseConfigChanges, withPlainUnits } from '../client/pairs.js';
 import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
@@ -54,12 +54,7 @@ export const clusterAlter = defineCommand({
   summary: 'Change settings without a restart, for one node or all. The change survives restarts',
   example: 'millrace cluster alter --config log.scrub.io.max.bytes.per.second=8MiB',
   options: {
-    config: {
-      kind: 'list',
-      short: 'c',
-      value: 'k=v',
-      help: 'set a setting; millrace cluster settings lists those that can change',
-    },
+    config: { ...configOption, help: 'set a setting; millrace cluster settings lists those that can change' },
     'delete-config': {
       kind: 'list',
       value: 'k',
@@ -80,8 +75,7 @@ export const clusterAlter = defineCommand({
       await adminAt(address).alterSettings(change);
       const target = node === undefined ? 'all nodes' : `node ${node}`;
       const text = `${validateOnly ? 'would alter' : 'altered'} ${target}: ${changes.map(([name]) => name).join(', ')}`;
-      terminal.out(`${options.json ? JSON.stringify(change) : text}\n`);
-      return 'done';
+      return printResult(terminal, options, change, `${text}\n`);
     });
   },
 });

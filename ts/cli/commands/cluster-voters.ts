@@ -7,7 +7,7 @@ import { withGateway } from '../client/client-session.js';
 import { columns } from '../client/columns.js';
 import { ClusterPoller, nodeIdOf } from '../cluster/departure.js';
 import { quorumCells } from '../cluster/status-page.js';
-import { defineCommand } from '../command.js';
+import { defineCommand, failWith } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 const pollIntervalMs = 100;
@@ -39,14 +39,10 @@ export const clusterVoters = defineCommand({
       if (choice !== undefined) await adminAt(address).chooseVoters(choice);
       const cluster = await (choice === undefined ? poller.learnAddresses() : untilChanged(poller));
       const voters = cluster.quorum?.voters;
-      if (voters === undefined) {
-        terminal.error('millrace: no controller has responded; see millrace cluster status\n');
-        return 'failed';
-      }
+      if (voters === undefined) return failWith(terminal, 'no controller has responded; see millrace cluster status');
       terminal.out(options.json ? `${JSON.stringify(voters)}\n` : `${nodeTable(cluster)}\nvoters: ${votersText(voters)}\n`);
       if (choice === undefined || hasChanged(cluster)) return 'done';
-      terminal.error('millrace: the change has not completed; it continues by itself when the nodes that are down return\n');
-      return 'failed';
+      return failWith(terminal, 'the change has not completed; it continues by itself when the nodes that are down return');
     });
   },
 });

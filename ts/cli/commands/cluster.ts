@@ -11,7 +11,7 @@ import { clientOptions, type GatewayAddress, jsonOption, printResult, tableOptio
 import { withAddresses, withClient, withGateway, withNode } from '../client/client-session.js';
 import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
 import { probe } from '../client/probe.js';
-import { Progress } from '../client/progress.js';
+import { withProgress } from '../client/progress.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
 import { awaitHealth, timeoutOption, waitSecondsOf } from '../cluster/await-health.js';
 import { ClusterPoller, followDeparture, nodeArgument, nodeIdOf, noWaitOption } from '../cluster/departure.js';
@@ -279,17 +279,15 @@ function isBusy({ status }: NodeScrubStatus): boolean {
 }
 
 async function untilSettled(admin: Admin, first: readonly NodeScrubStatus[], terminal: Terminal) {
-  const startMs = performance.now();
   /** Each node's latest progress. A node that has finished no longer reports any. */
   const seen = new Map<number, ScrubProgress>();
   const sum = (field: Exclude<keyof ScrubProgress, 'isRequested'>) =>
     [...seen.values()].reduce((total, each) => total + each[field], 0);
   const snapshot = () => {
     const part = sum('checkedReplicas') / Math.max(1, sum('totalReplicas'));
-    return { count: Math.round(sum('checkedBytes') / 2 ** 20), elapsedMs: performance.now() - startMs, part };
+    return { count: Math.round(sum('checkedBytes') / 2 ** 20), part };
   };
-  const progress = new Progress(terminal, snapshot, { unit: 'MiB' });
-  try {
+  return withProgress(terminal, 'MiB', snapshot, async () => {
     let nodes = first;
     while (nodes.some(isBusy)) {
       for (const { nodeId, status } of nodes) {
@@ -303,9 +301,7 @@ async function untilSettled(admin: Admin, first: readonly NodeScrubStatus[], ter
       nodes = (await admin.describeScrub()).nodes;
     }
     return nodes;
-  } finally {
-    progress.end();
-  }
+  });
 }
 
 export const clusterConnections = defineCommand({

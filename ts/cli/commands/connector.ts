@@ -4,7 +4,7 @@ import { ServerError } from '@millrace/client';
 import { type ConnectorOverview, overallState } from '@millrace/connect/admin';
 import { activityOf, describeAuthor, totalOf } from '@millrace/connect/internal/control/status';
 import { jsonOption, tableOptions } from '../client/bootstrap.js';
-import { columns, plainRows, printable } from '../client/columns.js';
+import { columns, listing, printable } from '../client/columns.js';
 import { parseConfigChanges, parseRecord } from '../client/pairs.js';
 import { readFileOfOption } from '../client/secrets.js';
 import { defineCommand } from '../command.js';
@@ -98,9 +98,8 @@ export const connectorList = defineCommand({
         totalOf(each, 'dead_letters'),
       ]);
       if (options.json) return `${JSON.stringify(connectors)}\n`;
-      if (options.tsv) return plainRows(rows);
-      if (rows.length === 0) return 'no connectors; add one with millrace connector create\n';
-      return columns(['connector', 'class', 'state', 'tasks', 'records', 'dead letters'], rows);
+      const heading = ['connector', 'class', 'state', 'tasks', 'records', 'dead letters'];
+      return listing(options, heading, rows, 'no connectors; add one with millrace connector create');
     });
   },
 });

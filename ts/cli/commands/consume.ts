@@ -9,7 +9,7 @@ import { withClient } from '../client/client-session.js';
 import { parseRecord } from '../client/pairs.js';
 import { Progress } from '../client/progress.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
-import { defineCommand, type Invocation, type Terminal } from '../command.js';
+import { defineCommand, failWith, type Invocation, type Terminal } from '../command.js';
 import { watchBucket } from '../consume/bucket-watch.js';
 import { ConsumeTracker } from '../consume/consume-tracker.js';
 import { keyFilterOptions, parseKeyFilter } from '../consume/filter-options.js';
@@ -188,14 +188,16 @@ async function consume(
     until && new EndOffsets(await byTopic((topic) => endOffsets(client, topic, { until, partitions, isolation }, terminal)));
   const showsProgress = terminal.isStderrTty && !terminal.isStdoutTty;
   const total = showsProgress ? await expectedRecordCount(client, topics, settings, ends) : undefined;
-  const events = new EventPrinter(terminal);
+  let isDeleted = false;
   const tracker: ConsumeTracker = new ConsumeTracker(max, settings.idleMs, () => source.isAtEnd());
   const reading = {
     topics,
     isolation,
     signal: tracker.signal,
     onEvent: (event: ConsumerEvent) => {
-      events.print(event);
+      const text = eventText(event);
+      if (text !== undefined) terminal.error(`millrace: ${event.topic} ${event.partition}: ${text}\n`);
+      isDeleted ||= event.type === 'topic-deleted';
       if (logLossEvents.has(event.type)) ends?.abandon(event.topic, event.partition);
     },
     onSkip: () => tracker.noteProgress(),
@@ -216,7 +218,8 @@ async function consume(
     tracker.end();
   });
   const output = new Output(terminal);
-  const progress = new Progress(terminal, () => tracker.snapshot(total), { prints: true });
+  const snapshot = () => ({ count: tracker.count, part: total && tracker.count / total });
+  const progress = new Progress(terminal, snapshot, { prints: true });
   try {
     await source.printAll(new Printer(output, settings.format, settings.inspector), tracker, output);
   } finally {
@@ -225,11 +228,10 @@ async function consume(
     progress.end();
   }
   await output.backpressure();
-  if (isInterrupted) terminal.error(`millrace: stopped by Ctrl-C; ${tracker.count} records printed\n`);
-  if (isInterrupted) return 'interrupted';
+  if (isInterrupted) return failWith(terminal, `stopped by Ctrl-C; ${tracker.count} records printed`, 'interrupted');
   if (tracker.isIncomplete)
-    terminal.error(`millrace: the node is not responding; ${tracker.count} records printed, more may remain\n`);
-  return events.isDeleted || tracker.isIncomplete ? 'failed' : 'done';
+    return failWith(terminal, `the node is not responding; ${tracker.count} records printed, more may remain`);
+  return isDeleted ? 'failed' : 'done';
 }
 
 /**
@@ -251,37 +253,21 @@ async function expectedRecordCount(
   return total > 0 ? total : undefined;
 }
 
-/** Prints consumer events to stderr, in order with the records. */
-class EventPrinter {
-  readonly #terminal: Terminal;
-  isDeleted = false;
-
-  constructor(terminal: Terminal) {
-    this.#terminal = terminal;
-  }
-
-  print(event: ConsumerEvent): void {
-    const text = this.#describe(event);
-    if (text !== undefined) this.#terminal.error(`millrace: ${event.topic} ${event.partition}: ${text}\n`);
-  }
-
-  #describe(event: ConsumerEvent): string | undefined {
-    switch (event.type) {
-      case 'offset-out-of-range':
-        return `offset ${event.requestedOffset} was removed by retention or deletion; continuing at offset ${event.offset}`;
-      case 'truncated':
-        return `the log was truncated to offset ${event.offset}; records printed at or after it no longer exist`;
-      case 'topic-recreated':
-        return 'the topic was deleted and recreated; the following records are from the new topic';
-      case 'topic-deleted':
-        this.isDeleted = true;
-        return 'the topic was deleted';
-      case 'partition-removed':
-        return 'the topic was recreated without this partition';
-      case 'partition-failed':
-        return `${event.error.message}; retrying`;
-      case 'partition-added':
-        return undefined;
-    }
+function eventText(event: ConsumerEvent): string | undefined {
+  switch (event.type) {
+    case 'offset-out-of-range':
+      return `offset ${event.requestedOffset} was removed by retention or deletion; continuing at offset ${event.offset}`;
+    case 'truncated':
+      return `the log was truncated to offset ${event.offset}; records printed at or after it no longer exist`;
+    case 'topic-recreated':
+      return 'the topic was deleted and recreated; the following records are from the new topic';
+    case 'topic-deleted':
+      return 'the topic was deleted';
+    case 'partition-removed':
+      return 'the topic was recreated without this partition';
+    case 'partition-failed':
+      return `${event.error.message}; retrying`;
+    case 'partition-added':
+      return undefined;
   }
 }

@@ -1,7 +1,6 @@
 // The commands that start with `millrace drive`.
 
 import { posix } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Admin } from '@millrace/client/admin';
 import type { DriveDescription } from '@millrace/protocol/admin/generated/api';
 import { driveMovesMax, isOffline } from '../../model/drives.js';
@@ -10,8 +9,7 @@ import { adminAt, adminAtAny } from '../client/admin.js';
 import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { columns, counted, nodesText, printable, sizeText } from '../client/columns.js';
-import { Progress } from '../client/progress.js';
-import { nodeArgument, nodeIdOf } from '../cluster/departure.js';
+import { followEvacuation, nodeArgument, nodeIdOf } from '../cluster/departure.js';
 import { defineCommand, type Positional, type Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
@@ -19,8 +17,6 @@ type Drive = Pick<DriveDescription, 'nodeId' | 'path'>;
 
 const pathArgument: Positional = { name: 'PATH', help: 'a data directory of that node, as millrace drive list shows it' };
 const pollIntervalMs = 500;
-/** Without a terminal, progress is reported in lines at this interval. */
-const reportIntervalMs = 10_000;
 
 /** The path is on another machine, so it cannot be resolved here. Only redundant slashes are removed. */
 const pathOf = (text = '') => posix.normalize(text).replace(/(?<=.)\/$/, '');
@@ -93,55 +89,28 @@ export const driveDrain = defineCommand({
 const nameOf = ({ nodeId, path }: Drive) => `the drive ${path} of node ${nodeId}`;
 
 async function followDrain(admin: Admin, drive: Drive, terminal: Terminal): Promise<ExitReason> {
-  const startedAt = performance.now();
-  let total = 0;
-  let left = 0;
-  let reportedAt = startedAt;
-  const now = () => ({
-    count: total - left,
-    elapsedMs: performance.now() - startedAt,
-    part: total > 0 ? 1 - left / total : undefined,
+  const outcome = await followEvacuation(terminal, '', pollIntervalMs, async () => {
+    const drives = (await admin.describeDrives()).drives.filter(({ nodeId }) => nodeId === drive.nodeId);
+    const found = drives.find(({ path }) => path === drive.path);
+    if (found === undefined || found.replicasCount === 0) return 'done';
+    const { replicasCount: left, problem } = found;
+    const obstacle = drainObstacle(found, drives);
+    if (obstacle !== undefined) return { failure: `${nameOf(drive)} still holds ${counted(left, 'replica')}: ${obstacle}` };
+    if (drives.every(({ dataSize }) => dataSize === undefined)) return { left, cause: `; node ${drive.nodeId} does not respond` };
+    return { left, cause: problem === undefined ? '' : `; ${problem}` };
   });
-  const progress = new Progress(terminal, now, { unit: 'replicas moved' });
-  try {
-    for (; ; await sleep(pollIntervalMs)) {
-      const drives = (await admin.describeDrives()).drives.filter(({ nodeId }) => nodeId === drive.nodeId);
-      const found = drives.find(({ path }) => path === drive.path);
-      left = found?.replicasCount ?? 0;
-      total = Math.max(total, left);
-      if (found === undefined || left === 0) break;
-      const obstacle = drainObstacle(found, drives);
-      if (obstacle !== undefined) {
-        progress.clear();
-        terminal.error(`millrace: ${nameOf(drive)} still holds ${counted(left, 'replica')}: ${obstacle}`);
-        return 'failed';
-      }
-      const isSilent = drives.every(({ dataSize }) => dataSize === undefined);
-      const cause = isSilent
-        ? `; node ${drive.nodeId} does not respond`
-        : found.problem === undefined
-          ? ''
-          : `; ${found.problem}`;
-      if (performance.now() - reportedAt < reportIntervalMs || (terminal.isStderrTty && cause === '')) continue;
-      reportedAt = performance.now();
-      progress.clear();
-      terminal.error(`${counted(left, 'replica')} left${cause}\n`);
-    }
-  } finally {
-    progress.end();
-  }
-  terminal.out(`${nameOf(drive)} is empty; take it out of --data at the node's next restart\n`);
-  return 'done';
+  if (outcome === 'done') terminal.out(`${nameOf(drive)} is empty; take it out of --data at the node's next restart\n`);
+  return outcome;
 }
 
 /** Why a drain cannot finish without the operator. */
 function drainObstacle(drive: DriveDescription, ofNode: readonly DriveDescription[]): string | undefined {
-  if (!drive.isDraining) return 'another command has stopped the drain\n';
+  if (!drive.isDraining) return 'another command has stopped the drain';
   if (!ofNode.some(({ state, isDraining }) => state === 'online' && !isDraining))
-    return 'the node has no other working drive with free space. The drain continues once it has one\n';
+    return 'the node has no other working drive with free space. The drain continues once it has one';
   if (drive.onlyCopiesCount < drive.replicasCount) return undefined;
   const abandon = `millrace drive abandon ${drive.nodeId} ${drive.path}`;
-  return `the drive is offline, and these partitions have no other complete copy. Bring the drive back, or give them up with ${abandon}\n${lossTable(drive)}`;
+  return `the drive is offline, and these partitions have no other complete copy. Bring the drive back, or give them up with ${abandon}\n${lossTable(drive).trimEnd()}`;
 }
 
 function lossTable({ onlyCopies, onlyCopiesCount }: DriveDescription): string {

@@ -1,11 +1,10 @@
-import type { ConsumerRecord } from '@millrace/client';
 import { readFrame } from '@millrace/client/internal/registry/framing';
 import { Inspector } from '@millrace/client/internal/registry/inspector';
 import { jsonLine } from '@millrace/client/internal/registry/json-lines';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { existingTopic } from '../client/topics.js';
-import { defineCommand } from '../command.js';
+import { defineCommand, failWith } from '../command.js';
 import { decodeFrames } from '../consume/decoding.js';
 import { Output } from '../consume/output.js';
 import { registryOf } from '../schema/arguments.js';
@@ -26,31 +25,21 @@ export const command = defineCommand({
     return withClient(options, terminal, async (client, addresses) => {
       await existingTopic(client, topic);
       const record = await client.get(topic, key);
-      if (record === undefined) {
-        terminal.error(`millrace: key '${key}' of ${topic} has no value; it was never written, or has been deleted\n`);
-        return 'notFound';
-      }
+      if (record === undefined)
+        return failWith(terminal, `key '${key}' of ${topic} has no value; it was never written, or has been deleted`, 'notFound');
       const warn = (problem: string) => terminal.error(`millrace: warning: ${problem}\n`);
       const output = new Output(terminal);
-      await print(record, options.json, options.raw ? undefined : new Inspector(registryOf(addresses), warn), output);
+      const inspector = options.raw ? undefined : new Inspector(registryOf(addresses), warn);
+      const { partition, value } = record;
+      const frames = { key: undefined, value: inspector && readFrame(value, record.headers, 'value') };
+      const decoded = inspector && (await decodeFrames(inspector, frames));
+      const headers = record.headers.map((header) => ({ ...header, name: Buffer.from(header.name) }));
+      if (options.json) output.text(jsonLine(topic, partition, { ...record, headers }, decoded));
+      else if (decoded?.value !== undefined) output.text(`${decoded.value.json}\n`);
+      else output.line(value, 0, value.length);
       output.flush();
       await output.backpressure();
       return 'done';
     });
   },
 });
-
-async function print(
-  record: ConsumerRecord<Uint8Array, Uint8Array>,
-  isJson: boolean,
-  inspector: Inspector | undefined,
-  output: Output,
-) {
-  const { topic, partition, value } = record;
-  const decoded =
-    inspector && (await decodeFrames(inspector, { key: undefined, value: readFrame(value, record.headers, 'value') }));
-  const headers = record.headers.map((header) => ({ ...header, name: Buffer.from(header.name) }));
-  if (isJson) output.text(jsonLine(topic, partition, { ...record, headers }, decoded));
-  else if (decoded?.value !== undefined) output.text(`${decoded.value.json}\n`);
-  else output.line(value, 0, value.length);
-}

@@ -11,7 +11,7 @@ import {
 import { parseCount } from '@millrace/common/quantities';
 import { noRecordText, ownersIn } from '@millrace/protocol/admin/group-status';
 import { adminAt } from '../client/admin.js';
-import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { counted, printable } from '../client/columns.js';
 import { withGroupSuggestion } from '../client/groups.js';
@@ -52,7 +52,7 @@ export const groupSkip = defineCommand({
     if (options.offset !== undefined && offset === undefined)
       throw new UsageError(`--offset must be the offset of a record, not "${options.offset}"`);
     return withClient(options, terminal, async (client, [address]) => {
-      const admin = adminAt(address as GatewayAddress);
+      const admin = adminAt(address);
       const status = await describeGroup(client, groupId);
       const committedOffset = status.partitions.find((each) => each.topic === topic && each.partition === partition)?.offset;
       if (committedOffset === undefined)

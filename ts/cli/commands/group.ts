@@ -11,13 +11,14 @@ import {
   type ResetTarget,
 } from '@millrace/client';
 import { countJobs, type JobCounts } from '@millrace/client/internal/core/queue/job-counts';
+import { slicesOf } from '@millrace/common/collections';
 import { durationText, parseCount } from '@millrace/common/quantities';
 import { assignmentText, ownersIn, type PartitionSelection, totalLagOf } from '@millrace/protocol/admin/group-status';
 import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { columns, counted, plainRows, printable } from '../client/columns.js';
+import { columns, counted, listing, plainRows, printable } from '../client/columns.js';
 import { withGroupSuggestion } from '../client/groups.js';
-import { parseConfigChanges, withPlainUnits } from '../client/pairs.js';
+import { configOption, parseConfigChanges, withPlainUnits } from '../client/pairs.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
 import { defineCommand, type Invocation } from '../command.js';
 import { parseTimePosition, timeForms } from '../consume/from.js';
@@ -37,20 +38,12 @@ export const groupList = defineCommand({
     return withClient(options, terminal, async (client) => {
       const listed = (await client.admin.listGroups()).filter(({ type }) => type === (options.type ?? type));
       const groups: Awaited<ReturnType<typeof withDetails>>[] = [];
-      for (let at = 0; at < listed.length; at += concurrency)
-        groups.push(...(await Promise.all(listed.slice(at, at + concurrency).map((group) => withDetails(client, group)))));
-      const rows = groups.map(({ groupId, type, state, memberCount, lag }) => [
-        groupId,
-        type,
-        state,
-        memberCount ?? '-',
-        lag ?? '-',
-      ]);
-      if (options.json) terminal.out(`${JSON.stringify(groups)}\n`);
-      else if (options.tsv) terminal.out(plainRows(rows));
-      else if (rows.length > 0) terminal.out(columns(['group', 'type', 'state', 'members', 'lag'], rows));
-      else terminal.out('no groups; start one with millrace consume TOPIC --group NAME\n');
-      return 'done';
+      for (const slice of slicesOf(listed, concurrency))
+        groups.push(...(await Promise.all(slice.map((group) => withDetails(client, group)))));
+      const rows = groups.map((each) => [each.groupId, each.type, each.state, each.memberCount ?? '-', each.lag ?? '-']);
+      const heading = ['group', 'type', 'state', 'members', 'lag'];
+      const ifEmpty = 'no groups; start one with millrace consume TOPIC --group NAME';
+      return printResult(terminal, options, groups, () => listing(options, heading, rows, ifEmpty));
     });
   },
 });
@@ -148,9 +141,7 @@ export const groupAlter = defineCommand({
   positionals: [{ name: 'GROUP', help: 'group id' }],
   options: {
     config: {
-      kind: 'list',
-      short: 'c',
-      value: 'k=v',
+      ...configOption,
       help: 'set a group config by its Kafka name, such as share.auto.offset.reset or consumer.session.timeout.ms',
     },
     'delete-config': { kind: 'list', value: 'k', help: 'reset a group config to its default' },

@@ -1,7 +1,7 @@
 // The commands that start with `millrace job`.
 
 import { parseDuration } from '@millrace/common/quantities';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, counted, printable } from '../client/columns.js';
 import { existingTopic } from '../client/topics.js';
@@ -42,8 +42,7 @@ export const jobSchedule = defineCommand({
       await existingTopic(client, topic);
       const job = await client.schedule({ topic, key, value }, { id, at, delayMs, everyMs });
       const text = `${job.isNew ? 'scheduled' : 'already scheduled'} ${printable(job.id)} for ${timeText(job.at)}`;
-      terminal.out(`${options.json ? JSON.stringify(job) : text}\n`);
-      return 'done';
+      return printResult(terminal, options, job, `${text}\n`);
     });
   },
 });

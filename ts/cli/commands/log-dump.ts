@@ -1,14 +1,14 @@
 import { statSync } from 'node:fs';
 import { basename } from 'node:path';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { ok } from '@millrace/common/result';
 import { droppedFolder, parseDroppedName } from '@millrace/protocol/admin/scrub';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { type InspectedBatch, Inspection } from '../../native/inspection.js';
 import { Progress } from '../client/progress.js';
-import { defineCommand, type Terminal } from '../command.js';
+import { defineCommand, failWith, interruptSignal, type Terminal } from '../command.js';
 import { type BatchSource, DroppedFileReader } from '../log/dropped-file.js';
-import { type DumpedRecord, dumpRecords } from '../log/dump-records.js';
-import { type DumpRow, dumpRow } from '../log/dump-rows.js';
+import { type DumpedMarker, type DumpedRecord, dumpMarker, dumpRecords } from '../log/dump-records.js';
 import { inspectEach, runInspection } from '../log/run-inspection.js';
 
 /** Number of characters to buffer before writing to stdout. */
@@ -57,57 +57,36 @@ interface OutputFormat {
   readonly file: string | undefined;
 }
 
+/** Prints the batches until Ctrl-C. Fails if anything was unreadable. */
 async function print(inspection: BatchSource, format: OutputFormat, terminal: Terminal): Promise<ExitReason> {
-  const startedAt = performance.now();
+  const interruption = interruptSignal(terminal);
   let count = 0;
-  let isInterrupted = false;
-  terminal.onInterrupt(() => {
-    isInterrupted = true;
-  });
-  const now = () => ({ count, elapsedMs: performance.now() - startedAt, part: undefined });
-  const progress = new Progress(terminal, now, { unit: 'batches', prints: true });
+  let isIntact = true;
+  let text = format.json || format['only-records'] ? '' : heading;
+  const progress = new Progress(terminal, () => ({ count }), { unit: 'batches', prints: true });
   try {
-    const isIntact = await printAll(inspection, format, terminal, () => {
+    for (const batch of inspection.batches()) {
+      const records = format.records || format['only-records'] ? recordsOf(inspection, batch) : undefined;
+      if (typeof records === 'string') {
+        terminal.error(`millrace: ${batch.topic} ${batch.partition} offset ${batch.base}: ${records}\n`);
+        isIntact = false;
+      }
+      text += batchText(inspection, batch, typeof records === 'string' ? null : records, format);
       count += 1;
-      return !isInterrupted;
-    });
-    if (isInterrupted) terminal.error(`millrace: stopped by Ctrl-C; ${count} batches printed\n`);
-    if (isInterrupted) return 'interrupted';
-    return isIntact ? 'done' : 'failed';
+      if (interruption.aborted) break;
+      if (text.length < textSizeMax) continue;
+      await terminal.bytes(Buffer.from(text));
+      text = '';
+      // Yield to the event loop so that Ctrl-C is handled.
+      await nextTick();
+    }
   } finally {
     progress.end();
   }
-}
-
-/**
- * Prints batches until `shouldContinue`, which is called after each one, returns false. Returns false if anything was
- * unreadable.
- */
-async function printAll(
-  inspection: BatchSource,
-  format: OutputFormat,
-  terminal: Terminal,
-  shouldContinue: () => boolean,
-): Promise<boolean> {
-  let isIntact = true;
-  let text = format.json || format['only-records'] ? '' : heading;
-  for (const batch of inspection.batches()) {
-    const records = format.records || format['only-records'] ? recordsOf(inspection, batch) : undefined;
-    if (typeof records === 'string') {
-      terminal.error(`millrace: ${batch.topic} ${batch.partition} offset ${batch.base}: ${records}\n`);
-      isIntact = false;
-    }
-    text += batchText(inspection, batch, typeof records === 'string' ? null : records, format);
-    if (!shouldContinue()) break;
-    if (text.length < textSizeMax) continue;
-    await terminal.bytes(Buffer.from(text));
-    text = '';
-    // Yield to the event loop so that Ctrl-C is handled.
-    await new Promise((resolve) => setImmediate(resolve));
-  }
   terminal.out(text);
   for (const { message } of inspection.findings) terminal.error(`millrace: ${message}\n`);
-  return isIntact && inspection.outcome !== 'corrupt';
+  if (interruption.aborted) return failWith(terminal, `stopped by Ctrl-C; ${count} batches printed`, 'interrupted');
+  return isIntact && inspection.outcome !== 'corrupt' ? 'done' : 'failed';
 }
 
 type Records = readonly DumpedRecord[];
@@ -123,9 +102,16 @@ function batchText(
   if (format['only-records'])
     return batch.isControl ? '' : lines((record) => JSON.stringify({ partition: batch.partition, ...record }));
   const control = batch.isControl ? inspection.bytes(batch) : undefined;
-  const row = dumpRow(batch, control?.ok === true ? control.value : undefined);
-  if (format.json) return `${JSON.stringify({ ...row, file: format.file ?? row.file, records })}\n`;
-  return tableRow(row, batch) + lines((record) => `    ${JSON.stringify(record)}`);
+  const marker = control?.ok === true ? dumpMarker(control.value) : undefined;
+  if (!format.json) return tableRow(batch, marker) + lines((record) => `    ${JSON.stringify(record)}`);
+  const { topic, partition, base, last, leaderEpoch: epoch, crc, segment, position } = batch;
+  const file = format.file ?? segmentFileOf(batch);
+  return `${JSON.stringify({ topic, partition, base, last, epoch, crc, segment, position, file, marker, records })}\n`;
+}
+
+/** The path of the batch's segment file, relative to the data directory. */
+function segmentFileOf({ topicId, partition, segment, generation }: InspectedBatch): string {
+  return `topics/${topicId}-${partition}/${String(segment).padStart(20, '0')}${generation > 0 ? `-${generation}` : ''}.log`;
 }
 
 function recordsOf(inspection: BatchSource, batch: InspectedBatch): Records | string {
@@ -137,11 +123,9 @@ function recordsOf(inspection: BatchSource, batch: InspectedBatch): Records | st
 
 const heading = row('topic', 'partition', 'base', 'last', 'epoch', 'crc', 'segment', 'position', 'size');
 
-function tableRow(
-  { topic, partition, base, last, epoch, crc, segment, position, marker }: DumpRow,
-  { size }: InspectedBatch,
-): string {
-  const line = row(topic, partition, base, last, epoch, crc, segment, position, size);
+function tableRow(batch: InspectedBatch, marker: DumpedMarker | undefined): string {
+  const { topic, partition, base, last, leaderEpoch, crc, segment, position, size } = batch;
+  const line = row(topic, partition, base, last, leaderEpoch, crc, segment, position, size);
   if (marker === undefined) return line;
   const { type, producerId, producerEpoch, coordinatorEpoch } = marker;
   return `${line.trimEnd()}  ${type} marker: producer ${producerId}, epoch ${producerEpoch}, coordinator epoch ${coordinatorEpoch}\n`;

@@ -1,9 +1,10 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { type Finding, Inspection } from '../../native/inspection.js';
-import { Progress } from '../client/progress.js';
-import { defineCommand, type Terminal } from '../command.js';
+import { withProgress } from '../client/progress.js';
+import { defineCommand, failWith, interruptSignal, type Terminal } from '../command.js';
 import { inspectEach, runInspection } from '../log/run-inspection.js';
 
 const reasons: Readonly<Record<Inspection['outcome'], ExitReason>> = {
@@ -28,14 +29,11 @@ export const command = defineCommand({
       for (const other of directoriesInside(path))
         terminal.error(`millrace: skipping ${other}, which is a separate data directory\n`);
       const { outcome, findings } = opened.value;
-      const counter = new BatchCounter(opened.value, terminal);
-      const isComplete = await counter.run();
+      const interruption = interruptSignal(terminal);
+      const batchesCount = await countBatches(opened.value, interruption, terminal);
       opened.value.close();
-      const { batchesCount } = counter;
-      if (!isComplete) {
-        terminal.error(`millrace: stopped by Ctrl-C; ${batchesCount} batches checked, ${outcome} so far\n`);
-        return 'interrupted';
-      }
+      if (interruption.aborted)
+        return failWith(terminal, `stopped by Ctrl-C; ${batchesCount} batches checked, ${outcome} so far`, 'interrupted');
       if (options.json)
         terminal.out(`${JSON.stringify({ ...(isOneOfSeveral && { path }), outcome, batches: batchesCount, findings })}\n`);
       else terminal.out(`${findings.map(formatFinding).join('')}${path}: ${outcome}, ${batchesCount} batches\n`);
@@ -55,36 +53,16 @@ function directoriesInside(path: string): readonly string[] {
 const batchesPerTick = 4096;
 
 /** Counts all batches, yielding to the event loop regularly so that Ctrl-C and the progress display work. */
-class BatchCounter {
-  readonly #inspection: Inspection;
-  readonly #terminal: Terminal;
-  readonly #startedAt = performance.now();
-  #isInterrupted = false;
-  batchesCount = 0;
-
-  constructor(inspection: Inspection, terminal: Terminal) {
-    this.#inspection = inspection;
-    this.#terminal = terminal;
-    terminal.onInterrupt(() => {
-      this.#isInterrupted = true;
-    });
-  }
-
-  /** Returns false if interrupted by Ctrl-C. */
-  async run(): Promise<boolean> {
-    const now = () => ({ count: this.batchesCount, elapsedMs: performance.now() - this.#startedAt, part: undefined });
-    const progress = new Progress(this.#terminal, now, { unit: 'batches' });
-    try {
-      for (const _ of this.#inspection.batches()) {
-        this.batchesCount += 1;
-        if (this.batchesCount % batchesPerTick === 0) await new Promise((resolve) => setImmediate(resolve));
-        if (this.#isInterrupted) return false;
-      }
-      return true;
-    } finally {
-      progress.end();
+function countBatches(inspection: Inspection, interruption: AbortSignal, terminal: Terminal): Promise<number> {
+  let count = 0;
+  const snapshot = () => ({ count });
+  return withProgress(terminal, 'batches', snapshot, async () => {
+    for (const _ of inspection.batches()) {
+      if (++count % batchesPerTick === 0) await nextTick();
+      if (interruption.aborted) break;
     }
-  }
+    return count;
+  });
 }
 
 function formatFinding({ kind, topic, partition, message }: Finding): string {

@@ -14,8 +14,8 @@ import { adminAt, adminAtAny } from '../client/admin.js';
 import { clientOptions, type GatewayAddress, jsonOption, printResult } from '../client/bootstrap.js';
 import { warnOfClearText, withGateway } from '../client/client-session.js';
 import { columns, counted } from '../client/columns.js';
-import { Progress } from '../client/progress.js';
-import { defineCommand, type Terminal } from '../command.js';
+import { withProgress } from '../client/progress.js';
+import { defineCommand, failWith, type Terminal } from '../command.js';
 import { sourceOf, sourceOptions } from '../mirror/source-options.js';
 import { noMirrors, obstacleLines, partitionsCell, problemLine, statusPage } from '../mirror/status-page.js';
 import { UsageError } from '../usage-error.js';
@@ -122,8 +122,7 @@ export const mirrorStatus = defineCommand({
       if (reasons?.length === 0) return 'done';
       const why =
         reasons?.join(', ') ?? `the mirror is ${status.mode === 'link' ? status.state : 'an aggregate'}, so it cannot be checked`;
-      terminal.error(`millrace: it is not safe to cut over to ${name}: ${why}\n`);
-      return 'failed';
+      return failWith(terminal, `it is not safe to cut over to ${name}: ${why}`);
     });
   },
 });
@@ -213,11 +212,11 @@ async function follow(
   let status = await admin.describeMirror({ mirror: name });
   const total = status.lag ?? 0;
   let lowest = { lag: Number.POSITIVE_INFINITY, atMs: startMs };
-  const progress = new Progress(terminal, () => {
+  const snapshot = () => {
     const count = Math.max(0, total - lowest.lag);
-    return { count, elapsedMs: performance.now() - startMs, part: total === 0 ? undefined : count / total };
-  });
-  try {
+    return { count, part: total === 0 ? undefined : count / total };
+  };
+  return withProgress(terminal, 'records', snapshot, async () => {
     while (status.state === 'promoting' || (status.state === 'draining' && status.stoppedCount === 0)) {
       if (status.lag !== undefined && status.lag < lowest.lag) lowest = { lag: status.lag, atMs: performance.now() };
       if (performance.now() - lowest.atMs > timeoutMs) break;
@@ -225,9 +224,7 @@ async function follow(
       status = await admin.describeMirror({ mirror: name });
     }
     return status;
-  } finally {
-    progress.end();
-  }
+  });
 }
 
 export const mirrorFailback = defineCommand({

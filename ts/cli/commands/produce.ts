@@ -4,14 +4,14 @@ import type { ExitReason } from '../../model/exit-codes.js';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { parsePair } from '../client/pairs.js';
-import { Progress } from '../client/progress.js';
+import { withProgress } from '../client/progress.js';
 import { checkedPartition, getOrCreateTopic } from '../client/topics.js';
 import { defineCommand, type Invocation, type Terminal } from '../command.js';
 import { chunksOf, InputError, sizeOfInput } from '../input.js';
 import { type LineFormat, lineReader } from '../produce/line-formats.js';
 import { LineSplitter } from '../produce/lines.js';
 import { RecordBatcher } from '../produce/record-batcher.js';
-import { deliveryText, Tally } from '../produce/tally.js';
+import { Tally } from '../produce/tally.js';
 import { registryOf } from '../schema/arguments.js';
 import { UsageError } from '../usage-error.js';
 
@@ -124,19 +124,17 @@ async function produce(
   });
   const lines = new LineSplitter(lineReader(format, outbox));
   const inputSize = sizeOfInput();
-  const progress = new Progress(terminal, () => tally.snapshot(inputSize === undefined ? undefined : lines.size / inputSize));
+  const snapshot = () => ({ count: tally.acknowledged, part: inputSize && lines.size / inputSize });
   try {
-    await sendAll(input, lines, outbox);
+    await withProgress(terminal, 'records', snapshot, () => sendAll(input, lines, outbox));
   } catch (error) {
     if (!(error instanceof InputError)) throw error;
     tally.stop(error.message);
-  } finally {
-    progress.end();
   }
   outbox.flush();
   // The tally has already recorded any failure.
   await producer.flush().catch(() => undefined);
-  terminal.error(`millrace: ${deliveryText(tally, isInterrupted)}\n`);
+  terminal.error(`millrace: ${tally.summary(isInterrupted)}\n`);
   if (tally.failure !== undefined) return 'failed';
   return isInterrupted ? 'interrupted' : 'done';
 }

@@ -3,7 +3,7 @@
 import { resolve } from 'node:path';
 import { formatAddress } from '@millrace/common/quantities';
 import { bootstrapAddresses, connectionOptions, printResult, sslPathsOf, tableOptions } from '../client/bootstrap.js';
-import { columns, plainRows } from '../client/columns.js';
+import { listing } from '../client/columns.js';
 import { credentialsOf } from '../client/credentials.js';
 import {
   type ConnectionSettings,
@@ -102,8 +102,7 @@ export const profileList = defineCommand({
       return { name, isCurrent: name === current, bootstrap: profile.bootstrap ?? '', login: loginText(profile) };
     });
     const rows = profiles.map(({ name, isCurrent, bootstrap, login }) => [name, isCurrent ? 'yes' : 'no', bootstrap, login]);
-    const text = options.tsv ? plainRows(rows) : columns(['profile', 'current', 'gateways', 'login'], rows);
-    return printResult(terminal, options, profiles, text);
+    return printResult(terminal, options, profiles, listing(options, ['profile', 'current', 'gateways', 'login'], rows));
   },
 });
 

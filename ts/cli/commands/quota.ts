@@ -5,7 +5,7 @@ import { suggestion } from '@millrace/common/nearest';
 import { type QuotaEntity, quotaChangeProblem, quotaNames } from '@millrace/protocol/security/quotas';
 import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { columns, plainRows } from '../client/columns.js';
+import { listing } from '../client/columns.js';
 import { defineCommand, type Invocation } from '../command.js';
 import type { OptionValues } from '../options.js';
 import { UsageError } from '../usage-error.js';
@@ -77,11 +77,8 @@ export const quotaList = defineCommand({
   run({ options }, terminal) {
     return withClient(options, terminal, async (client) => {
       const entries = await client.admin.listQuotas();
-      const rows = entries.flatMap(rowsOf);
-      if (options.json) terminal.out(`${JSON.stringify(entries)}\n`);
-      else if (options.tsv) terminal.out(plainRows(rows));
-      else terminal.out(rows.length === 0 ? 'no quotas\n' : columns(['user', 'client id', 'ip', 'quota', 'value'], rows));
-      return 'done';
+      const heading = ['user', 'client id', 'ip', 'quota', 'value'];
+      return printResult(terminal, options, entries, () => listing(options, heading, entries.flatMap(rowsOf), 'no quotas'));
     });
   },
 });

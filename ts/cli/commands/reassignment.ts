@@ -4,11 +4,10 @@ import { readFileSync } from 'node:fs';
 import { parseSize } from '@millrace/common/quantities';
 import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
 import { adminAt } from '../client/admin.js';
-import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
+import { type Addresses, clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withClientOf, withGateway } from '../client/client-session.js';
 import { columns, counted, sizeText } from '../client/columns.js';
 import {
-  type Addresses,
   awaitReassignments,
   checkTopic,
   printErrors,
@@ -16,7 +15,7 @@ import {
   startOptions,
   topicOption,
 } from '../cluster/reassignments.js';
-import { defineCommand, type Terminal } from '../command.js';
+import { defineCommand, failWith, type Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 interface Target {
@@ -90,10 +89,8 @@ async function awaitTargets(addresses: Addresses, targets: readonly Target[], te
       ({ topic, partition, replicas }) => `${topics.get(topic)?.[partition]?.replicas}` !== `${replicas}`,
     );
     if (missed.length === 0) return 'done';
-    terminal.error(
-      `millrace: ${counted(missed.length, 'reassignment')} ended without reaching the target; see millrace topic describe ${missed[0]?.topic}\n`,
-    );
-    return 'failed';
+    const count = counted(missed.length, 'reassignment');
+    return failWith(terminal, `${count} ended without reaching the target; see millrace topic describe ${missed[0]?.topic}`);
   });
 }
 

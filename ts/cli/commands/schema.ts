@@ -6,8 +6,8 @@ import { compatibilityLevels, registryModes } from '@millrace/client/internal/re
 import type { SchemaRegistry, SchemaVersion } from '@millrace/client/registry';
 import { messageOf } from '@millrace/common/result';
 import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
-import { columns, plainRows, printable } from '../client/columns.js';
-import { defineCommand } from '../command.js';
+import { listing, printable } from '../client/columns.js';
+import { defineCommand, failWith } from '../command.js';
 import {
   definitionOptions,
   fileArgument,
@@ -65,11 +65,8 @@ export const schemaList = defineCommand({
       const versions = await (name === undefined ? registry.listLatest() : versionsOf(registry, name));
       const entries = versions.map(({ subject, version, id, type }) => ({ subject, version, id, type }));
       const rows = entries.map(Object.values);
-      if (options.json) terminal.out(`${JSON.stringify(entries)}\n`);
-      else if (options.tsv) terminal.out(plainRows(rows));
-      else if (rows.length === 0) terminal.out('no subjects; add one with millrace schema register\n');
-      else terminal.out(columns(['subject', 'version', 'id', 'type'], rows));
-      return 'done';
+      const ifEmpty = 'no subjects; add one with millrace schema register';
+      return printResult(terminal, options, entries, () => listing(options, ['subject', 'version', 'id', 'type'], rows, ifEmpty));
     });
   },
 });
@@ -93,8 +90,7 @@ export const schemaGet = defineCommand({
     const version = parseVersion(versionText);
     return withRegistry(options, terminal, async (registry) => {
       const schema = await (id === undefined ? registry.getVersion(subject, version) : registry.getSchema(id));
-      terminal.out(`${options.json ? JSON.stringify({ id, ...schema }) : schemaText(schema)}\n`);
-      return 'done';
+      return printResult(terminal, options, { id, ...schema }, () => `${schemaText(schema)}\n`);
     });
   },
 });
@@ -115,11 +111,9 @@ export const schemaDiff = defineCommand({
       const from = oldText === undefined ? (await registry.listVersions(subject)).at(-2) : oldVersion;
       const [before, after] = await Promise.all([registry.getVersion(subject, from), registry.getVersion(subject, newVersion)]);
       const lines = diffSchemas(before, after).map(({ mark, text }) => mark + printable(text));
-      if (options.json) terminal.out(`${JSON.stringify({ subject, old: before.version, new: after.version, lines })}\n`);
-      else if (from === undefined) terminal.out(`${subject} has only version ${after.version}\n`);
-      else
-        terminal.out(`--- ${subject} version ${before.version}\n+++ ${subject} version ${after.version}\n${lines.join('\n')}\n`);
-      return 'done';
+      const diff = `--- ${subject} version ${before.version}\n+++ ${subject} version ${after.version}\n${lines.join('\n')}\n`;
+      const text = from === undefined ? `${subject} has only version ${after.version}\n` : diff;
+      return printResult(terminal, options, { subject, old: before.version, new: after.version, lines }, text);
     });
   },
 });
@@ -150,8 +144,7 @@ export const schemaTypes = defineCommand({
         terminal.out(parts.join('\n'));
         return 'done';
       } catch (error) {
-        terminal.error(`millrace: cannot generate types for ${subject}: ${messageOf(error)}\n`);
-        return 'failed';
+        return failWith(terminal, `cannot generate types for ${subject}: ${messageOf(error)}`);
       }
     });
   },
@@ -174,8 +167,7 @@ export const schemaCompatibility = defineCommand({
     return withRegistry(options, terminal, async (registry) => {
       if (options.set !== undefined) await registry.setCompatibility(options.set === 'default' ? null : options.set, subject);
       const compatibility = await registry.getCompatibility(subject);
-      terminal.out(`${options.json ? JSON.stringify({ subject, compatibility }) : compatibility}\n`);
-      return 'done';
+      return printResult(terminal, options, { subject, compatibility }, `${compatibility}\n`);
     });
   },
 });
@@ -197,8 +189,7 @@ export const schemaMode = defineCommand({
     return withRegistry(options, terminal, async (registry) => {
       if (options.set !== undefined) await registry.setMode(options.set === 'default' ? null : options.set, subject);
       const mode = await registry.getMode(subject);
-      terminal.out(`${options.json ? JSON.stringify({ subject, mode }) : mode}\n`);
-      return 'done';
+      return printResult(terminal, options, { subject, mode }, `${mode}\n`);
     });
   },
 });
@@ -221,8 +212,7 @@ export const schemaDelete = defineCommand({
       const deleted = await registry.delete(subject, { version, permanent });
       const versions = `version${deleted.length === 1 ? '' : 's'} ${deleted.join(', ')}`;
       const text = `${permanent ? 'permanently ' : ''}deleted ${subject} ${versions}`;
-      terminal.out(`${options.json ? JSON.stringify({ subject, deleted, permanent }) : text}\n`);
-      return 'done';
+      return printResult(terminal, options, { subject, deleted, permanent }, `${text}\n`);
     });
   },
 });

@@ -41,16 +41,12 @@ export const command = defineCommand({
   options,
   sections: startSections,
   run({ options: given }, terminal) {
-    return start(given, terminal);
+    const config = configOf(given, terminal);
+    // The node keeps serving even if the ready line cannot be written.
+    terminal.onOutputLost(() => true);
+    return runNode(config, terminal);
   },
 });
-
-function start(given: Readonly<Record<string, unknown>>, terminal: Terminal) {
-  const config = configOf(given, terminal);
-  // The node keeps serving even if the ready line cannot be written.
-  terminal.onOutputLost(() => true);
-  return runNode(config, terminal);
-}
 
 function configOf({ config: path, ...given }: Readonly<Record<string, unknown>>, terminal: Terminal): BrokerConfig {
   const entries = Object.entries(given).filter(([, value]) => value !== undefined);

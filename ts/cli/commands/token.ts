@@ -2,7 +2,7 @@
 
 import { text as readAll } from 'node:stream/consumers';
 import { appendTo } from '@millrace/common/collections';
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { parsePair } from '../client/pairs.js';
 import { limitOptions, limitsIn } from '../client/visitor-limits.js';
@@ -44,8 +44,7 @@ export const tokenCreate = defineCommand({
         ...(subject !== undefined && { subject }),
         ...((rules !== undefined || claims.size > 0) && { rules: rules ?? '', claims: Object.fromEntries(claims) }),
       });
-      terminal.out(`${options.json ? JSON.stringify(issued) : issued.token}\n`);
-      return 'done';
+      return printResult(terminal, options, issued, `${issued.token}\n`);
     });
   },
 });

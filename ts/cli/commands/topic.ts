@@ -11,15 +11,17 @@ import {
 import type { AdminRequest, AdminResponse } from '@millrace/client/admin';
 import { topicKinds } from '@millrace/protocol/topic-kinds';
 import { adminAt } from '../client/admin.js';
-import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
-import { withClient, withClientOf, withGateway } from '../client/client-session.js';
-import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
-import { parseConfigChanges, parseRecord, withPlainUnits } from '../client/pairs.js';
+import { type Addresses, clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
+import { columns, counted, listing, nodeIdText, plainRows, sizeText } from '../client/columns.js';
+import { configOption, parseConfigChanges, parseRecord, withPlainUnits } from '../client/pairs.js';
 import { checkedPartition, existingTopic, withTopicSuggestion } from '../client/topics.js';
-import { type Addresses, awaitReassignments, startOptions } from '../cluster/reassignments.js';
+import { awaitReassignments, startOptions } from '../cluster/reassignments.js';
 import { defineCommand } from '../command.js';
 import { parseEnd, timeForms } from '../consume/from.js';
 import { UsageError } from '../usage-error.js';
+
+const partitionsOption = { kind: 'count', short: 'p', value: 'N', min: 1, max: 100_000 } as const;
 
 export const topicCreate = defineCommand({
   summary: 'Create a topic',
@@ -31,14 +33,7 @@ export const topicCreate = defineCommand({
       choices: topicKinds,
       help: 'a preset of configs: events keeps a history, state the latest value of each key, and jobs work for a queue',
     },
-    partitions: {
-      kind: 'count',
-      short: 'p',
-      value: 'N',
-      min: 1,
-      max: 100_000,
-      help: "number of partitions (default: the node's setting)",
-    },
+    partitions: { ...partitionsOption, help: "number of partitions (default: the node's setting)" },
     'replication-factor': {
       kind: 'count',
       short: 'r',
@@ -48,9 +43,7 @@ export const topicCreate = defineCommand({
       help: "number of replicas of each partition (default: the cluster's setting, which is 3 on three or more nodes)",
     },
     config: {
-      kind: 'list',
-      short: 'c',
-      value: 'k=v',
+      ...configOption,
       help: 'set a topic config by its Kafka name, or durability=fsync/buffered; see docs/generated/topic-configs.md',
     },
     ...jsonOption,
@@ -88,8 +81,7 @@ export const topicList = defineCommand({
         return [name, partitions.length, replicationFactor, durability, health, kind];
       });
       const heading = ['topic', 'partitions', 'replicas', 'durability', 'health', 'kind'];
-      const table = () => (options.tsv ? plainRows(rows) : columns(heading, rows));
-      return printResult(terminal, options, topics, table);
+      return printResult(terminal, options, topics, () => listing(options, heading, rows));
     });
   },
 });
@@ -219,19 +211,10 @@ export const topicAlter = defineCommand({
   example: 'millrace topic alter orders --config retention.ms=3d --delete-config segment.bytes',
   positionals: [{ name: 'NAME', help: 'topic name' }],
   options: {
-    config: {
-      kind: 'list',
-      short: 'c',
-      value: 'k=v',
-      help: 'set a topic config by its Kafka name, or durability=fsync/buffered',
-    },
+    config: { ...configOption, help: 'set a topic config by its Kafka name, or durability=fsync/buffered' },
     'delete-config': { kind: 'list', value: 'k', help: 'reset a topic config to its default' },
     partitions: {
-      kind: 'count',
-      short: 'p',
-      value: 'N',
-      min: 1,
-      max: 100_000,
+      ...partitionsOption,
       help: 'new total number of partitions; it can only increase, and doing so changes which partition a key maps to',
     },
     force: { kind: 'flag', help: 'add partitions even to a compacted topic, whose deleted keys can then come back' },
@@ -271,15 +254,12 @@ export const topicAlter = defineCommand({
         `the reassignments of ${name} were cancelled or replaced; see millrace topic describe ${name}`,
       );
     };
-    return withGateway(options, terminal, (address, others) =>
-      withClientOf([address, ...others], terminal, async (client) => {
-        const run = () =>
-          replicationFactor === undefined ? alter(client) : replicate(client, [address, ...others], replicationFactor);
-        const done = await withTopicSuggestion(client, name, run);
-        const [topic] = await client.admin.listTopics([name]);
-        return printResult(terminal, options, topic ?? null, `altered ${name}: ${done}\n`);
-      }),
-    );
+    return withClient(options, terminal, async (client, addresses) => {
+      const run = () => (replicationFactor === undefined ? alter(client) : replicate(client, addresses, replicationFactor));
+      const done = await withTopicSuggestion(client, name, run);
+      const [topic] = await client.admin.listTopics([name]);
+      return printResult(terminal, options, topic ?? null, `altered ${name}: ${done}\n`);
+    });
   },
 });
 
@@ -307,7 +287,7 @@ export const topicTrim = defineCommand({
       if (typeof before === 'object' && 'timestamp' in before)
         terminal.error(`millrace: --before ${options.before} is ${new Date(before.timestamp).toJSON() ?? 'in the far future'}\n`);
       const request = { topic: name, before, partitions, validateOnly: !execute };
-      const trimmed = await adminAt((addresses as Addresses)[0]).trimTopic(request);
+      const trimmed = await adminAt(addresses[0]).trimTopic(request);
       terminal.out(options.json ? `${JSON.stringify({ dryRun: !execute, ...trimmed })}\n` : formatTrim(trimmed, execute));
       const failures = trimmed.partitions.filter(({ error }) => error !== undefined);
       for (const each of failures) terminal.error(`millrace: ${name} ${each.partition}: ${each.error?.message}\n`);
@@ -336,11 +316,9 @@ export const topicDelete = defineCommand({
   positionals: [{ name: 'NAME', help: 'topic name' }],
   options: { ...jsonOption, ...clientOptions },
   run({ options, positionals: [name = ''] }, terminal) {
-    return withClient(options, terminal, (client) =>
-      withTopicSuggestion(client, name, async () => {
-        await client.admin.deleteTopic(name);
-        return printResult(terminal, options, { deleted: name }, `deleted ${name}\n`);
-      }),
-    );
+    return withClient(options, terminal, async (client) => {
+      await withTopicSuggestion(client, name, () => client.admin.deleteTopic(name));
+      return printResult(terminal, options, { deleted: name }, `deleted ${name}\n`);
+    });
   },
 });

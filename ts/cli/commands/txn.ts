@@ -68,15 +68,8 @@ export const txnDescribe = defineCommand({
   },
 });
 
-function format({
-  transactionalId,
-  producerId,
-  producerEpoch,
-  state,
-  timeoutMs = 0,
-  ageMs,
-  partitions,
-}: TransactionStatus): string {
+function format(status: TransactionStatus): string {
+  const { transactionalId, producerId, producerEpoch, state, timeoutMs = 0, ageMs, partitions } = status;
   const head = `transactional id ${transactionalId}, producer id ${producerId}, epoch ${producerEpoch}, timeout ${durationText(timeoutMs)}\n`;
   if (ageMs === undefined) return `${head}state ${state}: no open transaction\n`;
   const rows = partitions.map(({ topic, partition, firstOffset, heldBack }) => [topic, partition, firstOffset ?? '-', heldBack]);
@@ -99,11 +92,9 @@ export const txnAbort = defineCommand({
   options,
   run(invocation, terminal) {
     const target = targetOf(invocation);
-    const { json } = invocation.options;
     return withClient(invocation.options, terminal, async (client) => {
       const isAborted = await client.admin.abortTransaction(target);
-      terminal.out(`${json ? JSON.stringify({ isAborted }) : describe(target, isAborted)}\n`);
-      return 'done';
+      return printResult(terminal, invocation.options, { isAborted }, `${describe(target, isAborted)}\n`);
     });
   },
 });

@@ -3,7 +3,7 @@
 import { newPassword, newPasswordOption, userPositional } from '../access/new-password.js';
 import { clientOptions, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { warnOfClearText, withClient } from '../client/client-session.js';
-import { columns, counted, plainRows } from '../client/columns.js';
+import { counted, listing } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
@@ -30,11 +30,8 @@ export const userList = defineCommand({
     return withClient(options, terminal, async ({ admin }) => {
       const users = await admin.listUsers();
       const rows = users.map(({ name, credentials }) => [name, credentials.map(({ mechanism }) => mechanism).join(',')]);
-      if (options.json) terminal.out(`${JSON.stringify(users)}\n`);
-      else if (options.tsv) terminal.out(plainRows(rows));
-      else if (rows.length > 0) terminal.out(columns(['user', 'mechanisms'], rows));
-      else terminal.out('no users; create one with millrace user create NAME\n');
-      return 'done';
+      const ifEmpty = 'no users; create one with millrace user create NAME';
+      return printResult(terminal, options, users, () => listing(options, ['user', 'mechanisms'], rows, ifEmpty));
     });
   },
 });

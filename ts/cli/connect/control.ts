@@ -3,10 +3,10 @@ import { ConnectorAdmin, ConnectorRequestError, type GroupOverview } from '@mill
 import { defaultGroup } from '@millrace/connect/internal/control/status';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { adminAt } from '../client/admin.js';
-import { clientOptions, type GatewayAddress } from '../client/bootstrap.js';
+import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { printable } from '../client/columns.js';
-import { type Command, defineCommand, type Terminal } from '../command.js';
+import { type Command, defineCommand, failWith, type Terminal } from '../command.js';
 import type { OptionTable, OptionValues } from '../options.js';
 
 export const controlOptions = {
@@ -27,7 +27,7 @@ export function withControl(
   return withClient(options, terminal, async (client, [address]) => {
     const notice = setTimeout(() => terminal.error('millrace: waiting for the workers…\n'), waitingNoticeMs);
     try {
-      terminal.out(await use(new ConnectorAdmin(client, adminAt(address as GatewayAddress), options.group)));
+      terminal.out(await use(new ConnectorAdmin(client, adminAt(address), options.group)));
       return 'done';
     } catch (error) {
       return report(error, terminal);
@@ -38,14 +38,10 @@ export function withControl(
 }
 
 function report(error: unknown, terminal: Terminal): ExitReason {
-  if (error instanceof UnknownTopicError) {
-    terminal.error(`millrace: ${error.reason}; start a worker with millrace connect\n`);
-    return 'failed';
-  }
+  if (error instanceof UnknownTopicError) return failWith(terminal, `${error.reason}; start a worker with millrace connect`);
   if (!(error instanceof ConnectorRequestError) || error.errors.length === 0) throw error;
-  const lines = error.errors.map(({ name, message }) => `  ${printable(`${name}: ${message}`)}\n`);
-  terminal.error(`millrace: the configuration is invalid:\n${lines.join('')}`);
-  return 'wrongUsage';
+  const lines = error.errors.map(({ name, message }) => `  ${printable(`${name}: ${message}`)}`);
+  return failWith(terminal, `the configuration is invalid:\n${lines.join('\n')}`, 'wrongUsage');
 }
 
 export async function readOverview(control: ConnectorAdmin, terminal: Terminal): Promise<GroupOverview> {

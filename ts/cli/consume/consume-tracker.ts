@@ -1,5 +1,4 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import type { ProgressSnapshot } from '../client/progress.js';
 
 const connectionOpenChannel = 'millrace:connection.open';
 /**
@@ -18,7 +17,6 @@ export class ConsumeTracker {
   readonly #idleMs: number | undefined;
   readonly #isCaughtUp: () => Promise<boolean>;
   readonly #abort = new AbortController();
-  readonly #startedAt = performance.now();
   #count = 0;
   #lastActivityAt = performance.now();
   #lastProgressAt = 0;
@@ -79,11 +77,6 @@ export class ConsumeTracker {
   /** A position has moved without a record. The read is still idle, but a long search for a match has not stalled. */
   noteProgress(): void {
     this.#lastProgressAt = performance.now();
-  }
-
-  snapshot(total: number | undefined): ProgressSnapshot {
-    const part = total === undefined ? undefined : this.#count / total;
-    return { count: this.#count, elapsedMs: performance.now() - this.#startedAt, part };
   }
 
   end(): void {

@@ -8,7 +8,7 @@ import type { Inspector } from '@millrace/client/internal/registry/inspector';
 import { bytesOfView } from '@millrace/protocol/admin/found-records';
 import { quoted } from '@millrace/protocol/record-query';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { Progress } from '../client/progress.js';
+import { withProgress } from '../client/progress.js';
 import { existingTopic } from '../client/topics.js';
 import type { Terminal } from '../command.js';
 import { decodeFrames } from './decoding.js';
@@ -40,16 +40,14 @@ export async function search(
 ): Promise<ExitReason> {
   const { from, max, inspector, format = parseFormat('%v\\n') } = settings;
   const output = new Output(terminal);
-  const startedAt = performance.now();
   let printedCount = 0;
   let undecodedCount = 0;
   let isComplete = true;
   let page: SearchPage | undefined;
   const snapshot = () => {
     const { searched = 0, total = 0 } = page?.progress ?? {};
-    return { count: searched, elapsedMs: performance.now() - startedAt, part: total === 0 ? undefined : searched / total };
+    return { count: searched, part: total === 0 ? undefined : searched / total };
   };
-  const progress = new Progress(terminal, snapshot, { unit: 'records searched' });
   const report = (topic: string, partition: number, problem: string) => {
     isComplete = false;
     terminal.error(`millrace: ${topic} ${partition}: ${problem}\n`);
@@ -65,14 +63,11 @@ export async function search(
     };
     const record = { ...found, key, value, headers: headers.map((header) => ({ ...header, name: Buffer.from(header.name) })) };
     format(output, { topic, partition, record, decoded: inspector && (await decodeFrames(inspector, frames)) });
-    if (truncated)
-      report(
-        topic,
-        partition,
-        `only the start of a large record was printed; for all of it, use -p ${partition} -f ${offset} -n 1`,
-      );
+    if (!truncated) return;
+    const whole = `-p ${partition} -f ${offset} -n 1`;
+    report(topic, partition, `only the start of a large record was printed; for all of it, use ${whole}`);
   };
-  try {
+  await withProgress(terminal, 'records searched', snapshot, async (progress) => {
     for (const topic of topics) {
       const request = await requestOf(client, topic, settings);
       // With `--from -N`, the search runs backward, so its records are printed only at its end.
@@ -93,9 +88,7 @@ export async function search(
         await output.backpressure();
       }
     }
-  } finally {
-    progress.end();
-  }
+  });
   if (undecodedCount > 0)
     terminal.error(`millrace: warning: ${undecodedCount} records could not be decoded, and may match too\n`);
   return isComplete ? 'done' : 'failed';

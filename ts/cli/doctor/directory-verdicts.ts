@@ -11,12 +11,8 @@ export function directoryRows(facts: Facts): readonly Row[] {
 function writableRow({ dataDirectory, probedDirectory, directory }: Facts): Row {
   const value = dataDirectory === probedDirectory ? dataDirectory : `${dataDirectory} (would be created in ${probedDirectory})`;
   if (directory.error === '') return row('data directory', value);
-  return row(
-    'data directory',
-    `${value}: ${directory.error}`,
-    'fail',
-    'choose another directory with --data, or give this user write permission',
-  );
+  const advice = 'choose another directory with --data, or give this user write permission';
+  return row('data directory', `${value}: ${directory.error}`, 'fail', advice);
 }
 
 const measuredFilesystems = ['ext4', 'xfs'];
@@ -69,14 +65,8 @@ function freeRow({ directory: { freeSize, totalSize } }: Facts): Row {
   const value = `${size(freeSize)} of ${size(totalSize)}`;
   if (freeSize < freeNeeded)
     return row('free space', value, 'fail', `a node needs at least ${size(freeNeeded)} for its journals`);
-  if (freeSize < freeRecommended)
-    return row(
-      'free space',
-      value,
-      'warn',
-      `${size(freeRecommended)} or more is recommended, so that retention has space to work`,
-    );
-  return row('free space', value);
+  if (freeSize >= freeRecommended) return row('free space', value);
+  return row('free space', value, 'warn', `${size(freeRecommended)} or more is recommended, so that retention has space to work`);
 }
 
 interface DriveLocation {

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { availableParallelism, release } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';
@@ -11,6 +11,7 @@ import {
   probeUring,
 } from '../../native/doctor.js';
 import { serverLibrary } from '../../native/server-library.js';
+import { tryReadText } from '../../native/system-files.js';
 import { devicesAt } from '../tune/topology.js';
 import { findMount, parseLimit, parseStatusNumber } from './proc.js';
 
@@ -26,25 +27,25 @@ const syncProbeOptions = { method: 'synced', size: 4096, depth: 1, budgetMs: 600
 
 export async function gatherFacts(data: string) {
   const dataDirectory = resolve(data);
-  const probedDirectory = realpathSync(nearestExisting(dataDirectory));
+  const probedDirectory = nearestExisting(dataDirectory);
   const uring = probeUring();
   const directory = probeDirectory(probedDirectory);
-  const status = read('/proc/self/status') ?? '';
-  const limits = read('/proc/self/limits') ?? '';
+  const status = tryReadText('/proc/self/status') ?? '';
+  const limits = tryReadText('/proc/self/limits') ?? '';
   return {
     kernel: release(),
     node: process.versions.node,
     server: await serverLibrary(),
     coreCount: availableParallelism(),
     numaNodeCount: numaNodeCount(),
-    clockSource: read('/sys/devices/system/clocksource/clocksource0/current_clocksource')?.trim(),
+    clockSource: tryReadText('/sys/devices/system/clocksource/clocksource0/current_clocksource'),
     /** The transparent huge page mode: always, madvise or never. Undefined if the kernel has no support. */
-    hugePages: selected(read('/sys/kernel/mm/transparent_hugepage/enabled')),
+    hugePages: selected(tryReadText('/sys/kernel/mm/transparent_hugepage/enabled')),
     uring,
     /** The socket backend that the Kafka listener would use. */
     sockets: probeSockets(),
     /** The value of kernel.io_uring_disabled. Undefined on kernels before 6.6, which lack it. */
-    uringDisabled: numberIn(read('/proc/sys/kernel/io_uring_disabled')),
+    uringDisabled: numberIn(tryReadText('/proc/sys/kernel/io_uring_disabled')),
     /** 0: disabled, 1: strict, 2: filter (usually a container's profile). */
     seccompMode: parseStatusNumber(status, 'Seccomp'),
     openFiles: parseLimit(limits, 'Max open files'),
@@ -53,7 +54,7 @@ export async function gatherFacts(data: string) {
     dataDirectory,
     /** Where the probes ran: the data directory, or its nearest existing ancestor. */
     probedDirectory,
-    mount: findMount(read('/proc/self/mountinfo') ?? '', probedDirectory),
+    mount: findMount(tryReadText('/proc/self/mountinfo') ?? '', probedDirectory),
     /** The physical devices under the directory. Empty if the filesystem names none, as in a container's overlay. */
     devices: devicesAt(probedDirectory),
     directory,
@@ -61,8 +62,9 @@ export async function gatherFacts(data: string) {
   };
 }
 
+/** The real path of the directory, or of its nearest ancestor that exists. */
 export function nearestExisting(path: string): string {
-  return existsSync(path) ? path : nearestExisting(dirname(path));
+  return existsSync(path) ? realpathSync(path) : nearestExisting(dirname(path));
 }
 
 // Each measurement blocks this thread. Yield between them so that Ctrl-C is handled.
@@ -88,13 +90,4 @@ function selected(choices: string | undefined): string | undefined {
 
 function numberIn(text: string | undefined): number | undefined {
   return text === undefined ? undefined : Number(text);
-}
-
-/** Returns undefined if the file cannot be read. Containers hide some files. */
-function read(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return undefined;
-  }
 }

@@ -30,16 +30,10 @@ function uringRow(facts: Facts): Row {
   const { uring } = facts;
   if (uring.error !== '')
     return row(uringCheck, `not usable: ${uring.error}`, 'warn', `${fallbackNotice}; ${explainUnavailable(facts)}`);
-  const flags = [uring.hasSingleIssuer ? 'SINGLE_ISSUER' : '', uring.hasDeferTaskrun ? 'DEFER_TASKRUN' : ''].filter(
-    (flag) => flag !== '',
-  );
-  if (flags.length === 2) return row(uringCheck, `usable with ${flags.join(', ')}`);
-  return row(
-    uringCheck,
-    `usable${flags.map((flag) => ` with ${flag}`).join('')}`,
-    'warn',
-    'upgrade to Linux 6.1 or newer for both SINGLE_ISSUER and DEFER_TASKRUN',
-  );
+  const { hasSingleIssuer, hasDeferTaskrun } = uring;
+  if (hasSingleIssuer && hasDeferTaskrun) return row(uringCheck, 'usable with SINGLE_ISSUER, DEFER_TASKRUN');
+  const value = `usable${hasSingleIssuer ? ' with SINGLE_ISSUER' : ''}${hasDeferTaskrun ? ' with DEFER_TASKRUN' : ''}`;
+  return row(uringCheck, value, 'warn', 'upgrade to Linux 6.1 or newer for both SINGLE_ISSUER and DEFER_TASKRUN');
 }
 
 // Explains why io_uring is unavailable, checking the most specific causes first. A seccomp filter rejects the system call
@@ -105,12 +99,8 @@ function socketsRow({ sockets: { error, kind, fallbackReason } }: Facts): Row {
   if (error !== '')
     return row(check, error, 'fail', "cannot create sockets for Kafka clients; check this process's permissions and sandbox");
   if (fallbackReason === '') return row(check, kind);
-  return row(
-    check,
-    `${kind}: ${fallbackReason}`,
-    'warn',
-    'this works but uses more CPU per request; see the io_uring check above for the cause',
-  );
+  const advice = 'this works but uses more CPU per request; see the io_uring check above for the cause';
+  return row(check, `${kind}: ${fallbackReason}`, 'warn', advice);
 }
 
 // sendfile blocks on the device if pages are not cached, so it is used only when the kernel can report page cache residency.

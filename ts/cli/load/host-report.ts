@@ -1,7 +1,7 @@
 // The two files that `millrace qualify` writes: a hardware profile and an HTML page. Both are meant to be published.
 
 import { cpus } from 'node:os';
-import { type Content, tag } from '../../load/html/markup.js';
+import { type Content, soft, tag } from '../../load/html/markup.js';
 import { resultSections } from '../../load/html/page.js';
 import { documentOf } from '../../load/html/style.js';
 import type { LoadResult } from '../../load/result.js';
@@ -72,7 +72,6 @@ export function hostProfile(name: string, report: HostReport): HardwareProfile {
 
 export function hostPage(report: HostReport): string {
   const { checks, measurements, results, warnings } = report;
-  const soft = (text: string) => tag('div', { class: 'soft' }, text);
   const checkRows = checks.map(({ check, verdict, value, advice }) => [
     tag('span', { class: 'verdict' }, check),
     tag('span', { class: `verdict ${verdict === 'ok' ? 'met' : 'missed'}` }, verdict),
@@ -87,18 +86,16 @@ export function hostPage(report: HostReport): string {
     soft(hostText(report)),
     section('Loads on one node, with the clients on the same host', comparisonTable(results)),
     loadWarnings(results).map((text) => tag('p', { class: 'warning caution' }, text)),
-    results.map((result) =>
-      tag(
-        'details',
-        {},
-        tag('summary', {}, tag('b', {}, result.label), `: ${workloadText(result.workload)}`),
-        resultSections(result),
-      ),
-    ),
+    results.map(loadDetails),
     section('Checks', [['check', 'verdict', 'finding'], ...checkRows]),
     section('Drives, cores and network', [['subject', 'measured'], ...measurementRows(measurements)]),
     section('Settings for this host', [['setting', 'value', 'reason'], ...settingRows]),
   ]);
+}
+
+function loadDetails(result: LoadResult): Content {
+  const summary = tag('summary', {}, tag('b', {}, result.label), `: ${workloadText(result.workload)}`);
+  return tag('details', {}, summary, resultSections(result));
 }
 
 function section(title: string, rows: readonly (readonly Content[])[]): Content {

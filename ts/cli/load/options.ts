@@ -19,9 +19,9 @@ import {
   type Workload,
   workloadProblem,
 } from '../../load/workload.js';
-import { kafkaProtocols, parsePrefixedAddress, usesTls } from '../../model/config/listeners.js';
+import { usesTls } from '../../model/config/listeners.js';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { bootstrapAddresses, type ClientOptions, clientOptions, type GatewayAddress, sslFilesOf } from '../client/bootstrap.js';
+import { bootstrapAddresses, clientOptions, type GatewayAddress, kafkaListeners, sslFilesOf } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { authorizationHeader, credentialsOf } from '../client/credentials.js';
 import { parseRecord } from '../client/pairs.js';
@@ -280,31 +280,17 @@ export async function withCluster(
   terminal: Terminal,
   use: (cluster: Cluster) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  if (options.kafka === undefined) return withGateways(options, terminal, use);
   const prefix = checkName('--topic-prefix', options['topic-prefix']);
+  if (options.kafka === undefined)
+    return withGateway(options, terminal, (address, others) => {
+      const gateways = gatewaysOf([address, ...others], address.auth);
+      return use({ target: gateways, metrics: gateways, prefix });
+    });
   const connection = chooseConnection(options);
   const auth = await credentialsOf(options, connection, terminal);
   const target = kafkaTarget(connection, options, auth, terminal);
-  return use({
-    target,
-    metrics:
-      (options.bootstrap ?? options.profile) === undefined
-        ? undefined
-        : gatewaysOf(bootstrapAddresses(options, connection), auth),
-    prefix,
-  });
-}
-
-function withGateways(
-  options: ClientOptions & { readonly 'topic-prefix': string },
-  terminal: Terminal,
-  use: (cluster: Cluster) => Promise<ExitReason>,
-): Promise<ExitReason> {
-  const prefix = checkName('--topic-prefix', options['topic-prefix']);
-  return withGateway(options, terminal, (address, others) => {
-    const gateways = gatewaysOf([address, ...others], address.auth);
-    return use({ target: gateways, metrics: gateways, prefix });
-  });
+  const hasGateways = (options.bootstrap ?? options.profile) !== undefined;
+  return use({ target, metrics: hasGateways ? gatewaysOf(bootstrapAddresses(options, connection), auth) : undefined, prefix });
 }
 
 function gatewaysOf(addresses: readonly GatewayAddress[], auth: GatewayAddress['auth']): MetricsSource {
@@ -318,11 +304,7 @@ function gatewaysOf(addresses: readonly GatewayAddress[], auth: GatewayAddress['
 }
 
 function kafkaTarget(connection: Connection, options: ClusterOptions, auth: GatewayAddress['auth'], terminal: Terminal): Target {
-  const addresses = (connection.kafka ?? '').split(',').map((text) => {
-    const address = parsePrefixedAddress(text.trim(), kafkaProtocols);
-    if (address === undefined) throw new UsageError(`--kafka must be a Kafka listener, such as kafka-1:9092, not "${text}"`);
-    return address;
-  });
+  const addresses = kafkaListeners('--kafka', connection.kafka ?? '');
   // A protocol in the address decides. Without one, the options and the environment do.
   const protocol = addresses.find((address) => address.protocol)?.protocol;
   const login = protocol === undefined || protocol.startsWith('SASL') ? auth : undefined;

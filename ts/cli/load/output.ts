@@ -21,10 +21,10 @@ import {
 import { countText, workloadText } from '../../load/workload.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { columns, printable } from '../client/columns.js';
+import { clearLine } from '../client/progress.js';
 import type { Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
-const clearLine = '\r\u001b[K';
 /** How often progress is printed if stderr is not a terminal, as in a CI log. */
 const logIntervalSeconds = 5;
 
@@ -70,16 +70,9 @@ export async function runWithProgress(options: LoadTestOptions, terminal: Termin
 }
 
 /** The line fits into 80 columns, because a line that wraps cannot be overwritten. */
-function progressText({
-  phase,
-  seconds,
-  acknowledgedRate,
-  deliveredRate,
-  acknowledgementP99Ms,
-  endToEndP99Ms,
-  readShare,
-  stallSeconds,
-}: RunProgress): string {
+function progressText(progress: RunProgress): string {
+  const { phase, seconds, acknowledgedRate, deliveredRate, acknowledgementP99Ms, endToEndP99Ms } = progress;
+  const { readShare, stallSeconds } = progress;
   const time = `${Math.floor(seconds)} s ${phase}`;
   if (readShare !== undefined) return `${time}: ${percentText(readShare)} of the records`;
   const side = (name: string, rate: number, p99Ms?: number) =>
@@ -111,10 +104,10 @@ export function verdictOf(result: LoadResult, terminal: Terminal): ExitReason {
 }
 
 /** JSON with fractions rounded to five significant digits. */
-export function jsonText(value: unknown, indent?: number): string {
+export function jsonText(value: unknown): string {
   const rounded = (_: string, each: unknown) =>
     typeof each === 'number' && !Number.isInteger(each) ? Number(each.toPrecision(5)) : each;
-  return `${JSON.stringify(value, rounded, indent)}\n`;
+  return `${JSON.stringify(value, rounded)}\n`;
 }
 
 /** Checks that a file can be written, so that a long test is not run in vain. */

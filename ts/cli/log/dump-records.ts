@@ -1,6 +1,7 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';
+import { decodeMarker } from '@millrace/protocol/records/marker';
 import { decompressRecords } from '../../native/codec.js';
 
 /** Maximum decompressed size of one batch's records. */
@@ -45,4 +46,21 @@ function dumpBytes(bytes: Uint8Array | null): DumpedBytes {
   } catch {
     return { base64: Buffer.from(bytes).toString('base64') };
   }
+}
+
+/** The marker of a batch that ends a transaction. */
+export interface DumpedMarker {
+  readonly type: 'commit' | 'abort';
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly coordinatorEpoch: number;
+}
+
+export function dumpMarker(batch: Uint8Array): DumpedMarker | undefined {
+  const header = BatchHeader.parse(batch);
+  const marker = header.ok ? decodeMarker(header.value, batch) : undefined;
+  if (!header.ok || marker === undefined) return undefined;
+  const { producerId, producerEpoch } = header.value;
+  const type = marker.isCommit ? 'commit' : 'abort';
+  return { type, producerId: Number(producerId), producerEpoch, coordinatorEpoch: marker.coordinatorEpoch };
 }

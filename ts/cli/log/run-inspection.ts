@@ -1,14 +1,18 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { Result } from '@millrace/common/result';
+import { failed, type Result } from '@millrace/common/result';
 import type { ExitReason } from '../../model/exit-codes.js';
 import type { Failure, Inspection, InspectionWatch } from '../../native/inspection.js';
-import { Progress } from '../client/progress.js';
-import type { Terminal } from '../command.js';
+import { withProgress } from '../client/progress.js';
+import { failWith, interruptSignal, type Terminal } from '../command.js';
 import { requestedDirectories } from '../settings.js';
-import { failWith } from './failure-exit.js';
 
 const mebibyte = 2 ** 20;
+const exitReasons: Readonly<Partial<Record<Failure['code'], ExitReason>>> = {
+  'in-use': 'directoryInUse',
+  corrupt: 'corruption',
+  'wrong-setting': 'wrongUsage',
+};
 
 /** Inspects a whole log while showing progress. Ctrl-C cancels it. On failure, prints the error and returns the exit reason. */
 export async function runInspection(
@@ -16,21 +20,17 @@ export async function runInspection(
   path: string,
   startInspection: (watch: InspectionWatch) => Promise<Result<Inspection, Failure>>,
 ): Promise<Result<Inspection, ExitReason>> {
-  const startedAt = performance.now();
-  const abortController = new AbortController();
-  let readSize = 0;
-  terminal.onInterrupt(() => abortController.abort());
-  const count = () => Math.floor(readSize / mebibyte);
-  const now = () => ({ count: count(), elapsedMs: performance.now() - startedAt, part: undefined });
-  const progress = new Progress(terminal, now, { unit: 'MiB' });
+  const signal = interruptSignal(terminal);
+  let count = 0;
   const onRead = (size: number) => {
-    readSize = size;
+    count = Math.floor(size / mebibyte);
   };
-  const opened = await startInspection({ signal: abortController.signal, onRead }).finally(() => progress.end());
+  const snapshot = () => ({ count });
+  const opened = await withProgress(terminal, 'MiB', snapshot, () => startInspection({ signal, onRead }));
   if (opened.ok) return opened;
-  if (opened.error.code !== 'cancelled') return { ok: false, error: failWith(terminal, path, opened.error) };
-  terminal.error(`millrace: stopped by Ctrl-C; ${count()} MiB checked\n`);
-  return { ok: false, error: 'interrupted' };
+  const { code, message } = opened.error;
+  if (code === 'cancelled') return failed(failWith(terminal, `stopped by Ctrl-C; ${count} MiB checked`, 'interrupted'));
+  return failed(failWith(terminal, `${path}: ${message}`, exitReasons[code]));
 }
 
 /**

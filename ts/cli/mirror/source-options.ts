@@ -2,7 +2,8 @@
 
 import { formatAddress } from '@millrace/common/quantities';
 import { type MirrorSource, type SourceRegistry, sourceMechanisms } from '@millrace/protocol/admin/mirror';
-import { kafkaProtocols, parsePrefixedAddress, usesTls } from '../../model/config/listeners.js';
+import { usesTls } from '../../model/config/listeners.js';
+import { kafkaListeners } from '../client/bootstrap.js';
 import { promptForSecrets, readFileOfOption, readSecretFile } from '../client/secrets.js';
 import type { Terminal } from '../command.js';
 import type { OptionTable, OptionValues } from '../options.js';
@@ -47,11 +48,7 @@ type Options = OptionValues<typeof sourceOptions>;
 
 export async function sourceOf(options: Options, terminal: Terminal): Promise<MirrorSource> {
   if (options.from === undefined) throw new UsageError('--from is required: a Kafka listener of the source, as HOST:PORT');
-  const addresses = options.from.split(',').map((text) => {
-    const address = parsePrefixedAddress(text.trim(), kafkaProtocols);
-    if (address === undefined) throw new UsageError(`--from must be a Kafka listener, such as kafka-1:9092, not "${text}"`);
-    return address;
-  });
+  const addresses = kafkaListeners('--from', options.from);
   const protocols = addresses.flatMap(({ protocol }) => protocol ?? []);
   const needsLogin = protocols.some((protocol) => protocol.startsWith('SASL')) || options['from-password-file'] !== undefined;
   if (needsLogin && options['from-user'] === undefined) throw new UsageError('--from-user is required to log in to the source');

@@ -1,5 +1,5 @@
 import type { AckedDurability, BatchFailure, BatchMetadata, MillraceError, ProducerCallbacks } from '@millrace/client';
-import type { ProgressSnapshot } from '../client/progress.js';
+import { counted } from '../client/columns.js';
 
 const durabilityDescriptions: Readonly<Record<AckedDurability, string>> = {
   fsync: 'on stable media',
@@ -10,7 +10,7 @@ const durabilityDescriptions: Readonly<Record<AckedDurability, string>> = {
 /** Counts the acknowledged and failed records of `millrace produce`. */
 export class Tally {
   readonly callbacks: ProducerCallbacks;
-  readonly topic: string;
+  readonly #topic: string;
   readonly #onFailure: () => void;
   readonly #startedAt = performance.now();
   /** The weakest durability of any acknowledgement. */
@@ -21,7 +21,7 @@ export class Tally {
 
   /** `onFailure` is called on the first failure, so that the command stops reading input. */
   constructor(topic: string, onFailure: () => void) {
-    this.topic = topic;
+    this.#topic = topic;
     this.#onFailure = onFailure;
     this.callbacks = {
       onDelivery: (delivery) => this.#recordDelivery(delivery),
@@ -33,41 +33,33 @@ export class Tally {
     return this.#acknowledged;
   }
 
-  get failed(): number {
-    return this.#failed;
-  }
-
-  get durability(): AckedDurability | undefined {
-    return this.#durability;
-  }
-
   /** Why sending stopped before the end of the input. */
   get failure(): string | undefined {
     return this.#failure;
   }
 
-  get elapsedMs(): number {
-    return performance.now() - this.#startedAt;
-  }
-
-  snapshot(part: number | undefined): ProgressSnapshot {
-    return { count: this.#acknowledged, elapsedMs: this.elapsedMs, part };
-  }
-
   recordFailure(error: MillraceError, count: number): void {
     this.#failed += count;
-    const isTooLarge = error.code === 'batch-too-large' && count === 1;
-    this.stop(
-      isTooLarge
-        ? `${error.message} (raise the limit with millrace topic alter ${this.topic} --config max.message.bytes=…)`
-        : error.message,
-    );
+    const hint = ` (raise the limit with millrace topic alter ${this.#topic} --config max.message.bytes=…)`;
+    this.stop(error.code === 'batch-too-large' && count === 1 ? error.message + hint : error.message);
   }
 
   stop(reason: string): void {
     if (this.#failure !== undefined) return;
     this.#failure = reason;
     this.#onFailure();
+  }
+
+  /** The summary line that `millrace produce` prints last. */
+  summary(isInterrupted: boolean): string {
+    const durability = this.#durability;
+    const topic = `topic '${this.#topic}'`;
+    const action = durability === 'none' ? `sent to ${topic}` : `written to ${topic} and acknowledged`;
+    const guarantee = durability === undefined ? '' : `, durability ${durability}: ${durabilityDescriptions[durability]}`;
+    const seconds = (performance.now() - this.#startedAt) / 1000;
+    const outcome = `${counted(this.#acknowledged, 'record')} ${action} in ${seconds.toFixed(2)} s${guarantee}`;
+    if (this.#failure !== undefined) return `${this.#failure}; ${outcome}${this.#failed > 0 ? `; ${this.#failed} failed` : ''}`;
+    return isInterrupted ? `stopped by Ctrl-C; ${outcome}` : outcome;
   }
 
   #recordDelivery({ count, durability }: BatchMetadata): void {
@@ -78,16 +70,4 @@ export class Tally {
 
 function rank(durability: AckedDurability): number {
   return ['none', 'buffered', 'fsync'].indexOf(durability);
-}
-
-/** Formats the summary line that `millrace produce` prints last. */
-export function deliveryText(tally: Tally, isInterrupted: boolean): string {
-  const { acknowledged: count, durability, failed, failure, elapsedMs } = tally;
-  const records = `${count} record${count === 1 ? '' : 's'}`;
-  const topic = `topic '${tally.topic}'`;
-  const action = durability === 'none' ? `sent to ${topic}` : `written to ${topic} and acknowledged`;
-  const guarantee = durability === undefined ? '' : `, durability ${durability}: ${durabilityDescriptions[durability]}`;
-  const outcome = `${records} ${action} in ${(elapsedMs / 1000).toFixed(2)} s${guarantee}`;
-  if (failure !== undefined) return `${failure}; ${outcome}${failed > 0 ? `; ${failed} failed` : ''}`;
-  return isInterrupted ? `stopped by Ctrl-C; ${outcome}` : outcome;
 }

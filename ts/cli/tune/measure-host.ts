@@ -1,12 +1,12 @@
 // The measuring step that `millrace tune` and `millrace qualify` share.
 
-import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { HardwareProfile } from '../../model/config/hardware-profile.js';
 import { coresAllowed, coresTime } from '../../native/cores.js';
 import { probeDirectory } from '../../native/doctor.js';
 import { lockHolder } from '../../native/lock-holder.js';
+import { clearLine } from '../client/progress.js';
 import type { Terminal } from '../command.js';
 import { nearestExisting } from '../doctor/facts.js';
 import type { Choice } from './choice.js';
@@ -22,7 +22,7 @@ const freeNeeded = 4 * 2 ** 30;
 /** Approximate duration of the measurements. */
 const measuringSeconds = 15;
 
-export const probedDirectory = (data: string) => realpathSync(nearestExisting(resolve(data)));
+export const probedDirectory = (data: string) => nearestExisting(resolve(data));
 
 /** Measures the host and the drives of these data directories. If it cannot, this prints why and returns undefined. */
 export async function measureHost(
@@ -90,7 +90,6 @@ export function profileOf(measurements: Measurements, choices: readonly Choice[]
  */
 function progress({ isStderrTty, error }: Terminal, expectedSeconds: number): (what: string) => void {
   if (!isStderrTty) error(`measuring, which takes about ${expectedSeconds} s on an idle host\n`);
-  const clearLine = '\r\u001b[K';
   const startedAt = performance.now();
   return (what) => {
     const seconds = Math.round((performance.now() - startedAt) / 1000);

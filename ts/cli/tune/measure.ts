@@ -70,12 +70,7 @@ export class MachineProbe {
   /** Takes the few measurements by which drives are compared. `path` is the drive's data directory. */
   async drive(path: string): Promise<DrivePoint> {
     const single = { depth: 1, size: 4096, areCoresAwake: false };
-    const sync = await this.#bestOfRuns(
-      [single],
-      () => `${path}, syncs`,
-      (params) => this.#sync(params),
-      ({ p50Us }) => p50Us,
-    );
+    const sync = await this.#bestSyncs([single], () => `${path}, syncs`);
     const fill = await this.#step(`${path}, segments`, () => this.#write('segment writes', this.#io));
     return { path, disk: diskOf(this.#directory), syncP50Us: sync[0]?.p50Us, syncP99Us: sync[0]?.p99Us, rate: fill?.rate };
   }
@@ -111,12 +106,12 @@ export class MachineProbe {
     const singles = [false, true].map((areCoresAwake) => ({ depth: 1, size: 4096, areCoresAwake }));
     const compared = [...singles, ...[1, 2, 3, 4].map((depth) => ({ depth, size: 256 * 1024, areCoresAwake: false }))];
     const label = ({ depth, size }: SyncParams) => `synced writes, ${size / 1024} KiB at queue depth ${depth}`;
-    return this.#bestOfRuns(
-      compared,
-      label,
-      (params) => this.#sync(params),
-      ({ p50Us }) => p50Us,
-    );
+    return this.#bestSyncs(compared, label);
+  }
+
+  #bestSyncs(variants: readonly SyncParams[], label: (params: SyncParams) => string): Promise<readonly SyncPoint[]> {
+    const measure = (params: SyncParams) => this.#sync(params);
+    return this.#bestOfRuns(variants, label, measure, ({ p50Us }) => p50Us);
   }
 
   #sync(params: SyncParams): SyncPoint | undefined {
@@ -147,15 +142,9 @@ export class MachineProbe {
 
   #preallocation(): PreallocationLatency | undefined {
     const size = 16 * MiB;
-    const params = {
-      io: this.#io,
-      method: 'preallocate',
-      areCoresAwake: false,
-      size,
-      depth: 1,
-      budgetMs: this.#budgetMs,
-    } as const;
-    const { error, p50Us, p99Us } = measureDisk(this.#directory, { ...params, countMax: reservationsMax });
+    const params = { io: this.#io, method: 'preallocate', areCoresAwake: false, size, depth: 1 } as const;
+    const bounds = { budgetMs: this.#budgetMs, countMax: reservationsMax };
+    const { error, p50Us, p99Us } = measureDisk(this.#directory, { ...params, ...bounds });
     return error === '' ? { size, p50Us, p99Us } : undefined;
   }
 

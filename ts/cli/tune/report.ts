@@ -69,16 +69,8 @@ function nicsText(nics: readonly NetworkCard[]): string {
 }
 
 export function choicesText(choices: readonly Choice[]): string {
-  return indented(
-    columns(
-      ['setting', 'value', 'reason'],
-      choices.map(({ setting, value, reason }) => [setting, value === undefined ? 'default' : String(value), reason]),
-    ),
-  );
-}
-
-function indented(text: string): string {
-  return text.replaceAll(/^(?=.)/gm, '  ');
+  const rows = choices.map(({ setting, value = 'default', reason }) => [setting, String(value), reason]);
+  return columns(['setting', 'value', 'reason'], rows).replaceAll(/^(?=.)/gm, '  ');
 }
 
 function rate(value: number): string {

@@ -92,12 +92,8 @@ export function devicesBelow(link: string): readonly Device[] {
 
 /** Finds a block device's NUMA node. A partition's directory is inside its disk's, and the disk links to its controller. */
 function nodeOfDisk(link: string): number | undefined {
-  let folder: string;
-  try {
-    folder = realpathSync(link);
-  } catch {
-    return undefined;
-  }
+  if (!existsSync(link)) return undefined;
+  const folder = realpathSync(link);
   const candidates = [folder, join(folder, '..')].flatMap((at) => [
     join(at, 'device/numa_node'),
     join(at, 'device/device/numa_node'),

@@ -17,6 +17,9 @@ export function tag(name: string, attributes: Attributes, ...content: readonly C
   };
 }
 
+/** Secondary text, in a softer colour. */
+export const soft = (text: string, name = 'div') => tag(name, { class: 'soft' }, text);
+
 export function textOf(content: Content): string {
   if (typeof content === 'string') return escaped(content);
   if (typeof content === 'number') return rounded(content);
