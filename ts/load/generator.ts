@@ -11,16 +11,7 @@ import { KafkaDriver } from './kafka-driver.js';
 import { clockUs, Pacer } from './pacing.js';
 import { beatMs, Producers } from './producers.js';
 import { ReadBack } from './read-back.js';
-import {
-  addCounts,
-  keyText,
-  noFindings,
-  RecordCheck,
-  type Removed,
-  type SequenceCounts,
-  type Subscription,
-  valueLayout,
-} from './records.js';
+import { addChecks, keyText, RecordCheck, type Removed, type SequenceCounts, type Subscription, valueLayout } from './records.js';
 import { WebSocketDriver } from './websocket-driver.js';
 import { hasGroups, type Workload } from './workload.js';
 
@@ -129,16 +120,11 @@ class ThreadRun {
   constructor(plan: ThreadPlan) {
     this.#plan = plan;
     this.#pacer = plan.workload.rate > 0 && plan.producers.length > 0 ? new Pacer() : undefined;
-    this.#driver = openDriver(
-      plan.target,
-      {
-        onFailure: (message) => {
-          this.#failure ??= message;
-        },
-        onNote: (message) => this.#notes.size < notesMax && this.#notes.add(message),
-      },
-      plan.workload,
-    );
+    const onFailure = (message: string) => {
+      this.#failure ??= message;
+    };
+    const onNote = (message: string) => this.#notes.size < notesMax && this.#notes.add(message);
+    this.#driver = openDriver(plan.target, { onFailure, onNote }, plan.workload);
     const sizes = plan.payloads?.map((payload) => valueLayout.payload + Buffer.byteLength(payload)) ?? [];
     const valueSizeMax = sizes.reduce((max, size) => Math.max(max, size), plan.workload.recordSize);
     this.readBack = new ReadBack(this.#driver, { ...plan, valueSizeMax, nowMs: () => this.#nowUs() / 1000 });
@@ -242,12 +228,8 @@ class ThreadRun {
 
   check(counts: SequenceCounts, removed: readonly Removed[]) {
     const removedById = new Map(removed.map((each) => [each.id, each]));
-    const results = this.#checks.map((check) => check.result(counts, removedById));
-    return {
-      missedCount: results.reduce((sum, { missedCount }) => sum + missedCount, 0),
-      findings: results.reduce((sums, { findings }) => addCounts(sums, findings), noFindings()),
-      examples: results.flatMap(({ examples }) => examples).slice(0, notesMax),
-    };
+    const sums = addChecks(this.#checks.map((check) => check.result(counts, removedById)));
+    return { ...sums, examples: sums.examples.slice(0, notesMax) };
   }
 
   totals() {

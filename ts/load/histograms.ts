@@ -9,6 +9,8 @@ export function newHistogram(): Histogram {
   return hdr.build({ bitBucketSize: 64, numberOfSignificantValueDigits: 2, highestTrackableValue: 2 ** 40, autoResize: true });
 }
 
+export const percentileMs = (histogram: Histogram, percentile: number) => histogram.getValueAtPercentile(percentile) / 1000;
+
 /** HdrHistogram's compressed base64 format, or an empty string for a histogram without values. */
 export function encodeHistogram(histogram: Histogram): string {
   return histogram.totalCount === 0 ? '' : hdr.encodeIntoCompressedBase64(histogram, 1);

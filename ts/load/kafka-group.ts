@@ -7,7 +7,7 @@ import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { heartbeat, joinGroup, leaveGroup, syncGroup } from '@millrace/protocol/kafka/schema/classic-groups';
 import { offsetCommit, offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
 import { commitIntervalMs } from './driver.js';
-import { BrokerError, Coordinator, firstError, type KafkaSession, requestTimeoutMs } from './kafka-session.js';
+import { BrokerError, Coordinator, codeOf, firstError, type KafkaSession, requestTimeoutMs } from './kafka-session.js';
 
 /** The next offset to read in a partition. */
 export interface ReadPosition {
@@ -58,12 +58,7 @@ export class GroupMember {
   async leave(): Promise<void> {
     this.#hasLeft = true;
     // A JoinGroup request may be holding the member's own connection.
-    await new Coordinator(this.#session, 'group', this.#identity.groupId).request(
-      leaveGroup,
-      [0, 2],
-      this.#identity,
-      (response) => response.errorCode,
-    );
+    await new Coordinator(this.#session, 'group', this.#identity.groupId).request(leaveGroup, [0, 2], this.#identity, codeOf);
   }
 
   /** Returns the assigned partitions. */
@@ -81,12 +76,7 @@ export class GroupMember {
       const share = this.#partitions.filter((partition) => partition % members.length === index);
       return { memberId, assignment: encode(this.#topic, [share.length, ...share]) };
     });
-    const synced = await this.#coordinator.request(
-      syncGroup,
-      [1, 3],
-      { ...identity, assignments },
-      (response) => response.errorCode,
-    );
+    const synced = await this.#coordinator.request(syncGroup, [1, 3], { ...identity, assignments }, codeOf);
     const numbers = Buffer.from(synced.assignment).subarray(topicAt + this.#topic.length);
     return Array.from({ length: numbers.readInt32BE() }, (_, index) => numbers.readInt32BE(4 + 4 * index));
   }

@@ -101,6 +101,8 @@ export class KafkaSession {
   }
 }
 
+export const codeOf = ({ errorCode }: { readonly errorCode: number }) => errorCode;
+
 /** The first error code among the results, or 0. */
 export const firstError = (results: readonly { readonly errorCode: number }[] = []) =>
   results.find(({ errorCode }) => errorCode !== 0)?.errorCode ?? 0;

@@ -19,7 +19,7 @@ import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer
 import type { BytesSpan, SourceConnection } from '../kafka-client/connection.js';
 import { crc32c, recordWork } from '../native/codec.js';
 import { type ClientKinds, deliveryTimeoutMs, type SentBatch, sendInTransactions, type Writer } from './driver.js';
-import { BrokerError, Coordinator, isRetriable, type KafkaSession, requestTimeoutMs } from './kafka-session.js';
+import { BrokerError, Coordinator, codeOf, isRetriable, type KafkaSession, requestTimeoutMs } from './kafka-session.js';
 
 const inFlightMax = 5;
 /** A request takes no further batch once it has this size, which is the default `max.request.size` of Kafka's producer. */
@@ -104,12 +104,8 @@ export class KafkaWriter implements Writer {
       if (response.errorCode !== 0) throw new BrokerError(initProducerId.name, response.errorCode);
       return response;
     };
-    const { producerId, producerEpoch } = await (coordinator?.request(
-      initProducerId,
-      [0, 4],
-      request,
-      ({ errorCode }) => errorCode,
-    ) ?? session.retrying(askBroker));
+    const initializing = coordinator?.request(initProducerId, [0, 4], request, codeOf) ?? session.retrying(askBroker);
+    const { producerId, producerEpoch } = await initializing;
     const writer = new KafkaWriter(session, topic, { transactionalId, producerId, producerEpoch }, kinds.compression);
     for (let index = 0; index < partitionsCount; index++) {
       const leader = writer.#broker((await session.leader(topic, index)).broker);
@@ -150,7 +146,7 @@ export class KafkaWriter implements Writer {
       return codes?.find((code) => code !== 0 && code !== kafkaErrors.OPERATION_NOT_ATTEMPTED.code) ?? 0;
     });
     await Promise.all(batches.map(({ partition, batch }) => new Promise((resolve) => this.send(partition, batch, resolve))));
-    await coordinator.request(endTxn, [0, 3], { ...identity, committed: true }, ({ errorCode }) => errorCode);
+    await coordinator.request(endTxn, [0, 3], { ...identity, committed: true }, codeOf);
   }
 
   newBatch(size: number): BatchWriter {

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { deferred, unlessAborted } from '@millrace/common/async';
 import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
-import { type ClusterFacts, type Driver, type Target, type TopicSettings, writeRecord } from './driver.js';
+import { type ClusterFacts, type Driver, type DriverEvents, type Target, type TopicSettings, writeRecord } from './driver.js';
 import { describeDurability, durabilityConfigs } from './durability.js';
 import type { Configs } from './expiry.js';
 import { watchEvents } from './faults.js';
@@ -75,6 +75,10 @@ export async function runLoadTest(options: LoadTestOptions): Promise<LoadResult>
   }
 }
 
+function abortingOnFailure(controller: AbortController): DriverEvents {
+  return { onFailure: (message) => controller.abort(new Error(message)), onNote: () => undefined };
+}
+
 class LoadTest {
   readonly #options: LoadTestOptions;
   readonly #stop = new AbortController();
@@ -96,7 +100,7 @@ class LoadTest {
     this.#options = options;
     this.#signal = AbortSignal.any([this.#stop.signal, ...(signal ? [signal] : [])]);
     this.#name = `${prefix}${randomBytes(5).toString('hex')}`;
-    this.#admin = openDriver(target, { onFailure: (message) => abort(new Error(message)), onNote: () => undefined });
+    this.#admin = openDriver(target, abortingOnFailure(this.#stop));
     this.#machines = machines && new Machines(this.#admin, `${prefix}${machines.testName}-machines`, machines.count, abort);
     this.#nodeWatch = metrics && new NodeWatch(metrics);
   }
@@ -164,11 +168,7 @@ class LoadTest {
     const signal = AbortSignal.any([this.#signal, failed.signal]);
     // A service needs the permissions of a consumer group.
     const kinds = { ...workload, delivery: workload.delivery === 'request' ? 'group' : workload.delivery } as const;
-    const driver = openDriver(
-      target,
-      { onFailure: (message) => failed.abort(new Error(message)), onNote: () => undefined },
-      kinds,
-    );
+    const driver = openDriver(target, abortingOnFailure(failed), kinds);
     let configs: ReadonlyMap<string, string> | undefined;
     try {
       // A compacted topic rejects records without a key.
@@ -238,14 +238,12 @@ class LoadTest {
   async #measure(whole: Workload, settings: TopicSettings, isSynced: boolean): Promise<Measured> {
     const { target, machines, onStatus, onProgress } = this.#options;
     const count = machines?.count ?? 1;
-    const sizeMax = Math.ceil(whole.sizeMax / count);
-    const backlogSize = Math.ceil(whole.backlogSize / count);
     const workload = {
       ...whole,
       rate: whole.rate / count,
       rampFrom: whole.rampFrom && whole.rampFrom / count,
-      sizeMax,
-      backlogSize,
+      sizeMax: Math.ceil(whole.sizeMax / count),
+      backlogSize: Math.ceil(whole.backlogSize / count),
     };
     const topics = range(workload.topics).map((topic) => `${this.#name}-${this.#runsCount}-${topic}`);
     const run = new LoadRun(this.#options.threads, workload, this.#signal);
@@ -301,13 +299,9 @@ class LoadTest {
         runs.bad = run;
         return false;
       }
-      if (isSustained && targetRate > (runs.best?.workload.rate ?? 0)) runs.best = run;
-      if (
-        !isSustained &&
-        targetRate > (runs.best?.workload.rate ?? 0) &&
-        targetRate <= (limited?.workload.rate ?? Number.POSITIVE_INFINITY)
-      )
-        limited = run;
+      const isAboveBest = targetRate > (runs.best?.workload.rate ?? 0);
+      if (isSustained && isAboveBest) runs.best = run;
+      if (!isSustained && isAboveBest && targetRate <= (limited?.workload.rate ?? Number.POSITIVE_INFINITY)) limited = run;
       if (isSustained && targetRate >= (limited?.workload.rate ?? 0)) limited = undefined;
       const p99Ms = judgedP99Ms(run) ?? 0;
       steps.push({ targetRate, rate: run.rate, p99Ms, isSustained });

@@ -129,10 +129,8 @@ function summarize(
     });
   const inSpan = samples.filter(({ atMs }) => atMs >= fromSecond * 1000 && atMs <= endSecond * 1000 + intervalMsMin / 2);
   const measured = inSpan.length < 2 ? samples : inSpan;
-  const named = groupBy(
-    measured.flatMap(({ bottleneck }) => bottleneck ?? []),
-    (resource) => resource,
-  );
+  const resources = measured.flatMap(({ bottleneck }) => bottleneck ?? []);
+  const named = groupBy(resources, (resource) => resource);
   const [resource, times] = [...named].toSorted(([, one], [, other]) => other.length - one.length)[0] ?? [];
   const bottleneck = resource === undefined ? undefined : { resource, share: (times?.length ?? 0) / measured.length };
   const first = measured[0] as NodeSample;

@@ -1,5 +1,6 @@
 // Reads the workload files of the OpenMessaging Benchmark.
 
+import { isObject } from '@millrace/common/json';
 import { suggestion } from '@millrace/common/nearest';
 import { failed, messageOf, ok, type Result } from '@millrace/common/result';
 import { parse } from 'yaml';
@@ -36,9 +37,8 @@ export function parseOpenMessaging(source: string, fallbackName: string): Result
   } catch (error) {
     return failed(`it is not valid YAML: ${messageOf(error).split('\n')[0]}`);
   }
-  if (typeof content !== 'object' || content === null || Array.isArray(content))
-    return failed('it must be a YAML mapping with fields such as topics and producerRate');
-  const fields: Readonly<Record<string, unknown>> = { ...content };
+  if (!isObject(content)) return failed('it must be a YAML mapping with fields such as topics and producerRate');
+  const fields = { ...content };
   const unknown = Object.keys(fields).find((name) => !knownFields.includes(name));
   if (unknown !== undefined) return failed(`the field ${unknown} is not supported${suggestion(unknown, knownFields)}`);
 

@@ -34,9 +34,11 @@ interface PartitionLog {
 const partitionsMax = 16;
 const examplesMax = 3;
 
+export const noReadCounts = () => ({ read: 0, found: 0, expired: 0 });
+
 const newState = () => ({
   isDone: false,
-  counts: { read: 0, found: 0, expired: 0 },
+  counts: noReadCounts(),
   findings: noFindings(),
   examples: [] as string[],
   removed: [] as Removed[],

@@ -231,3 +231,12 @@ export function addCounts<Name extends string>(
   for (const name of Object.keys(sums) as Name[]) sums[name] += more[name];
   return sums;
 }
+
+/** Adds up the results of several checks. */
+export function addChecks(checks: readonly { findings: Findings; examples: readonly string[]; missedCount?: number }[]) {
+  return {
+    missedCount: checks.reduce((sum, { missedCount = 0 }) => sum + missedCount, 0),
+    findings: checks.reduce((sums, { findings }) => addCounts(sums, findings), noFindings()),
+    examples: checks.flatMap(({ examples }) => examples),
+  };
+}

@@ -2,7 +2,7 @@
 
 import { array, boolean, count, number, object, oneOf, optional, pair, refine, type TypeOf, text } from '../rpc/schema.js';
 import { type ClusterEvent, eventSchema, isOutage, longestStalls, stallSchema } from './faults.js';
-import { addHistograms, encodeHistogram, type Histogram } from './histograms.js';
+import { addHistograms, encodeHistogram, type Histogram, percentileMs } from './histograms.js';
 import { addCounts, findingsSchema, noFindings } from './records.js';
 import { counted, countText, meanRate, readsLive, type Workload, workloadSchema } from './workload.js';
 
@@ -218,7 +218,7 @@ export function combine(workload: Workload, machines: readonly MachineResult[], 
 
 function latencyOf(histogram: Histogram): Latency | undefined {
   if (histogram.totalCount === 0) return undefined;
-  const at = (percentile: number) => histogram.getValueAtPercentile(percentile) / 1000;
+  const at = (percentile: number) => percentileMs(histogram, percentile);
   const percentiles = { p50Ms: at(50), p90Ms: at(90), p99Ms: at(99), p999Ms: at(99.9), maxMs: at(100) };
   return { count: histogram.totalCount, meanMs: histogram.mean / 1000, ...percentiles, histogram: encodeHistogram(histogram) };
 }
@@ -231,8 +231,7 @@ function timelineOf(machines: readonly MachineResult[]): Figures['timeline'] {
     const points = machines.flatMap((machine) => machine.points.find((point) => point.second > earliest) ?? []);
     const percentiles = (name: 'acknowledgement' | 'endToEnd') => {
       const histogram = addHistograms(points.map((point) => point[name]));
-      const at = (percentile: number) => histogram.getValueAtPercentile(percentile) / 1000;
-      return histogram.totalCount === 0 ? undefined : ([at(50), at(99)] as const);
+      return histogram.totalCount === 0 ? undefined : ([percentileMs(histogram, 50), percentileMs(histogram, 99)] as const);
     };
     return {
       second,

@@ -10,9 +10,10 @@ import { deliveryTimeoutMs, type Target } from './driver.js';
 import { type Configs, limitsOf } from './expiry.js';
 import { longestStalls, type Stall, stallsBeyond } from './faults.js';
 import { type Generator, range, readingsOf } from './generator.js';
-import { addHistograms, encodeHistogram, newHistogram } from './histograms.js';
+import { addHistograms, encodeHistogram, newHistogram, percentileMs } from './histograms.js';
 import { clockUs } from './pacing.js';
-import { addCounts, type Findings, noFindings, type Removed, type SequenceCounts } from './records.js';
+import { noReadCounts } from './read-back.js';
+import { addChecks, addCounts, type Findings, type Removed, type SequenceCounts } from './records.js';
 import { type MachineResult, saturated } from './result.js';
 import { countText, readsLive, sequencesCount, storedCount, type Workload } from './workload.js';
 
@@ -241,8 +242,7 @@ export class LoadRun {
     const stretch = 2 ** Math.floor(Math.max(0, this.#points.length - pointsCount) / 16);
     if (this.#sampledUs - this.#point.fromUs >= Math.max(pointUs, sampleMs * 500) * stretch) this.#endPoint();
 
-    const p99Ms = (histogram: typeof endToEnd) =>
-      histogram.totalCount === 0 ? undefined : histogram.getValueAtPercentile(99) / 1000;
+    const p99Ms = (histogram: typeof endToEnd) => (histogram.totalCount === 0 ? undefined : percentileMs(histogram, 99));
     onProgress({
       phase: isWriting ? (isWarm ? 'measuring' : 'warming up') : 'draining',
       seconds: this.#sampledUs / 1e6,
@@ -293,11 +293,7 @@ export class LoadRun {
     for (;;) {
       await sleep(systemClock, readBackPollMs);
       const states = await threads.all((generator) => generator.readBackState());
-      const { read, found, expired } = states.reduce((all, { counts }) => addCounts(all, counts), {
-        read: 0,
-        found: 0,
-        expired: 0,
-      });
+      const { read, found, expired } = states.reduce((all, { counts }) => addCounts(all, counts), noReadCounts());
       idleMs = read > readCount ? 0 : idleMs + readBackPollMs;
       readCount = read;
       if (this.#signal.aborted) interruptedMs += readBackPollMs;
@@ -309,21 +305,15 @@ export class LoadRun {
       const unchecked = stored - found - expired - findings.lost;
       const reason = states.find(({ problem }) => problem)?.problem ?? `no record arrived for ${idleMs / 1000} s`;
       const problem = unchecked > 0 ? `the log could not be read back: ${reason}` : undefined;
-      return {
-        findings,
-        examples,
-        readBack: { found, expired, unchecked },
-        problem,
-        removed: states.flatMap(({ removed }) => removed),
-      };
+      const removed = states.flatMap((state) => state.removed);
+      return { findings, examples, readBack: { found, expired, unchecked }, problem, removed };
     }
   }
 
   /** Compares what the consumers have received with what the producers have sent. */
   async #check(removed: readonly Removed[] = []) {
     const sums = await this.#sequenceCounts();
-    const checks = await this.#threads.all((generator) => generator.check(sums, removed));
-    return { ...addChecks(checks), missedCount: checks.reduce((sum, { missedCount }) => sum + missedCount, 0) };
+    return addChecks(await this.#threads.all((generator) => generator.check(sums, removed)));
   }
 
   async #result(log: Checked): Promise<MachineResult> {
@@ -381,13 +371,6 @@ export class LoadRun {
   }
 }
 
-function addChecks(checks: readonly Pick<Checked, 'findings' | 'examples'>[]) {
-  return {
-    findings: checks.reduce((total, { findings }) => addCounts(total, findings), noFindings()),
-    examples: checks.flatMap(({ examples }) => examples),
-  };
-}
-
 /** The point of the timeline that is being collected, with the counts at its beginning. */
 function newPoint(fromUs: number, counts: Sample['counts']) {
   return { fromUs, counts, acknowledgement: newHistogram(), endToEnd: newHistogram() };
@@ -417,14 +400,9 @@ class GeneratorLoad {
 
   add(samples: readonly Sample[], elapsedMs: number, records: number, before: Usage, after: Usage): void {
     for (const [thread, { busyMs }] of samples.entries()) this.#busyMs[thread] = (this.#busyMs[thread] ?? 0) + busyMs;
-    const spent = (name: keyof Usage) => after[name] - before[name];
-    addCounts(this.#sums, {
-      elapsedMs,
-      records,
-      processMs: spent('processMs'),
-      idleMs: spent('idleMs'),
-      coresMs: spent('coresMs'),
-    });
+    this.#sums.elapsedMs += elapsedMs;
+    this.#sums.records += records;
+    for (const name of Object.keys(after) as (keyof Usage)[]) this.#sums[name] += after[name] - before[name];
   }
 
   summary() {

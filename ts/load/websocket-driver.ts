@@ -177,12 +177,7 @@ export class WebSocketDriver implements Driver {
       const queue = client.queue({ group, topics: [topic], from: 'beginning', prefetch: queuePrefetch, onError });
       this.#members.push(queue);
       await queue.ready();
-      queue
-        .run({
-          concurrency: queuePrefetch,
-          eachMessage: (record) => deliver(record, onRecord),
-        })
-        .catch(fail);
+      queue.run({ concurrency: queuePrefetch, eachMessage: (record) => deliver(record, onRecord) }).catch(fail);
       return;
     }
     const onEvent = (event: ConsumerEvent) => {
@@ -194,17 +189,11 @@ export class WebSocketDriver implements Driver {
       else this.#events.onNote(`A consumer received the event "${event.type}" for partition ${event.partition}.`);
     };
     const selection = key === undefined ? { topic, partitions } : { topic, filter: { keys: [key] } };
+    const common = { from: 'beginning', onEvent } as const;
     const consumer =
       group === undefined
-        ? client.consumer({ topics: [selection], from: 'beginning', onEvent })
-        : client.consumer({
-            group,
-            topics: [topic],
-            from: 'beginning',
-            onEvent,
-            onError: note,
-            autoCommitIntervalMs: commitIntervalMs,
-          });
+        ? client.consumer({ ...common, topics: [selection] })
+        : client.consumer({ ...common, group, topics: [topic], onError: note, autoCommitIntervalMs: commitIntervalMs });
     if (group !== undefined) this.#members.push(consumer);
     await consumer.ready();
     const delayAfter = (error: unknown) => {

@@ -43,14 +43,8 @@ export function lineChart(lines: readonly Line[], { x, y, xUnit, yUnit }: Axes, 
     tag('text', { class: 'tick', x: right, y: height - 4, 'text-anchor': 'end' }, xUnit),
   ];
   const drawn = lines.map((line) => drawLine(line, x.at, y.at));
-  return tag(
-    'svg',
-    { viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': `${yUnit} by ${xUnit}` },
-    grid,
-    background,
-    units,
-    drawn,
-  );
+  const attributes = { viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': `${yUnit} by ${xUnit}` };
+  return tag('svg', attributes, grid, background, units, drawn);
 }
 
 function drawLine({ colour, title, isDashed = false, pieces, hasDots = false }: Line, x: Scale['at'], y: Scale['at']): Markup {
@@ -64,20 +58,13 @@ function drawLine({ colour, title, isDashed = false, pieces, hasDots = false }: 
   return tag('g', {}, tag('title', {}, title), stroke, dots);
 }
 
-export interface LegendEntry {
-  readonly label: string;
-  readonly colour: string;
-  readonly isDashed?: boolean | undefined;
-}
+type LegendEntry = Pick<Line, 'title' | 'colour' | 'isDashed'>;
 
 export function legendOf(entries: readonly LegendEntry[]): Markup {
   const mark = ({ colour, isDashed }: LegendEntry) =>
     isDashed
       ? tag('path', { class: `stroke ${colour} dashed`, d: 'M0 6H12' })
       : tag('rect', { class: `fill ${colour}`, width: 12, height: 12, x: 0, y: 0 });
-  return tag(
-    'ul',
-    { class: 'legend' },
-    entries.map((entry) => tag('li', {}, tag('svg', { viewBox: '0 0 12 12' }, mark(entry)), entry.label)),
-  );
+  const items = entries.map((entry) => tag('li', {}, tag('svg', { viewBox: '0 0 12 12' }, mark(entry)), entry.title));
+  return tag('ul', { class: 'legend' }, items);
 }

@@ -1,6 +1,6 @@
 // The HTML page of one result, or of several that are compared.
 
-import { addHistograms } from '../histograms.js';
+import { addHistograms, percentileMs } from '../histograms.js';
 import { type LoadResult, msText } from '../result.js';
 import {
   comparisonTable,
@@ -20,7 +20,7 @@ import {
 } from '../summary.js';
 import { countText, storedCount } from '../workload.js';
 import { area, type Line, legendOf, lineChart, type Point } from './lines.js';
-import { type Content, type Markup, tag } from './markup.js';
+import { type Content, type Markup, soft, tag } from './markup.js';
 import { linear, logarithmic, type Scale } from './scale.js';
 import { colours, documentOf } from './style.js';
 
@@ -44,34 +44,23 @@ export function resultSections(result: LoadResult): Content {
     rateLine(result, 'acknowledgedRate', 'acknowledged', colourAt(0)),
     rateLine(result, 'deliveredRate', 'delivered', colourAt(1)),
   ];
+  const latencyCharts = latencyKinds.map((kind, index) => {
+    const p50 = latencyLine(result, kind, 0, 'p50', colourAt(index));
+    const p99 = { ...latencyLine(result, kind, 1, 'p99', colourAt(index)), isDashed: true };
+    return timeChart(`Latency: ${latencyNames[kind]}`, 'ms', [p50, p99], result);
+  });
   return [
-    tag('p', { class: 'soft' }, `${result.startedAt.slice(0, 16).replace('T', ' ')} UTC`),
+    soft(`${result.startedAt.slice(0, 16).replace('T', ' ')} UTC`, 'p'),
     tiles(result),
-    alerts(result),
-    facts(result),
-    eventList(result),
+    overview(result),
     tag('h2', {}, 'Rate and latency'),
-    tag(
-      'p',
-      { class: 'soft' },
-      "Latency counts from each record's scheduled send time. The send delay is the generator's own part of it.",
-    ),
+    soft("Latency counts from each record's scheduled send time. The send delay is the generator's own part of it.", 'p'),
     table(latencyTable(result)),
     plots(
       search === undefined ? [] : searchChart(search),
       percentileChart('Latency by percentile', percentileLines),
       timeChart('Rate', 'records/s', rates, result),
-      ...latencyKinds.map((kind, index) =>
-        timeChart(
-          `Latency: ${latencyNames[kind]}`,
-          'ms',
-          [
-            latencyLine(result, kind, 0, 'p50', colourAt(index)),
-            { ...latencyLine(result, kind, 1, 'p99', colourAt(index)), isDashed: true },
-          ],
-          result,
-        ),
-      ),
+      latencyCharts,
     ),
     nodes.length === 0 ? [] : [tag('h2', {}, 'Nodes'), nodeSection(result)],
   ];
@@ -81,46 +70,27 @@ function comparisonSections(results: readonly LoadResult[]): Content {
   const each = (line: (result: LoadResult, colour: string) => Line | readonly Line[]) =>
     results.flatMap((result, index) => line(result, colourAt(index)));
   const rates = each((result, colour) => rateLine(result, 'acknowledgedRate', result.label, colour));
+  const percentileCharts = latencyKinds.map((kind) => {
+    const lines = each((result, colour) => percentileLine(result, kind, result.label, colour));
+    return percentileChart(`Latency by percentile: ${latencyNames[kind]}`, lines);
+  });
+  const p99Charts = latencyKinds.map((kind) => {
+    const lines = each((result, colour) => latencyLine(result, kind, 1, result.label, colour));
+    return timeChart(`p99 over time: ${latencyNames[kind]}`, 'ms', lines);
+  });
   return [
     differencesOf(results).map((text) => tag('p', { class: 'warning caution' }, text)),
     table(comparisonTable(results)),
-    plots(
-      ...latencyKinds.map((kind) =>
-        percentileChart(
-          `Latency by percentile: ${latencyNames[kind]}`,
-          each((result, colour) => percentileLine(result, kind, result.label, colour)),
-        ),
-      ),
-      ...latencyKinds.map((kind) =>
-        timeChart(
-          `p99 over time: ${latencyNames[kind]}`,
-          'ms',
-          each((result, colour) => latencyLine(result, kind, 1, result.label, colour)),
-        ),
-      ),
-      timeChart('Acknowledged rate', 'records/s', rates),
-    ),
-    results.map((result) => [
-      tag('h2', {}, result.label),
-      alerts(result),
-      facts(result),
-      eventList(result),
-      table(latencyTable(result)),
-      nodeSection(result),
-    ]),
+    plots(percentileCharts, p99Charts, timeChart('Acknowledged rate', 'records/s', rates)),
+    results.map((result) => [tag('h2', {}, result.label), overview(result), table(latencyTable(result)), nodeSection(result)]),
   ];
 }
 
 function tiles(result: LoadResult): Markup {
-  const { rate, latency, search, outages } = result;
+  const { rate, latency, search } = result;
+  const [outage] = result.outages;
   const tile = (name: string, value: string, detail: string, kind = '') =>
-    tag(
-      'div',
-      {},
-      tag('div', { class: 'soft' }, name),
-      tag('div', { class: `figure ${kind}`.trim() }, value),
-      tag('div', { class: 'soft' }, detail),
-    );
+    tag('div', {}, soft(name), tag('div', { class: `figure ${kind}`.trim() }, value), soft(detail));
   const hasFailed = problemsOf(result).length > 0;
   const stored = countText(storedCount(result.workload, result.records.acknowledged));
   return tag(
@@ -131,19 +101,11 @@ function tiles(result: LoadResult): Markup {
       : tile('highest records/s', countText(search.maxRate), megabytesText(search.maxRate, result)),
     latencyKinds.flatMap((kind) => {
       const measured = latency[kind];
-      return measured === undefined
-        ? []
-        : tile(
-            `${latencyNames[kind]} p99`,
-            measured.p99Ms < 1000 ? msText(measured.p99Ms) : secondsText(measured.p99Ms / 1000),
-            `median ${msText(measured.p50Ms)}`,
-          );
+      if (measured === undefined) return [];
+      const p99 = measured.p99Ms < 1000 ? msText(measured.p99Ms) : secondsText(measured.p99Ms / 1000);
+      return tile(`${latencyNames[kind]} p99`, p99, `median ${msText(measured.p50Ms)}`);
     }),
-    outages
-      .slice(0, 1)
-      .map(({ seconds, fromSecond }) =>
-        tile('longest outage', secondsText(seconds), `from second ${fromSecond.toFixed(1)}`, 'failed'),
-      ),
+    outage ? tile('longest outage', secondsText(outage.seconds), `from second ${outage.fromSecond.toFixed(1)}`, 'failed') : [],
     tile(
       'checks',
       hasFailed ? 'failed' : recordCheckText(result),
@@ -153,82 +115,44 @@ function tiles(result: LoadResult): Markup {
   );
 }
 
-function alerts(result: LoadResult): Content {
+/** The problems, warnings, facts and events of a result. */
+function overview(result: LoadResult): Content {
+  const [, ...events] = eventsTable(result);
   return [
     problemsOf(result).map((text) => tag('p', { class: 'warning' }, text)),
     warningsOf(result).map((text) => tag('p', { class: 'warning caution' }, text)),
+    definitions([...factsOf(result), ...notesOf(result).map((note) => ['note', note])]),
+    events.length === 0 ? [] : [tag('h3', {}, 'Events'), definitions(events)],
   ];
-}
-
-function facts(result: LoadResult): Markup {
-  return definitions([...factsOf(result), ...notesOf(result).map((note) => ['note', note])]);
-}
-
-function eventList(result: LoadResult): Content {
-  const [, ...rows] = eventsTable(result);
-  return rows.length === 0 ? [] : [tag('h3', {}, 'Events'), definitions(rows)];
 }
 
 function definitions(rows: readonly (readonly string[])[]): Markup {
-  return tag(
-    'dl',
-    {},
-    rows.map(([name = '', text = '']) => [tag('dt', {}, name), tag('dd', {}, text)]),
-  );
+  const items = rows.map(([name = '', text = '']) => [tag('dt', {}, name), tag('dd', {}, text)]);
+  return tag('dl', {}, items);
 }
 
 function nodeSection(result: LoadResult): Content {
-  const lines = (pick: (point: LoadResult['nodes'][number]['timeline'][number]) => number | undefined) =>
-    result.nodes.map(({ nodeId, timeline }, index) =>
-      lineOf(
-        `node ${nodeId}`,
-        colourAt(index),
-        timeline
-          .filter((point) => pick(point) !== undefined || point.cores === undefined || isInOutage(result, point.second))
-          .map((point) => [point.second, pick(point)]),
-      ),
-    );
-  return [
-    table(nodesTable(result)),
-    plots(
-      timeChart(
-        'CPU',
-        'cores',
-        lines(({ cores }) => cores),
-        result,
-      ),
-      timeChart(
-        'Sync time, p99',
-        'ms',
-        lines(({ syncP99Ms }) => syncP99Ms),
-        result,
-      ),
-    ),
-  ];
+  const chartOf = (title: string, unit: string, name: 'cores' | 'syncP99Ms') => {
+    const lines = result.nodes.map(({ nodeId, timeline }, index) => {
+      const shown = timeline.filter(
+        (point) => point[name] !== undefined || point.cores === undefined || isInOutage(result, point.second),
+      );
+      const points = shown.map((point) => [point.second, point[name]] as const);
+      return lineOf(`node ${nodeId}`, colourAt(index), points);
+    });
+    return timeChart(title, unit, lines, result);
+  };
+  return [table(nodesTable(result)), plots(chartOf('CPU', 'cores', 'cores'), chartOf('Sync time, p99', 'ms', 'syncP99Ms'))];
 }
 
 function table([header, ...rows]: Table): Content {
-  const row = (name: string, cells: readonly string[]) =>
-    tag(
-      'tr',
-      {},
-      cells.map((cell, index) => tag(name, { class: index > 0 ? 'number' : undefined }, cell)),
-    );
   if (rows.length === 0) return [];
-  return tag(
-    'div',
-    { class: 'wide spaced' },
-    tag(
-      'table',
-      {},
-      tag('thead', {}, row('th', header)),
-      tag(
-        'tbody',
-        {},
-        rows.map((cells) => row('td', cells)),
-      ),
-    ),
-  );
+  const row = (name: string, texts: readonly string[]) => {
+    const cells = texts.map((text, index) => tag(name, { class: index > 0 ? 'number' : undefined }, text));
+    return tag('tr', {}, cells);
+  };
+  const body = rows.map((texts) => row('td', texts));
+  return tag('div', { class: 'wide spaced' }, tag('table', {}, tag('thead', {}, row('th', header)), tag('tbody', {}, body)));
 }
 
 const plots = (...figures: readonly Content[]) => tag('div', { class: 'plots' }, figures);
@@ -256,11 +180,8 @@ function rateLine(result: LoadResult, name: 'acknowledgedRate' | 'deliveredRate'
 }
 
 function latencyLine({ timeline }: LoadResult, kind: LatencyKind, column: 0 | 1, title: string, colour: string): Line {
-  return lineOf(
-    title,
-    colour,
-    timeline.map((point) => [point.second, point[kind]?.[column]]),
-  );
+  const points = timeline.map((point) => [point.second, point[kind]?.[column]] as const);
+  return lineOf(title, colour, points);
 }
 
 /** The x-axis of a percentile chart counts nines: 1 is p90, 2 is p99, and so on. */
@@ -274,7 +195,7 @@ function percentileLine({ latency }: LoadResult, kind: LatencyKind, title: strin
   const stepsCount = Math.ceil(20 * Math.min(ninesMax, Math.log10(Math.max(measured.count, 10))));
   const points = Array.from({ length: stepsCount }, (_, step): Point => {
     const nines = (step + 1) / 20;
-    return [nines, histogram.getValueAtPercentile(percentileAt(nines)) / 1000];
+    return [nines, percentileMs(histogram, percentileAt(nines))];
   });
   return [{ title, colour, pieces: [points] }];
 }
@@ -303,21 +224,15 @@ function faultMarks({ outages, events }: Faults, { at }: Scale): Content {
   const [bottom, top] = area.y;
   const bands = outages.map(({ fromSecond, seconds }) => {
     const width = Math.max(1, at(fromSecond + seconds) - at(fromSecond));
-    return tag(
-      'rect',
-      { class: 'outage', x: at(fromSecond), y: top, width, height: bottom - top },
-      tag('title', {}, `outage of ${secondsText(seconds)}`),
-    );
+    const title = tag('title', {}, `outage of ${secondsText(seconds)}`);
+    return tag('rect', { class: 'outage', x: at(fromSecond), y: top, width, height: bottom - top }, title);
   });
   const marks = events.map(({ second, kind, nodeId, text }, index) => {
     const x = at(second);
     // Labels go to the left where there is room, because a recovery is followed by a peak.
     const side = x > area.x[0] + 80 ? { x: x - 4, 'text-anchor': 'end' } : { x: x + 4 };
-    const label = tag(
-      'text',
-      { class: 'tick', ...side, y: top - 4 + 12 * index },
-      kind.replace('node', `node ${nodeId}`).replace('-', ' '),
-    );
+    const name = kind.replace('node', `node ${nodeId}`).replace('-', ' ');
+    const label = tag('text', { class: 'tick', ...side, y: top - 4 + 12 * index }, name);
     const line = tag('line', { class: 'run dashed', x1: x, x2: x, y1: top - 12, y2: bottom });
     return tag('g', {}, tag('title', {}, text), line, events.length <= labelsMax ? label : []);
   });
@@ -356,7 +271,6 @@ function chart(
   const highest = Math.max(...points.map(([, y]) => y));
   const y = yUnit === 'ms' ? logarithmic(lowest / 1.6, highest * 1.6, area.y) : linear(highest * 1.1, area.y);
   const x = xScale(Math.max(...points.map(([value]) => value)));
-  const entries = lines.map(({ title: label, colour, isDashed }) => ({ label, colour, isDashed }));
-  const legend = legendOf([...entries, ...(faults.outages.length ? [{ label: 'outage', colour: 'outage' }] : [])]);
+  const legend = legendOf([...lines, ...(faults.outages.length ? [{ title: 'outage', colour: 'outage' }] : [])]);
   return tag('figure', {}, tag('h3', {}, title), lineChart(lines, { x, y, xUnit, yUnit }, faultMarks(faults, x)), legend);
 }
