@@ -1,4 +1,5 @@
 import { MillraceError } from '@millrace/client';
+import { errorForName } from '@millrace/client/internal/core/errors';
 
 const messageLengthMax = 500;
 
@@ -7,6 +8,8 @@ export function messageOf(error: unknown): string {
   if (error instanceof MillraceError) return `this cluster: ${error.reason}`.slice(0, messageLengthMax);
   return (error instanceof Error ? error.message : String(error)).slice(0, messageLengthMax);
 }
+
+export const invalidRequest = (message: string) => errorForName('invalid-request', message);
 
 /** Why a partition cannot be copied further without a decision by an operator. */
 export interface Stop {

@@ -12,13 +12,13 @@ import type {
   NewMirror,
 } from '@millrace/protocol/admin/mirror';
 import type { ServiceContext, StartService } from '../service.js';
-import { checkNewMirror, checkRegistry, clusterIdOf, invalidRequest, stateAfter } from './control/definitions.js';
+import { checkNewMirror, checkRegistry, clusterIdOf, stateAfter } from './control/definitions.js';
 import { planFailback } from './control/promotion.js';
 import { acceptLoss } from './control/recovery.js';
 import { finalStatus, lookUpSummary, summaryOf } from './control/status.js';
 import { forgetDeletedTopics } from './control/topic-sync.js';
 import { PositionLog } from './copy/position-log.js';
-import { messageOf } from './errors.js';
+import { invalidRequest, messageOf } from './errors.js';
 import { metricsByMirror } from './metrics.js';
 import { PeriodicTask } from './periodic-task.js';
 import type { MirrorPorts, NodePorts } from './ports.js';

@@ -1,6 +1,6 @@
 // Assembles the tier service. docs/internals/tiered-storage.md describes its parts.
 
-import { sleep } from '@millrace/common/async';
+import { deferred, sleep } from '@millrace/common/async';
 import { failed, ok } from '@millrace/common/result';
 import { type ObjectStore, S3Client } from '@millrace/common/s3/client';
 import { S3Error } from '@millrace/common/s3/errors';
@@ -84,12 +84,11 @@ export class TierService implements RemoteLogs {
   async #run(): Promise<never> {
     const { clock, config } = this.#context;
     for (;;) {
-      const due = new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      const due = deferred();
+      this.#wake = due.resolve;
       await this.#runRound().catch((error) => this.#report('update its metadata', error));
       const cancel = clock.after(config['remote.log.manager.task.interval.ms'], this.#wake);
-      await due;
+      await due.promise;
       cancel();
       await sleep(clock, roundPauseMs);
     }
@@ -129,14 +128,9 @@ export class TierService implements RemoteLogs {
 
   #logLoss(name: PartitionName, from: number, until: number): void {
     const { cluster, log } = this.#context;
+    const topic = cluster.view.topicById(name.topicId)?.name;
     log.error(
-      {
-        topic: cluster.view.topicById(name.topicId)?.name,
-        partition: name.partition,
-        from,
-        until,
-        folder: folderOf(logKeyOf(name)),
-      },
+      { topic, partition: name.partition, from, until, folder: folderOf(logKeyOf(name)) },
       "the leader's log does not continue the log in the bucket, as after an unclean election; the earlier records at these offsets are no longer served, and their objects stay in the bucket",
     );
   }

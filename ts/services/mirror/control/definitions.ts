@@ -1,7 +1,6 @@
 // Checks new mirrors, and decides the state changes that operators ask for.
 
 import { createSecureContext } from 'node:tls';
-import { errorForName } from '@millrace/client/internal/core/errors';
 import type { Clock } from '@millrace/common/clock';
 import { parseAddress } from '@millrace/common/quantities';
 import {
@@ -13,7 +12,7 @@ import {
   type SourceRegistry,
 } from '@millrace/protocol/admin/mirror';
 import { SourceCluster } from '../../../kafka-client/cluster.js';
-import { messageOf } from '../errors.js';
+import { invalidRequest, messageOf } from '../errors.js';
 import { RegistryReader, registryUrlProblem } from '../source/registry.js';
 import type { Definition } from '../store.js';
 import { groupSelector, topicSelector } from './selection.js';
@@ -22,8 +21,6 @@ const addressesMax = 10;
 const definitionLengthMax = 512 * 1024;
 /** The parts of a regular expression such as `{1,3}` and `[^,]`. */
 const countsAndClasses = /\{[^}]*\}?|\[[^\]]*\]?/g;
-
-export const invalidRequest = (message: string) => errorForName('invalid-request', message);
 
 export function checkNewMirror(mirror: NewMirror): void {
   const { name, mode, groups, directOnly } = mirror;

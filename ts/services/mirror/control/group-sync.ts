@@ -15,8 +15,7 @@ import { messageOf } from '../errors.js';
 import { localEnds } from '../local-logs.js';
 import type { MirrorPorts } from '../ports.js';
 import { type CommittedOffset, committedOffsetsAt, groupsAt, type SourceGroup } from '../source/admin.js';
-import type { Progress } from './cut-over.js';
-import { type Comparison, type Finding, groupProblemPrefix, listed } from './cut-over.js';
+import { type Comparison, type Finding, groupProblemPrefix, listed, type Progress } from './cut-over.js';
 import { isRecreated } from './progress.js';
 import { groupSelector } from './selection.js';
 

@@ -51,18 +51,12 @@ export async function findHiddenTopics(
   const unlisted = new Set<string>();
   for (const broker of brokers) {
     const stored = await storedTopicsAt(source.connection(broker));
-    if (stored === undefined)
-      return {
-        findings: [
-          {
-            reason: 'group-offsets',
-            message: "the source may hide groups from the mirror's login; to list them all, allow it describe on the cluster",
-          },
-        ],
-        notes: [
-          "topics that the source hides from the mirror's login are not counted; to detect them, allow it describe on the cluster",
-        ],
-      };
+    if (stored === undefined) {
+      const remedy = 'allow it describe on the cluster';
+      const message = `the source may hide groups from the mirror's login; to list them all, ${remedy}`;
+      const note = `topics that the source hides from the mirror's login are not counted; to detect them, ${remedy}`;
+      return { findings: [{ reason: 'group-offsets', message }], notes: [note] };
+    }
     for (const topic of stored) if (!topics.has(topic) && isSelected(topic)) unlisted.add(topic);
   }
   if (unlisted.size === 0) return { findings: [] };

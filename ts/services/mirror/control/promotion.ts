@@ -6,9 +6,9 @@
 // 4. The registry accepts new schemas, and the copied settings no longer follow the source.
 // 5. `promoted`: the source's credentials are dropped.
 
-import { errorForName } from '@millrace/client/internal/core/errors';
 import type { MirrorFailback } from '@millrace/protocol/admin/mirror';
 import { partitionKey } from '@millrace/protocol/ids';
+import { invalidRequest } from '../errors.js';
 import { abortOpenTransactions } from '../local-logs.js';
 import type { MirrorPorts, NodePorts } from '../ports.js';
 import { type Definition, keys } from '../store.js';
@@ -52,12 +52,12 @@ export async function finishPromotion(ports: MirrorPorts): Promise<void> {
  * Returns what is needed to go back to the source: where each partition was cut over, and the group offsets that are valid there.
  */
 export async function planFailback({ client, cluster, store }: NodePorts, mirror: Definition): Promise<MirrorFailback> {
-  const invalid = (message: string) => errorForName('invalid-request', message);
-  if (mirror.state !== 'promoted') throw invalid(`the mirror ${mirror.name} is not promoted, so its source still has everything`);
+  if (mirror.state !== 'promoted')
+    throw invalidRequest(`the mirror ${mirror.name} is not promoted, so its source still has everything`);
   const copies = store.copiesOf(mirror).filter(({ topic, topicId }) => cluster.view.topic(topic)?.topicId === topicId);
   const partitions = copies.flatMap(({ topic, cutOverOffsets }) => {
     if (cutOverOffsets === undefined)
-      throw invalid(`the mirror ${mirror.name} was promoted without storing its cut-over offsets`);
+      throw invalidRequest(`the mirror ${mirror.name} was promoted without storing its cut-over offsets`);
     return cutOverOffsets.map((offset, partition) => ({ topic, partition, offset }));
   });
   const cutOver = new Map(partitions.map((each) => [partitionKey(each), each.offset]));

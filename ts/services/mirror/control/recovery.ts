@@ -1,10 +1,8 @@
 // What `mirror resume` does with stopped partitions.
 
-import { errorForName } from '@millrace/client/internal/core/errors';
-import { messageOf, type Stop } from '../errors.js';
-import { resultFor } from '../partitions.js';
+import { invalidRequest, messageOf, type Stop } from '../errors.js';
 import type { MirrorPorts } from '../ports.js';
-import { sourceOffsets } from '../source/logs.js';
+import { resultFor, sourceOffsets } from '../source/logs.js';
 import { type Change, type CopiedPartition, type Definition, keys } from '../store.js';
 
 /** A link cannot continue once the same offsets hold other records at the source. */
@@ -19,13 +17,10 @@ export function canContinue({ mode }: Definition, { reason }: Stop): boolean {
 export async function acceptLoss(ports: MirrorPorts): Promise<void> {
   const { mirror, store } = ports;
   const states = new Map(store.partitionsOf(mirror).map((each) => [each, store.partition(each)]));
-  const movable = [...states].filter(
-    ([, { stop }]) => stop !== undefined && stop.reason !== 'recreated' && canContinue(mirror, stop),
+  const movable = [...states].flatMap(([each, { stop }]) =>
+    stop !== undefined && stop.reason !== 'recreated' && canContinue(mirror, stop) ? [each] : [],
   );
-  const starts = await logStartsOf(
-    ports,
-    movable.map(([each]) => each),
-  );
+  const starts = await logStartsOf(ports, movable);
   await store.updateInSteps(() =>
     [...states].flatMap(([each, state]): Change[] => {
       const { stop, warning, ...kept } = state;
@@ -49,6 +44,6 @@ async function logStartsOf(
     const starts = await sourceOffsets(source, await source.metadata(), partitions, 'start');
     return new Map(partitions.map((each) => [each, resultFor(starts, each)]));
   } catch (error) {
-    throw errorForName('invalid-request', `cannot find out where the source's partitions start: ${messageOf(error)}`);
+    throw invalidRequest(`cannot find out where the source's partitions start: ${messageOf(error)}`);
   }
 }

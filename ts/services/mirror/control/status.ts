@@ -13,8 +13,7 @@ import type {
 import type { SourceMetadata } from '../../../kafka-client/cluster.js';
 import type { MirrorPorts } from '../ports.js';
 import type { Definition, MirrorStore } from '../store.js';
-import type { Progress } from './cut-over.js';
-import { assessCutOver, type Comparison, orUnknown } from './cut-over.js';
+import { assessCutOver, type Comparison, orUnknown, type Progress } from './cut-over.js';
 import { GroupSync } from './group-sync.js';
 import { findHiddenTopics, findPending, lookedUp, lookUpProgress } from './progress.js';
 import { canContinue } from './recovery.js';
@@ -100,11 +99,8 @@ export class StatusLookup {
 
   async #compare(metadata: SourceMetadata, progress: Progress): Promise<readonly Comparison[]> {
     const within: ComparisonLimit = (compare) => inTime(this.#ports.clock, comparisonTimeoutMs, compare);
-    const groups = orUnknown(
-      'group-offsets',
-      true,
-      within((signal) => this.#groups.compare(metadata, progress, signal)),
-    );
+    const comparing = within((signal) => this.#groups.compare(metadata, progress, signal));
+    const groups = orUnknown('group-offsets', true, comparing);
     const settings = await compareSettings(this.#ports, this.#schemas, metadata, within);
     return [await groups, ...settings];
   }

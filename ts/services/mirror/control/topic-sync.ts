@@ -7,10 +7,9 @@ import type { MirrorProblem } from '@millrace/protocol/admin/mirror';
 import type { SourceMetadata, SourceTopic } from '../../../kafka-client/cluster.js';
 import { messageOf } from '../errors.js';
 import { localOffset } from '../local-logs.js';
-import { resultFor } from '../partitions.js';
 import type { MirrorPorts, NodePorts } from '../ports.js';
 import { type SourceConfigs, topicConfigsAt } from '../source/admin.js';
-import { sourceOffsets } from '../source/logs.js';
+import { resultFor, sourceOffsets } from '../source/logs.js';
 import { keys, type TopicCopy } from '../store.js';
 import { configChanges, copiedConfigs } from './configs.js';
 import { selectedTopics } from './selection.js';
@@ -28,13 +27,10 @@ export class TopicSync {
     const selection = selectedTopics(mirror, metadata);
     if (!selection.ok) throw new Error(selection.error);
     const selected = selection.value;
-    if (selected.size === 0)
-      return [
-        {
-          kind: 'warning',
-          message: `no topic at the source matches ${mirror.topics}; check the pattern, which must match whole names, and the source's ACLs`,
-        },
-      ];
+    if (selected.size === 0) {
+      const advice = "check the pattern, which must match whole names, and the source's ACLs";
+      return [{ kind: 'warning', message: `no topic at the source matches ${mirror.topics}; ${advice}` }];
+    }
     if (mirror.mode === 'aggregate') await positions.createTopic();
     const allConfigs = await topicConfigsAt(source.connection(metadata.sender), [...selected.keys()], copiedConfigs[mirror.mode]);
     const problems: MirrorProblem[] = [];

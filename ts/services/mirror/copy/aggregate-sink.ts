@@ -14,10 +14,9 @@ import { crc32c, decompressRecords } from '../../../native/codec.js';
 import type { MirrorPorts } from '../ports.js';
 import type { FetchedPartition } from '../source/logs.js';
 import type { CopiedPartition, PartitionState } from '../store.js';
-import type { Accepted, Position } from './cursor.js';
+import type { Accepted, Position, Sink } from './cursor.js';
 import { type Hop, headersAfterHop } from './origin.js';
 import { positionKeyOf, positionRecord } from './position-log.js';
-import type { Sink } from './sink.js';
 
 const producerOptions = { compression: 'lz4', maxBufferedBytes: 2 * 2 ** 20, transactionTimeoutMs: 30_000 } as const;
 const headersMax = 10_000;

@@ -2,9 +2,8 @@ import { deferred, sleep } from '@millrace/common/async';
 import { partitionKey } from '@millrace/protocol/ids';
 import type { SourceConnection } from '../../../kafka-client/connection.js';
 import { recycle } from '../../../kafka-client/frame-reader.js';
-import { resultFor } from '../partitions.js';
 import type { MirrorPorts } from '../ports.js';
-import { epochEnds, fetchPartitions, offsetsAtBroker } from '../source/logs.js';
+import { epochEnds, fetchPartitions, offsetsAtBroker, resultFor } from '../source/logs.js';
 import type { Attachment } from './partition-copier.js';
 
 /** No fetch starts while the responses that are being written add up to this. */

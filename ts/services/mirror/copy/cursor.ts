@@ -11,7 +11,7 @@
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { attributeBits, type BatchHeader } from '@millrace/protocol/records/header';
 import { StopError } from '../errors.js';
-import type { EpochEnd } from '../source/logs.js';
+import type { EpochEnd, FetchedPartition } from '../source/logs.js';
 
 interface BatchIdentity {
   readonly baseOffset: number;
@@ -37,6 +37,15 @@ export interface Accepted {
   readonly next: Position;
   /** Whether compaction has removed records between `from` and `next`. */
   readonly hasGaps: boolean;
+}
+
+/** Stores one partition's fetched batches in this cluster. Calls never overlap, and after a failure the next is `open`. */
+export interface Sink {
+  /** Returns the durable position. */
+  open(): Promise<Position>;
+  /** Stores the batches together with their position. It is also called for a fetch that has returned none. */
+  write(accepted: Accepted, fetched: FetchedPartition): Promise<void>;
+  close(): void;
 }
 
 const hasLostRecords = (header: BatchHeader) => header.recordsCount <= header.lastOffsetDelta;

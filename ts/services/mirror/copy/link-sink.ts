@@ -10,8 +10,7 @@ import type { NodePorts } from '../ports.js';
 import type { FetchedPartition } from '../source/logs.js';
 import { type CopiedPartition, keys, startOffsetOf } from '../store.js';
 import { CompactionGuard } from './compaction-guard.js';
-import { type Accepted, identityOf, type Position } from './cursor.js';
-import type { Sink } from './sink.js';
+import { type Accepted, identityOf, type Position, type Sink } from './cursor.js';
 
 export class LinkSink implements Sink {
   readonly #ports: NodePorts;

@@ -18,9 +18,8 @@ import type { MirrorPorts } from '../ports.js';
 import type { FetchedPartition } from '../source/logs.js';
 import { type CopiedPartition, keys } from '../store.js';
 import { AggregateSink } from './aggregate-sink.js';
-import { type Accepted, Cursor } from './cursor.js';
+import { type Accepted, Cursor, type Sink } from './cursor.js';
 import { LinkSink } from './link-sink.js';
-import type { Sink } from './sink.js';
 
 /** A partition's time with one source leader. A response is used only while this is still `copier.attachment`. */
 export interface Attachment extends SourceLeader {

@@ -11,7 +11,16 @@ import type { Isolation } from '@millrace/protocol/offset';
 import { leaderOf, type SourceCluster, type SourceMetadata } from '../../../kafka-client/cluster.js';
 import { checkCode, resultOfCode, type SourceConnection } from '../../../kafka-client/connection.js';
 import { messageOf } from '../errors.js';
-import type { PartitionResults } from '../partitions.js';
+
+/** A value or an error message for each partition, by `partitionKey`. */
+type PartitionResults<T> = ReadonlyMap<string, Result<T, string>>;
+
+/** Returns a partition's value, or throws its error. */
+export function resultFor<T>(results: PartitionResults<T>, partition: TopicPartition): T {
+  const result = results.get(partitionKey(partition));
+  if (result?.ok) return result.value;
+  throw new Error(result?.error ?? 'the response of the source omits the partition');
+}
 
 export interface LedPartition extends TopicPartition {
   readonly currentLeaderEpoch: number;

@@ -6,7 +6,7 @@
 import type { Send } from '@millrace/client/internal/http/client';
 import { nodeSender } from '@millrace/client/internal/http/node';
 import { slicesOf } from '@millrace/common/collections';
-import { tryParseJson } from '@millrace/common/json';
+import { isObject, tryParseJson } from '@millrace/common/json';
 import type { SourceRegistry } from '@millrace/protocol/admin/mirror';
 import type { SchemaContent, SchemaReference, SubjectVersion } from '../../../model/schema-registry.js';
 
@@ -36,15 +36,14 @@ const requestTimeoutMs = 10_000;
 
 const isText = (value: unknown): value is string => typeof value === 'string';
 const isNumber = (value: unknown): value is number => Number.isInteger(value) && Number(value) > 0;
-const isFields = (value: unknown): value is ConfigFields => typeof value === 'object' && value !== null && !Array.isArray(value);
 const listOf =
   <T>(isItem: (item: unknown) => item is T) =>
   (value: unknown): value is T[] =>
     Array.isArray(value) && value.every(isItem);
 const isReference = (value: unknown): value is SchemaReference =>
-  isFields(value) && isText(value['name']) && isText(value['subject']) && Number.isInteger(value['version']);
+  isObject(value) && isText(value['name']) && isText(value['subject']) && Number.isInteger(value['version']);
 const isSchema = (value: unknown): value is SchemaVersion =>
-  isFields(value) && isNumber(value['id']) && isText(value['schema']) && listOf(isReference)(value['references'] ?? []);
+  isObject(value) && isNumber(value['id']) && isText(value['schema']) && listOf(isReference)(value['references'] ?? []);
 /** In a URL, these subjects would name another route. */
 const isSubject = (value: unknown): value is string => isText(value) && !['', '.', '..'].includes(value);
 
@@ -80,7 +79,7 @@ export class RegistryReader {
 
   async read(): Promise<RegistryContents> {
     const versions: SchemaVersion[] = [];
-    const configs = new Map([['', await this.#get('/config', isFields)]]);
+    const configs = new Map([['', await this.#get('/config', isObject)]]);
     const readSubject = async (subject: string) => {
       const name = encodeURIComponent(subject);
       const all = await this.#get(`/subjects/${name}/versions?deleted=true`, listOf(isNumber));
@@ -89,7 +88,7 @@ export class RegistryReader {
         const found = await this.#get(`/subjects/${name}/versions/${version}?deleted=true`, isSchema);
         versions.push({ ...contentOf(found), subject, version, id: found.id, guid: found.guid, deleted: !live.has(version) });
       }
-      const config = await this.#get(`/config/${name}`, isFields, {});
+      const config = await this.#get(`/config/${name}`, isObject, {});
       if (Object.keys(config).length > 0) configs.set(subject, config);
     };
     for (const subjects of slicesOf(await this.subjects(), concurrentSubjectsMax)) await Promise.all(subjects.map(readSubject));

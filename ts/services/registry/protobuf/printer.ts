@@ -4,6 +4,7 @@
 // messages are never sorted, and an entry type that precedes a declared message is printed as a message. The index is then the
 // same whether a client counts in the text or in the descriptor.
 
+import { groupBy } from '@millrace/common/collections';
 import {
   camelCase,
   type Declaration,
@@ -51,17 +52,6 @@ const enumRange = ({ start, end }: Range) => rangeText(start, end, enumNumberMax
 function defaultLiteral(field: Field, value: string): string {
   if (kindOf(field) === 'bytes') return quoteBytes(unquote(`"${value}"`));
   return kindOf(field) === 'string' ? quote(value) : value;
-}
-
-/** The fields of a oneof form one group, and every other field is alone in its group. */
-function groupsOf(fields: readonly Field[]): Iterable<[Field, ...Field[]]> {
-  const groups = new Map<number | Field, [Field, ...Field[]]>();
-  for (const field of fields) {
-    const key = oneofOf(field) ?? field;
-    if (groups.has(key)) groups.get(key)?.push(field);
-    else groups.set(key, [field]);
-  }
-  return groups.values();
 }
 
 class ProtoPrinter {
@@ -119,8 +109,10 @@ class ProtoPrinter {
     const entries = new Map(nestedType.slice(printedCount).map((entry) => [`${scope}.${entry.name}`, entry]));
     // These come first, because a map field declares its entry type where it stands.
     for (const nested of nestedType.slice(0, printedCount)) this.#message(nested, scope);
-    for (const group of groupsOf(this.#isNormalized ? fields.toSorted((left, right) => left.number - right.number) : fields)) {
-      const [first] = group;
+    const ordered = this.#isNormalized ? fields.toSorted((left, right) => left.number - right.number) : fields;
+    // The fields of a oneof form one group, and every other field is alone in its group.
+    for (const group of groupBy(ordered, (field) => oneofOf(field) ?? field).values()) {
+      const first = group[0] as Field;
       const oneof = oneofDecl[oneofOf(first) ?? -1];
       const entry = entries.get(typeOf(first));
       if (oneofOf(first) !== undefined) this.#oneof(oneof, group);
