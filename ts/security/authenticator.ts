@@ -57,6 +57,7 @@ export interface AuthenticatorPorts extends Pick<TokensPorts, 'cluster'> {
  */
 const perRequestAuditMs = 600_000;
 const perRequestLoginsMax = 10_000;
+const otherUser = 'the credentials belong to another user than the earlier login or the authorization ID';
 const gatewayOnly =
   'a token with a scope works only on the gateway; for Kafka clients, issue it with allowKafka (millrace token create --allow-kafka)';
 
@@ -128,12 +129,10 @@ export class NodeAuthenticator implements Authenticator {
 
   certificate(client: LoginClient, { subject, expiresAtMs }: ClientCertificate): LoginResult {
     const name = this.#nameOfSubject(subject);
-    if (name === undefined || principalNameError(name, certificateNameLengthMax) !== undefined)
-      return this.#conclude(
-        client,
-        'certificate',
-        invalid(`ssl.principal.mapping.rules gives no valid username for ${subject.slice(0, certificateNameLengthMax)}`),
-      );
+    if (name === undefined || principalNameError(name, certificateNameLengthMax) !== undefined) {
+      const reason = `ssl.principal.mapping.rules gives no valid username for ${subject.slice(0, certificateNameLengthMax)}`;
+      return this.#conclude(client, 'certificate', invalid(reason));
+    }
     const principal = { name: `User:${name}`, host: client.host, expiresAtMs };
     return this.#conclude(client, 'certificate', ok({ principal, mechanism: 'certificate' }));
   }
@@ -173,12 +172,7 @@ export class NodeAuthenticator implements Authenticator {
     if (ended !== undefined) return this.#conclude(client, mechanism, invalid(sessionEndMessages[ended], holder));
     const { protocol, host, relay, isPerRequest, expectedNames = [] } = client;
     if (protocol === 'kafka' && attempt.value.isGatewayOnly) return this.#conclude(client, mechanism, invalid(gatewayOnly));
-    if (expectedNames.some((each) => each !== attempt.value.principal.name))
-      return this.#conclude(
-        client,
-        mechanism,
-        invalid('the credentials belong to another user than the earlier login or the authorization ID'),
-      );
+    if (expectedNames.some((each) => each !== name)) return this.#conclude(client, mechanism, invalid(otherUser));
     if (isPerRequest !== true) this.#ports.count.login(mechanism, 'succeeded');
     // A crowd's logins would push all others out of the audit log, so visitors are only counted.
     if (principal.visitor !== undefined) return attempt;

@@ -46,13 +46,8 @@ export class TokenIssuer {
       ? { expiresAtMs: issued.value.expiresAtMs, subject, scope, rules, limits, allowKafka: allowKafka || undefined }
       : {};
     const requester = { ...origin, principal: login.principal };
-    this.#ports.audit.record({
-      type: 'change',
-      requester,
-      change: 'issue-token',
-      details,
-      error: issued.ok ? undefined : issued.error.error,
-    });
+    const error = issued.ok ? undefined : issued.error.error;
+    this.#ports.audit.record({ type: 'change', requester, change: 'issue-token', details, error });
     return issued;
   }
 

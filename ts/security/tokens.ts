@@ -231,15 +231,9 @@ export class Tokens {
     const filled = fillRules(set, claims.value);
     if (!filled.ok) return invalid(filled.error);
     const { scope, notes } = filled.value;
+    const visitor = (set.limits ?? {}) as TokenLimits['limits'];
     return ok({
-      principal: {
-        name: visitorPrefix + set.name,
-        host,
-        expiresAtMs,
-        subject,
-        scope,
-        visitor: (set.limits ?? {}) as TokenLimits['limits'],
-      },
+      principal: { name: visitorPrefix + set.name, host, expiresAtMs, subject, scope, visitor },
       mechanism: 'token',
       rules: { set, notes },
       // Whatever the issuer's clock says, a revocation ends the logins from before it.

@@ -1,4 +1,5 @@
 import { assert } from '@millrace/common/assert';
+import { addToCount } from '@millrace/common/collections';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { offset as offsetOf } from '@millrace/protocol/offset';
@@ -98,18 +99,12 @@ export class Appends {
 
   #expect(handle: number, done: Done, requestId = this.#nextRequestId()): number {
     this.#waiting.set(requestId, (result) => {
-      this.#countDown(handle);
+      addToCount(this.#counts, handle, -1);
       this.#channels.large.completed(handle);
       done(result);
     });
-    this.#counts.set(handle, (this.#counts.get(handle) ?? 0) + 1);
+    addToCount(this.#counts, handle, 1);
     return requestId;
-  }
-
-  #countDown(handle: number): void {
-    const left = (this.#counts.get(handle) ?? 0) - 1;
-    if (left > 0) this.#counts.set(handle, left);
-    else this.#counts.delete(handle);
   }
 
   /** Completes the appends in one reply, which holds the acknowledgements of a whole shard tick. */

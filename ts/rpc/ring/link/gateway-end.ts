@@ -9,6 +9,7 @@ import type {
   AppendContext,
   Appended,
   AppendSubmitStatus,
+  FileLocation,
   FoundOffset,
   HeldRange,
   HeldRead,
@@ -16,6 +17,7 @@ import type {
   KeyRead,
   KnownProducer,
   LargerBatch,
+  LeasedRegion,
   PartitionDescription,
   PartitionOffsets,
   ReadResult,
@@ -28,7 +30,6 @@ import type { RingReader } from '../reader.js';
 import type { Sleeper } from '../wakeup.js';
 import { claimError, type RingWriter } from '../writer.js';
 import { Appends, type BatchRing } from './appends.js';
-import { FileRegionChunk } from './file-region.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import type { LargeBatches, LargeRead } from './large-batches.js';
 import {
@@ -244,13 +245,8 @@ export class GatewayEnd implements ShardPort, Sleeper {
       else done(ok(this.#heldIn(slot, words)));
     };
     const { offset, sizeMax, isolation, generation } = range;
-    const args = [
-      offset,
-      sizeMax,
-      replyForms.inReplyBuffer | (generation === undefined ? 0 : rereadFlag),
-      isolationWord(isolation),
-      generation ?? 0,
-    ];
+    const flags = replyForms.inReplyBuffer | (generation === undefined ? 0 : rereadFlag);
+    const args = [offset, sizeMax, flags, isolationWord(isolation), generation ?? 0];
     return this.#request(requestKind.largeRead, handle, args, { done, reply, size: 0 });
   }
 
@@ -529,14 +525,8 @@ function decodeProducers(words: Float64Array): readonly KnownProducer[] {
     const at = index * producerWords;
     const [producerId = 0, producerEpoch = 0, lastSequence = 0, timestampMs = 0, coordinatorEpoch = -1, start = -1] =
       words.subarray(at, at + producerWords);
-    return {
-      producerId,
-      producerEpoch,
-      lastSequence,
-      timestampMs,
-      coordinatorEpoch,
-      transactionStart: start < 0 ? undefined : offsetOf(start),
-    };
+    const transactionStart = start < 0 ? undefined : offsetOf(start);
+    return { producerId, producerEpoch, lastSequence, timestampMs, coordinatorEpoch, transactionStart };
   });
 }
 
@@ -547,4 +537,27 @@ function slicesOf(slots: readonly ReplySlot[]): readonly Slice[] {
   const all: Slice[] = [];
   for (const { slices } of slots) for (const slice of slices) all.push(slice);
   return all;
+}
+
+/** A zero-copy file region, under a lease from its shard. */
+class FileRegionChunk implements LeasedRegion {
+  readonly size: number;
+  readonly #onRelease: () => void;
+  #location: FileLocation | undefined;
+
+  constructor(location: FileLocation, size: number, onRelease: () => void) {
+    this.#location = location;
+    this.size = size;
+    this.#onRelease = onRelease;
+  }
+
+  get location(): FileLocation | undefined {
+    return this.#location;
+  }
+
+  release(): void {
+    if (this.#location === undefined) return;
+    this.#location = undefined;
+    this.#onRelease();
+  }
 }

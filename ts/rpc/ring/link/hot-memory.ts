@@ -53,12 +53,8 @@ export class HotMemory {
 
   /** Returns the slice's bytes, or undefined if they may have been overwritten. */
   find(slice: Slice): Uint8Array | undefined {
-    return this.#isHeld(slice) ? this.#bytes(slice) : undefined;
-  }
-
-  #isHeld({ ring, position }: Slice): boolean {
-    const held = this.#held[ring];
-    return held !== undefined && held <= position;
+    const held = this.#held[slice.ring];
+    return held !== undefined && held <= slice.position ? this.#bytes(slice) : undefined;
   }
 
   #bytes({ ring, offset, size }: Slice): Uint8Array {

@@ -59,18 +59,10 @@ export class TransactionCalls implements TransactionPort {
   }
 
   openTransactions(done: Done<readonly OpenTransaction[]>): SubmitStatus {
-    const size = openTransactionWords * wordSize;
+    const replySize = openTransactionsMax * openTransactionWords * wordSize;
     const decode = (words: Float64Array) => ok(decodeOpenTransactions(words));
-    return this.#shard.request(
-      {
-        kind: requestKind.openTransactions,
-        handle: 0,
-        words: [openTransactionsMax],
-        replySize: openTransactionsMax * size,
-        decode,
-      },
-      done,
-    );
+    const request = { kind: requestKind.openTransactions, handle: 0, words: [openTransactionsMax], replySize, decode };
+    return this.#shard.request(request, done);
   }
 }
 
