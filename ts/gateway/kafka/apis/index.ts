@@ -4,117 +4,47 @@ import { listOffsetsHandler } from './02-list-offsets.js';
 import { metadataHandler } from './03-metadata.js';
 import { apiVersionsHandler } from './18-api-versions.js';
 import { offsetForLeaderEpochHandler } from './23-offset-for-leader-epoch.js';
-import { createAclsHandler, deleteAclsHandler, describeAclsHandler } from './acls.js';
-import { heartbeatHandler, joinGroupHandler, leaveGroupHandler, syncGroupHandler } from './classic-groups.js';
-import { describeClusterHandler, describeQuorumHandler } from './cluster.js';
-import {
-  alterConfigsHandler,
-  describeConfigsHandler,
-  incrementalAlterConfigsHandler,
-  listConfigResourcesHandler,
-} from './configs.js';
-import { consumerGroupDescribeHandler, consumerGroupHeartbeatHandler } from './consumer-groups.js';
-import { deleteGroupsHandler, describeGroupsHandler, findCoordinatorHandler, listGroupsHandler } from './group-admin.js';
+import * as acls from './acls.js';
+import * as classicGroups from './classic-groups.js';
+import * as cluster from './cluster.js';
+import * as configs from './configs.js';
+import * as consumerGroups from './consumer-groups.js';
+import * as groupAdmin from './group-admin.js';
 import type { ApiHandler } from './handler.js';
-import { saslAuthenticateHandler, saslHandshakeHandler } from './login.js';
-import { offsetCommitHandler, offsetDeleteHandler, offsetFetchHandler } from './offsets.js';
-import { alterClientQuotasHandler, describeClientQuotasHandler } from './quotas.js';
-import {
-  alterPartitionReassignmentsHandler,
-  alterReplicaLogDirsHandler,
-  describeLogDirsHandler,
-  electLeadersHandler,
-  listPartitionReassignmentsHandler,
-} from './replicas.js';
-import {
-  shareAcknowledgeHandler,
-  shareFetchHandler,
-  shareGroupDescribeHandler,
-  shareGroupHeartbeatHandler,
-} from './share-groups.js';
-import {
-  alterShareGroupOffsetsHandler,
-  deleteShareGroupOffsetsHandler,
-  describeShareGroupOffsetsHandler,
-} from './share-offsets.js';
-import {
-  createPartitionsHandler,
-  createTopicsHandler,
-  deleteRecordsHandler,
-  deleteTopicsHandler,
-  describeTopicPartitionsHandler,
-} from './topics.js';
-import { describeProducersHandler, describeTransactionsHandler, listTransactionsHandler } from './transaction-admin.js';
-import {
-  addOffsetsToTxnHandler,
-  addPartitionsToTxnHandler,
-  endTxnHandler,
-  initProducerIdHandler,
-  txnOffsetCommitHandler,
-  writeTxnMarkersHandler,
-} from './transactions.js';
-import { alterUserScramCredentialsHandler, describeUserScramCredentialsHandler } from './users.js';
+import * as login from './login.js';
+import * as offsets from './offsets.js';
+import * as quotas from './quotas.js';
+import * as replicas from './replicas.js';
+import * as shareGroups from './share-groups.js';
+import * as shareOffsets from './share-offsets.js';
+import * as topics from './topics.js';
+import * as transactionAdmin from './transaction-admin.js';
+import * as transactions from './transactions.js';
+import * as users from './users.js';
 
+/** A module that is imported whole exports nothing but handlers. */
 const others: readonly ApiHandler[] = [
   produceHandler,
   fetchHandler,
   listOffsetsHandler,
   metadataHandler,
-  saslHandshakeHandler,
-  createTopicsHandler,
-  deleteTopicsHandler,
-  deleteRecordsHandler,
-  initProducerIdHandler,
   offsetForLeaderEpochHandler,
-  describeAclsHandler,
-  createAclsHandler,
-  deleteAclsHandler,
-  describeConfigsHandler,
-  alterConfigsHandler,
-  alterReplicaLogDirsHandler,
-  describeLogDirsHandler,
-  saslAuthenticateHandler,
-  createPartitionsHandler,
-  incrementalAlterConfigsHandler,
-  electLeadersHandler,
-  alterPartitionReassignmentsHandler,
-  listPartitionReassignmentsHandler,
-  describeClientQuotasHandler,
-  alterClientQuotasHandler,
-  describeUserScramCredentialsHandler,
-  alterUserScramCredentialsHandler,
-  describeQuorumHandler,
-  describeClusterHandler,
-  describeProducersHandler,
-  listConfigResourcesHandler,
-  describeTopicPartitionsHandler,
-  addPartitionsToTxnHandler,
-  addOffsetsToTxnHandler,
-  endTxnHandler,
-  writeTxnMarkersHandler,
-  describeTransactionsHandler,
-  listTransactionsHandler,
-  offsetCommitHandler,
-  txnOffsetCommitHandler,
-  offsetFetchHandler,
-  findCoordinatorHandler,
-  joinGroupHandler,
-  heartbeatHandler,
-  leaveGroupHandler,
-  syncGroupHandler,
-  describeGroupsHandler,
-  listGroupsHandler,
-  deleteGroupsHandler,
-  offsetDeleteHandler,
-  consumerGroupHeartbeatHandler,
-  consumerGroupDescribeHandler,
-  shareGroupHeartbeatHandler,
-  shareGroupDescribeHandler,
-  shareFetchHandler,
-  shareAcknowledgeHandler,
-  describeShareGroupOffsetsHandler,
-  alterShareGroupOffsetsHandler,
-  deleteShareGroupOffsetsHandler,
+  ...Object.values(acls),
+  ...Object.values(classicGroups),
+  ...Object.values(cluster),
+  ...Object.values(configs),
+  ...Object.values(consumerGroups),
+  ...Object.values(groupAdmin),
+  ...Object.values(login),
+  ...Object.values(offsets),
+  ...Object.values(quotas),
+  ...Object.values(replicas),
+  ...Object.values(shareGroups),
+  ...Object.values(shareOffsets),
+  ...Object.values(topics),
+  ...Object.values(transactionAdmin),
+  ...Object.values(transactions),
+  ...Object.values(users),
 ];
 
 /** The handlers of all supported Kafka APIs, by API key. */
