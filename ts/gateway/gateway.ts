@@ -71,7 +71,7 @@ export class Gateway {
     this.#context = context;
     this.operations = operations;
     this.#auditWriter = auditWriter;
-    this.queueEvents = new QueueEvents({ clock, log, countWriteFailure: () => metrics.deadLetterFailures.add() });
+    this.queueEvents = new QueueEvents({ clock, log, countWriteFailure: () => metrics.each.deadLetterFailures.add() });
     this.sharePartitions = createSharePartitions(context, this.queueEvents);
     this.#subscriptions = createSubscriptions(context);
     this.#tables = new Tables(this.#subscriptions, log);
@@ -85,7 +85,7 @@ export class Gateway {
       kafkaServer: this.kafkaServer,
       isFallback: ports.kafka.net.fallbackReason !== undefined,
       webSocketServer: this.web.server,
-      sendBudget: this.#subscriptions.sendBudget,
+
       subscriptions: this.#subscriptions,
       tables: this.#tables,
       fetch: operations.fetch,
@@ -147,7 +147,7 @@ export class Gateway {
   /** Called when a node condition that blocks writes starts or ends. */
   onHealthChanged(): void {
     const rejection = this.#context.ports.node.produceRejection();
-    this.kafkaServer.fastPath.setAcceptsWrites(rejection === undefined);
+    this.kafkaServer.fastPath.native.binding.setAcceptsWrites(rejection === undefined);
     if (rejection !== undefined) for (const calls of this.#context.partitions.shards) calls.rejectAppends(rejection);
   }
 

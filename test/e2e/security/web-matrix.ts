@@ -1,7 +1,7 @@
 import { adminOperations } from '@millrace/protocol/admin/operations/index';
 import type { Acl } from '@millrace/protocol/security/acl';
 import { beforeAll, expect, test } from 'vitest';
-import { requestNames } from '../../../ts/gateway/websocket/messages/names.js';
+import { requestNames } from '../../../ts/gateway/websocket/messages/access-rules.js';
 import { adminResponseOf } from '../../support/gateway/admin-message.js';
 import type { Client } from '../../support/gateway/client.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';

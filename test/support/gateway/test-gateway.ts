@@ -195,7 +195,7 @@ export class TestGateway {
   }
 
   get fastPathCounters() {
-    return this.gateway.kafkaServer.fastPath.counters();
+    return this.gateway.kafkaServer.fastPath.native.binding.counters();
   }
 
   #schedule(): void {

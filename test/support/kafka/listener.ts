@@ -41,7 +41,7 @@ export class SecuredListener {
       quotaEnforcer: harness.operations.quotaEnforcer,
       wake: this.#kafka.wake,
     });
-    fastPath.setAcceptsWrites(true);
+    fastPath.native.binding.setAcceptsWrites(true);
     this.#server = new Server({
       scheduler: quietScheduler({ cluster: watch, clock }),
       ...kafkaSettings,
@@ -83,7 +83,7 @@ export class SecuredListener {
 
   /** The number of requests handled on the fast path. */
   get fastPathCount(): number {
-    return this.#server.fastPath.counters().requests;
+    return this.#server.fastPath.native.binding.counters().requests;
   }
 
   close(): void {

@@ -89,7 +89,7 @@ export function createContext(settings: GatewaySettings, ports: GatewayPorts): G
       { ...fields, error: stackOfContained(error) },
       'a share partition or a call from another node failed because of a bug',
     );
-    metrics.exceptions.add();
+    metrics.each.exceptions.add();
   };
   const fetchMemory = new Semaphore(settings.fetchMemoryMax);
   return { settings, ports, metrics, deadlines: new Deadlines(ports.clock), fetchMemory, onException };

@@ -122,11 +122,8 @@ export class WebClients {
   #reportStatus(): void {
     const { operations, ports } = this.#context;
     const { isIsolated, hasUnreachableLeader } = operations.leaders.reachability;
-    ports.webSockets.fastPath.native.binding.setNodeStatus(
-      isIsolated,
-      hasUnreachableLeader,
-      visitorPaceMs(this.#connectionPorts),
-    );
+    const { binding } = ports.webSockets.fastPath.native;
+    binding.setNodeStatus(isIsolated, hasUnreachableLeader, visitorPaceMs(this.#connectionPorts));
   }
 
   /** Closes all WebSocket connections except those of the node's own services. */
@@ -202,7 +199,7 @@ export class WebClients {
           by === 'origin' || by === 'evicted' ? reason : by === 'too-many-per-address' ? `${by} ${address}` : undefined;
         ports.log.info({ address, reason }, 'connection or request rejected', onceKey);
       },
-      countRejection: (by) => metrics.rejected(by),
+      countRejection: metrics.rejected,
       onException: (error, address) => scheduler.onException(error, { protocol: 'http', address }),
       onFault: ports.onFault,
     };
@@ -225,7 +222,7 @@ export class WebClients {
   #addConnection(socket: Socket): Connection {
     const connection = new Connection(socket, this.#connectionPorts);
     this.#connections.set(connection, 0);
-    this.#context.metrics.opened.add();
+    this.#context.metrics.each.connectionsOpened.add();
     return connection;
   }
 }

@@ -46,13 +46,10 @@ export function auditedCommands(commands: ClusterCommands, access: Access): Audi
       return audit('create-topic', details, validateOnly, commands.createTopic(topic, validateOnly), configs);
     },
     deleteTopic: (...args) => audit('delete-topic', { topic: args[0] }, false, commands.deleteTopic(...args)),
-    addPartitions: (topic, partitions, validateOnly, assignments) =>
-      audit(
-        'add-partitions',
-        { topic, partitions },
-        validateOnly,
-        commands.addPartitions(topic, partitions, validateOnly, assignments),
-      ),
+    addPartitions: (topic, partitions, validateOnly, assignments) => {
+      const running = commands.addPartitions(topic, partitions, validateOnly, assignments);
+      return audit('add-partitions', { topic, partitions }, validateOnly, running);
+    },
     alterTopic: (topic, change, validateOnly) =>
       audit('alter-topic', { topic }, validateOnly, commands.alterTopic(topic, change, validateOnly), change),
     alterGroupConfigs: (group, change, validateOnly) =>
@@ -71,12 +68,9 @@ export function auditedCommands(commands: ClusterCommands, access: Access): Audi
     },
     moveToDrives: (request) =>
       audit('move-to-drives', { movesCount: request.moves.length }, false, commands.moveToDrives(request)),
-    electLeaders: (request) =>
-      audit(
-        'elect-leaders',
-        { kind: request.kind, partitionsCount: request.partitions?.length },
-        false,
-        commands.electLeaders(request),
-      ),
+    electLeaders: (request) => {
+      const details = { kind: request.kind, partitionsCount: request.partitions?.length };
+      return audit('elect-leaders', details, false, commands.electLeaders(request));
+    },
   };
 }

@@ -186,11 +186,8 @@ async function identifyByHeader(call: ConnectCall, authorization: string, addres
   if (host === undefined) return failed({ error: 'invalid-request', message: 'host must be an IP address' });
   const index = Buffer.from(networkOf(host)).reduce((sum, byte) => sum + byte, 0) % relayOriginCount;
   const relay = { via: call.via, origin: `${hash('sha256', call.sender.name)}/${index}` };
-  const caller = await callerWithHeader(
-    call.context.operations,
-    { protocol: 'http', host, isPerRequest: true, relay },
-    authorization,
-  );
+  const client = { protocol: 'http', host, isPerRequest: true, relay } as const;
+  const caller = await callerWithHeader(call.context.operations, client, authorization);
   return caller.ok ? ok(claimsOf({ ...caller.value, principal: { ...caller.value.principal, host } })) : caller;
 }
 

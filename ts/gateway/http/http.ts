@@ -22,7 +22,6 @@ import { healthz, metrics, readyz } from './node.js';
 import { openapiDocument, openapiRoute } from './openapi.js';
 import { type RecordViews, type StaticFiles, sdkFiles } from './ports.js';
 import { RestProducer } from './producer.js';
-import { rejectedWith, withinQuotas } from './quotas.js';
 import { getLatestRecord, produceRecords, readRecords } from './records.js';
 import { registryReadRoutes } from './registry/read-routes.js';
 import { failureAt, isRegistryPath, registryError } from './registry/responses.js';
@@ -30,7 +29,7 @@ import { registrySettingRoutes } from './registry/setting-routes.js';
 import { registrySubjectRoutes } from './registry/subject-routes.js';
 import { securityHeaders, text, upgradeRequired } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
-import { serveInTurn } from './scheduling.js';
+import { rejectedWith, serveInTurn, withinQuotas } from './scheduling.js';
 import { staticFile } from './static.js';
 import { writeTransaction } from './write-transaction.js';
 

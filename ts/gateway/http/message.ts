@@ -29,10 +29,7 @@ export interface HttpResponse {
 export interface HttpServer {
   /** Starts listening on the relay's Unix socket, or returns an error message. */
   listen(): Promise<Result<void, string>>;
-  /** Whether any request is in flight. */
-  readonly hasRequests: boolean;
-  /** Rejects new requests. In-flight requests continue. */
-  drain(reconnectAfterMs: number): void;
+
   /** Closes all connections. */
   close(): void;
 }

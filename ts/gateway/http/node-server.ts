@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { HttpServer } from './message.js';
 import { type RelayedClient, type RelayedClients, relayHeaderSize, tokenIn } from './relayed-clients.js';
-import { HttpDispatcher, type HttpExchange, type HttpServerPorts, headSizeMax, socketErrorMessage } from './server.js';
+import { type HttpDispatcher, type HttpExchange, headSizeMax, socketErrorMessage } from './server.js';
 
 /** How long a client may pause between requests, or while it sends or reads one. uWebSockets.js has the same fixed timeout. */
 const idleMsMax = 10_000;
@@ -29,19 +29,19 @@ const serverOptions: ServerOptions = {
  */
 export class NodeHttpServer implements HttpServer {
   readonly #socketPath: string;
-  readonly #dispatcher: HttpDispatcher;
+
   readonly #server: Server;
   readonly #clients = new WeakMap<Socket, RelayedClient>();
 
-  constructor(ports: HttpServerPorts, socketPath: string, clients: RelayedClients) {
+  constructor(dispatcher: HttpDispatcher, socketPath: string, clients: RelayedClients) {
     this.#socketPath = socketPath;
-    this.#dispatcher = new HttpDispatcher(ports);
+
     const onRequest = (request: IncomingMessage, response: ServerResponse) => {
       const client = this.#clients.get(request.socket);
       // A response has no socket while an earlier one on its connection is in flight. Node would queue such pipelined
       // requests without limit, so the connection is closed instead.
       if (response.socket === null || client === undefined) request.socket.destroy();
-      else this.#dispatcher.dispatch(exchangeOf(request, response, client));
+      else dispatcher.dispatch(exchangeOf(request, response, client));
     };
     // Without a `checkExpectation` listener, Node answers an unknown Expect header with 417 and bypasses the dispatcher's limits.
     this.#server = createServer(serverOptions, onRequest).on('checkExpectation', onRequest);
@@ -72,14 +72,6 @@ export class NodeHttpServer implements HttpServer {
       this.#server.on('error', () => resolve(failed(socketErrorMessage)));
       this.#server.listen({ path: this.#socketPath, backlog }, () => resolve(ok(undefined)));
     });
-  }
-
-  get hasRequests(): boolean {
-    return this.#dispatcher.hasRequests;
-  }
-
-  drain(reconnectAfterMs: number): void {
-    this.#dispatcher.drain(reconnectAfterMs);
   }
 
   close(): void {

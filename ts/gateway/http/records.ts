@@ -10,34 +10,32 @@ import { actions } from '@millrace/protocol/security/actions';
 import type { PartitionOffsets } from '../../model/ports.js';
 import { checkRecordKeys } from '../authorization/visitor-writes.js';
 import { checkAutoCreation } from '../authorization/web-rules.js';
-import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';
+import { resolveOffsets } from '../operations/list-offsets.js';
 import { type Fetched, fetchPartition } from '../operations/partition-fetch.js';
 import type { ProduceResult } from '../operations/produce.js';
 import { offsetsOf } from '../partitions/isolation.js';
 import type { Start } from '../partitions/start.js';
 import { findUpdatable, type Written, writeIfUnchanged } from '../tables/conditional-write.js';
 import { type KeyState, lookUpKey, RequestFlow } from '../tables/lookup.js';
-import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
+import { invalid } from './admin/handler.js';
+import { isNonNegativeInteger, jsonBody, mediaTypeOf, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { assignPartitions, type ParsedRecord, parseRecord } from './new-records.js';
 import { decompressedSizeMax } from './record-views.js';
 import { badRequest, encodedJson, failure, json } from './responses.js';
-import { type Parameter, type Route, type RouteContext, topicParameter } from './route.js';
+import { arrayOf, integers, objectOf, queryParameter, type Route, type RouteContext, topicParameter } from './route.js';
 
 const acksNames = ['all', 'leader', 'none'] as const;
 const isolationNames = ['read_committed', 'read_uncommitted'] as const;
 
-export const recordSchema = {
-  type: 'object',
-  properties: {
-    key: { description: 'A string or any JSON value. Defaults to null' },
-    value: { description: 'A string or any JSON value. Defaults to null' },
-    headers: { type: 'object' },
-    timestamp: { type: 'integer' },
-    partition: { type: 'integer' },
-    encoding: { enum: ['text', 'base64'], description: 'Encoding of the strings in key, value and headers' },
-  },
-};
+export const recordSchema = objectOf({
+  key: { description: 'A string or any JSON value. Defaults to null' },
+  value: { description: 'A string or any JSON value. Defaults to null' },
+  headers: { type: 'object' },
+  timestamp: { type: 'integer' },
+  partition: { type: 'integer' },
+  encoding: { enum: ['text', 'base64'], description: 'Encoding of the strings in key, value and headers' },
+});
 
 export const produceRecords: Route = {
   method: 'POST',
@@ -48,9 +46,9 @@ export const produceRecords: Route = {
   access: ({ topic = '' }) => [{ ...actions.produceKeys(topic), isNamedByClient: true }],
   parameters: [
     topicParameter,
-    { name: 'partition', in: 'query', description: 'Partition for records that do not specify one', type: 'integer' },
-    { name: 'key', in: 'query', description: 'Record key, when the body is the value of a single record', type: 'string' },
-    { name: 'acks', in: 'query', description: 'all (default), leader or none', type: 'string' },
+    queryParameter('partition', 'Partition for records that do not specify one', 'integer'),
+    queryParameter('key', 'Record key, when the body is the value of a single record'),
+    queryParameter('acks', 'all (default), leader or none'),
     {
       name: 'If-Match',
       in: 'header',
@@ -65,11 +63,7 @@ export const produceRecords: Route = {
     },
   ],
   body: {
-    'application/json': {
-      type: 'object',
-      required: ['records'],
-      properties: { records: { type: 'array', items: recordSchema } },
-    },
+    'application/json': { type: 'object', required: ['records'], properties: { records: arrayOf(recordSchema) } },
     'application/octet-stream': { type: 'string', format: 'binary' },
   },
   replies: {
@@ -100,8 +94,7 @@ function parseRecords(context: RouteContext, request: HttpRequest): Result<reado
   const { clock } = context.operations;
   const partition = integerParameter(request, 'partition');
   if (!partition.ok) return partition;
-  const type = request.header('content-type').split(';')[0]?.trim().toLowerCase();
-  if (type === 'application/octet-stream') {
+  if (mediaTypeOf(request) === 'application/octet-stream') {
     const key = request.query.get('key');
     const record = { timestamp: clock.wallMs(), key: key === null ? null : new TextEncoder().encode(key), value: request.body };
     return ok([{ record, partition: partition.value }]);
@@ -204,12 +197,10 @@ function resultOf(partition: number, delta: number, result: ProduceResult | Resu
 
 const recordViewSchema = object(recordFields);
 
-const encodingParameter: Parameter = {
-  name: 'encoding',
-  in: 'query',
-  description: 'text (default) or base64: the encoding of the keys, prefixes and header values in the query',
-  type: 'string',
-};
+const encodingParameter = queryParameter(
+  'encoding',
+  'text (default) or base64: the encoding of the keys, prefixes and header values in the query',
+);
 
 /** Returns the function that turns a key, prefix or header value of the query into bytes. */
 function decoderOf({ query }: HttpRequest): Result<(text: string) => Uint8Array, Failure> {
@@ -220,10 +211,10 @@ function decoderOf({ query }: HttpRequest): Result<(text: string) => Uint8Array,
     ...query.getAll('header').map((pair) => pair.slice(pair.indexOf('=') + 1)),
   ];
   if (encoding === 'base64' && given.some((each) => /[^\w+/=-]/.test(each)))
-    return failed({ error: 'invalid-request', message: 'a key, prefix or header value is not base64; in a URL, write + as %2B' });
+    return invalid('a key, prefix or header value is not base64; in a URL, write + as %2B');
   if (encoding === 'text' || encoding === 'base64')
     return ok((text) => Buffer.from(text, encoding === 'text' ? 'utf8' : encoding));
-  return failed({ error: 'invalid-request', message: 'encoding must be text or base64' });
+  return invalid('encoding must be text or base64');
 }
 
 function filterParameters(request: HttpRequest): Result<RecordFilter, Failure> {
@@ -232,15 +223,11 @@ function filterParameters(request: HttpRequest): Result<RecordFilter, Failure> {
   if (!decoder.ok) return decoder;
   // A misspelled filter must not return all records.
   const misspelled = [...query.keys()].find((name) => /^(key|header|prefix|filter)/i.test(name) && !filterNames.includes(name));
-  if (misspelled !== undefined)
-    return failed({
-      error: 'invalid-request',
-      message: `unknown parameter ${misspelled}; the filters are ${filterNames.join(', ')}`,
-    });
+  if (misspelled !== undefined) return invalid(`unknown parameter ${misspelled}; the filters are ${filterNames.join(', ')}`);
   const keys = query.getAll('key').map(decoder.value);
   const prefixes = query.getAll('keyPrefix').map(decoder.value);
   const pairs = query.getAll('header').map((pair) => [pair, pair.indexOf('=')] as const);
-  if (pairs.some(([, at]) => at < 0)) return failed({ error: 'invalid-request', message: 'a header filter must be NAME=VALUE' });
+  if (pairs.some(([, at]) => at < 0)) return invalid('a header filter must be NAME=VALUE');
   const headers = pairs.map(([pair, at]) => ({ name: pair.slice(0, at), value: decoder.value(pair.slice(at + 1)) }));
   return parseFilter({ keys: keys.length + prefixes.length > 0 ? { keys, prefixes } : undefined, headers });
 }
@@ -257,51 +244,29 @@ export const readRecords: Route = {
   parameters: [
     topicParameter,
     { name: 'partition', in: 'path', description: 'Partition number', type: 'integer' },
-    {
-      name: 'from',
-      in: 'query',
-      description: 'Where to start: an offset, beginning (default), end, or @ followed by milliseconds since the Unix epoch',
-      type: 'string',
-    },
-    { name: 'limit', in: 'query', description: 'Maximum number of records to return', type: 'integer' },
-    {
-      name: 'isolation',
-      in: 'query',
-      description:
-        'read_committed (default) leaves out aborted transactions and ends at lastStable; read_uncommitted ends at highWatermark',
-      type: 'string',
-    },
-    { name: 'key', in: 'query', description: 'Return records with this key', type: 'string', isRepeatable: true },
-    {
-      name: 'keyPrefix',
-      in: 'query',
-      description: 'Return records whose key starts with this',
-      type: 'string',
-      isRepeatable: true,
-    },
-    {
-      name: 'header',
-      in: 'query',
-      description: 'NAME=VALUE: return only records that have this header',
-      type: 'string',
-      isRepeatable: true,
-    },
+    queryParameter(
+      'from',
+      'Where to start: an offset, beginning (default), end, or @ followed by milliseconds since the Unix epoch',
+    ),
+    queryParameter('limit', 'Maximum number of records to return', 'integer'),
+    queryParameter(
+      'isolation',
+      'read_committed (default) leaves out aborted transactions and ends at lastStable; read_uncommitted ends at highWatermark',
+    ),
+    { ...queryParameter('key', 'Return records with this key'), isRepeatable: true },
+    { ...queryParameter('keyPrefix', 'Return records whose key starts with this'), isRepeatable: true },
+    { ...queryParameter('header', 'NAME=VALUE: return only records that have this header'), isRepeatable: true },
     encodingParameter,
   ],
   replies: {
     200: {
       description:
         'The records and the next offset to read. A response may have fewer records than the limit, or none, before the end',
-      schema: {
-        type: 'object',
-        properties: {
-          records: { type: 'array', items: recordViewSchema },
-          next: { type: 'integer' },
-          logStart: { type: 'integer' },
-          highWatermark: { type: 'integer' },
-          lastStable: { type: 'integer', description: 'The first offset of the oldest open transaction, or else highWatermark' },
-        },
-      },
+      schema: objectOf({
+        records: arrayOf(recordViewSchema),
+        ...integers('next', 'logStart', 'highWatermark'),
+        lastStable: { type: 'integer', description: 'The first offset of the oldest open transaction, or else highWatermark' },
+      }),
     },
     404: { description: 'The topic or partition does not exist, or the offset is out of range' },
     413: { description: `The batch at this offset decompresses to more than ${decompressedSizeMax} bytes` },
@@ -322,14 +287,8 @@ export const readRecords: Route = {
     const partition = Number(number);
     const found = await firstOffset(context, { topic, partition, isolation }, start);
     if (!found.ok) return failure(found.error);
-    return read(context, {
-      topic,
-      partition,
-      isolation,
-      offset: found.value,
-      filter: filter.value,
-      countMax: Math.min(limit.value ?? 100, context.recordsMax),
-    });
+    const countMax = Math.min(limit.value ?? 100, context.recordsMax);
+    return read(context, { topic, partition, isolation, offset: found.value, filter: filter.value, countMax });
   },
 };
 
@@ -352,9 +311,7 @@ async function firstOffset(
   start: Start,
 ): Promise<Result<Offset, Failure>> {
   if (start.at === 'offset') return ok(start.offset);
-  const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) => {
-    listOffsets(operations.leaders, { topic, partitions: [partition], at: start, isolation }, resolve);
-  });
+  const listed = await resolveOffsets(operations.leaders, { topic, partitions: [partition], at: start, isolation });
   if (!listed.ok) return listed;
   const [first] = listed.value.offsets;
   if (first === undefined) return failed({ error: 'unknown-partition' });
@@ -425,7 +382,7 @@ export const getLatestRecord: Route = {
   quota: 'consumer_byte_rate',
   summary: 'Look up the latest committed record of a key',
   access: 'per-resource',
-  parameters: [topicParameter, { name: 'key', in: 'query', description: 'The key. Required', type: 'string' }, encodingParameter],
+  parameters: [topicParameter, queryParameter('key', 'The key. Required'), encodingParameter],
   replies: {
     200: {
       description: 'The record and its partition. On a state topic, the ETag header is its offset',

@@ -73,3 +73,7 @@ export interface Route extends Pick<AdminOperation, 'summary' | 'access' | 'isSt
 }
 
 export const topicParameter: Parameter = { name: 'topic', in: 'path', description: 'Name of the topic', type: 'string' };
+
+export function queryParameter(name: string, description: string, type: Parameter['type'] = 'string'): Parameter {
+  return { name, in: 'query', description, type };
+}

@@ -107,7 +107,7 @@ interface InFlightRequest extends Holder {
 
 /** Admits requests, receives their bodies and sends their responses, within the memory limits. */
 export class HttpDispatcher {
-  readonly #ports: HttpServerPorts;
+  readonly ports: HttpServerPorts;
   /** Memory budget for responses that sockets do not accept at once. */
   readonly #responseBudget: PoolOf;
   readonly #bodyBudget: PoolOf;
@@ -116,7 +116,7 @@ export class HttpDispatcher {
   #shutdownResponse: HttpResponse | undefined;
 
   constructor(ports: HttpServerPorts) {
-    this.#ports = ports;
+    this.ports = ports;
     const limits = { usersSizeMax: () => ports.bodiesSizeMax, untrustedSizeMax: () => ports.bodiesSizeMax };
     this.#responseBudget = poolsByListener(() => limits);
     this.#bodyBudget = poolsByListener(() => limits);
@@ -126,6 +126,7 @@ export class HttpDispatcher {
     return this.#requestsInFlight > 0;
   }
 
+  /** Rejects new requests. In-flight requests continue. */
   drain(reconnectAfterMs: number): void {
     const response = text(503, 'the node is shutting down; retry later\n');
     const retryAfter = String(Math.max(1, Math.ceil(reconnectAfterMs / 1000)));
@@ -142,29 +143,29 @@ export class HttpDispatcher {
   }
 
   #fail(request: InFlightRequest, error: unknown): void {
-    this.#ports.onException(error, request.head.transport.host);
+    this.ports.onException(error, request.head.transport.host);
     this.#respond(request, { ...failure({ error: 'internal' }), closesConnection: true });
   }
 
   #admit(request: InFlightRequest): void {
     const { exchange } = request;
     const { method, path, header, transport } = request.head;
-    const admission = this.#ports.admit(header('host'), header('origin'), transport);
+    const admission = this.ports.admit(header('host'), header('origin'), transport);
     if (!admission.isAdmitted) {
-      this.#ports.rejected({ by: admission.by, reason: admission.reason, address: transport.host });
+      this.ports.rejected({ by: admission.by, reason: admission.reason, address: transport.host });
       this.#respond(request, forbidden(admission));
     } else if (this.#shutdownResponse !== undefined) {
       this.#respond(request, this.#shutdownResponse);
     } else if (!request.isWithinLimit) {
-      this.#ports.rejected({ ...tooManyFromAddress, address: transport.host });
+      this.ports.rejected({ ...tooManyFromAddress, address: transport.host });
       this.#respond(request, tooManyRequests);
     } else if (isHandshake(method, path, header('upgrade'))) {
       // Only a connection's first request can upgrade it to a WebSocket. If a proxy reuses a connection for an upgrade,
       // closing it makes the proxy retry on another.
       exchange.abort();
-    } else if (announcedSizeOf(request) > this.#ports.bodySizeMax) {
+    } else if (announcedSizeOf(request) > this.ports.bodySizeMax) {
       this.#rejectUnread(request, tooLarge);
-    } else if (request.isChunked && this.#ports.elementQuotaOf(transport).debtMs > 0) {
+    } else if (request.isChunked && this.ports.elementQuotaOf(transport).debtMs > 0) {
       this.#rejectUnread(request, text(429, `${tooManyRejected}\n`));
     } else {
       exchange.onBody((chunk, isLast) => this.#receive(request, chunk, isLast));
@@ -172,7 +173,7 @@ export class HttpDispatcher {
   }
 
   #track(exchange: HttpExchange): InFlightRequest {
-    const { addresses, isSecured } = this.#ports;
+    const { addresses, isSecured } = this.ports;
     const transport = addresses.clientOf(exchange.head.transport, exchange.head.header);
     const isWithinLimit = addresses.enterForwarded(transport);
     const head = { ...exchange.head, transport, onUser: () => this.#onUser(request) };
@@ -188,7 +189,7 @@ export class HttpDispatcher {
       chunksCount: 0,
       isUser: !isSecured,
       evict: () => {
-        this.#ports.rejected({ by: 'evicted', reason: evicted, address: transport.host });
+        this.ports.rejected({ by: 'evicted', reason: evicted, address: transport.host });
         request.hasResponded = true;
         exchange.abort();
       },
@@ -216,7 +217,7 @@ export class HttpDispatcher {
     if (request.hasResponded) return;
     const size = request.receivedSize + chunk.length;
     if (++request.chunksCount > smallChunksMax + size / chunkSizeMin) {
-      this.#ports.rejected({ by: 'protocol', reason: tooManyChunks, address: request.head.transport.host });
+      this.ports.rejected({ by: 'protocol', reason: tooManyChunks, address: request.head.transport.host });
       this.#chargeRejected(request);
       request.hasResponded = true;
       request.exchange.abort();
@@ -237,7 +238,7 @@ export class HttpDispatcher {
   }
 
   #screen(request: InFlightRequest): void {
-    this.#ports.screen?.(request.head).then(
+    this.ports.screen?.(request.head).then(
       (rejection) => {
         // If the whole body has arrived meanwhile, `#serve` sends the response.
         if (rejection === undefined || request.receivedSize === 0) return;
@@ -269,7 +270,7 @@ export class HttpDispatcher {
 
   /** Charges a rejected body to its address. Returns false if that is now over its quota. */
   #chargeRejected(request: InFlightRequest): boolean {
-    const quota = this.#ports.elementQuotaOf(request.head.transport);
+    const quota = this.ports.elementQuotaOf(request.head.transport);
     quota.charge(request.chunksCount + announcedSizeOf(request) / rejectedSizePerElement);
     return quota.debtMs === 0;
   }
@@ -279,7 +280,7 @@ export class HttpDispatcher {
    * can send one byte per chunk, and each array takes about 200 bytes of heap.
    */
   #growBuffer(request: InFlightRequest, size: number): HttpResponse | undefined {
-    const { bodySizeMax } = this.#ports;
+    const { bodySizeMax } = this.ports;
     if (size > bodySizeMax) return tooLarge;
     const previous = request.buffer;
     const capacity = Math.min(bodySizeMax, Math.max(size, 2 * previous.length));
@@ -297,7 +298,7 @@ export class HttpDispatcher {
 
   async #serve(request: InFlightRequest, body: Uint8Array): Promise<void> {
     try {
-      this.#respond(request, await this.#ports.serve({ ...request.head, body, isAbandoned: () => request.hasResponded }));
+      this.#respond(request, await this.ports.serve({ ...request.head, body, isAbandoned: () => request.hasResponded }));
     } catch (error) {
       this.#fail(request, error);
     }

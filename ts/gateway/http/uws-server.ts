@@ -3,7 +3,7 @@ import { STATUS_CODES } from 'node:http';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { HttpServer } from './message.js';
 import type { RelayedClient, RelayedClients } from './relayed-clients.js';
-import { type EncodedResponse, HttpDispatcher, type HttpExchange, type HttpServerPorts, socketErrorMessage } from './server.js';
+import { type EncodedResponse, type HttpDispatcher, type HttpExchange, socketErrorMessage } from './server.js';
 
 /** The loaded library. It is injected because it does not load on every system. */
 export type HttpLibrary = typeof uws;
@@ -13,22 +13,22 @@ export class UwsHttpServer implements HttpServer {
   readonly #socketPath: string;
   readonly #library: HttpLibrary;
   readonly #app: uws.TemplatedApp;
-  readonly #dispatcher: HttpDispatcher;
+
   #listening: uws.us_listen_socket | undefined;
   #isClosed = false;
 
-  constructor(ports: HttpServerPorts, socketPath: string, clients: RelayedClients, library: HttpLibrary) {
+  constructor(dispatcher: HttpDispatcher, socketPath: string, clients: RelayedClients, library: HttpLibrary) {
     this.#socketPath = socketPath;
     this.#library = library;
-    this.#dispatcher = new HttpDispatcher(ports);
+
     this.#app = library.App();
     this.#app.any('/*', (response, request) => {
       try {
         const client = clients.find(new Uint8Array(response.getProxiedRemoteAddress()));
         if (client === undefined) response.close();
-        else this.#dispatcher.dispatch(new UwsExchange(response, request, client));
+        else dispatcher.dispatch(new UwsExchange(response, request, client));
       } catch (error) {
-        ports.onFault(error);
+        dispatcher.ports.onFault(error);
       }
     });
   }
@@ -41,14 +41,6 @@ export class UwsHttpServer implements HttpServer {
         resolve(listening ? ok(undefined) : failed(socketErrorMessage));
       }, this.#socketPath);
     });
-  }
-
-  get hasRequests(): boolean {
-    return this.#dispatcher.hasRequests;
-  }
-
-  drain(reconnectAfterMs: number): void {
-    this.#dispatcher.drain(reconnectAfterMs);
   }
 
   /** If a worker thread exits without calling this, the process aborts. */

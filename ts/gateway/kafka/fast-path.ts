@@ -14,7 +14,6 @@ import { type FastPathSockets, resultsOf } from '../sockets/fast-path-results.js
 import { closeOnError, producedResponse, withLeaderHints } from './apis/00-produce.js';
 import type { RequestContext } from './apis/handler.js';
 import { topicPolicyOf } from './fast-path-policy.js';
-import { FetchSession } from './fetch-session.js';
 
 export type { FastPathCounters };
 
@@ -45,6 +44,7 @@ const noBytes = new Uint8Array(0);
  * let native code handle eligible requests by itself, and builds the error responses for requests that it rejects.
  */
 export class KafkaFastPath {
+  readonly native: FastPathSockets['native'];
   /** Serves WebSocket connections too. */
   readonly grants: FastPathGrants;
   readonly #ports: FastPathPorts;
@@ -52,6 +52,7 @@ export class KafkaFastPath {
   constructor(ports: FastPathPorts) {
     this.#ports = ports;
     const { native, cluster, batchSizeMax } = ports;
+    this.native = native;
     this.grants = new FastPathGrants(native, ports.authorizer, ports.wake);
     const { quotaEnforcer } = ports;
     native.requireAllowances(quotaEnforcer.isActive);
@@ -74,30 +75,7 @@ export class KafkaFastPath {
 
   /** Serves WebSocket connections too. */
   allowanceOf(connection: FastPathConnection): ReplaceAllowance {
-    return (access, size) => this.#ports.native.replaceAllowance(connection, access, size);
-  }
-
-  fetchSessionOf(connection: number): FetchSession {
-    return new FetchSession(this.#ports.native, connection);
-  }
-
-  /** Enables or disables writes on the fast path, according to the node's health. */
-  setAcceptsWrites(acceptsWrites: boolean): void {
-    this.#ports.native.binding.setAcceptsWrites(acceptsWrites);
-  }
-
-  /** Marks a listener as requiring authentication. Its connections use the fast path only after `admit`. */
-  requireAuthentication(listener: number): void {
-    this.#ports.native.binding.requireAuthentication(listener);
-  }
-
-  admit(connection: number): void {
-    this.#ports.native.binding.admit(connection);
-  }
-
-  /** Routes the connection's produce requests to the slow path until `admit` is called again. */
-  forceSlowPath(connection: number): void {
-    this.#ports.native.binding.forceSlowPath(connection);
+    return (access, size) => this.native.replaceAllowance(connection, access, size);
   }
 
   /**
@@ -127,19 +105,5 @@ export class KafkaFastPath {
         native.respondToRejected(rejection, noBytes),
       );
     } else native.respondToRejected(rejection, encodeResponse(produce, version, correlationId, response).bytes);
-  }
-
-  counters(): FastPathCounters {
-    return this.#ports.native.binding.counters();
-  }
-
-  /** See `FastPath.stalled`. */
-  stalled(stalledMs: number): number | undefined {
-    return this.#ports.native.stalled(stalledMs);
-  }
-
-  /** Called at shutdown. The fast path starts no more requests, and fetches stop waiting for data. */
-  stop(): void {
-    this.#ports.native.binding.stop();
   }
 }

@@ -1,3 +1,5 @@
+import { addToCount } from '@millrace/common/collections';
+
 /**
  * Limits the memory held by in-flight requests and unsent responses. Record data is excluded, because it has its own
  * budgets.
@@ -32,9 +34,7 @@ export class RequestMemoryLimiter {
   open(senderOf: () => string): ConnectionMemory {
     return new ConnectionMemory(senderOf, (sender, size) => {
       this.#total += size;
-      const ofSender = (this.#bySender.get(sender) ?? 0) + size;
-      if (ofSender > 0) this.#bySender.set(sender, ofSender);
-      else this.#bySender.delete(sender);
+      addToCount(this.#bySender, sender, size);
     });
   }
 

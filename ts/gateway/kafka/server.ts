@@ -32,6 +32,7 @@ import {
 import { type ConnectionPorts, KafkaConnection } from './connection.js';
 import { FailoverWaits } from './failover-waits.js';
 import type { KafkaFastPath } from './fast-path.js';
+import { FetchSession } from './fetch-session.js';
 import { RequestMemoryLimiter } from './request-memory.js';
 import { ShareSessionBudget, ShareSessions } from './share-sessions.js';
 import { KafkaThrottle } from './throttle.js';
@@ -135,7 +136,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
       for (const { context } of this.#connections.values()) context.throttle?.onQuotasChanged();
     });
     for (const [listener, { protocol }] of ports.listeners.entries()) {
-      if (protocol !== 'PLAINTEXT') ports.fastPath.requireAuthentication(listener);
+      // Its connections then use the fast path only after `admit`.
+      if (protocol !== 'PLAINTEXT') ports.fastPath.native.binding.requireAuthentication(listener);
       if (usesSasl(protocol)) ports.net.requireLogin(listener, ports.login.requestSizeMax);
     }
   }
@@ -172,14 +174,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
 
   busiest(): readonly ConnectionUsage[] {
     return this.#ports.net.heaviest(busiestMax).map(({ connection, ...use }) => {
-      const identity = this.#connections.get(connection)?.context.identity;
-      return {
-        ...use,
-        protocol: 'kafka',
-        principal: identity?.principal?.name,
-        subject: identity?.principal?.subject,
-        client: identity?.clientId,
-      };
+      const { principal, clientId: client } = this.#connections.get(connection)?.context.identity ?? {};
+      return { ...use, protocol: 'kafka', principal: principal?.name, subject: principal?.subject, client };
     });
   }
 
@@ -249,7 +245,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
   // Socket events.
 
   accepted(number: number, listener: number): void {
-    const { net, operations, count, clock } = this.#ports;
+    const { net, operations, count, clock, log } = this.#ports;
     const config = this.#ports.listeners[listener];
     assert(config !== undefined, () => `connection accepted on unknown listener ${listener}`);
     const { protocol, advertised } = config;
@@ -262,16 +258,15 @@ export class KafkaServer implements NetEvents, TrafficSource {
       return;
     }
     if (!operations.quotaEnforcer.admitsAddress(transport.host)) {
-      this.#ports.log.info(
-        { address: transport.host },
-        'Kafka connection rejected: its address is over connection_creation_rate',
-      );
+      log.info({ address: transport.host }, 'Kafka connection rejected: its address is over connection_creation_rate');
       net.abort(number);
       return;
     }
     const identity = this.#identityOf(number, protocol, transport);
+    const { native } = this.fastPath;
+    // While a producer has a gap, the connection's produce requests take the slow path.
     const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
-      isBroken ? this.fastPath.forceSlowPath(number) : this.fastPath.admit(number),
+      isBroken ? native.binding.forceSlowPath(number) : native.binding.admit(number),
     );
     // A request may continue after its connection has closed. A grant that it made then would never be removed.
     const principalOf = () => (this.#connections.has(number) ? identity.principal : undefined);
@@ -283,7 +278,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       grants: this.fastPath.grants.of({ protocol: 'kafka', number }, principalOf),
       throttle: this.#throttleOf(number),
       assignment: new VisibleAssignment(),
-      fetchSession: this.fastPath.fetchSessionOf(number),
+      fetchSession: new FetchSession(native, number),
       shareSessions: new ShareSessions(operations.localShares, this.#shareSessionBudget),
       failoverWaits: this.#failoverWaits,
       sequenceGuard,
@@ -323,7 +318,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
             return this.#abort(number, 'rejected', rejectionReasons['too-many-connections']);
           if (principal.visitor)
             net.limitVisitor(number, receivedSizeMax(visitorLimitsOf(operations.limits, principal.visitor).messageSizeMax));
-          this.fastPath.admit(number);
+          this.fastPath.native.binding.admit(number);
           this.#countLogin(number);
         },
         onEnd: (cause, reason) => this.#endSession(number, cause, reason),
@@ -434,23 +429,15 @@ export class KafkaServer implements NetEvents, TrafficSource {
    * stopped reading.
    */
   closeStalled(): void {
-    const stalled = this.#ports.fastPath.stalled(this.#ports.stallMsMin);
-    if (stalled !== undefined)
-      this.#abort(
-        stalled,
-        'stalled',
-        'client is not reading responses, and other connections are waiting for its request memory',
-      );
+    const stalled = this.fastPath.native.stalled(this.#ports.stallMsMin);
+    const holdsRequestMemory = 'client is not reading responses, and other connections are waiting for its request memory';
+    if (stalled !== undefined) this.#abort(stalled, 'stalled', holdsRequestMemory);
     if (this.#ports.fetchMemory.hasWaiting) {
       // The connection that has been blocked longest scores highest.
       const holding = (connection: KafkaConnection) =>
         connection.outbox.holdsFetchMemory ? -connection.blockedSinceMs : undefined;
-      this.#evictOne(
-        this.#stalled(),
-        holding,
-        'stalled',
-        'client is not reading fetched data, and other connections are waiting for its fetch memory',
-      );
+      const reason = 'client is not reading fetched data, and other connections are waiting for its fetch memory';
+      this.#evictOne(this.#stalled(), holding, 'stalled', reason);
     }
     // Close a connection only after others have waited for some time, because a large request normally holds its memory briefly.
     const [postponedSinceMs = Number.POSITIVE_INFINITY] = this.#postponed.values();
@@ -508,7 +495,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
    * response.
    */
   drain(): void {
-    this.#ports.fastPath.stop();
+    this.fastPath.native.binding.stop();
     this.#ports.net.drain();
     this.#ports.wake();
   }

@@ -11,7 +11,7 @@ import { rateQuotas } from '../quotas/client-meter.js';
 import { requestOutcomes } from '../requests/scheduler.js';
 import { budgetNames } from '../requests/sender-budget.js';
 import { recordEvents } from '../share/window.js';
-import { requestNames } from '../websocket/messages/names.js';
+import { requestNames } from '../websocket/messages/access-rules.js';
 
 /** The places where bytes are copied, in the order in which a record passes through them. */
 export const copySites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;

@@ -1,7 +1,7 @@
-import { type BoundMetrics, bindMetrics, type Counter, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import { type BoundMetrics, bindMetrics, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { ResourceType } from '@millrace/protocol/security/acl';
 import { quotaNames } from '@millrace/protocol/security/quotas';
-import { type AuditStream, auditStreams } from '../../model/security/audit.js';
+import { auditStreams } from '../../model/security/audit.js';
 import { loginMechanisms } from '../../model/security/login.js';
 import { type LoginCounts, loginOutcomes } from '../../security/authenticator.js';
 import { sessionEndReasons } from '../../security/sessions.js';
@@ -9,7 +9,7 @@ import type { AuditCounts } from '../audit/audit-writer.js';
 import { type Rejection, rejectionKinds } from '../http/admission.js';
 import { closeReasons, rejectCodes } from '../kafka/close-reasons.js';
 import type { FastPathCounters } from '../kafka/fast-path.js';
-import type { KafkaServerMetrics, NetCounters } from '../kafka/server.js';
+import type { KafkaServerMetrics } from '../kafka/server.js';
 import type { ProduceCounts } from '../operations/produce.js';
 import type { FollowerReadCounts } from '../partitions/follower-reads.js';
 import type { ProxyCounts } from '../proxy/channel.js';
@@ -19,7 +19,7 @@ import { budgetNames } from '../requests/sender-budget.js';
 import { type CountRecords, recordEvents } from '../share/window.js';
 import type { ConnectionCounts } from '../websocket/connection.js';
 import { closeCodes } from '../websocket/frames.js';
-import { type RequestName, requestNames } from '../websocket/messages/names.js';
+import { type RequestName, requestNames } from '../websocket/messages/access-rules.js';
 import { closeCodeOf, tooBig } from '../websocket/session.js';
 import {
   copySites,
@@ -32,7 +32,6 @@ import {
   schemaVerdicts,
 } from './definitions.js';
 
-const requestIndex = new Map(requestNames.map((name, index) => [name, index]));
 const reasons = gatewayMetricDefinitions.connectionsClosed.series.map(({ reason }) => reason);
 
 const reasonOf: ReadonlyMap<number, string> = new Map([
@@ -43,14 +42,18 @@ const reasonOf: ReadonlyMap<number, string> = new Map([
   [closeCodes.tryLater, 'memory'],
 ]);
 
+type BoundGatewayMetrics = BoundMetrics<typeof gatewayMetricDefinitions>;
+
+/** Adds to the series for a label value. The amount defaults to 1. */
+type Count<Value> = (value: Value, amount?: number) => void;
+
 /** Records this gateway's metrics in its shared-memory buffer. `gatewayMetricDefinitions` defines the metrics. */
 export class GatewayMetrics implements ConnectionCounts {
   /** The first series of every metric. */
-  readonly each: BoundMetrics<typeof gatewayMetricDefinitions>;
+  readonly each: BoundGatewayMetrics;
   readonly #writer: MetricsWriter;
-  readonly #requests;
-  readonly #closed;
-  readonly opened;
+  readonly #closed: Count<string>;
+  readonly started: Count<RequestName>;
   readonly rejected: (by: Rejection['by']) => void;
   readonly denied: (resourceType: ResourceType) => void;
   readonly schemaValidated: (verdict: (typeof schemaVerdicts)[number]) => void;
@@ -63,45 +66,48 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly proxy: ProxyCounts;
   readonly followerReads: FollowerReadCounts;
   readonly shareRecords: CountRecords;
-  readonly deadLetterFailures: Counter;
-  readonly exceptions: Counter;
-  /** Bytes of fast-path messages already added to the `received` counter. */
+
+  /** The fast path's totals that have been added to the counters. */
   #lastFastPath: FastPathCounters | undefined;
 
   constructor(metricsBuffer: MetricsBuffer) {
     const writer = new MetricsWriter(metricsBuffer);
+    const each = bindMetrics(metricsBuffer, gatewayMetricDefinitions);
     this.#writer = writer;
-    this.each = bindMetrics(metricsBuffer, gatewayMetricDefinitions);
-    this.#requests = requestNames.map((_, index) => writer.counter('requests', index));
-    this.#closed = reasons.map((_, index) => writer.counter('connectionsClosed', index));
-    this.opened = writer.counter('connectionsOpened');
+    this.each = each;
+    this.#closed = labeledCounter(writer, 'connectionsClosed', reasons);
+    this.started = labeledCounter(writer, 'requests', requestNames);
     this.rejected = labeledCounter(writer, 'connectionsRejected', rejectionKinds);
     this.denied = labeledCounter<ResourceType>(writer, 'authorizationDenials', deniedResourceTypes);
     this.schemaValidated = labeledCounter(writer, 'schemaValidations', schemaVerdicts);
-    this.produce = { recordLatency: (ms) => this.each.produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
-    this.kafka = kafkaServerMetrics(writer);
+    this.shareRecords = labeledCounter(writer, 'shareRecords', recordEvents);
+    this.produce = { recordLatency: (ms) => each.produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
+    this.kafka = kafkaServerMetrics(writer, each);
     this.logins = loginCounts(writer);
     this.quotas = quotaCounts(writer);
-    this.requestCosts = requestCounts(writer);
-    this.audit = auditCounts(writer);
-    this.proxy = proxyCounts(writer);
-    const followerFetched = writer.counter('followerFetched');
+    this.requestCosts = {
+      decoded: (count) => each.requestElements.add(count),
+      yielded: () => each.requestYields.add(),
+      budgetFull: labeledCounter(writer, 'budgetFull', budgetNames),
+      limited: labeledCounter(writer, 'requestsLimited', requestOutcomes),
+    };
+    this.audit = {
+      written: labeledCounter(writer, 'auditEvents', auditStreams),
+      dropped: labeledCounter(writer, 'auditEventsDropped', auditStreams),
+    };
+    this.proxy = {
+      request: labeledCounter(writer, 'proxyRequests', proxyRoles),
+      bytes: labeledCounter(writer, 'proxyBytes', proxyDirections),
+      lost: () => each.proxyLost.add(),
+    };
     this.followerReads = {
       redirected: labeledCounter(writer, 'fetchRedirects', redirectTargets),
-      fetched: (size) => followerFetched.add(size),
+      fetched: (size) => each.followerFetched.add(size),
     };
-    this.deadLetterFailures = writer.counter('deadLetterFailures');
-    this.exceptions = writer.counter('exceptions');
-    const shareRecords = recordEvents.map((_, index) => writer.counter('shareRecords', index));
-    this.shareRecords = (event, count) => shareRecords[recordEvents.indexOf(event)]?.add(count);
   }
 
   received(size: number): void {
     this.each.received.add(size);
-  }
-
-  started(request: RequestName): void {
-    this.#requests[requestIndex.get(request) ?? 0]?.add();
   }
 
   failed(): void {
@@ -109,11 +115,11 @@ export class GatewayMetrics implements ConnectionCounts {
   }
 
   closed(code: number): void {
-    this.#countClosed(reasonOf.get(code) ?? 'protocol');
+    this.#closed(reasonOf.get(code) ?? 'protocol');
   }
 
   stalled(count: number): void {
-    for (let index = 0; index < count; index++) this.#countClosed('stalled');
+    this.#closed('stalled', count);
   }
 
   http(status: number): void {
@@ -125,29 +131,6 @@ export class GatewayMetrics implements ConnectionCounts {
     for (const [index, site] of copySites.entries()) this.#writer.counter('copied', index).raiseTo(totals[site]);
   }
 
-  /** Sets the full-socket gauges, summed over the Kafka and WebSocket listeners. An absent listener is `undefined`. */
-  fullSockets(all: readonly (NetCounters | undefined)[]): void {
-    const sum = (select: (counters: NetCounters) => number) =>
-      all.reduce((total, counters) => total + (counters === undefined ? 0 : select(counters)), 0);
-    this.each.unreadSockets.set(sum(({ unreadSockets }) => unreadSockets));
-    this.each.congestedSockets.set(sum(({ fullSockets, unreadSockets }) => fullSockets - unreadSockets));
-  }
-
-  // A total can drop, because closed sockets no longer report their counts.
-  sockets({ nativeCalls, fileSize, sentSize }: NetCounters): void {
-    this.each.nativeCalls.raiseTo(nativeCalls);
-    this.each.zeroCopy.raiseTo(fileSize);
-    this.each.sent.raiseTo(sentSize);
-  }
-
-  kafkaSockets({ nativeCalls, receivedSize, sentSize, fileSize }: NetCounters, isFallback: boolean): void {
-    this.each.kafkaNativeCalls.raiseTo(nativeCalls);
-    this.each.kafkaReceived.raiseTo(receivedSize);
-    this.each.kafkaSent.raiseTo(sentSize);
-    this.each.kafkaZeroCopy.raiseTo(fileSize);
-    this.each.kafkaFallback.set(isFallback ? 1 : 0);
-  }
-
   /** Adds the fast path's counters. `times` covers the period since the previous call; the other values are running totals. */
   fastPath(counters: FastPathCounters): void {
     const { requests, messages, times } = counters;
@@ -157,7 +140,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.proxy.bytes('sent', increaseOf('forwardedSize'));
     this.proxy.bytes('received', increaseOf('servedSize'));
     const messagesCounter = this.each.fastPathRequests;
-    this.#requests[requestIndex.get('produce') ?? 0]?.add(Math.max(0, messages - messagesCounter.value));
+    this.started('produce', Math.max(0, messages - messagesCounter.value));
     messagesCounter.raiseTo(messages);
     this.each.received.add(increaseOf('messagesSize'));
     this.each.threadMessages.add(increaseOf('threadMessages'));
@@ -167,20 +150,12 @@ export class GatewayMetrics implements ConnectionCounts {
     counter.raiseTo(requests);
     this.each.produceTime.add(times);
   }
-
-  #countClosed(reason: string): void {
-    this.#closed[reasons.indexOf(reason)]?.add();
-  }
 }
 
-/** Returns a function that increments the series for a label value. `values` must be in the order of the metric's series. */
-function labeledCounter<Value>(
-  writer: MetricsWriter,
-  key: keyof typeof gatewayMetricDefinitions,
-  values: readonly Value[],
-): (value: Value) => void {
+/** `values` must be in the order of the metric's series. */
+function labeledCounter<Value>(writer: MetricsWriter, key: keyof BoundGatewayMetrics, values: readonly Value[]): Count<Value> {
   const counters = new Map(values.map((value, index) => [value, writer.counter(key, index)]));
-  return (value) => counters.get(value)?.add();
+  return (value, amount) => counters.get(value)?.add(amount);
 }
 
 function rejectionCounter(writer: MetricsWriter): ProduceCounts['rejected'] {
@@ -200,61 +175,29 @@ function loginCounts(writer: MetricsWriter): LoginCounts {
 
 function quotaCounts(writer: MetricsWriter): QuotaCounts {
   const countThrottle = labeledCounter(writer, 'quotaThrottles', rateQuotas);
-  const times = new Map(rateQuotas.map((quota, index) => [quota, writer.counter('quotaThrottleTime', index)]));
+  const countTime = labeledCounter(writer, 'quotaThrottleTime', rateQuotas);
   return {
     throttled: (quota, delayMs) => {
       countThrottle(quota);
-      times.get(quota)?.add(delayMs / 1000);
+      countTime(quota, delayMs / 1000);
     },
     rejected: labeledCounter(writer, 'quotaRejections', quotaNames),
   };
 }
 
-function requestCounts(writer: MetricsWriter): RequestCounts {
-  const elements = writer.counter('requestElements');
-  const yields = writer.counter('requestYields');
-  return {
-    decoded: (count) => elements.add(count),
-    yielded: () => yields.add(),
-    budgetFull: labeledCounter(writer, 'budgetFull', budgetNames),
-    limited: labeledCounter(writer, 'requestsLimited', requestOutcomes),
-  };
-}
-
-function auditCounts(writer: MetricsWriter): AuditCounts {
-  const byStream = (key: 'auditEvents' | 'auditEventsDropped') => {
-    const counters = new Map(auditStreams.map((stream, index) => [stream, writer.counter(key, index)]));
-    return (stream: AuditStream, count: number) => counters.get(stream)?.add(count);
-  };
-  return { written: byStream('auditEvents'), dropped: byStream('auditEventsDropped') };
-}
-
-function proxyCounts(writer: MetricsWriter): ProxyCounts {
-  const bytes = new Map(proxyDirections.map((direction, index) => [direction, writer.counter('proxyBytes', index)]));
-  const lost = writer.counter('proxyLost');
-  return {
-    request: labeledCounter(writer, 'proxyRequests', proxyRoles),
-    bytes: (direction, size) => bytes.get(direction)?.add(size),
-    lost: () => lost.add(),
-  };
-}
-
-function kafkaServerMetrics(writer: MetricsWriter): KafkaServerMetrics {
-  const open = writer.gauge('kafkaConnections');
-  const opened = writer.counter('kafkaOpened');
-  const requests = writer.counter('kafkaRequests');
+function kafkaServerMetrics(writer: MetricsWriter, each: BoundGatewayMetrics): KafkaServerMetrics {
   const countClosed = labeledCounter(writer, 'kafkaClosed', closeReasons);
   let count = 0;
   return {
     opened: () => {
-      opened.add();
-      open.set(++count);
+      each.kafkaOpened.add();
+      each.kafkaConnections.set(++count);
     },
     rejected: labeledCounter(writer, 'kafkaRejected', rejectCodes),
     closed: (reason) => {
       countClosed(reason);
-      open.set(--count);
+      each.kafkaConnections.set(--count);
     },
-    request: () => requests.add(),
+    request: () => each.kafkaRequests.add(),
   };
 }

@@ -3,7 +3,6 @@ import type { KafkaServer, NetCounters } from '../kafka/server.js';
 import type { Fetch } from '../operations/fetch.js';
 import { isAtFollower } from '../partitions/follower-reads.js';
 import type { ShardCalls } from '../partitions/shard-calls.js';
-import type { SendBudget } from '../subscriptions/backpressure.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import type { Tables } from '../tables/tables.js';
 import type { NativeWebSocketServer } from '../websocket/native/server.js';
@@ -17,7 +16,7 @@ export interface MetricsSources {
   /** True if the Kafka sockets use epoll instead of io_uring. */
   readonly isFallback: boolean;
   readonly webSocketServer: NativeWebSocketServer;
-  readonly sendBudget: SendBudget;
+
   readonly subscriptions: Subscriptions;
   readonly tables: Tables;
   readonly fetch: Fetch;
@@ -35,35 +34,50 @@ export class MetricsSampler {
   }
 
   sample(): void {
-    const { metrics, kafkaServer, webSocketServer } = this.#sources;
-    const fastPath = kafkaServer.fastPath.counters();
+    const { metrics, kafkaServer, webSocketServer, subscriptions } = this.#sources;
+    const fastPath = kafkaServer.fastPath.native.binding.counters();
     metrics.fastPath(fastPath);
-    const sockets = kafkaServer.counters;
-    if (sockets !== undefined) metrics.kafkaSockets(sockets, this.#sources.isFallback);
-    // Read the getter only once, because it scans all connections.
-    const { counters } = webSocketServer;
-    this.#sampleCopies(fastPath, sockets, counters);
-    if (counters !== undefined) metrics.sockets(counters);
-    metrics.fullSockets([sockets, counters]);
-    this.#sampleStalled();
+    // Read each getter only once, because it scans all connections.
+    const kafka = kafkaServer.counters;
+    const web = webSocketServer.counters;
+    metrics.copied({
+      'kafka-receive': kafka?.movedSize ?? 0,
+      waiting: this.#sum(({ copied }) => copied.waiting),
+      shard: this.#sum(({ copied }) => copied.sent) + fastPath.copiedSize,
+      frame: webSocketServer.copiedSize,
+      library: web?.bufferedSize ?? 0,
+      'kafka-send': kafkaServer.copiedSize,
+    });
+    this.#sampleSockets(kafka, web);
+    const { terminatedCount } = subscriptions.sendBudget;
+    metrics.stalled(terminatedCount - this.#stalledSeen);
+    this.#stalledSeen = terminatedCount;
     this.#sampleCursors();
     this.#sampleGauges(fastPath);
   }
 
-  #sum(select: (calls: ShardCalls) => number): number {
-    return this.#sources.shards.reduce((total, calls) => total + select(calls), 0);
+  /** A closed server has no counters. A total can drop, because closed sockets no longer report their counts. */
+  #sampleSockets(kafka: NetCounters | undefined, web: NetCounters | undefined): void {
+    const { each } = this.#sources.metrics;
+    if (kafka !== undefined) {
+      each.kafkaNativeCalls.raiseTo(kafka.nativeCalls);
+      each.kafkaReceived.raiseTo(kafka.receivedSize);
+      each.kafkaSent.raiseTo(kafka.sentSize);
+      each.kafkaZeroCopy.raiseTo(kafka.fileSize);
+      each.kafkaFallback.set(this.#sources.isFallback ? 1 : 0);
+    }
+    if (web !== undefined) {
+      each.nativeCalls.raiseTo(web.nativeCalls);
+      each.zeroCopy.raiseTo(web.fileSize);
+      each.sent.raiseTo(web.sentSize);
+    }
+    const unreadCount = (kafka?.unreadSockets ?? 0) + (web?.unreadSockets ?? 0);
+    each.unreadSockets.set(unreadCount);
+    each.congestedSockets.set((kafka?.fullSockets ?? 0) + (web?.fullSockets ?? 0) - unreadCount);
   }
 
-  #sampleCopies(fastPath: FastPathCounters, sockets: NetCounters | undefined, webSockets: NetCounters | undefined): void {
-    const { metrics, kafkaServer, webSocketServer } = this.#sources;
-    metrics.copied({
-      'kafka-receive': sockets?.movedSize ?? 0,
-      waiting: this.#sum(({ copied }) => copied.waiting),
-      shard: this.#sum(({ copied }) => copied.sent) + fastPath.copiedSize,
-      frame: webSocketServer.copiedSize,
-      library: webSockets?.bufferedSize ?? 0,
-      'kafka-send': kafkaServer.copiedSize,
-    });
+  #sum(select: (calls: ShardCalls) => number): number {
+    return this.#sources.shards.reduce((total, calls) => total + select(calls), 0);
   }
 
   #sampleCursors(): void {
@@ -81,19 +95,13 @@ export class MetricsSampler {
     metrics.each.incompleteViews.set(incompleteCount);
   }
 
-  #sampleStalled(): void {
-    const { metrics, sendBudget } = this.#sources;
-    metrics.stalled(sendBudget.terminatedCount - this.#stalledSeen);
-    this.#stalledSeen = sendBudget.terminatedCount;
-  }
-
   #sampleGauges(fastPath: FastPathCounters): void {
-    const { metrics, kafkaServer, sendBudget, subscriptions, fetch, connectionsCount } = this.#sources;
+    const { metrics, kafkaServer, subscriptions, fetch, connectionsCount } = this.#sources;
     metrics.each.connections.set(connectionsCount());
     metrics.each.subscriptions.set(subscriptions.count + this.#sources.tables.count);
     metrics.each.followerFeeds.set([...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
-    metrics.each.unsent.set(sendBudget.used);
-    metrics.each.stalled.set(sendBudget.stalledCount);
+    metrics.each.unsent.set(subscriptions.sendBudget.used);
+    metrics.each.stalled.set(subscriptions.sendBudget.stalledCount);
     metrics.each.kafkaRequestMemory.set(kafkaServer.requestMemorySize);
     metrics.each.kafkaMemoryBlocked.set(kafkaServer.postponedCount);
     metrics.each.kafkaFetchSessions.set(fastPath.sessions);

@@ -29,15 +29,8 @@ export function createAuthorization(settings: AuthorizationSettings | undefined,
       ports.countDenied(resourceType);
       audit.record({ type: 'denial', requester, action });
       const resourceName = action.resourceName?.slice(0, loggedLengthMax);
-      const fields = {
-        principal: principal.name,
-        subject: principal.subject,
-        host: principal.host,
-        request,
-        operation,
-        resourceType,
-        resourceName,
-      };
+      const { name, subject, host } = principal;
+      const fields = { principal: name, subject, host, request, operation, resourceType, resourceName };
       log.debug(fields, 'request denied; millrace acl explain shows why');
     },
   });

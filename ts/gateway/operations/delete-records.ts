@@ -5,10 +5,10 @@ import type { Offset } from '@millrace/protocol/offset';
 import { effectiveConfig, listOf } from '@millrace/protocol/topic-config';
 import type { Access } from '../authorization/access.js';
 import type { Leaders } from '../partitions/leaders.js';
-import type { Routing } from '../partitions/routing.js';
+import type { RoutedPartition, Routing } from '../partitions/routing.js';
 import type { Start } from '../partitions/start.js';
 import { mapBoundedAsync } from '../requests/map-bounded.js';
-import { type ListedOffsets, listOffsets } from './list-offsets.js';
+import { type ListedOffsets, resolveOffsets } from './list-offsets.js';
 
 export interface DeleteRecords {
   readonly topic: string;
@@ -17,37 +17,24 @@ export interface DeleteRecords {
   readonly before: Offset | undefined;
 }
 
+type Done = (result: Result<Offset, Failure>) => void;
+
 /** Advances the log start offset and returns the new one. `done` is called once, possibly before this returns. */
-export function deleteRecords(
-  routing: Routing,
-  { topic, partition, before }: DeleteRecords,
-  done: (result: Result<Offset, Failure>) => void,
-): void {
-  const found = routing.find(topic, partition);
-  const rejection = found.ok ? checkDeletable(routing, topic) : found.error;
-  if (!found.ok || rejection !== undefined) {
-    done(failed(rejection ?? { error: 'unknown-topic' }));
-    return;
-  }
-  const { calls, route } = found.value;
-  calls.call<Offset>((port, callback) => port.raiseLogStart(route.handle, before, callback), done);
+export function deleteRecords(routing: Routing, deletion: DeleteRecords, done: Done): void {
+  const found = routing.find(deletion.topic, deletion.partition);
+  if (found.ok) raiseLogStart(routing, found.value, deletion, done);
+  else done(found);
 }
 
 /** Like `deleteRecords`, for a partition that any node leads. */
-export function deleteRecordsAtLeader(
-  leaders: Leaders,
-  { topic, partition, before }: DeleteRecords,
-  done: (result: Result<Offset, Failure>) => void,
-): void {
-  leaders.withLeader<Offset>(
-    { topic, partition },
-    ({ calls, route }, onResult) => {
-      const rejection = checkDeletable(leaders.routing, topic);
-      if (rejection !== undefined) onResult(failed(rejection));
-      else calls.call<Offset>((port, callback) => port.raiseLogStart(route.handle, before, callback), onResult);
-    },
-    done,
-  );
+export function deleteRecordsAtLeader(leaders: Leaders, deletion: DeleteRecords, done: Done): void {
+  leaders.withLeader(deletion, (routed, onResult) => raiseLogStart(leaders.routing, routed, deletion, onResult), done);
+}
+
+function raiseLogStart(routing: Routing, { calls, route }: RoutedPartition, { topic, before }: DeleteRecords, done: Done): void {
+  const rejection = checkDeletable(routing, topic);
+  if (rejection !== undefined) done(failed(rejection));
+  else calls.call<Offset>((port, callback) => port.raiseLogStart(route.handle, before, callback), done);
 }
 
 interface Trim {
@@ -72,8 +59,7 @@ export async function trimTopic(
 ): Promise<Result<readonly TrimmedPartition[], Failure>> {
   const rejection = checkDeletable(leaders.routing, topic);
   if (rejection !== undefined) return failed(rejection);
-  const lookUp = (at: Start) =>
-    new Promise<Result<ListedOffsets, Failure>>((resolve) => listOffsets(leaders, { topic, partitions, at }, resolve));
+  const lookUp = (at: Start) => resolveOffsets(leaders, { topic, partitions, at });
   const [starts, targets] = await Promise.all([lookUp({ at: 'beginning' }), lookUp(before)]);
   if (!starts.ok) return starts;
   if (!targets.ok) return targets;

@@ -25,6 +25,7 @@ export interface TopicUsage {
   readonly usage: ReadonlyMap<number, PartitionUsage>;
 }
 
+type Done<T> = (result: Result<T, Failure>) => void;
 type Ports = Pick<Operations, 'routing' | 'leaders' | 'clock'>;
 
 /** How long to wait for leaders on other nodes. One of them may be frozen and not yet fenced. */
@@ -39,15 +40,11 @@ const leaderErrors: ReadonlySet<ErrorName> = new Set([
 ]);
 
 /** Describes a topic with the current offsets and sizes of its partitions. Fails if a partition on this node has an error. */
-export function describeTopic(ports: Ports, name: string, done: (result: Result<TopicUsage, Failure>) => void): void {
+export function describeTopic(ports: Ports, name: string, done: Done<TopicUsage>): void {
   onPartitions(ports.routing.topic(name)?.partitions.length ?? 0, (onResult) => describeNow(ports, name, onResult), done);
 }
 
-function describeNow(
-  { routing, leaders, clock }: Ports,
-  name: string,
-  done: (result: Result<TopicUsage, Failure>) => void,
-): void {
+function describeNow({ routing, leaders, clock }: Ports, name: string, done: Done<TopicUsage>): void {
   const topic = routing.topic(name);
   if (topic === undefined) {
     done(failed({ error: 'unknown-topic' }));
@@ -84,26 +81,14 @@ function describeNow(
   mapBounded([...local, ...remote], describeOne, () => finish(), leaderCallsMax);
 }
 
-function describePartition(
-  { calls, route }: RoutedPartition,
-  done: (result: Result<PartitionDescription, Failure>) => void,
-): void {
+function describePartition({ calls, route }: RoutedPartition, done: Done<PartitionDescription>): void {
   calls.describe(route.handle, (result) =>
     done(result.ok && result.value.tiering?.isLogStartKnown === false ? failed(remoteReadPending) : result),
   );
 }
 
-function usageOf({
-  logStart,
-  lastStable,
-  highWatermark,
-  size,
-  segmentsCount,
-  replication,
-  compaction,
-  tiering,
-  keyIndexSize,
-}: PartitionDescription): PartitionUsage {
+function usageOf(log: PartitionDescription): PartitionUsage {
+  const { logStart, lastStable, highWatermark, size, segmentsCount, replication, compaction, tiering, keyIndexSize } = log;
   const followers = replication?.followers.map(({ nodeId, end }) => ({ nodeId, lag: Math.max(0, replication.logEnd - end) }));
   return {
     logStart,

@@ -18,9 +18,6 @@ export function endOfEpoch(
   leaderEpoch: number,
   done: (result: Result<EpochEnd | undefined, Failure>) => void,
 ): void {
-  if (leaderEpoch > route.leaderEpoch) {
-    done(ok(undefined));
-    return;
-  }
-  calls.call<EpochEnd>((port, callback) => port.epochEnd(route.handle, leaderEpoch, callback), done);
+  if (leaderEpoch > route.leaderEpoch) done(ok(undefined));
+  else calls.call<EpochEnd>((port, callback) => port.epochEnd(route.handle, leaderEpoch, callback), done);
 }

@@ -46,10 +46,7 @@ export function fetchOffsets(
     isUnknownId(index) ? [] : [{ topic: known[index]?.name ?? name, topicId: known[index]?.topicId, partitions }],
   );
   groups.send('fetchOffsets', { groupId, member, topics: requested, requiresStable }, (response) => {
-    if (!response.ok) {
-      done(response);
-      return;
-    }
+    if (!response.ok) return done(response);
     let next = 0;
     done(
       ok(topics.map((each, index) => (isUnknownId(index) ? unknownIdResult(each) : found(each, response.value.topics[next++])))),

@@ -166,13 +166,8 @@ export async function progressOf(
   return described.ok ? ok(described.value.map((each) => ({ ...each, offset: each.startOffset }))) : described;
 }
 
-function memberOf({
-  memberId,
-  instanceId,
-  clientId,
-  clientHost,
-  assignment,
-}: GroupOverview['members'][number]): GroupMemberStatus {
+function memberOf(member: GroupOverview['members'][number]): GroupMemberStatus {
+  const { memberId, instanceId, clientId, clientHost, assignment } = member;
   const topics = assignment.filter(({ topic }) => topic !== '').map(({ topic, partitions }) => ({ topic, partitions }));
   return { memberId, instanceId, clientId, clientHost, assignment: topics.sort((a, b) => compare(a.topic, b.topic)) };
 }
@@ -192,18 +187,9 @@ async function withLags(
   const topics = [...new Set(Array.from(all.values(), ({ topic }) => topic))];
   const usages = new Map(await mapBoundedAsync(topics, async (topic) => [topic, await usageOf(ports, topic)] as const));
   return [...all.values()].sort(byPartition).map((each) => {
-    const { topic, partition, offset, dueOffset, postponedCount, archivingCount } = each;
+    const { topic, partition, offset, dueOffset, postponedCount: postponed, archivingCount: archiving } = each;
     const highWatermark = usages.get(topic)?.get(partition)?.highWatermark;
-    return {
-      topic,
-      partition,
-      offset,
-      highWatermark,
-      lag: lagOf(each, highWatermark),
-      dueOffset,
-      postponed: postponedCount,
-      archiving: archivingCount,
-    };
+    return { topic, partition, offset, highWatermark, lag: lagOf(each, highWatermark), dueOffset, postponed, archiving };
   });
 }
 

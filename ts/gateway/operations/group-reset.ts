@@ -1,4 +1,4 @@
-import { failed, ok, type Result } from '@millrace/common/result';
+import { failed, ok } from '@millrace/common/result';
 import type {
   GroupReset,
   GroupSummary,
@@ -17,7 +17,7 @@ import { mapBoundedAsync } from '../requests/map-bounded.js';
 import { onWholeGroup } from '../requests/queue.js';
 import { askCoordinator, byPartition, type GroupAdminPorts, type Outcome, progressOf } from './group-admin.js';
 import { mergeSelections } from './group-offsets.js';
-import { type ListedOffsets, listOffsets } from './list-offsets.js';
+import { resolveOffsets } from './list-offsets.js';
 
 /**
  * Sets the offsets of a group that has no members. Every new offset is worked out first, and all are stored in one request,
@@ -109,9 +109,7 @@ async function findOffsets(
   partitions: readonly number[],
   at: Start,
 ): Outcome<ReadonlyMap<number, Offset>> {
-  const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) =>
-    listOffsets(leaders, { topic, partitions, at, isolation: 'read_uncommitted' }, resolve),
-  );
+  const listed = await resolveOffsets(leaders, { topic, partitions, at, isolation: 'read_uncommitted' });
   if (!listed.ok) return failed(notReset(topic, listed.error));
   const offsets = new Map<number, Offset>();
   for (const { partition, result } of listed.value.offsets) {

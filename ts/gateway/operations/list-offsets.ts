@@ -9,7 +9,7 @@ import { findStartWithin, type Start, type StartLookup } from '../partitions/sta
 import { leaderCallsMax, mapBounded } from '../requests/map-bounded.js';
 import { onPartitions } from '../requests/queue.js';
 
-type Done = (result: Result<FoundOffset | undefined, Failure>) => void;
+type Done<T> = (result: Result<T, Failure>) => void;
 
 const wholeLog = { before: Number.POSITIVE_INFINITY, fromMs: 0, untilMs: Number.MAX_SAFE_INTEGER };
 
@@ -18,12 +18,14 @@ const wholeLog = { before: Number.POSITIVE_INFINITY, fromMs: 0, untilMs: Number.
  * record at or after a given time, so this does a binary search over timestamps, which takes at most about 50 lookups.
  * `range` limits the search to the records before an offset, and to the timestamps from `fromMs` to before `untilMs`.
  */
-export function newestRecord(routed: RoutedPartition, isolation: Isolation, done: Done, range = wholeLog): void {
+export function newestRecord(
+  routed: RoutedPartition,
+  isolation: Isolation,
+  done: Done<FoundOffset | undefined>,
+  range = wholeLog,
+): void {
   const search = (best: FoundOffset | undefined, from: number, until: number) => {
-    if (from >= until) {
-      done(ok(best));
-      return;
-    }
+    if (from >= until) return done(ok(best));
     const middle = best === undefined ? from : from + Math.floor((until - from) / 2);
     routed.calls.find(routed.route.handle, middle, isolation, (found) => {
       if (!found.ok) done(failed(found.error));
@@ -60,26 +62,23 @@ interface ListRequest {
  * Resolves a position to an offset in each requested partition of a topic. An end includes every acknowledged write. `done` is
  * called once, possibly before this returns.
  */
-export function listOffsets(
-  leaders: Leaders,
-  request: ListRequest,
-  done: (result: Result<ListedOffsets, Failure>) => void,
-): void {
+export function listOffsets(leaders: Leaders, request: ListRequest, done: Done<ListedOffsets>): void {
   const list = () => listInView(leaders, request, done);
   if (request.at.at === 'end' || request.at.at === 'timestamp') leaders.readCurrent(list, done);
   else list();
 }
 
-function listInView(leaders: Leaders, request: ListRequest, done: (result: Result<ListedOffsets, Failure>) => void): void {
+/** `listOffsets` as a promise. */
+export function resolveOffsets(leaders: Leaders, request: ListRequest): Promise<Result<ListedOffsets, Failure>> {
+  return new Promise((resolve) => listOffsets(leaders, request, resolve));
+}
+
+function listInView(leaders: Leaders, request: ListRequest, done: Done<ListedOffsets>): void {
   const topic = leaders.routing.topic(request.topic);
-  if (topic === undefined) {
-    done(failed({ error: 'unknown-topic' }));
-    return;
-  }
   const named = new Set(request.partitions);
   // Fail the whole request if it lists more partitions than exist, because each would add an entry to the response.
-  if (named.size > topic.partitions.length) {
-    done(failed({ error: 'unknown-partition' }));
+  if (topic === undefined || named.size > topic.partitions.length) {
+    done(failed({ error: topic === undefined ? 'unknown-topic' : 'unknown-partition' }));
     return;
   }
   const { at: start, isolation } = request;
@@ -100,7 +99,7 @@ function listInView(leaders: Leaders, request: ListRequest, done: (result: Resul
   onPartitions(named.size || topic.partitions.length, listAll, done);
 }
 
-function listOne(lookup: StartLookup, done: (result: Result<ListedOffset, Failure>) => void): void {
+function listOne(lookup: StartLookup, done: Done<ListedOffset>): void {
   const { calls, route } = lookup.routed;
   calls.describe(route.handle, (described) => {
     if (!described.ok) done(described);
@@ -109,11 +108,7 @@ function listOne(lookup: StartLookup, done: (result: Result<ListedOffset, Failur
   });
 }
 
-function findPosition(
-  lookup: StartLookup,
-  log: PartitionDescription,
-  done: (result: Result<ListedOffset, Failure>) => void,
-): void {
+function findPosition(lookup: StartLookup, log: PartitionDescription, done: Done<ListedOffset>): void {
   const { leaderEpoch } = log;
   findStartWithin(lookup, log, (start) => {
     done(start.ok ? ok({ offset: start.value.offset, timestampMs: undefined, leaderEpoch }) : start);
@@ -124,12 +119,7 @@ function findPosition(
  * If no record is that recent, returns the end from before the search, because records appended since then may
  * match.
  */
-function findByTimestamp(
-  lookup: StartLookup,
-  timestampMs: number,
-  log: PartitionDescription,
-  done: (result: Result<ListedOffset, Failure>) => void,
-): void {
+function findByTimestamp(lookup: StartLookup, timestampMs: number, log: PartitionDescription, done: Done<ListedOffset>): void {
   const { calls, route } = lookup.routed;
   calls.find(route.handle, timestampMs, lookup.isolation, (found) => {
     if (!found.ok) done(found);

@@ -12,18 +12,16 @@ export function loginOperations(
   settings: LoginSettings,
   ports: Omit<AuthenticatorPorts, 'hashing'> & Pick<UsersPorts, 'commands'>,
 ): Pick<Operations, 'authenticator' | 'users'> {
-  const { cluster, commands, audit } = ports;
+  const { cluster, commands, audit, clock } = ports;
   const hashing = new FairQueue(1, hashesWaitingMax);
   const authenticator = new NodeAuthenticator(settings, { ...ports, hashing });
-  return {
-    authenticator,
-    users: new Users(settings, {
-      clock: ports.clock,
-      security: cluster.view.security,
-      commands,
-      hashing,
-      audit,
-      sessions: authenticator,
-    }),
-  };
+  const users = new Users(settings, {
+    clock,
+    security: cluster.view.security,
+    commands,
+    hashing,
+    audit,
+    sessions: authenticator,
+  });
+  return { authenticator, users };
 }

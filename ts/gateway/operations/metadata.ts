@@ -23,10 +23,7 @@ export function findTopics(
     const named = names.flatMap((name) => routing.topic(name) ?? []);
     done(ok(names.length === 0 ? [...routing.view.topics()] : named));
   };
-  if (!request.createsMissing) {
-    finish();
-    return;
-  }
+
   let waiting = 1;
   let failure: Failure | undefined;
   const completeOne = (error: Failure | undefined) => {
@@ -38,7 +35,7 @@ export function findTopics(
     else done({ ok: false, error: failure });
   };
   for (const name of names) {
-    if (!missing.isMissing(name)) continue;
+    if (!request.createsMissing || !missing.isMissing(name)) continue;
     waiting += 1;
     const rejection = missing.ensure(name, completeOne);
     if (rejection !== undefined) completeOne(rejection);

@@ -102,6 +102,8 @@ export interface ProduceOptions {
   readonly log: DebugLog;
 }
 
+type ProducePorts = ProduceOptions & { readonly recompressor: Recompressor };
+
 export interface ProduceCounts {
   /** Records the latency of a request that stored something or timed out. */
   recordLatency(ms: number): void;
@@ -114,32 +116,18 @@ export interface ProduceCounts {
  * when all of its entries have. Entries for the same partition reach the shard in arrival order.
  */
 export class Produce {
-  readonly leaders: Leaders;
-  readonly verifications: VerificationQueues;
-  readonly schemas: SchemaValidator;
-  readonly missing: MissingTopics;
-  readonly node: ProduceOptions['node'];
-  readonly deadlines: Deadlines;
   readonly batchSizeMax: number;
   readonly clock: SystemClock;
   readonly recordWork: RecordProcessor;
-  readonly recompressor: Recompressor;
   readonly count: ProduceCounts;
-  readonly log: DebugLog;
+  readonly #ports: ProducePorts;
 
   constructor(options: ProduceOptions) {
-    this.leaders = options.leaders;
-    this.verifications = options.verifications;
-    this.schemas = options.schemas;
-    this.missing = options.missing;
-    this.node = options.node;
-    this.deadlines = options.deadlines;
     this.batchSizeMax = options.batchSizeMax;
     this.clock = options.clock;
     this.recordWork = options.recordWork;
-    this.recompressor = new Recompressor(options.recordWork);
     this.count = options.count;
-    this.log = options.log;
+    this.#ports = { recompressor: new Recompressor(options.recordWork), ...options };
   }
 
   /** Starts a request. `done` may be called before this returns. */
@@ -149,7 +137,7 @@ export class Produce {
 
   /** Like `start`, but may pause. The caller must keep the batches valid, and start no later request meanwhile. */
   startStepwise(request: ProduceRequest, done: (results: readonly ProduceResult[]) => void): Stepwise {
-    return new PendingProduce(this, request, inRequest(done)).start();
+    return new PendingProduce(this.#ports, request, inRequest(done)).start();
   }
 
   /** Applies the topic's rules to a batch without storing it. The partition need not have a leader. */
@@ -159,9 +147,9 @@ export class Produce {
     if (batch.length > topic.batchSizeMax) return tooLarge(batch, topic.name, topic.batchSizeMax);
     const errors = new RecordErrorBudget(0);
     const failure =
-      checkWritable({ topic, route }) ?? validateRecords(batch, { topic, route }, this, new ExpansionBudget(), errors);
+      checkWritable({ topic, route }) ?? validateRecords(batch, { topic, route }, this.#ports, new ExpansionBudget(), errors);
     if (failure !== undefined || topic.rules.schemaIds === undefined) return failure;
-    return new Promise((resolve) => this.schemas.check(topic, partition, batch, errors, resolve));
+    return new Promise((resolve) => this.#ports.schemas.check(topic, partition, batch, errors, resolve));
   }
 }
 
@@ -182,7 +170,7 @@ const durabilityUnavailable: Failure = { error: 'durability-unavailable' };
 
 /** One produce request in progress. Its entries are identified by index. */
 class PendingProduce implements Deadline {
-  readonly #operation: Produce;
+  readonly #ports: ProducePorts;
   readonly #request: ProduceRequest;
   readonly #done: (results: readonly ProduceResult[]) => void;
   readonly #results: (ProduceResult | undefined)[];
@@ -198,13 +186,13 @@ class PendingProduce implements Deadline {
   /** Set while `start` is starting an entry. It collects the entry's recompression, which `start` then runs in steps. */
   #recompressions: Stepwise[] | undefined;
 
-  constructor(operation: Produce, request: ProduceRequest, done: (results: readonly ProduceResult[]) => void) {
-    this.#operation = operation;
+  constructor(ports: ProducePorts, request: ProduceRequest, done: (results: readonly ProduceResult[]) => void) {
+    this.#ports = ports;
     this.#request = request;
     this.#done = done;
     this.#pendingCount = request.entries.length;
     this.#recordErrors = new RecordErrorBudget(request.furtherRecordsMax ?? 0);
-    this.#startedMs = operation.clock.monotonicMs();
+    this.#startedMs = ports.clock.monotonicMs();
     this.#results = new Array(request.entries.length);
   }
 
@@ -228,7 +216,7 @@ class PendingProduce implements Deadline {
       this.#recompressions = undefined;
       for (const steps of recompressions) yield* steps;
     }
-    if (this.#pendingCount > 0) this.#tick = this.#operation.deadlines.add(this.#request.timeoutMs, this);
+    if (this.#pendingCount > 0) this.#tick = this.#ports.deadlines.add(this.#request.timeoutMs, this);
   }
 
   onDeadline(): void {
@@ -246,23 +234,19 @@ class PendingProduce implements Deadline {
     const isReserved =
       isInternalTopic(entry.topic) && asImport === undefined && !(entry.topic === auditTopic && isFromNode === true);
     const earlyRejection = entry.sequenceCheck?.rejection() ?? (isReserved ? internalTopic : undefined);
-    if (earlyRejection !== undefined) {
-      this.#complete(index, failed(earlyRejection));
-      return;
-    }
-    if (!this.#request.createsTopics || !this.#operation.missing.isMissing(entry.topic)) {
-      this.#append(index, entry);
-      return;
-    }
+    if (earlyRejection !== undefined) this.#complete(index, failed(earlyRejection));
+    else if (this.#request.createsTopics && this.#ports.missing.isMissing(entry.topic)) this.#awaitTopic(index, entry);
+    else this.#append(index, entry);
+  }
+
+  #awaitTopic(index: number, entry: ProduceEntry): void {
+    const { node, batchSizeMax } = this.#ports;
+    const { batch } = entry;
     // Check the node first, to avoid creating a topic that could not accept writes.
-    const blocked = this.#operation.node.produceRejection();
+    const blocked =
+      node.produceRejection() ?? (batch.length > batchSizeMax ? tooLarge(batch, 'this node', batchSizeMax) : undefined);
     if (blocked !== undefined) {
       this.#complete(index, failed(blocked));
-      return;
-    }
-    const { batch } = entry;
-    if (batch.length > this.#operation.batchSizeMax) {
-      this.#complete(index, failed(tooLarge(batch, 'this node', this.#operation.batchSizeMax)));
       return;
     }
     let held: ProduceEntry = { topic: entry.topic, partition: entry.partition, batch: noBytes };
@@ -272,14 +256,14 @@ class PendingProduce implements Deadline {
       if (failure !== undefined) this.#complete(index, failed(failure));
       else this.#append(index, held);
     };
-    const rejection = this.#operation.missing.ensure(entry.topic, ready, batch.length);
+    const rejection = this.#ports.missing.ensure(entry.topic, ready, batch.length);
     if (rejection !== undefined) this.#complete(index, failed(rejection));
     // `ready` is never called synchronously, so the batch can be copied after `ensure` succeeds.
     else held = { ...held, batch: batch.slice() };
   }
 
   #append(index: number, entry: ProduceEntry): void {
-    const { leaders } = this.#operation;
+    const { leaders } = this.#ports;
     const { topic, partition, batch } = entry;
     if (this.#request.forwards !== true) {
       this.#appendTo(index, leaders.routing.find(topic, partition), batch);
@@ -293,7 +277,7 @@ class PendingProduce implements Deadline {
 
   /** The batch has not been sent anywhere. It waits behind the partition's earlier batches, so their order is kept. */
   #waitForLeader(index: number, { topic, partition, batch }: ProduceEntry, last: Result<unknown, Failure>): void {
-    const { leaders } = this.#operation;
+    const { leaders } = this.#ports;
     const resume = () => {
       const found = leaders.find(topic, partition);
       if (mustWait(found)) return false;
@@ -327,22 +311,15 @@ class PendingProduce implements Deadline {
   /** A leader on another node checks for itself. */
   #needsSchemaCheck({ topic, route }: RoutedPartition): boolean {
     return (
-      route.shard !== remoteShard &&
-      this.#request.asImport === undefined &&
-      this.#operation.schemas.appliesTo(topic, route.partition)
+      route.shard !== remoteShard && this.#request.asImport === undefined && this.#ports.schemas.appliesTo(topic, route.partition)
     );
   }
 
   #checkSchemas(index: number, routed: RoutedPartition, batch: Uint8Array): void {
-    const handle = this.#operation.schemas.check(
-      routed.topic,
-      routed.route.partition,
-      batch,
-      this.#recordErrors,
-      (failure, checked) => {
-        if (this.#endWait(index, failure)) this.#store(index, routed, checked);
-      },
-    );
+    const { topic, route } = routed;
+    const handle = this.#ports.schemas.check(topic, route.partition, batch, this.#recordErrors, (failure, checked) => {
+      if (this.#endWait(index, failure)) this.#store(index, routed, checked);
+    });
     if (handle !== undefined) this.#setCancelHandle(index, handle);
   }
 
@@ -364,7 +341,7 @@ class PendingProduce implements Deadline {
   }
 
   *#recompress(index: number, routed: RoutedPartition, batch: Uint8Array, compression: TopicCompression): Stepwise {
-    const stored = yield* this.#operation.recompressor.recompress(batch, compression);
+    const stored = yield* this.#ports.recompressor.recompress(batch, compression);
     // Recompression can make the batch larger.
     const failure = stored.ok ? this.#checkSize(routed, stored.value) : stored.error;
     if (this.#endWait(index, failure) && stored.ok) this.#verifyOrSend(index, routed, stored.value);
@@ -378,7 +355,7 @@ class PendingProduce implements Deadline {
   /** A leader on another node verifies for itself. */
   #mustQueue(routed: RoutedPartition): boolean {
     const { transaction, connection } = this.#request;
-    return transaction === undefined ? this.#operation.verifications.has(connection, routed) : routed.route.shard !== remoteShard;
+    return transaction === undefined ? this.#ports.verifications.has(connection, routed) : routed.route.shard !== remoteShard;
   }
 
   #verify(index: number, routed: RoutedPartition, batch: Uint8Array): void {
@@ -389,13 +366,13 @@ class PendingProduce implements Deadline {
     };
     const claim = transaction && producer && { ...transaction, ...producer };
     const source = connection ?? producer?.producerId ?? this;
-    const handle = this.#operation.verifications.add(source, { routed, claim, baseSequence, batch, release });
+    const handle = this.#ports.verifications.add(source, { routed, claim, baseSequence, batch, release });
     if (handle === undefined) this.#complete(index, failed({ error: 'overloaded' }));
     else this.#setCancelHandle(index, handle);
   }
 
   #checkSize({ topic }: RoutedPartition, batch: Uint8Array): Failure | undefined {
-    if (batch.length > this.#operation.batchSizeMax) return tooLarge(batch, 'this node', this.#operation.batchSizeMax);
+    if (batch.length > this.#ports.batchSizeMax) return tooLarge(batch, 'this node', this.#ports.batchSizeMax);
     if (this.#request.asImport !== undefined) return undefined;
     return batch.length > topic.batchSizeMax ? tooLarge(batch, topic.name, topic.batchSizeMax) : undefined;
   }
@@ -407,7 +384,7 @@ class PendingProduce implements Deadline {
     if (rejection !== undefined) return failed(rejection);
     const stored = visitorCheck?.(batch, routed.topic, routed.route.partition) ?? ok(batch);
     if (!stored.ok || asImport !== undefined) return stored;
-    const invalid = validateRecords(stored.value, routed, this.#operation, this.#expansion, this.#recordErrors);
+    const invalid = validateRecords(stored.value, routed, this.#ports, this.#expansion, this.#recordErrors);
     return invalid === undefined ? stored : failed(invalid);
   }
 
@@ -421,7 +398,7 @@ class PendingProduce implements Deadline {
     if (sizeError !== undefined) return sizeError;
     if (batch.length === 0) return noBatch;
     // Only the leader's disk matters, and a remote leader checks its own.
-    const blocked = route.shard === remoteShard ? undefined : (this.#operation.node.produceRejection() ?? route.produceRejection);
+    const blocked = route.shard === remoteShard ? undefined : (this.#ports.node.produceRejection() ?? route.produceRejection);
     if (blocked !== undefined || asImport !== undefined) return blocked;
     return this.#request.minDurability === 'fsync' && topic.durability !== 'fsync' ? durabilityUnavailable : undefined;
   }
@@ -437,33 +414,24 @@ class PendingProduce implements Deadline {
     };
     const storeAcks = acks === 'all' || forwards === true || transaction !== undefined ? 'all' : 'leader';
     const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks, context);
-    if (submitted === 'overloaded') {
-      this.#complete(index, failed({ error: 'overloaded' }));
-      return;
-    }
-    if (submitted === 'closed') {
-      this.#complete(index, failed({ error: 'shutting-down' }));
-      return;
-    }
-    if (submitted === 'started') {
-      // With acks=none, complete the entry once it is in the ring. Otherwise wait until it is stored, because the client's
-      // next batch could overtake it on the fast path.
-      if (acks === 'none') this.#complete(index, ok(undefined));
-      return;
-    }
-    if (submitted !== 'unordered') this.#setCancelHandle(index, submitted);
+    if (submitted === 'overloaded') this.#complete(index, failed({ error: 'overloaded' }));
+    else if (submitted === 'closed') this.#complete(index, failed({ error: 'shutting-down' }));
+    else if (typeof submitted === 'object') this.#setCancelHandle(index, submitted);
+    // With acks=none, complete the entry once it is in the ring. Otherwise wait until it is stored, because the client's
+    // next batch could overtake it on the fast path.
+    else if (submitted === 'started' && acks === 'none') this.#complete(index, ok(undefined));
   }
 
   /** Handles the append result of an acks=none entry, which may already be complete. Failures are only counted. */
   #onAcksNoneResult(index: number, result: Result<unknown, Failure>): void {
-    if (!result.ok && this.#results[index]?.ok !== false) this.#operation.count.rejected(result.error.error);
+    if (!result.ok && this.#results[index]?.ok !== false) this.#ports.count.rejected(result.error.error);
     this.#complete(index, ok(undefined));
   }
 
   /** Records a rejection immediately, because later batches may start before the rest of this request completes. */
   #onRejected(index: number, failure: Failure): void {
     // Importers and conditional writers that compete expect conflicts.
-    if (failure.error !== 'offset-conflict') this.#operation.count.rejected(failure.error);
+    if (failure.error !== 'offset-conflict') this.#ports.count.rejected(failure.error);
     this.#request.entries[index]?.sequenceCheck?.onRejected(failure);
   }
 
@@ -474,8 +442,8 @@ class PendingProduce implements Deadline {
     else this.#onRejected(index, result.error);
     this.#pendingCount -= 1;
     if (this.#pendingCount > 0) return;
-    if (this.#tick !== undefined) this.#operation.deadlines.remove(this.#tick, this);
-    if (this.#recordsLatency) this.#operation.count.recordLatency(this.#operation.clock.monotonicMs() - this.#startedMs);
+    if (this.#tick !== undefined) this.#ports.deadlines.remove(this.#tick, this);
+    if (this.#recordsLatency) this.#ports.count.recordLatency(this.#ports.clock.monotonicMs() - this.#startedMs);
     this.#done(this.#results as readonly ProduceResult[]);
   }
 }

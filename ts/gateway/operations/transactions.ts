@@ -18,11 +18,11 @@ import type { RoutedPartition } from '../partitions/routing.js';
 import { mapBounded } from '../requests/map-bounded.js';
 import { inRequest } from '../requests/queue.js';
 import { concatResults, listOpen, writeMarker } from './partition-transactions.js';
-import type { ProducerOwners } from './producer-owners.js';
 import { TransactionRouting, type TransactionRoutingOptions } from './transaction-routing.js';
-import { type Claim, Verifier } from './verifier.js';
+import { type Claim, type ProducerOwners, Verifier } from './verifier.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
+type OnResponse<V extends TransactionOperation> = (response: TransactionResponse<V>) => void;
 type Listed = readonly ListedTransaction[];
 
 /** The transaction operations of both protocols. Every callback may be called synchronously. */
@@ -39,20 +39,12 @@ export class Transactions {
   }
 
   /** Calls a coordinator of this node. Kafka clients connect to coordinators themselves. */
-  send<V extends TransactionOperation>(
-    operation: V,
-    request: TransactionRequest<V>,
-    done: (response: TransactionResponse<V>) => void,
-  ): void {
+  send<V extends TransactionOperation>(operation: V, request: TransactionRequest<V>, done: OnResponse<V>): void {
     this.coordinators.send({ operation, request } as TransactionCall, inRequest(done) as Done<unknown>);
   }
 
   /** Calls the coordinator on any node, and retries for a few seconds while it moves, loads or completes a transaction. */
-  forward<V extends TransactionOperation>(
-    operation: V,
-    request: TransactionRequest<V>,
-    done: (response: TransactionResponse<V>) => void,
-  ): void {
+  forward<V extends TransactionOperation>(operation: V, request: TransactionRequest<V>, done: OnResponse<V>): void {
     this.coordinators.forward({ operation, request } as TransactionCall, inRequest(done) as Done<unknown>);
   }
 

@@ -107,12 +107,8 @@ export class Users {
     const atMs = Math.ceil(this.#ports.clock.rawWallMs());
     const untilMs = atMs + this.#settings.tokenLifetimeMsMax + revocationMarginMs;
     const result = await this.#ports.commands.revokeSubject({ name, subject: subject ?? '', atMs, untilMs });
-    this.#audit(
-      requester,
-      subject === null ? 'revoke-issuer' : 'revoke-subject',
-      { principal: name, subject: subject ?? undefined },
-      result,
-    );
+    const details = { principal: name, subject: subject ?? undefined };
+    this.#audit(requester, subject === null ? 'revoke-issuer' : 'revoke-subject', details, result);
     return result;
   }
 

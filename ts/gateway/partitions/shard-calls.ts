@@ -69,7 +69,7 @@ export class ShardCalls {
   append(
     handle: number,
     batch: Uint8Array,
-    done: (result: Result<Appended, Failure>) => void,
+    done: Done<Appended>,
     sequenceCheck?: Pick<SequenceCheck, 'rejection'>,
     acks: Acks = 'all',
     context?: AppendContext,
@@ -100,7 +100,7 @@ export class ShardCalls {
   #append(
     handle: number,
     batch: Uint8Array,
-    done: (result: Result<Appended, Failure>) => void,
+    done: Done<Appended>,
     acks: Acks,
     context: AppendContext | undefined,
   ): AppendSubmitStatus {
@@ -165,22 +165,14 @@ export class ShardCalls {
   }
 
   /** Makes a call other than an append. If the call is rejected, `done` receives the failure synchronously. */
-  call<T>(
-    start: (port: ShardPort, done: (result: Result<T, Failure>) => void) => SubmitStatus,
-    done: (result: Result<T, Failure>) => void,
-  ): void {
+  call<T>(start: (port: ShardPort, done: Done<T>) => SubmitStatus, done: Done<T>): void {
     const call = () => this.#guard(() => start(this.port, done), done);
     const fail = (error: Failure) => done({ ok: false, error });
-    if (!this.#others.mustQueue(noPartition)) {
-      const status = call();
-      if (status === 'accepted') return;
-      if (status === 'closed') {
-        fail(closed);
-        return;
-      }
-    }
-    const submitted = this.#others.add({ partition: noPartition, batch: noBatch, call, fail }, false);
-    if (submitted === 'overloaded') fail({ error: 'overloaded' });
+    const status = this.#others.mustQueue(noPartition) ? 'full' : call();
+    if (status === 'accepted') return;
+    if (status === 'closed') fail(closed);
+    else if (this.#others.add({ partition: noPartition, batch: noBatch, call, fail }, false) === 'overloaded')
+      fail({ error: 'overloaded' });
   }
 
   #guard<Status>(call: () => Status, done: (result: Result<never, Failure>) => void): Status | 'accepted' {

@@ -70,11 +70,8 @@ export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: Don
   const hasKnownEpoch = leaderEpoch !== undefined && leaderEpoch <= routed.route.leaderEpoch;
   const needsShard = start.at !== 'beginning' && !hasKnownEpoch && routed.route.replicas.length > 1;
   const needsRemoteStart = start.at === 'beginning' && routed.topic.isTiered === true;
-  if (!needsShard && !needsRemoteStart && offsetIn(start) <= ends.highWatermark) {
-    findStartWithin(lookup, { ...offsetsOf(ends), logEnd: ends.highWatermark, isHighWatermarkKnown: true }, done);
-    return;
-  }
-  findStartAtShard(lookup, done);
+  if (needsShard || needsRemoteStart || offsetIn(start) > ends.highWatermark) findStartAtShard(lookup, done);
+  else findStartWithin(lookup, { ...offsetsOf(ends), logEnd: ends.highWatermark, isHighWatermarkKnown: true }, done);
 }
 
 function findStartAtShard(lookup: StartLookup, done: DoneWithLog): void {
@@ -113,31 +110,15 @@ export function findStartWithin(lookup: StartLookup, log: KnownLog, done: Done):
   const atEnd = log.isHighWatermarkKnown
     ? startAt(visibleEndOf(log, isolation))
     : failed<Failure>({ error: 'offset-not-available' });
-  switch (start.at) {
-    case 'beginning': {
-      done(log.tiering?.isLogStartKnown === false ? failed(remoteReadPending) : startAt(log.logStart));
-      return;
-    }
-    case 'end': {
-      done(atEnd);
-      return;
-    }
-    case 'offset': {
-      done(withinLog(lookup, log, start.offset));
-      return;
-    }
-    case 'timestamp': {
-      routed.calls.find(routed.route.handle, start.timestampMs, isolation, (found) => {
-        if (!found.ok) done(found);
-        else done(found.value === undefined ? atEnd : startAt(found.value.offset));
-      });
-      return;
-    }
-    case 'position': {
-      resume(lookup, log, start.position, done);
-      return;
-    }
-  }
+  if (start.at === 'position') resume(lookup, log, start.position, done);
+  else if (start.at === 'offset') done(withinLog(lookup, log, start.offset));
+  else if (start.at === 'timestamp')
+    routed.calls.find(routed.route.handle, start.timestampMs, isolation, (found) => {
+      if (!found.ok) done(found);
+      else done(found.value === undefined ? atEnd : startAt(found.value.offset));
+    });
+  else if (start.at === 'end') done(atEnd);
+  else done(log.tiering?.isLogStartKnown === false ? failed(remoteReadPending) : startAt(log.logStart));
 }
 
 function withinLog(lookup: StartLookup, log: KnownLog, requested: Offset): Result<ResolvedStart, Failure> {
@@ -215,11 +196,8 @@ export function findCommonOffset(
   done: (result: Result<Offset, Failure>) => void,
 ): void {
   // The common case: the current leader epoch has not ended, so no lookup is needed.
-  if (leaderEpoch === routed.route.leaderEpoch) {
-    done(ok(offset));
-    return;
-  }
-  findEpochEnd(routed, leaderEpoch, (found) => done(found.ok ? ok(Math.min(offset, found.value.end) as Offset) : found));
+  if (leaderEpoch === routed.route.leaderEpoch) done(ok(offset));
+  else findEpochEnd(routed, leaderEpoch, (found) => done(found.ok ? ok(Math.min(offset, found.value.end) as Offset) : found));
 }
 
 function findEpochEnd(

@@ -38,6 +38,8 @@ const tooLarge: Failure = {
 
 const noBatch = new Uint8Array(0);
 
+const keyReadHeaderOf = (read: KeyRead | undefined) =>
+  read && { ...read, batches: read.batches && { ...read.batches, parts: undefined } };
 let connectionsCount = 0;
 
 /** The leader's end of one proxy connection. Starts each partition's calls in the order in which they arrive. */
@@ -156,12 +158,7 @@ export class ServedGateway {
     else if (call.method === 'select')
       calls.call<KeyRead | undefined>(
         (port, done) => port.select(handle, call.query, done),
-        (result) =>
-          this.#onRead(
-            call,
-            result,
-            (read) => read && { ...read, batches: read.batches && { ...read.batches, parts: undefined } },
-          ),
+        (result) => this.#onRead(call, result, keyReadHeaderOf),
       );
   }
 

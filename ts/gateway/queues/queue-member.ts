@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@millrace/common/async';
+import { slicesOf } from '@millrace/common/collections';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import {
@@ -18,10 +19,13 @@ import {
   type ShareMember,
 } from '../../model/groups/share-records.js';
 import { groupFailure } from '../operations/group-routing.js';
+import { partitionsPerRequestMax } from '../operations/groups.js';
+import { resolveOffsets } from '../operations/list-offsets.js';
 import type { Operations } from '../operations/operations.js';
 import type { Start } from '../partitions/start.js';
+import { mapBoundedAsync } from '../requests/map-bounded.js';
 import { inRequest } from '../requests/queue.js';
-import { type EnsuredOffsets, ensureStartOffsets } from './start-offsets.js';
+import { configuredStart } from '../share/durable-state.js';
 
 export type QueuePorts = Pick<Operations, 'leaders' | 'groupRouting' | 'routing' | 'clock' | 'shares'>;
 
@@ -228,10 +232,8 @@ export class QueueMember {
     for (const topic of [...topics.slice(start), ...topics.slice(0, start)].slice(0, extraPartitionsMax)) {
       const route = this.#ports.routing.topic(topic);
       if (route === undefined) continue;
-      const {
-        topicId,
-        partitions: { length },
-      } = route;
+      const { topicId } = route;
+      const { length } = route.partitions;
       const owned = new Set(own.find((each) => each.topicId === topicId)?.partitions);
       const candidates = Array.from(
         { length: Math.min(length, owned.size + room) },
@@ -265,4 +267,50 @@ export function leaveShareGroup({ groupRouting }: QueuePorts, member: ShareMembe
       resolve(isGone ? undefined : groupFailure(left.error));
     }),
   );
+}
+
+interface EnsuredOffsets {
+  /** The partitions that now have a start offset. */
+  readonly ready: readonly SharedPartition[];
+  /** Why some partitions still have no start offset. `undefined` if all have one. */
+  readonly failure: Failure | undefined;
+}
+
+/**
+ * Gives a share group a start offset in those of the partitions where it has none. A partition's leader would do that only at the
+ * first fetch, and from the group's config.
+ */
+async function ensureStartOffsets(
+  { leaders, groupRouting, routing, clock }: QueuePorts,
+  groupId: string,
+  start: Start | undefined,
+  topics: readonly NamedPartitions[],
+): Promise<EnsuredOffsets> {
+  const ready: SharedPartition[] = [];
+  const config = routing.view.groupConfigOf(groupId);
+  const failures = await mapBoundedAsync(
+    topics.flatMap(split),
+    async ({ topic, topicId, partitions }): Promise<Failure | undefined> => {
+      const at = start ?? configuredStart(config, routing.topic(topic), clock.wallMs());
+      const listed = await resolveOffsets(leaders, { topic, partitions, at, isolation: config.workerIsolationLevel });
+      if (!listed.ok) return listed.error;
+      if (listed.value.topicId !== topicId) return { error: 'stale-topic-id' };
+      const found = listed.value.offsets;
+      const offsets = found.flatMap(({ partition, result }) =>
+        result.ok ? [{ topic, topicId, partition, startOffset: result.value.offset }] : [],
+      );
+      const [unlisted] = found.flatMap(({ result }) => (result.ok ? [] : [result.error]));
+      return new Promise((resolve) =>
+        groupRouting.forward('alterShareOffsets', { groupId, offsets, isOnlyMissing: true }, (stored) => {
+          if (stored.ok) for (const { partition } of offsets) ready.push({ topicId, partition });
+          resolve(stored.ok ? unlisted : groupFailure(stored.error));
+        }),
+      );
+    },
+  );
+  return { ready, failure: failures.find((failure) => failure !== undefined) };
+}
+
+function split({ partitions, ...topic }: NamedPartitions): readonly NamedPartitions[] {
+  return slicesOf(partitions, partitionsPerRequestMax).map((slice) => ({ ...topic, partitions: slice }));
 }

@@ -70,7 +70,7 @@ const renewDisabled: Failure = {
 /** The share partitions of the shard on this thread. Each is opened by its first fetch. Serves the gateways of all nodes. */
 export class SharePartitions implements ShareHost {
   readonly #ports: SharePartitionsPorts;
-  readonly #limits: HostLimits;
+
   /** By group ID and then by `partitionKeyOf`, so that a long ID is not copied into every key. */
   readonly #groups = new Map<string, Map<string, SharePartition>>();
   readonly #totals: ShardTotals = { members: { count: 0 }, errors: { length: 0 } };
@@ -85,7 +85,6 @@ export class SharePartitions implements ShareHost {
 
   constructor(ports: SharePartitionsPorts) {
     this.#ports = ports;
-    this.#limits = ports.limits;
   }
 
   get count(): number {
@@ -132,12 +131,9 @@ export class SharePartitions implements ShareHost {
     }
     let { recordsMax, sizeMax } = limits;
     let index = 0;
-    const next = (): void => {
+    const next = () => {
       const each = ready[index++];
-      if (each === undefined || recordsMax <= 0 || sizeMax <= 0) {
-        done(ok(fetched));
-        return;
-      }
+      if (each === undefined || recordsMax <= 0 || sizeMax <= 0) return done(ok(fetched));
       each.partition.acquire(memberId, { ...limits, recordsMax, sizeMax }, (result) => {
         if (!result.ok) fail(each.key, result.error);
         else if (result.value !== undefined) {
@@ -156,7 +152,7 @@ export class SharePartitions implements ShareHost {
     const waitKey = `${groupId.length} ${groupId}${memberId}`;
     this.#waits.get(waitKey)?.(ok(false));
     const cost = costOfWait(groupId, keys);
-    if (this.#waitsCost + cost > this.#limits.waitsCostMax) {
+    if (this.#waitsCost + cost > this.#ports.limits.waitsCostMax) {
       done(overloaded);
       return;
     }
@@ -219,7 +215,7 @@ export class SharePartitions implements ShareHost {
   #open({ groupId, memberId }: ShareMember, shared: SharedPartition): Result<SharePartition, Failure> {
     if (this.#isClosed) return shuttingDown;
     const existing = this.#find(groupId, shared);
-    if (this.#totals.members.count >= this.#limits.membersMax && existing?.knows(memberId) !== true) return this.#reject();
+    if (this.#totals.members.count >= this.#ports.limits.membersMax && existing?.knows(memberId) !== true) return this.#reject();
     if (existing !== undefined) return ok(existing);
     const { routing, shard } = this.#ports;
     const topic = routing.view.topicById(shared.topicId);
@@ -227,14 +223,14 @@ export class SharePartitions implements ShareHost {
     // The caller's view may be ahead of this thread's.
     if (found === undefined || (found.ok && found.value.route.shard !== shard)) return failed({ error: 'leader-not-available' });
     if (!found.ok) return found;
-    if (this.#partitionsCost + costOfPartition(groupId) > this.#limits.partitionsMax) return this.#reject();
+    if (this.#partitionsCost + costOfPartition(groupId) > this.#ports.limits.partitionsMax) return this.#reject();
     return ok(this.#add(groupId, partitionKeyOf(shared), found.value));
   }
 
   #reject(): typeof overloaded {
     const text =
       'a shard has no memory for more share partitions or members, so some queues get no records; raise --memory or add nodes';
-    if (!this.#hasLoggedLimit) this.#ports.log.info({ shard: this.#ports.shard, ...this.#limits }, text, text);
+    if (!this.#hasLoggedLimit) this.#ports.log.info({ shard: this.#ports.shard, ...this.#ports.limits }, text, text);
     this.#hasLoggedLimit = true;
     return overloaded;
   }

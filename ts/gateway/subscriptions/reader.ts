@@ -350,26 +350,14 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   }
 
   #onReadFailed(failure: Failure): void {
-    if (failure.error === 'offset-out-of-range') {
-      this.#handleOutOfRange();
-      return;
-    }
-    if (failure.error === 'remote-read-pending') {
-      this.#pause(0);
-      return;
-    }
-    const { routed } = this.#feed;
-    if (isAtFollower(routed) && failure.error !== 'overloaded') {
+    if (failure.error === 'offset-out-of-range') this.#handleOutOfRange();
+    else if (failure.error === 'remote-read-pending') this.#pause(0);
+    else if (isAtFollower(this.#feed.routed) && failure.error !== 'overloaded') {
       // The leader may be able to read what this replica cannot.
-      if (!isLeaderFailure(failure)) this.#ports.followerReads.avoid(routed);
+      if (!isLeaderFailure(failure)) this.#ports.followerReads.avoid(this.#feed.routed);
       this.#waitForLeader(failure);
-      return;
-    }
-    if (isLeaderFailure(failure) || !this.#mayRetry(failure)) {
-      this.fail(failure);
-      return;
-    }
-    this.#pause();
+    } else if (isLeaderFailure(failure) || !this.#mayRetry(failure)) this.fail(failure);
+    else this.#pause();
   }
 
   #pause(delayMs = retryMs): void {

@@ -1,4 +1,5 @@
 import { failed, ok, type Result } from '@millrace/common/result';
+import { mapStepwise } from '@millrace/common/stepwise';
 import { type Failure, retryOf } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
@@ -7,8 +8,7 @@ import { isLeaderFailure, leaderWaitMs } from '../partitions/leader-waits.js';
 import type { Routing } from '../partitions/routing.js';
 import type { Divergence, Start } from '../partitions/start.js';
 import type { Deadline } from '../requests/deadlines.js';
-import { mapInSteps } from '../requests/map-bounded.js';
-import { onPartitions, runningQueue } from '../requests/queue.js';
+import { onPartitions, runInSteps, runningQueue } from '../requests/queue.js';
 import type { Flow } from './backpressure.js';
 import type { CursorEventTarget } from './cursors.js';
 import type { Outlet } from './outlet.js';
@@ -78,6 +78,7 @@ export interface SubscriptionOwner {
   onSubscriptionClosed(subscription: OpenSubscription): void;
 }
 
+const repeatedPartition: Failure = { error: 'invalid-request', message: 'the request lists a partition more than once' };
 const cancelled: Failure = { error: 'invalid-request', message: 'the subscription was cancelled before it started' };
 
 /** Returns the id of the native subscription, whose events go to `target`. */
@@ -187,11 +188,8 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
   }
 
   #openNow(request: SubscribeRequest, topic: TopicRoute, requested: readonly RequestedPartition[]): void {
-    if (new Set(requested.map(({ partition }) => partition)).size < requested.length) {
-      this.#failStart({ error: 'invalid-request', message: 'the request lists a partition more than once' });
-      return;
-    }
-    const failure = this.#openAll(request, topic, requested);
+    const hasRepeats = new Set(requested.map(({ partition }) => partition)).size < requested.length;
+    const failure = hasRepeats ? repeatedPartition : this.#openAll(request, topic, requested);
     if (failure !== undefined) {
       this.#failStart(failure);
       return;
@@ -199,14 +197,7 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
     this.#named = request.partitions;
     this.#starting = new Set(this.#readers);
     if (this.#readers.length === 0) this.#start();
-    else
-      this.#owner.ports.leaders.inRound(() =>
-        mapInSteps(
-          [...this.#readers],
-          (reader) => reader.open(),
-          () => undefined,
-        ),
-      );
+    else this.#owner.ports.leaders.inRound(() => runInSteps(mapStepwise([...this.#readers], (reader) => reader.open())));
   }
 
   advance(): void {
@@ -214,11 +205,7 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
   }
 
   flush(): void {
-    mapInSteps(
-      [...this.#readers],
-      (reader) => reader.flush(),
-      () => undefined,
-    );
+    runInSteps(mapStepwise([...this.#readers], (reader) => reader.flush()));
   }
 
   push(push: Push): void {
@@ -318,15 +305,9 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
   /** Called when this topic has changed in the cluster view. */
   onTopicChanged(): void {
     const topic = this.#owner.routing.topic(this.name);
-    if (topic === undefined) {
-      this.#onDeleted();
-      return;
-    }
-    if (topic.topicId !== this.#topicId) {
-      this.#onRecreated(topic);
-      return;
-    }
-    if (this.#includesNew && this.isStarted) this.#addNew(topic);
+    if (topic === undefined) this.#onDeleted();
+    else if (topic.topicId !== this.#topicId) this.#onRecreated(topic);
+    else if (this.#includesNew && this.isStarted) this.#addNew(topic);
   }
 
   #start(): void {

@@ -41,13 +41,12 @@ import { ConnectionSubscriptions, type Subscriber, type Subscriptions } from '..
 import type { Tables } from '../tables/tables.js';
 import { closeCodes } from './frames.js';
 import { ConnectionIdentity, type IdentityEvents } from './identity.js';
-import { toJoinGroup, toJoinQueue } from './messages/access-rules.js';
+import { type RequestName, toJoinGroup, toJoinQueue } from './messages/access-rules.js';
 import { quotaOfOperation } from './messages/admin.js';
-import { wireEvent } from './messages/event.js';
 import { wireMemberEvent } from './messages/group-members.js';
 import { type MessageContext, tooMuchUnread, wireError } from './messages/handler.js';
-import type { RequestName } from './messages/names.js';
 import { type AppendResult, wireResult } from './messages/produce.js';
+import { wireEvent } from './messages/subscribe.js';
 import { dispatchRequest } from './messages/table.js';
 import type { Flushable, ResponseBatcher } from './response-batcher.js';
 import { closeCodeOf, type Incoming, protocolVersion, Session, type Verdict } from './session.js';
@@ -308,11 +307,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   abort(failure: Failure): void {
     const { host: address, name: principal, subject } = this.principal;
-    if (!this.#session.isClosing)
-      this.#ports.log.info(
-        { address, principal, subject, reason: failure.message ?? failure.error },
-        'WebSocket connection closed',
-      );
+    const reason = failure.message ?? failure.error;
+    if (!this.#session.isClosing) this.#ports.log.info({ address, principal, subject, reason }, 'WebSocket connection closed');
     this.#applyVerdict(this.#session.onAborted(failure));
   }
 
@@ -603,17 +599,13 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   respondWithBatches(requestId: number, reply: Draft<FetchResponse>, batches: Batches | undefined): void {
-    if (batches === undefined) {
-      this.respond(requestId, { fetch: reply });
-      return;
+    if (batches === undefined) this.respond(requestId, { fetch: reply });
+    else if (!this.canSend(batches.size)) this.fail(requestId, tooMuchUnread);
+    else {
+      this.#onResponded(requestId);
+      this.#throttle?.chargeSent(batches.size);
+      this.#sendFrame(withBatches(fetchReplyFrame(requestId, reply, batches.size), batches));
     }
-    if (!this.canSend(batches.size)) {
-      this.fail(requestId, tooMuchUnread);
-      return;
-    }
-    this.#onResponded(requestId);
-    this.#throttle?.chargeSent(batches.size);
-    this.#sendFrame(withBatches(fetchReplyFrame(requestId, reply, batches.size), batches));
   }
 
   onEvent(event: SubscriberEvent): void {

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { failed, ok, type Result } from '@millrace/common/result';
 
 // Encodes server-to-client WebSocket frames (RFC 6455) and parses Close payloads. Client frames are delimited in
@@ -61,16 +62,4 @@ export function readClose(payload: Uint8Array): Result<number, number> {
 function isSendableCode(code: number): boolean {
   if (code >= 3000) return code < 5000;
   return (code >= 1000 && code <= 1003) || (code >= 1007 && code <= 1014);
-}
-
-const strict = new TextDecoder('utf-8', { fatal: true });
-
-function isUtf8(bytes: Uint8Array): boolean {
-  try {
-    // Decode a copy, because some decoders reject shared memory.
-    strict.decode(bytes.slice());
-    return true;
-  } catch {
-    return false;
-  }
 }

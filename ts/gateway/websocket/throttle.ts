@@ -5,7 +5,7 @@ import type { ByteQuota, QuotaCounts, QuotaDelay } from '../quotas/client-meter.
 import type { ConnectionQuota } from '../quotas/connection-quota.js';
 import { runInSteps, watchRequest } from '../requests/queue.js';
 import type { PushQuota } from '../subscriptions/backpressure.js';
-import type { RequestName } from './messages/names.js';
+import type { RequestName } from './messages/access-rules.js';
 
 export interface MessageThrottlePorts {
   readonly clock: Clock;

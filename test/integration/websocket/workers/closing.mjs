@@ -36,8 +36,10 @@ if (isMainThread) {
   const { UwsHttpServer } = await import(new URL('http/uws-server.js', dist).href);
   /** @type {typeof import('../../../../ts/gateway/http/relayed-clients.js')} */
   const { RelayedClients } = await import(new URL('http/relayed-clients.js', dist).href);
+  /** @type {typeof import('../../../../ts/gateway/http/server.js')} */
+  const { HttpDispatcher } = await import(new URL('http/server.js', dist).href);
   const body = new Uint8Array(20 << 20);
-  /** @type {ConstructorParameters<typeof UwsHttpServer>[0]} */
+  /** @type {ConstructorParameters<typeof HttpDispatcher>[0]} */
   const ports = {
     bodySizeMax: 1000,
     bodiesSizeMax: 2 ** 32,
@@ -62,7 +64,7 @@ if (isMainThread) {
   };
   const { default: library } = await import('uWebSockets.js');
   const clients = new RelayedClients();
-  const server = new UwsHttpServer(ports, socketPath, clients, library);
+  const server = new UwsHttpServer(new HttpDispatcher(ports), socketPath, clients, library);
   await server.listen();
   parentPort?.once('message', () => {
     server.close();

@@ -1,13 +1,15 @@
-import { ok } from '@millrace/common/result';
+import { failed, ok } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import { type DepartureRequest, metadataVersions } from '../../../model/cluster.js';
 import { driveProblems, isIsolated, linkProblems } from '../../../model/cluster-health.js';
 import { withGatewaysFor } from '../../../model/config/listeners.js';
+import { allNodes } from '../../../model/config/node-configs.js';
+import { describeNodeSettings } from '../../../model/config/node-settings.js';
 import { describeDrive } from '../../../model/drives.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
 import { ofVisibleTopics, visibleCluster, visibleDamage } from '../../authorization/web-rules.js';
-import { electLeaders } from '../../operations/elect-leaders.js';
 import { describeCluster } from '../../operations/metadata.js';
-import { type AdminContext, type AdminHandlers, audited, invalid, mapped, partitionResults } from './handler.js';
+import { type AdminContext, type AdminHandlers, audited, invalid, mapped, partitionResults, toConfigChange } from './handler.js';
 import { topicSummaries } from './topics.js';
 
 function setDeparture({ operations, access }: AdminContext, change: string, request: DepartureRequest) {
@@ -18,6 +20,9 @@ function setDeparture({ operations, access }: AdminContext, change: string, requ
 function scrub({ operations, access }: AdminContext, starts: boolean) {
   return mapped(operations.nodeCommands.scrub(starts), (nodes) => ({ nodes: visibleDamage(access, nodes) }));
 }
+
+/** The request may be forwarded to the controller, so its size is bounded here. */
+const electedPartitionsMax = 10_000;
 
 const ifAny = (driveProblems: readonly string[]) => (driveProblems.length > 0 ? { driveProblems } : {});
 
@@ -69,8 +74,14 @@ export const clusterHandlers = {
   getLogLevel: (_, { operations }) => ok({ level: operations.node.logLevel() }),
   setLogLevel: (request, { operations, access }) =>
     mapped(audited(access, 'set-log-level', request, operations.nodeCommands.setLogLevel(request.level)), () => request),
-  electLeaders: ({ type: kind = 'preferred', partitions }, { operations, access }) =>
-    mapped(electLeaders(operations, access, { kind, ...(partitions && { partitions }) }), partitionResults),
+  electLeaders({ type: kind = 'preferred', partitions }, { operations, access }) {
+    if ((partitions?.length ?? 0) > electedPartitionsMax) {
+      const message = `an election request may name at most ${electedPartitionsMax} partitions; name none to include all`;
+      return failed({ error: 'limit-exceeded', message });
+    }
+    const commands = auditedCommands(operations.commands, access);
+    return mapped(commands.electLeaders({ kind, ...(partitions && { partitions }) }), partitionResults);
+  },
   checkStop({ nodes, rack, ignoreTopics }, { operations, access }) {
     if (nodes !== undefined && !/^\d{1,10}(,\d{1,10})*$/.test(nodes))
       return invalid('nodes must be node IDs, separated by commas');
@@ -89,4 +100,12 @@ export const clusterHandlers = {
   removeNode: ({ node }, context) => setDeparture(context, 'remove-node', { nodeId: node, departure: 'removing' }),
   describeScrub: (_, context) => scrub(context, false),
   startScrub: (_, context) => audited(context.access, 'start-scrub', {}, scrub(context, true)),
+  describeSettings(request, { operations: { node, routing, commands } }) {
+    const { node: nodeId = routing.view.nodeId } = request;
+    const isOwn = nodeId === routing.view.nodeId;
+    const local = isOwn ? ok({ settings: node.settings, logLevel: node.logLevel() }) : commands.describeLocalSettings(nodeId);
+    return mapped(local, (found) => ({ nodeId, settings: describeNodeSettings(nodeId, found, routing.view) }));
+  },
+  alterSettings: ({ node = allNodes, validateOnly = false, ...change }, { operations, access }) =>
+    auditedCommands(operations.commands, access).alterNodeConfigs(node, toConfigChange(change), validateOnly),
 } satisfies Partial<AdminHandlers>;

@@ -95,11 +95,7 @@ async function outcomeOf(
     return ok(batch === undefined ? 'unknown' : batch.header.recordsCount === 0 ? 'aborted' : 'committed');
   }
   const producers = await new Promise<Result<readonly KnownProducer[], Failure>>((resolve) =>
-    context.operations.leaders.withLeader<readonly KnownProducer[]>(
-      place,
-      ({ calls, route }, done) => calls.call((port, onResult) => port.producers(route.handle, onResult), done),
-      resolve,
-    ),
+    context.operations.transactions.producersOf(place, resolve),
   );
   if (!producers.ok) return producers;
   const start = producers.value.find((each) => each.producerId === producerId)?.transactionStart;

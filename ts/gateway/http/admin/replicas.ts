@@ -2,6 +2,7 @@ import { failed } from '@millrace/common/result';
 import type { PartitionTarget } from '@millrace/protocol/admin/reassignment';
 import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 import { shardMovesMax } from '../../../model/shard-moves.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
 import { ofVisibleTopics } from '../../authorization/web-rules.js';
 import {
   describeReassignments,
@@ -68,4 +69,20 @@ export const replicaHandlers = {
     const moving = audited(access, 'move-to-shards', { movesCount: moves.length }, operations.commands.moveToShards(moves));
     return mapped(moving, () => ({ moves }));
   },
+  describeDrives: (_, { operations, access }) =>
+    mapped(operations.commands.describeDrives(), (drives) => ({
+      drives: drives.map((drive) => ({ ...drive, onlyCopies: ofVisibleTopics(access, drive.onlyCopies) })),
+    })),
+  planDriveMoves: ({ node }, { operations, access }) =>
+    mapped(operations.commands.planDriveMoves(node), (moves) => ({ moves: ofVisibleTopics(access, moves) })),
+  drainDrive: (request, { operations, access }) =>
+    mapped(audited(access, 'drain-drive', request, operations.commands.drainDrive(request)), () => ({
+      isDraining: request.isDraining,
+    })),
+  abandonDrive: (request, { operations, access }) =>
+    mapped(audited(access, 'abandon-drive', request, operations.commands.abandonDrive(request)), (replicasCount) => ({
+      replicasCount,
+    })),
+  moveToDrives: ({ moves }, { operations, access }) =>
+    mapped(auditedCommands(operations.commands, access).moveToDrives({ moves }), () => ({ moves })),
 } satisfies Partial<AdminHandlers>;

@@ -9,7 +9,6 @@ import { badRequest, encodedJson, failure, json } from '../responses.js';
 import type { Route } from '../route.js';
 import { backupHandlers } from './backups.js';
 import { clusterHandlers } from './cluster.js';
-import { driveHandlers } from './drives.js';
 import { followingHandlers } from './following.js';
 import { groupHandlers } from './groups.js';
 import type { AdminContext, AdminHandlers } from './handler.js';
@@ -19,16 +18,15 @@ import { recordHandlers } from './records.js';
 import { replicaHandlers } from './replicas.js';
 import { scheduleHandlers } from './schedule.js';
 import { securityHandlers } from './security.js';
-import { settingHandlers } from './settings.js';
 import { topicHandlers } from './topics.js';
 import { findProblem } from './validation.js';
 
 const handlers: AdminHandlers = {
   ...clusterHandlers,
   ...historyHandlers,
-  ...settingHandlers,
+
   ...replicaHandlers,
-  ...driveHandlers,
+
   ...topicHandlers,
   ...recordHandlers,
   ...scheduleHandlers,

@@ -42,16 +42,8 @@ export function findProblem(schema: JsonSchema, value: unknown, path = ''): stri
 /** Completes the sentence "x must be …". */
 function expected(given: JsonSchema): string {
   // Converting to JSON gives the documented schema of a value that is `checkedByHandler`.
-  const {
-    type,
-    enum: choices,
-    anyOf,
-    required,
-    minItems,
-    minLength,
-    maxLength,
-    minimum,
-  }: JsonSchema = JSON.parse(JSON.stringify(given));
+  const documented: JsonSchema = JSON.parse(JSON.stringify(given));
+  const { type, enum: choices, anyOf, required, minItems, minLength, maxLength, minimum } = documented;
   if (choices !== undefined) return `one of ${choices.join(', ')}`;
   if (anyOf !== undefined) return anyOf.map(expected).join(', or ');
   const range = minimum === undefined ? '' : ` from ${minimum === Number.MIN_SAFE_INTEGER ? '-(2^53 - 1)' : minimum} to 2^53 - 1`;

@@ -5,7 +5,7 @@ import { ok, type Result } from '@millrace/common/result';
 import type { TopicVolume } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
 import type { FoundOffset, TopicRoute } from '../../../model/ports.js';
-import { type ListedOffsets, listOffsets } from '../../operations/list-offsets.js';
+import { type ListedOffsets, resolveOffsets } from '../../operations/list-offsets.js';
 import type { RouteContext } from '../route.js';
 import { clockSkewMsMax } from './search.js';
 
@@ -34,7 +34,7 @@ export async function countVolume(
     );
   const request = { topic: topic.name, partitions: wanted.slice(0, partitionsMax), at: { at: 'end' }, isolation } as const;
   const [ends, ...firsts] = await Promise.all([
-    new Promise<Result<ListedOffsets, Failure>>((done) => listOffsets(leaders, request, done)),
+    resolveOffsets(leaders, request),
     ...request.partitions.map((partition) => find(partition, 0)),
   ]);
   if (!ends.ok) return ends;

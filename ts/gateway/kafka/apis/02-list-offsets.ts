@@ -90,22 +90,11 @@ function find(
 
 function findIn(routed: RoutedPartition, partition: PartitionRequest, isolation: Isolation, report: Report): void {
   const { partitionIndex, timestamp } = partition;
-  if (timestamp === maxTimestamp) newestRecord(routed, isolation, (result) => report(foundResponse(partitionIndex, result)));
-  else if (timestamp >= 0) findByTime(routed, timestamp, isolation, (result) => report(foundResponse(partitionIndex, result)));
-  else describe(routed, (result) => report(boundaryResponse(partition, isolation, result)));
-}
-
-function findByTime(
-  { calls, route }: RoutedPartition,
-  timestampMs: number,
-  isolation: Isolation,
-  done: (found: Result<FoundOffset | undefined, Failure>) => void,
-) {
-  calls.find(route.handle, timestampMs, isolation, done);
-}
-
-function describe({ calls, route }: RoutedPartition, done: (result: Result<PartitionDescription, Failure>) => void): void {
-  calls.describe(route.handle, done);
+  const { calls, route } = routed;
+  const onFound = (result: Result<FoundOffset | undefined, Failure>) => report(foundResponse(partitionIndex, result));
+  if (timestamp === maxTimestamp) newestRecord(routed, isolation, onFound);
+  else if (timestamp >= 0) calls.find(route.handle, timestamp, isolation, onFound);
+  else calls.describe(route.handle, (result) => report(boundaryResponse(partition, isolation, result)));
 }
 
 /** Finding no record at or after the timestamp is not an error. The offset and timestamp are then reported as unknown. */

@@ -4,7 +4,6 @@ import { isInternalTopic, offsetsTopic, transactionsTopic } from '@millrace/prot
 import { type Decoded, type Encodable, mapLazily, noTopicId } from '@millrace/protocol/kafka/field';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { actions } from '@millrace/protocol/security/actions';
-import { topicNameError } from '@millrace/protocol/topic-name';
 import type { ClusterView, PartitionRoute, TopicRoute } from '../../../model/ports.js';
 import type { InternalTopic } from '../../operations/internal-topic.js';
 import { mapBounded, mapInSteps } from '../../requests/map-bounded.js';
@@ -12,7 +11,7 @@ import { Brokers } from '../brokers.js';
 import { authorizedClusterOperations, authorizedOperationsOn } from './authorized.js';
 import { distinct } from './distinct.js';
 import { apiHandler, codeOf, type RequestContext } from './handler.js';
-import { partitionMetadata } from './partitions.js';
+import { noTopicNamed, partitionMetadata } from './partitions.js';
 
 /** The result of looking up one requested topic. */
 interface TopicLookup {
@@ -128,12 +127,6 @@ function isControllerOutage({ error }: Failure): boolean {
 
 function noTopicOf(topicId: TopicId): Failure {
   return topicId === noTopicId ? { error: 'invalid-request' } : { error: 'stale-topic-id' };
-}
-
-/** Reports an illegal name as invalid, so that the client does not wait for a topic that can never exist. */
-function noTopicNamed(name: string): Failure {
-  const isValidName = isInternalTopic(name) || topicNameError(name) === undefined;
-  return { error: isValidName ? 'unknown-topic' : 'invalid-topic' };
 }
 
 /** The first version of Metadata in which a topic's name may be null. */

@@ -9,14 +9,7 @@ export function apiVersionsHandler(others: readonly ApiHandler[]): ApiHandler {
     respond({ errorCode: 0, apiKeys, ...featuresOf(operations.routing.view) }),
   );
   const apiKeys = [...others, own]
-    .map(
-      ({
-        api: {
-          key: apiKey,
-          advertised: [minVersion, maxVersion],
-        },
-      }) => ({ apiKey, minVersion, maxVersion }),
-    )
+    .map(({ api: { key, advertised } }) => ({ apiKey: key, minVersion: advertised[0], maxVersion: advertised[1] }))
     .sort((a, b) => a.apiKey - b.apiKey);
   return own;
 }

@@ -57,10 +57,7 @@ export const leaveGroupHandler = apiHandler(leaveGroup, ({ operations }, { group
   }));
   const leaving = version < batchedFrom ? [{ memberId }] : named;
   operations.groups.send('leave', { groupId, members: leaving }, (result) => {
-    if (!result.ok) {
-      respond({ errorCode: groupCode(result.error.error), members: [] });
-      return;
-    }
+    if (!result.ok) return respond({ errorCode: groupCode(result.error.error), members: [] });
     const memberResults = result.value.members.map(({ memberId, instanceId = null, error }) => {
       return { memberId, groupInstanceId: instanceId, errorCode: groupCode(error) };
     });

@@ -3,7 +3,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import { mapNested } from '@millrace/common/stepwise';
 import { replicationFactorOf } from '@millrace/protocol/admin/reassignment';
-import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { type Decoded, mapLazily } from '@millrace/protocol/kafka/field';
 import {
@@ -14,7 +13,6 @@ import {
 } from '@millrace/protocol/kafka/schema/configs';
 import { type Action, actions, toSetGroupConfigs } from '@millrace/protocol/security/actions';
 import { listOf, storedKey } from '@millrace/protocol/topic-config';
-import { topicNameError } from '@millrace/protocol/topic-name';
 import { allNodes, nodeConfigNameOf, notDynamicMessage } from '../../../model/config/node-configs.js';
 import { describeNodeSettings } from '../../../model/config/node-settings.js';
 import type { ConfigChange } from '../../../model/config/topic-changes.js';
@@ -33,13 +31,15 @@ import {
 } from './config-entries.js';
 import { distinct } from './distinct.js';
 import { apiHandler, type Outcome, outcomeOf, type RequestContext, rejected, succeeded } from './handler.js';
+import { noTopicNamed } from './partitions.js';
 
 type Request = Decoded<typeof describeConfigs.request.fields>;
 type DescribedResource = Request['resources'][number];
 type ConfigLookup = Outcome & { readonly configs: readonly ConfigEntry[] };
 
+const resourceKey = ({ resourceType, resourceName }: Omit<Resource, 'configs'>) => `${resourceType} ${resourceName}`;
+
 export const describeConfigsHandler = apiHandler(describeConfigs, function* ({ operations, access }, request, respond) {
-  const resourceKey = ({ resourceType, resourceName }: DescribedResource) => `${resourceType} ${resourceName}`;
   const { items: resources } = yield* distinct(request.resources, resourceKey);
   const results = mapLazily(resources, (resource) => {
     const denial = access.check(describeActionOn(resource));
@@ -97,8 +97,7 @@ function topicConfigs({ routing }: RequestContext['operations'], name: string, r
   const replicasCount = replicationFactorOf(routing.topic(name)?.partitions[0] ?? { replicas: [0] });
   if (configs !== undefined)
     return { ...succeeded, configs: topicEntries(configs, routing.view.topicDefaults, replicasCount, requested) };
-  const fault = isInternalTopic(name) ? undefined : topicNameError(name);
-  return { ...outcomeOf({ error: fault === undefined ? 'unknown-topic' : 'invalid-topic' }), configs: [] };
+  return { ...outcomeOf(noTopicNamed(name)), configs: [] };
 }
 
 /** An empty name requests the cluster-wide dynamic broker defaults. */
@@ -136,7 +135,6 @@ function* alterResources<R extends Resource>(
   { resources, validateOnly }: { readonly resources: readonly R[]; readonly validateOnly: boolean },
   changeOf: (resource: R) => Result<ConfigChange, Outcome>,
 ) {
-  const resourceKey = ({ resourceType, resourceName }: R) => `${resourceType} ${resourceName}`;
   const { duplicates } = yield* distinct(resources, resourceKey);
   const checked = yield* mapNested(resources, function* (resource) {
     const [duplicateKey] = (yield* distinct(resource.configs, ({ name }) => name)).duplicates;

@@ -14,10 +14,8 @@ const ownMemberIdFrom = 1;
 
 export const consumerGroupHeartbeatHandler = apiHandler(consumerGroupHeartbeat, (context, request, respond, version) => {
   const { groupId, memberId, memberEpoch, rebalanceTimeoutMs } = request;
-  if (groupId === '' || (memberId === '' && version >= ownMemberIdFrom)) {
-    respond(emptyIdError(groupId === '' ? 'GroupId' : 'MemberId'));
-    return;
-  }
+  if (groupId === '' || (memberId === '' && version >= ownMemberIdFrom))
+    return respond(emptyIdError(groupId === '' ? 'GroupId' : 'MemberId'));
   const heartbeat = {
     groupId,
     memberId,

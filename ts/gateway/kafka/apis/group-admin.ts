@@ -59,7 +59,7 @@ function prepare(
   done: (find: (key: string) => Found) => void,
 ): void {
   if (keyType !== keyTypes.group && keyType !== keyTypes.transaction) {
-    done(() => unknownType(keyType));
+    done(() => errorResult(kafkaErrors.INVALID_REQUEST.code, `Unsupported coordinator key type ${keyType}.`));
     return;
   }
   const isGroup = keyType === keyTypes.group;
@@ -89,10 +89,6 @@ const noGroupLeader = notAvailable('The partition of __consumer_offsets that sto
 
 function errorResult(errorCode: number, errorMessage: string): Found {
   return { nodeId: -1, host: '', port: -1, errorCode, errorMessage };
-}
-
-function unknownType(keyType: number): Found {
-  return errorResult(kafkaErrors.INVALID_REQUEST.code, `Unsupported coordinator key type ${keyType}.`);
 }
 
 const missingIsErrorFrom = 6;
@@ -145,10 +141,7 @@ export const listGroupsHandler = apiHandler(listGroups, ({ operations, access },
   if (filtersCount > filtersLengthMax || [...statesFilter, ...typesFilter].join().length > filtersLengthMax)
     return respond({ errorCode: kafkaErrors.INVALID_REQUEST.code, groups: [] });
   operations.groups.list({ states: statesFilter, types: typesFilter }, (listed) => {
-    if (!listed.ok) {
-      respond({ errorCode: groupCode(listed.error.error), groups: [] });
-      return;
-    }
+    if (!listed.ok) return respond({ errorCode: groupCode(listed.error.error), groups: [] });
     mapInSteps(
       listed.value,
       ({ groupId, protocolType, state, type }) =>
@@ -170,11 +163,6 @@ export const deleteGroupsHandler = apiHandler(deleteGroups, ({ operations, acces
         done(error);
       });
     },
-    (deleted) => {
-      const results = deleted.map((each, index) => {
-        return { groupId: groupsNames[index] ?? '', errorCode: groupCode(each) };
-      });
-      respond({ results });
-    },
+    (errors) => respond({ results: groupsNames.map((groupId, index) => ({ groupId, errorCode: groupCode(errors[index]) })) }),
   );
 });

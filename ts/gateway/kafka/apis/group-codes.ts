@@ -43,6 +43,11 @@ export function topicForResponse({ name, topicId = noTopicId }: NamedTopic): {
   return { name, topicId };
 }
 
+/** Pairs a topic's requested partitions with their outcomes. */
+export function partitionCodes(partitions: readonly { readonly partition: number }[], errors: readonly PartitionError[] = []) {
+  return partitions.map(({ partition }, index) => ({ partitionIndex: partition, errorCode: groupCode(errors[index]) }));
+}
+
 interface RequestedCommit {
   readonly partitionIndex: number;
   readonly committedOffset: number;

@@ -14,7 +14,7 @@ import { gatherBounded } from '../../requests/map-bounded.js';
 import { runInSteps } from '../../requests/queue.js';
 import { AuthorizedItems, errorPerPartition, topicDenial } from './authorized.js';
 import { distinct, distinctPartitions } from './distinct.js';
-import { groupCode, orUndefined, partitionCommitOf, topicForResponse, topicFromRequest } from './group-codes.js';
+import { groupCode, orUndefined, partitionCodes, partitionCommitOf, topicForResponse, topicFromRequest } from './group-codes.js';
 import { apiHandler, type RequestContext } from './handler.js';
 
 /** The last version of OffsetCommit whose request has the field `retentionTimeMs`. */
@@ -45,9 +45,7 @@ export const offsetCommitHandler = apiHandler(offsetCommit, function* (context, 
     respond({
       topics: mapLazily(topics, (topic, at) => ({
         ...topicForResponse(topic),
-        partitions: topic.partitions.map(({ partition }, index) => {
-          return { partitionIndex: partition, errorCode: groupCode(outcomes[at]?.[index]) };
-        }),
+        partitions: partitionCodes(topic.partitions, outcomes[at]),
       })),
     });
   });
@@ -173,16 +171,11 @@ export const offsetDeleteHandler = apiHandler(offsetDelete, function* ({ operati
   yield* deleteOffsets(operations, { groupId, topics: authorized.allowed }, (deleted) => {
     const details = { group: groupId, topics: authorized.allowed.map(({ name }) => name) };
     access.recordChange('delete-offsets', details, deleted.ok ? undefined : deleted.error.error);
-    if (!deleted.ok) {
-      respond({ errorCode: groupCode(deleted.error.error), topics: [] });
-      return;
-    }
+    if (!deleted.ok) return respond({ errorCode: groupCode(deleted.error.error), topics: [] });
     const errors = authorized.merge(deleted.value, errorPerPartition);
     const outcomes = mapLazily(requested, ({ name, partitions }, at) => ({
       name,
-      partitions: partitions.map(({ partition }, index) => {
-        return { partitionIndex: partition, errorCode: groupCode(errors[at]?.[index]) };
-      }),
+      partitions: partitionCodes(partitions, errors[at]),
     }));
     respond({ errorCode: 0, topics: outcomes });
   });

@@ -1,7 +1,9 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { topicNameError } from '@millrace/protocol/topic-name';
 import type { PartitionRoute } from '../../../model/ports.js';
 import type { Routing } from '../../partitions/routing.js';
 import type { Brokers } from '../brokers.js';
@@ -38,4 +40,10 @@ export function resolveTopicName(routing: Routing, { name, topicId, isById }: To
   if (!isById) return ok(name);
   const topic = routing.view.topicById(topicId);
   return topic === undefined ? failed({ error: 'stale-topic-id' }) : ok(topic.name);
+}
+
+/** Reports an illegal name as invalid, so that the client does not wait for a topic that can never exist. */
+export function noTopicNamed(name: string): Failure {
+  const isValidName = isInternalTopic(name) || topicNameError(name) === undefined;
+  return { error: isValidName ? 'unknown-topic' : 'invalid-topic' };
 }

@@ -37,10 +37,7 @@ import {
 
 export const shareGroupHeartbeatHandler = apiHandler(shareGroupHeartbeat, (context, request, respond) => {
   const { groupId, memberId, memberEpoch, rackId, subscribedTopicNames } = request;
-  if (groupId === '') {
-    respond(emptyIdError('GroupId'));
-    return;
-  }
+  if (groupId === '') return respond(emptyIdError('GroupId'));
   const client = {
     clientId: context.clientId ?? '',
     clientHost: formatClientHost(context.clientHost),
@@ -83,6 +80,9 @@ type Request = Decoded<(typeof shareFetch)['request']['fields']>;
 const recordLimitMode = 1;
 const noop = () => undefined;
 
+const lockMsOf = ({ operations }: RequestContext, { groupId }: ShareSession['member']) =>
+  operations.routing.view.groupConfigOf(groupId).shareRecordLockDurationMs;
+
 export const shareFetchHandler = apiHandler(shareFetch, (context, request, respond) => {
   const start = (): (() => void) | undefined => {
     const { shareSessionEpoch: epoch, forgottenTopicsData } = request;
@@ -102,9 +102,7 @@ export const shareFetchHandler = apiHandler(shareFetch, (context, request, respo
       if (denial !== undefined) return respond({ ...outcomeOf(denial), responses: [], nodeEndpoints: [] });
       const size = fetched.reduce((sum, { result }) => sum + (result.ok ? result.value.batches.length : 0), 0);
       context.throttle?.quota.charge('consumer_byte_rate', size);
-      const acquisitionLockTimeoutMs = context.operations.routing.view.groupConfigOf(
-        member.value.groupId,
-      ).shareRecordLockDurationMs;
+      const acquisitionLockTimeoutMs = lockMsOf(context, member.value);
       respond({ errorCode: 0, acquisitionLockTimeoutMs, ...byTopic(context, partitionResponses(acknowledged, fetched)) });
     });
   };
@@ -201,9 +199,7 @@ export const shareAcknowledgeHandler = apiHandler(shareAcknowledge, (context, re
     const session = context.shareSessions.resolve(member.value, request.shareSessionEpoch);
     if (!session.ok) return respond(sessionError(session.error));
     acknowledge(context, member.value, request, (outcomes) => {
-      const acquisitionLockTimeoutMs = context.operations.routing.view.groupConfigOf(
-        member.value.groupId,
-      ).shareRecordLockDurationMs;
+      const acquisitionLockTimeoutMs = lockMsOf(context, member.value);
       const partitions = outcomes.map((each) => [each, shareErrorOf(each.failure)] as const);
       const finish = () => respond({ errorCode: 0, acquisitionLockTimeoutMs, ...byTopic(context, partitions) });
       if (request.shareSessionEpoch === shareSessionEpochs.close) session.value.end(finish);

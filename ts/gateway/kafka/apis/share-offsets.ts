@@ -168,11 +168,8 @@ export const deleteShareGroupOffsetsHandler = apiHandler(
     const topicIds = topics.map(({ topicId }) => topicId).filter((topicId) => topicId !== noTopicId);
     operations.groups.send('deleteShareOffsets', { groupId: request.groupId, topicIds }, (deleted) => {
       const names = topics.filter(({ topicId }) => topicId !== noTopicId).map(({ topicName }) => topicName);
-      access.recordChange(
-        'delete-offsets',
-        { group: request.groupId, topics: names },
-        deleted.ok ? undefined : deleted.error.error,
-      );
+      const details = { group: request.groupId, topics: names };
+      access.recordChange('delete-offsets', details, deleted.ok ? undefined : deleted.error.error);
       if (!deleted.ok) return respond({ ...groupErrorOf(deleted.error), responses: [] });
       const found = new Set(deleted.value);
       const responses = mapLazily(topics, ({ denial, ...each }) => {

@@ -16,7 +16,6 @@ import {
 import { type Offset, offset as offsetOf } from '@millrace/protocol/offset';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import { checkTopicConfigs } from '@millrace/protocol/topic-config';
-import { topicNameError } from '@millrace/protocol/topic-name';
 import type { Assignments } from '../../../model/config/topic-changes.js';
 import type { NewTopic, TopicRoute } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
@@ -31,7 +30,7 @@ import { distinct } from './distinct.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf, type Outcome, outcomeOf, type RequestContext, rejected, succeeded } from './handler.js';
 import { isLedElsewhere, notLeader, routeIn } from './leadership.js';
-import { partitionMetadata } from './partitions.js';
+import { noTopicNamed, partitionMetadata } from './partitions.js';
 
 type CreateRequest = Decoded<typeof createTopics.request.fields>;
 type TopicToCreate = CreateRequest['topics'][number];
@@ -98,12 +97,9 @@ function newTopicOf(requested: TopicToCreate): Result<NewTopic, Outcome> {
     });
   }
   if (numPartitions !== -1 || replicationFactor !== -1) {
-    return failed(
-      rejected(
-        'INVALID_REQUEST',
-        'Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at the same time.',
-      ),
-    );
+    const message =
+      'Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at the same time.';
+    return failed(rejected('INVALID_REQUEST', message));
   }
   const assignments = assignmentsOf(requested);
   return assignments.ok ? ok({ name, configs: configs.value, assignments: assignments.value }) : assignments;
@@ -189,24 +185,19 @@ const everything = -1;
 
 type DeleteRecordsResponse = Encodable<typeof deleteRecords.response.fields>['topics'][number]['partitions'][number];
 
+function deletionResponse(partitionIndex: number, result: Result<Offset, Failure>): DeleteRecordsResponse {
+  return { partitionIndex, lowWatermark: result.ok ? result.value : -1, errorCode: result.ok ? 0 : codeOf(result.error) };
+}
+
 export const deleteRecordsHandler = apiHandler(deleteRecords, ({ operations, access }, { topics }, respond) => {
   return eachAllowedPartition(
     topics,
     {
       denialOf: ({ name }) => access.check(actions.deleteRecords(name)),
-      denied: ({ partitionIndex }, denial): DeleteRecordsResponse => ({
-        partitionIndex,
-        lowWatermark: -1,
-        errorCode: codeOf(denial),
-      }),
+      denied: ({ partitionIndex }, denial) => deletionResponse(partitionIndex, failed(denial)),
     },
     ({ name }, { partitionIndex, offset }, report: (response: DeleteRecordsResponse) => void) => {
-      const onResult = (result: Result<Offset, Failure>) =>
-        report({
-          partitionIndex,
-          lowWatermark: result.ok ? result.value : -1,
-          errorCode: result.ok ? 0 : codeOf(result.error),
-        });
+      const onResult = (result: Result<Offset, Failure>) => report(deletionResponse(partitionIndex, result));
       const { view } = operations.routing;
       if (isLedElsewhere(view, routeIn(view, name, partitionIndex))) return onResult(failed(notLeader));
       if (offset < everything) return onResult(failed({ error: 'offset-out-of-range' }));
@@ -274,7 +265,7 @@ function pageOf(
     const topic = routing.topic(name);
     const denial = access.check(actions.describeTopic(name));
     if (topic === undefined || denial !== undefined) {
-      topics.push(withoutPartitions(name, denial === undefined ? missingTopicCode(name) : codeOf(denial)));
+      topics.push(withoutPartitions(name, codeOf(denial ?? noTopicNamed(name))));
       continue;
     }
     const partitions = topic.partitions.slice(first, first + left);
@@ -285,11 +276,6 @@ function pageOf(
     if (next < topic.partitions.length) return { topics, nextCursor: { topicName: name, partitionIndex: next } };
   }
   return { topics };
-}
-
-function missingTopicCode(name: string): number {
-  const isValidName = isInternalTopic(name) || topicNameError(name) === undefined;
-  return codeOf({ error: isValidName ? 'unknown-topic' : 'invalid-topic' });
 }
 
 function withPartitions({ name, topicId, partitions }: TopicRoute, brokers: Brokers, nodeId: number): Topic {

@@ -42,20 +42,15 @@ function responseOf(partitionIndex: number, result: Result<readonly KnownProduce
   if (!result.ok) {
     return { partitionIndex, errorCode: codeOf(result.error), errorMessage: messageOf(result.error), activeProducers: [] };
   }
-  const activeProducers = result.value.map(
-    ({ producerId: rawId, producerEpoch, lastSequence, timestampMs: lastTimestamp, coordinatorEpoch, transactionStart }) => {
-      // A client can send any 64-bit producer id.
-      const producerId = Math.min(rawId, Number.MAX_SAFE_INTEGER);
-      return {
-        producerId,
-        producerEpoch,
-        lastSequence,
-        lastTimestamp,
-        coordinatorEpoch,
-        currentTxnStartOffset: transactionStart ?? -1,
-      };
-    },
-  );
+  const activeProducers = result.value.map((producer) => ({
+    // A client can send any 64-bit producer id.
+    producerId: Math.min(producer.producerId, Number.MAX_SAFE_INTEGER),
+    producerEpoch: producer.producerEpoch,
+    lastSequence: producer.lastSequence,
+    lastTimestamp: producer.timestampMs,
+    coordinatorEpoch: producer.coordinatorEpoch,
+    currentTxnStartOffset: producer.transactionStart ?? -1,
+  }));
   return { partitionIndex, errorCode: 0, activeProducers };
 }
 

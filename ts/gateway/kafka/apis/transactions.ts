@@ -23,7 +23,7 @@ import { runInSteps } from '../../requests/queue.js';
 import { AuthorizedItems, errorPerPartition, topicDenial } from './authorized.js';
 import { distinctPartitions } from './distinct.js';
 import { eachPartition } from './each-partition.js';
-import { groupCode, orUndefined, partitionCommitOf, transactionCodeOf } from './group-codes.js';
+import { orUndefined, partitionCodes, partitionCommitOf, transactionCodeOf } from './group-codes.js';
 import { apiHandler, codeOf, type RequestContext } from './handler.js';
 import { findLed, routeIn } from './leadership.js';
 
@@ -211,13 +211,9 @@ export const txnOffsetCommitHandler = apiHandler(txnOffsetCommit, function* (con
   } as const;
   yield* commitOffsets(context.operations, commit, (ofAllowed) => {
     const outcomes = authorized.merge(ofAllowed, errorPerPartition);
+    const errorsAt = (at: number) => outcomes[at]?.map((error) => forVersion(error, version));
     respond({
-      topics: mapLazily(topics, ({ name, partitions }, at) => ({
-        name,
-        partitions: partitions.map(({ partition }, index) => {
-          return { partitionIndex: partition, errorCode: groupCode(forVersion(outcomes[at]?.[index], version)) };
-        }),
-      })),
+      topics: mapLazily(topics, ({ name, partitions }, at) => ({ name, partitions: partitionCodes(partitions, errorsAt(at)) })),
     });
   });
 });

@@ -3,8 +3,11 @@
 
 import { topicIdOf } from '@millrace/protocol/ids';
 import { type Action, actions } from '@millrace/protocol/security/actions';
+import type { BodyName } from '../session.js';
 import type { BodyOf, MessageContext } from './handler.js';
-import type { RequestName } from './names.js';
+
+/** Every request type except Hello, which the session handles. */
+export type RequestName = Exclude<BodyName, 'hello'>;
 
 /**
  * - A function returns the actions that the request needs. If one is denied, the request fails and the handler never sees it.
@@ -90,6 +93,9 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   queueHeartbeat: ({ groupId, partitions }, context) => toHoldRecords(groupId, partitions, context),
   leaveQueue: ({ groupId }) => [actions.joinGroup(groupId)],
 };
+
+/** Taken from the rules, so that the cluster thread can allocate the request counters without loading the handlers. */
+export const requestNames = Object.keys(accessRules) as readonly RequestName[];
 
 /**
  * The requests that are not administration (../../authorization/administration.ts). Streams and Connect are applications too.

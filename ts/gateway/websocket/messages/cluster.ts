@@ -8,7 +8,7 @@ import type { ClusterView } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
 import { checkAutoCreation, visibleTopics } from '../../authorization/web-rules.js';
 import { findTopics } from '../../operations/metadata.js';
-import type { MessageHandler } from './handler.js';
+import { limitExceeded, type MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
 export const ping: MessageHandler<'ping'> = (context, requestId) => {
@@ -31,11 +31,9 @@ const namedMax = 20_000;
 
 export const metadata: MessageHandler<'metadata'> = (context, requestId, { topics, createMissing }, access) => {
   const { routing, missing } = context.operations;
-  if (createMissing && topics.length > createdMax) {
-    return context.fail(requestId, { error: 'limit-exceeded', message: `at most ${createdMax} topics can be created at once` });
-  }
-  if (topics.length > namedMax)
-    return context.fail(requestId, { error: 'limit-exceeded', message: `a request may name at most ${namedMax} topics` });
+  if (createMissing && topics.length > createdMax)
+    return context.fail(requestId, limitExceeded(`at most ${createdMax} topics can be created at once`));
+  if (topics.length > namedMax) return context.fail(requestId, limitExceeded(`a request may name at most ${namedMax} topics`));
   const allowed = access.isEnforced ? allowedTopics(access, routing.view, topics, createMissing) : ok(topics);
   if (!allowed.ok) return context.fail(requestId, allowed.error);
   findTopics(routing, missing, { topics: allowed.value, createsMissing: createMissing }, (result) => {

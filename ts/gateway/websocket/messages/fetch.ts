@@ -8,7 +8,7 @@ import { actions } from '@millrace/protocol/security/actions';
 import { listOffsets as listOffsetsOperation } from '../../operations/list-offsets.js';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
 import { readHistory } from '../../tables/history.js';
-import { type MessageHandler, tooMuchUnread, wireError } from './handler.js';
+import { invalidRequest, type MessageHandler, tooMuchUnread, wireError } from './handler.js';
 import { isolationOf, startOf } from './starts.js';
 
 const waitMsMax = 60_000;
@@ -16,9 +16,8 @@ const waitMsMax = 60_000;
 export const fetch: MessageHandler<'fetch'> = (context, requestId, body, access) => {
   const { operations } = context;
   const topicId = topicIdOf(body.topicId);
-  if (body.topicId.length > 0 && topicId === undefined) {
-    return context.fail(requestId, { error: 'invalid-request', message: 'a topic id must be 16 bytes long' });
-  }
+  if (body.topicId.length > 0 && topicId === undefined)
+    return context.fail(requestId, invalidRequest('a topic id must be 16 bytes long'));
   const quotaSizeMax =
     (access.requester.principal.visitor && context.subscriptions.flow.quota?.pushSizeMax) || Number.POSITIVE_INFINITY;
   const request = {

@@ -7,7 +7,7 @@ import { ofVisibleTopics } from '../../authorization/web-rules.js';
 import type { MemberEvent, OnConfirmed } from '../../members/member.js';
 import type { MemberAssignment } from '../../members/ownership.js';
 import { clientName } from '../../requests/client-name.js';
-import { type MessageContext, type MessageHandler, wireError } from './handler.js';
+import { invalidRequest, type MessageContext, type MessageHandler, wireError } from './handler.js';
 
 const defaultRebalanceTimeoutMs = 30_000;
 
@@ -22,12 +22,8 @@ const movedRevocationsMax = 100;
 export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body, access) => {
   const { groupId, memberId, topics, pattern, moved } = body;
   if ((moved?.revocations.length ?? 0) > movedRevocationsMax)
-    return context.fail(requestId, {
-      error: 'invalid-request',
-      message: `moved has more than ${movedRevocationsMax} revocations`,
-    });
-  if (topics.length === 0 && pattern === '')
-    return context.fail(requestId, { error: 'invalid-request', message: 'a member needs topics or a pattern' });
+    return context.fail(requestId, invalidRequest(`moved has more than ${movedRevocationsMax} revocations`));
+  if (topics.length === 0 && pattern === '') return context.fail(requestId, invalidRequest('a member needs topics or a pattern'));
   const join = {
     groupId,
     memberId,

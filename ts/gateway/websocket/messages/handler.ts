@@ -28,6 +28,9 @@ export const tooMuchUnread: Failure = {
   message: 'too much unread data is buffered; read earlier responses and retry',
 };
 
+export const invalidRequest = (message: string): Failure => ({ error: 'invalid-request', message });
+export const limitExceeded = (message: string): Failure => ({ error: 'limit-exceeded', message });
+
 export function wireError({ error, message, retry: retryOverride, recordIndex }: Failure): Draft<WireError> {
   const { code, retry: defaultRetry, text } = errorRow(error);
   const retry = retryOverride ?? defaultRetry;

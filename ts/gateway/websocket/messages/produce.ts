@@ -6,13 +6,13 @@ import { acksNameOf, durabilities, durabilityNameOf } from '@millrace/protocol/p
 import type { ProduceRequest, ProduceResult as WireResult } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { actions } from '@millrace/protocol/security/actions';
-import type { KnownProducer, StoredBatch } from '../../../model/ports.js';
+import type { StoredBatch } from '../../../model/ports.js';
 import { transactionalIdProblem } from '../../../model/transactions.js';
 import type { Access } from '../../authorization/access.js';
 import { allocateProducerFor, visitorCheckOf } from '../../authorization/visitor-writes.js';
 import { checkProduce } from '../../authorization/web-rules.js';
 import type { ProduceEntry } from '../../operations/produce.js';
-import { type MessageContext, type MessageHandler, wireError } from './handler.js';
+import { invalidRequest, limitExceeded, type MessageContext, type MessageHandler, wireError } from './handler.js';
 
 const timeoutMsDefault = 30_000;
 const timeoutMsMax = 300_000;
@@ -23,21 +23,15 @@ const entriesMax = 10_000;
 export const produce: MessageHandler<'produce'> = function* (context, requestId, body, access) {
   const acks = acksNameOf(body.acks);
   const durability = durabilityNameOf(body.minDurability);
-  if (acks === undefined || durability === undefined) {
-    return context.fail(requestId, { error: 'invalid-request', message: 'unknown value for acks or durability_min' });
-  }
-  if (body.entries.length > entriesMax) {
-    return context.fail(requestId, { error: 'limit-exceeded', message: `a request may contain at most ${entriesMax} batches` });
-  }
+  if (acks === undefined || durability === undefined)
+    return context.fail(requestId, invalidRequest('unknown value for acks or durability_min'));
+  if (body.entries.length > entriesMax)
+    return context.fail(requestId, limitExceeded(`a request may contain at most ${entriesMax} batches`));
   const { transactionalId } = body;
   const problem = transactionalId === '' ? undefined : transactionalIdProblem(transactionalId);
   if (problem !== undefined) return context.fail(requestId, problem);
-  if (transactionalId !== '' && acks !== 'all') {
-    return context.fail(requestId, {
-      error: 'invalid-request',
-      message: 'the batches of a transaction must be sent with ACKS_ALL',
-    });
-  }
+  if (transactionalId !== '' && acks !== 'all')
+    return context.fail(requestId, invalidRequest('the batches of a transaction must be sent with ACKS_ALL'));
   const timeoutMs = Math.min(body.timeoutMs || timeoutMsDefault, timeoutMsMax);
   const minDurability = durability === 'none' ? undefined : durability;
   const { entries, denials } = access.isEnforced
@@ -108,9 +102,8 @@ export const importBatches: MessageHandler<'importBatches'> = (context, requestI
       message: 'a visitor cannot import batches; log in without a scope',
     });
   const topicId = topicIdOf(body.topicId);
-  if (body.topicId.length > 0 && topicId === undefined) {
-    return context.fail(requestId, { error: 'invalid-request', message: 'a topic id must be 16 bytes long' });
-  }
+  if (body.topicId.length > 0 && topicId === undefined)
+    return context.fail(requestId, invalidRequest('a topic id must be 16 bytes long'));
   const entries = [{ topic: body.topic, partition: body.partition, batch: body.batches }];
   const asImport = { expectedEnd: offset(body.expectedEndOffset), topicId };
   context.operations.produce.start({ ...writeOptions, entries, asImport }, (results) => {
@@ -122,15 +115,11 @@ export const importBatches: MessageHandler<'importBatches'> = (context, requestI
 };
 
 export const listOpenTransactions: MessageHandler<'listOpenTransactions'> = (context, requestId, { topic, partition }) => {
-  context.operations.leaders.withLeader<readonly KnownProducer[]>(
-    { topic, partition },
-    ({ calls, route }, done) => calls.call((port, onResult) => port.producers(route.handle, onResult), done),
-    (result) => {
-      if (!result.ok) return context.fail(requestId, result.error);
-      const transactions = result.value.flatMap(({ producerId, producerEpoch, transactionStart: firstOffset }) =>
-        firstOffset === undefined ? [] : { producerId, producerEpoch, firstOffset },
-      );
-      context.respond(requestId, { listOpenTransactions: { transactions } });
-    },
-  );
+  context.operations.transactions.producersOf({ topic, partition }, (result) => {
+    if (!result.ok) return context.fail(requestId, result.error);
+    const transactions = result.value.flatMap(({ producerId, producerEpoch, transactionStart: firstOffset }) =>
+      firstOffset === undefined ? [] : { producerId, producerEpoch, firstOffset },
+    );
+    context.respond(requestId, { listOpenTransactions: { transactions } });
+  });
 };

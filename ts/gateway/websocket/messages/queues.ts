@@ -12,7 +12,7 @@ import {
 import { heldProblem, memberProblem } from '../../operations/share-checks.js';
 import { ensureDeadLetterTopic } from '../../queues/dead-letter-topic.js';
 import { clientHostOf } from './group-members.js';
-import { type MessageContext, type MessageHandler, wireError } from './handler.js';
+import { invalidRequest, limitExceeded, type MessageContext, type MessageHandler, wireError } from './handler.js';
 import { startOf } from './starts.js';
 
 const rangesMax = 1_000;
@@ -20,18 +20,18 @@ const rangesMax = 1_000;
 /** Fails the request if the IDs are invalid, and returns whether it has. */
 function rejectsMember(context: MessageContext, requestId: number, member: ShareMember): boolean {
   const message = memberProblem(member);
-  if (message !== undefined) context.fail(requestId, { error: 'invalid-request', message });
+  if (message !== undefined) context.fail(requestId, invalidRequest(message));
   return message !== undefined;
 }
 
-export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, body, access) => {
+export const joinQueue: MessageHandler<'joinQueue'> = async (context, requestId, body, access) => {
   const { groupId, memberId, topics, start: wireStart, deadLetterTopic } = body;
   if (rejectsMember(context, requestId, { groupId, memberId })) return;
   const start = startOf(wireStart);
   if (!start.ok) return context.fail(requestId, start.error);
-  if (topics.length === 0) return context.fail(requestId, { error: 'invalid-request', message: 'a member needs topics' });
+  if (topics.length === 0) return context.fail(requestId, invalidRequest('a member needs topics'));
   if (start.value?.at === 'offset' || start.value?.at === 'position')
-    return context.fail(requestId, { error: 'invalid-request', message: 'a queue starts at the beginning, the end or a time' });
+    return context.fail(requestId, invalidRequest('a queue starts at the beginning, the end or a time'));
   const join = {
     groupId,
     memberId,
@@ -43,11 +43,9 @@ export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, body,
   };
   const prepare = async () =>
     deadLetterTopic === '' ? undefined : ensureDeadLetterTopic(context.operations, access, context.transport, body);
-  return context.queues
-    .join(join, prepare)
-    .then((failure) =>
-      failure === undefined ? context.respond(requestId, { joinQueue: {} }) : context.fail(requestId, failure),
-    );
+  const failure = await context.queues.join(join, prepare);
+  if (failure === undefined) context.respond(requestId, { joinQueue: {} });
+  else context.fail(requestId, failure);
 };
 
 export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberId, maxRecords, maxWaitMs }) => {
@@ -75,30 +73,17 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
 export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, { groupId, memberId, ranges }) => {
   if (rejectsMember(context, requestId, { groupId, memberId })) return;
   if (ranges.length > rangesMax)
-    return context.fail(requestId, { error: 'limit-exceeded', message: `a request may contain at most ${rangesMax} ranges` });
+    return context.fail(requestId, limitExceeded(`a request may contain at most ${rangesMax} ranges`));
   const partitions: PartitionAcknowledgements[] = [];
   for (const range of ranges) {
     const topicId = topicIdOf(range.topicId);
     const type = acknowledgeTypes[range.type];
     if (topicId === undefined || type === undefined)
-      return context.fail(requestId, {
-        error: 'invalid-request',
-        message: 'a range needs a topic id of 16 bytes and a type from 0 to 4',
-      });
+      return context.fail(requestId, invalidRequest('a range needs a topic id of 16 bytes and a type from 0 to 4'));
     const { first, last, delayMs, error, isUnprocessed, isResent } = range;
     const deliveryCount = range.deliveryCount || undefined;
-    const acknowledgements = [
-      {
-        first: first as Offset,
-        last: last as Offset,
-        type,
-        delayMs,
-        error: error || undefined,
-        isUnprocessed,
-        deliveryCount,
-        isResent,
-      },
-    ];
+    const offsets = { first: first as Offset, last: last as Offset };
+    const acknowledgements = [{ type, delayMs, error: error || undefined, isUnprocessed, deliveryCount, isResent, ...offsets }];
     partitions.push({ topicId, partition: range.partition, acknowledgements });
   }
   context.operations.shares.acknowledge({ groupId, memberId }, partitions, (failures) =>
@@ -115,10 +100,7 @@ export const queueHeartbeat: MessageHandler<'queueHeartbeat'> = (context, reques
   const sessionTimeoutMs = Math.max(minMs, Math.min(body.sessionTimeoutMs || defaultMs, maxMs));
   const unreceived = context.queues.heartbeat({ groupId, memberId });
   if (partitions.length > shareLimits.recordsMax)
-    return context.fail(requestId, {
-      error: 'limit-exceeded',
-      message: `a request may contain at most ${shareLimits.recordsMax} partitions`,
-    });
+    return context.fail(requestId, limitExceeded(`a request may contain at most ${shareLimits.recordsMax} partitions`));
   const held = new Map<string, KeepAlive>();
   const keyOf = (each: KeepAlive) => `${partitionKeyOf(each)} ${each.memberId}`;
   for (const [index, each] of partitions.entries()) {
@@ -129,7 +111,7 @@ export const queueHeartbeat: MessageHandler<'queueHeartbeat'> = (context, reques
     const request = topicId && { groupId, memberId: each.memberId, topicId, partition: each.partition, sessionTimeoutMs, ranges };
     const isListedOnce = request !== undefined && held.set(keyOf(request), request).size > index;
     const message = isListedOnce ? heldProblem(ranges) : 'a partition needs a topic id of 16 bytes, and may be listed once';
-    if (message !== undefined) return context.fail(requestId, { error: 'invalid-request', message });
+    if (message !== undefined) return context.fail(requestId, invalidRequest(message));
   }
   for (const each of unreceived) {
     const request = { groupId, memberId, ...each, sessionTimeoutMs, ranges: [] };
@@ -143,11 +125,9 @@ export const queueHeartbeat: MessageHandler<'queueHeartbeat'> = (context, reques
   });
 };
 
-export const leaveQueue: MessageHandler<'leaveQueue'> = (context, requestId, { groupId, memberId, keepsRecords }) => {
+export const leaveQueue: MessageHandler<'leaveQueue'> = async (context, requestId, { groupId, memberId, keepsRecords }) => {
   if (rejectsMember(context, requestId, { groupId, memberId })) return;
-  return context.queues
-    .leave({ groupId, memberId }, keepsRecords ? 'keep' : 'release')
-    .then((failure) =>
-      failure === undefined ? context.respond(requestId, { leaveQueue: {} }) : context.fail(requestId, failure),
-    );
+  const failure = await context.queues.leave({ groupId, memberId }, keepsRecords ? 'keep' : 'release');
+  if (failure === undefined) context.respond(requestId, { leaveQueue: {} });
+  else context.fail(requestId, failure);
 };

@@ -1,11 +1,16 @@
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { topicIdBytes } from '@millrace/protocol/ids';
-import type { SubscribeResponse, SubscribeRequest as WireRequest } from '@millrace/protocol/proto/generated/messages';
+import type {
+  SubscribeResponse,
+  SubscriptionEvent,
+  SubscribeRequest as WireRequest,
+} from '@millrace/protocol/proto/generated/messages';
 import { type Draft, encodeServerMessage } from '@millrace/protocol/proto/messages';
 import { parseFilter } from '@millrace/protocol/record-filter';
 import type { Access } from '../../authorization/access.js';
 import { senderOf } from '../../requests/scheduler.js';
+import type { SubscriberEvent } from '../../subscriptions/ports.js';
 import { filterSize, type Selection, selectionOf, tableSelectionOf } from '../../subscriptions/selection.js';
 import type { Subscribed, SubscribeRequest } from '../../subscriptions/subscription.js';
 import type { ConnectionSubscriptions } from '../../subscriptions/subscriptions.js';
@@ -121,3 +126,29 @@ export const unsubscribe: MessageHandler<'unsubscribe'> = (context, requestId, {
   context.subscriptions.unsubscribe(subscriptionId);
   context.respond(requestId, { unsubscribe: {} });
 };
+
+type EventDetail = Draft<SubscriptionEvent>;
+
+export function wireEvent({ subscriptionId, topicId, partition, detail }: SubscriberEvent, currentId = topicId) {
+  return { subscriptionId, topicId: topicIdBytes(topicId), partition, ...wireDetail(detail, topicIdBytes(currentId)) };
+}
+
+function wireDetail(detail: SubscriberEvent['detail'], currentId: Uint8Array): EventDetail {
+  switch (detail.kind) {
+    case 'offset-out-of-range':
+      return { offsetOutOfRange: { requestedOffset: detail.requested, offset: detail.offset } };
+    case 'truncated':
+      return { truncated: { requestedOffset: detail.requested, offset: detail.offset } };
+    // The client subscribed with a position in an earlier topic of this name. The subscription is to the current topic.
+    case 'recreated':
+      return { recreated: { newTopicId: currentId, offset: detail.offset } };
+    case 'topic-replaced':
+      return { recreated: { newTopicId: topicIdBytes(detail.topicId), offset: detail.offset } };
+    case 'added':
+      return { added: { offset: detail.offset } };
+    case 'deleted':
+      return { deleted: {} };
+    case 'failed':
+      return { failed: { error: wireError(detail.failure) } };
+  }
+}

@@ -1,19 +1,18 @@
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Access } from '../../authorization/access.js';
-import { type AccessRule, accessRules, applicationRequests } from './access-rules.js';
+import { type AccessRule, accessRules, applicationRequests, type RequestName } from './access-rules.js';
 import { admin } from './admin.js';
 import { metadata, ping, refreshLogin } from './cluster.js';
 import { fetch, history, listOffsets } from './fetch.js';
 import { groupHeartbeat, joinGroup, leaveGroup } from './group-members.js';
 import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
-import type { RequestName } from './names.js';
 import { allocateProducer, importBatches, listOpenTransactions, produce } from './produce.js';
 import { acknowledge, acquire, joinQueue, leaveQueue, queueHeartbeat } from './queues.js';
 import { commitProgress, findServer } from './requests.js';
 import { getRecord, writeRecord } from './state.js';
 import { credit, openTable, subscribe, syncTable, unsubscribe } from './subscribe.js';
-import { createTopic, deleteRecords, describeTopic } from './topic-admin.js';
+import { createTopic, deleteRecords, describeTopic } from './topics.js';
 import { endTransaction, initTransactions } from './transactions.js';
 
 const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
@@ -64,11 +63,8 @@ export function dispatchRequest(
   const rule = accessRules[message.body] as AccessRule<unknown>;
   const refusal = applicationRequests.has(message.body) ? undefined : context.operations.administrationRefusal(context.transport);
   const denial = refusal ?? (access.isEnforced && typeof rule === 'function' ? access.checkAll(rule(body, context)) : undefined);
-  const handler = handlers[message.body] as (
-    context: MessageContext,
-    requestId: number,
-    body: unknown,
-    access: Access,
-  ) => unknown;
-  return denial === undefined ? handler(context, message.requestId, body, access) : context.fail(message.requestId, denial);
+  const handler = handlers[message.body] as MessageHandler<RequestName>;
+  return denial === undefined
+    ? handler(context, message.requestId, body as never, access)
+    : context.fail(message.requestId, denial);
 }

@@ -11,7 +11,7 @@ import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } fro
 import type { HttpServer } from '../../http/message.js';
 import { NodeHttpServer } from '../../http/node-server.js';
 import { RelayedClients } from '../../http/relayed-clients.js';
-import { headSizeMax } from '../../http/server.js';
+import { HttpDispatcher, headSizeMax } from '../../http/server.js';
 import { type HttpLibrary, UwsHttpServer } from '../../http/uws-server.js';
 import { requireSynced } from '../../operations/produce.js';
 import type { ReceiveBuffer } from '../../requests/queue.js';
@@ -83,6 +83,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
   readonly #oversizeBuffers: OversizeBuffers;
   readonly #fragmentMemory: FragmentMemory;
   readonly #socketPorts: SocketPorts;
+  readonly #dispatcher: HttpDispatcher;
   readonly #http: HttpServer;
   readonly #relay: Relay;
   readonly #sender: Sender;
@@ -100,9 +101,10 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     this.#fragmentMemory = new FragmentMemory(options.oversizeMemoryMax);
     const { clock, library, socketPath } = options;
     const clients = new RelayedClients();
+    this.#dispatcher = new HttpDispatcher(ports);
     this.#http = library
-      ? new UwsHttpServer(ports, socketPath, clients, library)
-      : new NodeHttpServer(ports, socketPath, clients);
+      ? new UwsHttpServer(this.#dispatcher, socketPath, clients, library)
+      : new NodeHttpServer(this.#dispatcher, socketPath, clients);
     const { addresses, idleMsMax, rejected, isSecured = false } = ports;
     this.#relay = new Relay(socketPath, { clients, clock, addresses, idleMsMax, lingerMsMax, rejected, isSecured });
     this.#sender = new Sender({
@@ -215,14 +217,8 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     return this.#net.heaviest(busiestMax).map(({ connection, ...use }) => {
       const { events, transport } = this.#sockets.get(connection) ?? {};
       const address = transport?.isForwarded ? transport.host : use.address;
-      return {
-        ...use,
-        address,
-        protocol: 'websocket',
-        principal: events?.principalName,
-        subject: events?.subject,
-        client: events?.client,
-      };
+      const { principalName: principal, subject, client } = events ?? {};
+      return { ...use, address, protocol: 'websocket', principal, subject, client };
     });
   }
 
@@ -432,7 +428,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
   }
 
   get hasRequests(): boolean {
-    return this.#http.hasRequests || this.#options.fastPath.native.messagesCount > 0;
+    return this.#dispatcher.hasRequests || this.#options.fastPath.native.messagesCount > 0;
   }
 
   stopListening(): void {
@@ -441,7 +437,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
 
   drain(reconnectAfterMs: number): void {
     this.#sender.stopListening();
-    this.#http.drain(reconnectAfterMs);
+    this.#dispatcher.drain(reconnectAfterMs);
   }
 
   /**

@@ -1,9 +1,10 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { RuleSet } from '@millrace/protocol/admin/generated/api';
+import type { AdminRequest, AdminResponse, RuleSet } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
-import { visitorPrefix } from '@millrace/protocol/security/principal';
-import type { IssuedToken } from '@millrace/protocol/security/token-limits';
+import { isKeyLimited, type ScopeEntry, visitorPrefix } from '@millrace/protocol/security/principal';
+import { describeKeys, type IssuedToken } from '@millrace/protocol/security/token-limits';
+import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
 import type { Authenticator, TokenRequest } from '../../model/security/login.js';
 import { listRuleSets, topicsOf } from '../../model/security/rule-sets.js';
 import type { Access } from '../authorization/access.js';
@@ -31,11 +32,7 @@ export async function issueToken(
 export async function revokeSubject(
   { users, routing }: Pick<Operations, 'users' | 'routing'>,
   access: Access,
-  {
-    subject,
-    user,
-    rules,
-  }: { readonly subject: string | null; readonly user?: string | undefined; readonly rules?: string | undefined },
+  { subject, user, rules }: Omit<AdminRequest<'revokeSubject'>, 'subject'> & { readonly subject: string | null },
 ): Promise<Result<readonly string[], Failure>> {
   if (!access.isEnforced) return failed({ error: 'security-disabled' });
   const { requester } = access;
@@ -52,4 +49,33 @@ export async function revokeSubject(
   const names = [...(rules === undefined || user !== undefined ? [issuer] : []), ...sets.map(({ name }) => visitorPrefix + name)];
   const results = await Promise.all(names.map((name) => users.revokeSubject(requester, name, subject)));
   return results.find((result) => !result.ok) ?? ok(names);
+}
+
+/** Checks a token as a login from `host` would, and says what it may do. */
+export async function explainToken(
+  { authenticator, authorizer }: Pick<Operations, 'authenticator' | 'authorizer'>,
+  host: string,
+  token: string,
+): Promise<AdminResponse<'explainToken'>> {
+  const login = await authenticator.inspectToken(host, token);
+  if (!login.ok) return { isAccepted: false, lines: [`The token cannot log in: ${login.error}.`] };
+  const { principal, rules } = login.value;
+  const { name, subject, scope, visitor, expiresAtMs = 0 } = principal;
+  const describe = (entry: ScopeEntry) => {
+    const { operation, resourceType, resourceName, patternType } = entry;
+    const isDenied =
+      operation !== 'all' && !authorizer.allows(principal, { operation, resourceType, resourceName, checksKeys: true });
+    const resource = `${patternType === 'literal' ? '' : 'any '}${resourceType} ${resourceName}${patternType === 'literal' ? '' : '…'}`;
+    if (isDenied) return `It may not ${operation} ${resource}, because the ACLs do not allow that to ${name}.`;
+    return `It may ${operation} ${resource}${isKeyLimited(entry) ? `: ${describeKeys(entry)}` : ''}.`;
+  };
+  const limits = Object.entries({ ...defaultVisitorLimits, ...visitor }).map((pair) => pair.join(' '));
+  const lines = [
+    `The token logs in as ${subject === undefined ? name : `${subject} of ${name}`}, until ${new Date(expiresAtMs).toISOString()}.`,
+    ...(rules === undefined ? [] : [`The rule set '${rules.set.name}' applies to it.`]),
+    ...(scope?.map(describe) ?? [`It is not a visitor's: it may do everything that ${name} may.`]),
+    ...(rules?.notes.map((note) => `Note: ${note}.`) ?? []),
+    ...(visitor === undefined ? [] : [`Its limits: ${limits.join(', ')}.`]),
+  ];
+  return { isAccepted: true, principal: name, subject, scope, lines };
 }
