@@ -77,7 +77,7 @@ export default defineConfig({
       project('network', testsIn('test/fault/network'), { fileParallelism: false }),
       // Needs root. Only `npm run test:all` runs it.
       project('cluster-faults', ['test/fault/cluster/campaign.test.ts'], { testTimeout: 600_000 }),
-      // Needs root and the output of `npm run package`. Only one container can boot at a time.
+      // Needs root and the output of `npm run package`.
       project('packages', testsIn('test/packages'), { fileParallelism: false, testTimeout: 300_000, hookTimeout: 900_000 }),
       // The first run installs the third-party clients in a hook.
       project('conformance', testsIn('test/conformance'), { testTimeout: 180_000, hookTimeout: 300_000 }),

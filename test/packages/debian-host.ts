@@ -9,16 +9,23 @@ import { newDirectory } from '../support/directory.js';
 
 const execute = promisify(execFile);
 
+/** Without systemd outside, nothing creates a unit for a container. It then needs cgroups of its own, to run beside others. */
+const hasSystemd = existsSync('/run/systemd/system');
+const cgroupRoots = ['/sys/fs/cgroup', '/sys/fs/cgroup/systemd', '/sys/fs/cgroup/unified'].filter((path) =>
+  existsSync(join(path, 'cgroup.procs')),
+);
+
 /** A minimal Debian system without Node.js, Rust or a C compiler, booted with systemd in a container. */
 export class DebianHost {
   /** The container's root directory, as seen from outside. */
   readonly directory: string;
   readonly #container: ChildProcess;
+  readonly #cgroups: readonly string[];
 
   /** `files` are copied to /srv, which is the working directory of commands. A private network has only loopback. */
-  static async boot(files: readonly string[], network: 'private' | 'shared'): Promise<DebianHost> {
+  static async boot(files: readonly string[], network: 'private' | 'shared', system?: string): Promise<DebianHost> {
     const directory = await newDirectory();
-    await execute('cp', ['--archive', `${await baseSystem()}/.`, directory]);
+    await execute('cp', ['--archive', `${system ?? (await baseSystem())}/.`, directory]);
     for (const file of files) cpSync(file, join(directory, 'srv', basename(file)));
     const host = new DebianHost(directory, network);
     await vi.waitFor(() => host.run('systemctl is-active multi-user.target'), { timeout: 120_000, interval: 500 });
@@ -30,11 +37,19 @@ export class DebianHost {
     const options = [
       ...['--boot', '--directory', directory, '--register=no', '--link-journal=no', '--console=passive'],
       ...(network === 'private' ? ['--private-network'] : []),
-      // Without systemd outside, nothing can create a unit for the container.
-      ...(existsSync('/run/systemd/system') ? [] : ['--keep-unit']),
+      ...(hasSystemd ? [] : ['--keep-unit']),
     ];
+    this.#cgroups = hasSystemd ? [] : cgroupRoots.map((path) => join(path, `debian-host-${basename(directory)}`));
+    const enterCgroups = this.#cgroups.map((path) => `mkdir ${path}; echo $$ >${path}/cgroup.procs;`).join(' ');
     // The container gets no system call filter of its own, so that only the unit's filter applies.
-    this.#container = spawn('systemd-nspawn', options, { env: { ...process.env, SYSTEMD_SECCOMP: '0' }, stdio: 'ignore' });
+    const script = `${enterCgroups} SYSTEMD_SECCOMP=0 exec systemd-nspawn "$@"`;
+    this.#container = spawn('sh', ['-ec', script, 'sh', ...options], { stdio: 'ignore' });
+  }
+
+  /** The ID of the container's first process, as seen from outside. */
+  get pid(): string {
+    const { pid } = this.#container;
+    return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim();
   }
 
   /** Runs a bash script as root and returns its stdout. Rejects, with its output, if any command fails. */
@@ -52,12 +67,11 @@ export class DebianHost {
     if (this.#container.exitCode !== null) return;
     this.#container.kill('SIGTERM');
     await once(this.#container, 'exit');
+    for (const path of this.#cgroups) await execute('find', [path, '-type', 'd', '-delete']);
   }
 
   async #enter(args: readonly string[], script: string): Promise<string> {
-    const { pid } = this.#container;
-    const init = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim();
-    const running = execute('nsenter', ['--target', init, ...args, 'bash', '-eo', 'pipefail', '-c', script], {
+    const running = execute('nsenter', ['--target', this.pid, ...args, 'bash', '-eo', 'pipefail', '-c', script], {
       maxBuffer: 64 << 20,
     });
     running.child.stdin?.end();
@@ -69,7 +83,7 @@ export class DebianHost {
 }
 
 /** Installs this machine's Debian release on first use. It is kept beside the Rust build, which no other tool walks through. */
-async function baseSystem(): Promise<string> {
+export async function baseSystem(): Promise<string> {
   const [, release = ''] = /^VERSION_CODENAME=(\w+)/m.exec(readFileSync('/etc/os-release', 'utf8')) ?? [];
   const path = join(root, 'target', `debian-${release}`);
   if (existsSync(path)) return path;

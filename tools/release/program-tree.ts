@@ -19,6 +19,7 @@ const documents = [
   'examples/market/page.tsx',
   'examples/alerts.yml',
   'examples/grafana-dashboard.json',
+  'packaging/ansible',
 ];
 
 /** What a node loads, by its path in the repository. A pattern selects among the files of a folder. */

@@ -39,8 +39,14 @@ export const optionalTools = {
   },
   // A Debian system that boots in a container, and the clients that test/packages points at it.
   debianContainer: {
-    probe: ['unshare', '--mount', 'sh', '-ec', 'debootstrap --version; systemd-nspawn --version; promtool --version; kcat -V'],
-    install: 'root on Debian; apt-get install debootstrap systemd-container prometheus kcat',
+    probe: [
+      'unshare',
+      '--mount',
+      'sh',
+      '-ec',
+      'debootstrap --version; systemd-nspawn --version; promtool --version; kcat -V; ip -V',
+    ],
+    install: 'root on Debian; apt-get install debootstrap systemd-container prometheus kcat iproute2',
   },
   // Java sources are run directly, and jars are downloaded.
   jvm: {

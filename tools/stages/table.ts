@@ -339,7 +339,7 @@ const clusterFaultStages: readonly Stage[] = [
 /** These name no inputs, because the packages include the documents. Without micromamba, there are no packages to test. */
 const packageStages: readonly Stage[] = [
   { name: 'package', command: [process.execPath, 'dist/tools/package.js'] as const, count: byExitCode },
-  ...filesIn('packages', 'connect contents install libraries runbooks').map((file) =>
+  ...filesIn('packages', 'connect contents install libraries runbooks three-hosts').map((file) =>
     vitestStage(nameOf(file), 'packages', [file], 'debianContainer'),
   ),
   // This test needs the release tarball and Apache Kafka, but no container.
