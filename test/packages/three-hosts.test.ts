@@ -32,7 +32,7 @@ const debians = (options = '') => onControl(`${runPlaybook} ${options} 2>&1`);
 const newest = (options = '') => onControl(`${runPlaybook.replace('ansible-playbook', newestAnsiblePlaybook)} ${options} 2>&1`);
 const changesIn = (output: string) => [...output.matchAll(/: ok=\d+ +changed=(\d+)/g)].map(([, count]) => Number(count));
 const pids = () => onBrokers('systemctl show --property MainPID --value millrace');
-const installedVersions = () => onBrokers("dpkg-query --show --showformat '${Version}' millrace");
+const installedVersions = () => onBrokers('dpkg-query --show millrace | cut -f 2 | xargs printf');
 const asAdmin = (script: string) => on(third, `${secret('admin.env')}\nMILLRACE_SSL_CA=/etc/millrace/ca.pem\n${script}`);
 const kcat = 'kcat -F secrets/admin.kcat.conf';
 
@@ -43,8 +43,10 @@ function editInventory(from: string, to: string): void {
 }
 
 async function prometheus(path: string) {
-  return JSON.parse(await on(monitor, `curl --silent --fail '127.0.0.1:9090/api/v1/${path}'`)).data;
+  return JSON.parse(await on(monitor, `curl --silent --fail --globoff '127.0.0.1:9090/api/v1/${path}'`)).data;
 }
+
+const scrapedNodes = async () => (await prometheus('query?query=sum(up{job="millrace"})')).result[0].value[1];
 
 beforeAll(async () => {
   await site.boot([...brokers, monitor], [releaseFile(/\.deb$/)]);
@@ -98,7 +100,7 @@ test('clients without a login are refused, and Prometheus scrapes every node as 
   expect(await status(`${login} 'https://${first}:9080/api/v1/topics/greetings/partitions/0/records?offset=0'`)).toBe('403');
   const anonymous = `kcat -b ${first} -X security.protocol=ssl -X ssl.ca.location=secrets/ca.pem -L -m 3`;
   await expect(onControl(anonymous)).rejects.toThrow('Failed to acquire metadata');
-  expect((await prometheus('query?query=sum(up)')).result[0].value[1]).toBe('3');
+  expect(await scrapedNodes()).toBe('3');
   expect(JSON.stringify(await prometheus('rules'))).toContain('MillraceDown');
   await expect(on(first, `curl --silent --show-error ${monitor}:9090`)).rejects.toThrow(/connect/i);
 });
@@ -164,30 +166,37 @@ test(
   },
 );
 
-test('a bad setting stops at the first node and leaves two serving, and the corrected one reaches all', slow, async () => {
-  const [, ...others] = await pids();
-  editInventory('log.retention.hours: 168', 'log.retention.huors: 24');
-  await expect(debians()).rejects.toThrow(/log\.retention\.huors/);
-  expect(await pids()).toEqual(['0\n', ...others]);
-  expect(await onBrokers('grep --count huors /etc/millrace/*.config.json || true')).toEqual(['1\n', '0\n', '0\n']);
-  await onControl(`echo more | ${kcat} -P -t greetings`);
+test(
+  'a bad setting stops at the first node and leaves two serving; the next run corrects it, adds drives and rolls back',
+  slow,
+  async () => {
+    const [, ...others] = await pids();
+    editInventory('log.retention.hours: 168', 'log.retention.huors: 24');
+    await expect(debians()).rejects.toThrow(/log\.retention\.huors/);
+    expect(await pids()).toEqual(['0\n', ...others]);
+    expect(await onBrokers('grep --count huors /etc/millrace/*.config.json || true')).toEqual(['1\n', '0\n', '0\n']);
+    await onControl(`echo more | ${kcat} -P -t greetings`);
 
-  editInventory('huors: 24', 'hours: 24');
-  editInventory('  vars:\n', '  vars:\n    millrace_client_names: ["public.{{ inventory_hostname }}"]\n');
-  await debians();
-  expect(await onBrokers("grep --count 'hours\": 24' /run/millrace/*.json")).toEqual(['1\n', '1\n', '1\n']);
-  expect((await onControl(`${kcat} -L`)).match(/ at public\.broker-\d\.example:9092/g)).toHaveLength(3);
-  expect(await onControl(`${kcat} -C -t greetings -e`)).toBe('hello\nmore\n');
-});
+    editInventory('huors: 24', 'hours: 24');
+    editInventory('  vars:\n', '  vars:\n    millrace_client_names: ["public.{{ inventory_hostname }}"]\n');
+    editInventory('nvme1]', 'nvme1, /mnt/nvme2]');
+    await onControl('cp /srv/dist/release/*.deb millrace.deb');
+    expect(await debians(`-e millrace_new_drives=${brokers.join()}`)).not.toContain('99.0.0');
+    expect((await asAdmin('millrace drive list')).match(/ online /g)).toHaveLength(9);
+    expect(await onBrokers("grep --count 'hours\": 24' /run/millrace/*.json")).toEqual(['1\n', '1\n', '1\n']);
+    expect((await onControl(`${kcat} -L`)).match(/ at public\.broker-\d\.example:9092/g)).toHaveLength(3);
+    expect(await onControl(`${kcat} -C -t greetings -e`)).toBe('hello\nmore\n');
+  },
+);
 
 test('a node does not start on drives that are not mounted, and is refilled once they are named as new', slow, async () => {
   await asAdmin('millrace topic delete scratch');
-  await on(second, `systemctl stop millrace; umount ${drives}`);
+  await on(second, `systemctl stop millrace; umount ${drives}; rm -r /mnt/nvme2`);
   await expect(newest()).rejects.toThrow('--data-must-exist forbids');
   expect(await on(second, `find ${drives} -mindepth 1`)).toBe('');
   await on(second, `rm -r /drives; ${mountDrives}`);
   await newest(`-e millrace_new_drives=${second}`);
-  expect(await on(second, 'grep -rlF hello /drives | wc -l')).not.toBe('0\n');
+  expect(await on(second, 'grep -rlF hello /drives /mnt | wc -l')).not.toBe('0\n');
   expect(await on(second, 'ls /run')).not.toContain('millrace-new-drives');
 });
 
@@ -196,10 +205,18 @@ test('a fourth host joins and certificates are renewed, and neither restarts a n
   const certificates = () => Promise.all([1, 2, 3].map((id) => site.host('control').runOnNetwork(serialOf(id))));
   const [before, serials] = [await pids(), await certificates()];
   editInventory('millrace_node_id: 3 }\n', `$&    ${monitor}: { millrace_node_id: 4, millrace_data: [/srv/millrace] }\n`);
+  editInventory(`    ${monitor}:\n`, `    ${monitor}: { millrace_alertmanagers: ['127.0.0.1:9093'] }\n`);
   await newest();
-  expect((await prometheus('query?query=sum(up)')).result[0].value[1]).toBe('4');
+  expect((await prometheus('alertmanagers')).activeAlertmanagers).toHaveLength(1);
+  expect(await scrapedNodes()).toBe('4');
   const renewed = await certificates();
   await debians('-e millrace_renew=true');
   expect(new Set([...serials, ...renewed, ...(await certificates())]).size).toBe(9);
   expect(await pids()).toEqual(before);
+});
+
+test('a Prometheus with a configuration of its own is left alone', slow, async () => {
+  await on(monitor, 'echo "scrape_configs: []" >/etc/prometheus/prometheus.yml');
+  await expect(debians(`--start-at-task 'Look for a Prometheus*'`)).rejects.toThrow('has been edited');
+  expect(await on(monitor, 'cat /etc/prometheus/prometheus.yml')).toBe('scrape_configs: []\n');
 });

@@ -19,7 +19,10 @@ const documents = [
   'examples/market/page.tsx',
   'examples/alerts.yml',
   'examples/grafana-dashboard.json',
-  'packaging/ansible',
+  // Not the whole folder, which has a cluster's secrets if the playbook was run in place.
+  ...'.gitignore files group_vars inventory.yml millrace.yml tasks templates'
+    .split(' ')
+    .map((name) => `packaging/ansible/${name}`),
 ];
 
 /** What a node loads, by its path in the repository. A pattern selects among the files of a folder. */
