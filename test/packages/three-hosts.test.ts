@@ -19,7 +19,7 @@ const brokers = ['broker-1.example', 'broker-2.example', 'broker-3.example'] as 
 const [first, second, third] = brokers;
 const monitor = 'monitor.example';
 const drives = '/var/lib/millrace/nvme0 /var/lib/millrace/nvme1';
-const mountDrives = `for path in ${drives}; do mkdir -p /drives$path $path; mount --bind /drives$path $path; done`;
+const mountDrives = `for path in ${drives}; do mkdir -p -m 700 /drives$path/lost+found $path; mount --bind /drives$path $path; done`;
 const slow = { timeout: 1_200_000 };
 const site = new Site();
 
@@ -64,7 +64,7 @@ test('the page shows the example inventory, and --check passes on bare hosts wit
 });
 
 test('one command sets up the cluster, and no log or host keeps a secret of the control machine', slow, async () => {
-  const output = await debians('-vvv --diff');
+  const output = await newest('-vvv --diff');
   expect(output).toContain('kcat -F /home/operator1/cluster/secrets/admin.kcat.conf -L');
   expect(await onControl(blocksOf('Connect', page).join('\n'))).toBe('hello\n');
   expect(await onBrokers('systemctl is-enabled millrace systemd-timesyncd')).toEqual(Array(3).fill('enabled\nenabled\n'));
@@ -138,7 +138,7 @@ test(
     sed -i 's/"version": ".*"/"version": "99.0.0"/' newer/usr/lib/millrace/package/package.json
     dpkg-deb --root-owner-group -Zzstd -z1 --build newer millrace.deb`);
     await asAdmin(
-      'millrace topic create orders --partitions 6; millrace topic create scratch --partitions 3 --replication-factor 1',
+      'millrace topic create orders --partitions 6; millrace topic create scratch --partitions 3 --replication-factor 1 --config min.insync.replicas=1',
     );
     const before = await pids();
     expect(changesIn(await newest('--check --diff'))).not.toContain(0);
@@ -200,11 +200,12 @@ test('a node does not start on drives that are not mounted, and is refilled once
   expect(await on(second, 'ls /run')).not.toContain('millrace-new-drives');
 });
 
-test('a fourth host joins and certificates are renewed, and neither restarts a node', slow, async () => {
+test('a fourth host joins and leaves, and certificates are renewed, all without a restart', slow, async () => {
   const serialOf = (id: number) => `openssl s_client -connect 10.9.0.${id}:9092 2>/dev/null | openssl x509 -noout -serial`;
   const certificates = () => Promise.all([1, 2, 3].map((id) => site.host('control').runOnNetwork(serialOf(id))));
   const [before, serials] = [await pids(), await certificates()];
-  editInventory('millrace_node_id: 3 }\n', `$&    ${monitor}: { millrace_node_id: 4, millrace_data: [/srv/millrace] }\n`);
+  const fourth = `    ${monitor}: { millrace_node_id: 4, millrace_data: [/srv/millrace] }\n`;
+  editInventory('  vars:\n', `${fourth}  vars:\n`);
   editInventory(`    ${monitor}:\n`, `    ${monitor}: { millrace_alertmanagers: ['127.0.0.1:9093'] }\n`);
   await newest();
   expect((await prometheus('alertmanagers')).activeAlertmanagers).toHaveLength(1);
@@ -212,6 +213,10 @@ test('a fourth host joins and certificates are renewed, and neither restarts a n
   const renewed = await certificates();
   await debians('-e millrace_renew=true');
   expect(new Set([...serials, ...renewed, ...(await certificates())]).size).toBe(9);
+  await asAdmin('millrace cluster drain 4; millrace cluster remove 4');
+  editInventory(fourth, '');
+  await debians();
+  expect((await prometheus('targets')).activeTargets).toHaveLength(3);
   expect(await pids()).toEqual(before);
 });
 

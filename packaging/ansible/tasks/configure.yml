@@ -13,6 +13,8 @@
 - name: Write the settings
   vars:
     from_init: "{{ lookup('file', node_secrets ~ '/millrace.config.json') | from_json }}"
+    # init names the first node, which may have been removed since.
+    join: "{{ {'join': (addresses | reject('eq', address) | first) ~ ':9192'} if 'join' in from_init else {} }}"
     from_inventory:
       data: "{{ data }}"
       data-must-exist: true
@@ -20,7 +22,7 @@
       gateway-advertised: "{{ names | unique | join(':0,') }}:0"
       peer-advertised: "{{ address }}:0"
   ansible.builtin.copy:
-    content: "{{ from_init | combine(from_inventory, settings) | to_nice_json }}\n"
+    content: "{{ from_init | combine(from_inventory, join, settings) | to_nice_json }}\n"
     dest: /etc/millrace/millrace.config.json
     owner: root
     group: millrace
