@@ -32,4 +32,7 @@
   ansible.builtin.file: { path: /etc/systemd/system/millrace.service.d, state: directory, mode: "755" }
 
 - name: Write the unit's settings
-  ansible.builtin.template: { src: templates/unit.conf.j2, dest: /etc/systemd/system/millrace.service.d/playbook.conf, mode: "644" }
+  ansible.builtin.template:
+    src: templates/unit.conf.j2
+    dest: /etc/systemd/system/millrace.service.d/playbook.conf
+    mode: "644"
