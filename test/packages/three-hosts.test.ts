@@ -19,7 +19,7 @@ const brokers = ['broker-1.example', 'broker-2.example', 'broker-3.example'] as 
 const [first, second, third] = brokers;
 const monitor = 'monitor.example';
 const drives = '/var/lib/millrace/nvme0 /var/lib/millrace/nvme1';
-const mountDrives = `for path in ${drives}; do mkdir -p -m 700 /drives$path/lost+found $path; mount --bind /drives$path $path; done`;
+const mountDrives = `for path in ${drives}; do mkdir -p $path; install -d -m 700 /drives$path/lost+found; mount --bind /drives$path $path; done`;
 const slow = { timeout: 1_200_000 };
 const site = new Site();
 
