@@ -41,9 +41,9 @@ export async function startLink(memory = 64 << 20, gatewaysCount = 1) {
   const directory = openDirectory(data, { batchSizeMax: 8 << 20 });
   const topic = ensureTopic(directory, 't', 2, settings);
   const plan = planMemory(memory, gatewaysCount, 1);
-  const { threads, doorbells } = wire([{ gateways: [0], shards: [0] }], plan);
+  const { threads, doorbells } = wire(1, plan);
   const [thread, doorbell] = [threads[0], doorbells[0]];
-  if (thread?.shards[0] === undefined || thread.gateways[0] === undefined || doorbell === undefined) throw new Error('no thread');
+  if (thread === undefined || doorbell === undefined) throw new Error('no thread');
   const duty = new TickLoop(clock, () => undefined);
   const bell = watchDoorbell(doorbell, () => duty.wake());
   const options = {
@@ -58,8 +58,8 @@ export async function startLink(memory = 64 << 20, gatewaysCount = 1) {
     onGroupsProblem: () => undefined,
     log: { debug: () => undefined, info: () => undefined, error: () => undefined },
   };
-  const subsystem = startShard(thread.shards[0], options);
-  const port = openGatewayLinks(thread.gateways[0], {
+  const subsystem = startShard(thread.shard, options);
+  const port = openGatewayLinks(thread.gateway, {
     clock,
     loop: duty,
     doorbell: doorbell.id,

@@ -1,4 +1,3 @@
-import { assert } from '@millrace/common/assert';
 import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import { MetricsRegistry } from '@millrace/common/metrics/registry';
 import { formatAddress } from '@millrace/common/quantities';
@@ -14,7 +13,7 @@ import type { ShardHost } from '../gateway/partitions/remote-calls.js';
 import type { GatewaySettings } from '../gateway/settings.js';
 import type { SkippedTotal } from '../gateway/share/queue-events.js';
 import type { GroupCoordinator } from '../model/groups/group-ports.js';
-import type { ClusterWatch, ConnectionUsage, NodeSetting, NodeView, SystemClock } from '../model/ports.js';
+import type { ConnectionUsage, NodeSetting, NodeView, SystemClock } from '../model/ports.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { recordWork } from '../native/codec.js';
 import { copierOf } from '../native/copy.js';
@@ -63,9 +62,9 @@ export interface GatewaySubsystemOptions {
   readonly facts: StaticViewInfo;
   readonly node: StaticNodeInfo;
   readonly settings: GatewaySettings;
-  /** Returns the shard if it runs on this thread. Other shards are reached through their links. */
-  readonly localShard: (shard: number) => ShardSubsystem | undefined;
-  readonly localTransactions: (shard: number) => TransactionCoordinator | undefined;
+  /** The shard on this thread, which has the gateway's number. Other shards are reached through their links. */
+  readonly shard: ShardSubsystem;
+  readonly transactions: TransactionCoordinator;
   readonly log: ThreadLog;
   readonly peerTls: PeerTls | undefined;
   readonly commands: GatewayCommands;
@@ -103,7 +102,7 @@ export class GatewaySubsystem {
   };
 
   constructor(wiring: GatewayWiring, options: GatewaySubsystemOptions) {
-    const { loop, doorbell, connectionLimiter, clock, facts, node, settings, log, commands } = options;
+    const { loop, doorbell, connectionLimiter, clock, facts, node, settings, shard, log, commands } = options;
     const http = chooseHttpServer(settings);
     if (!http.ok) fatal('failed', http.error);
     // Every gateway thread makes the same choice, so only the first one logs it.
@@ -130,9 +129,6 @@ export class GatewaySubsystem {
       hold: (shard, isHeld) => this.#kafka.fastPath.native.binding.setShardPaused(shard, isHeld),
       onRecall: (file) => this.#gateway.web.server.revokeFile(file),
     });
-    const startedMs = clock.monotonicMs();
-    const shard = options.localShard(wiring.gateway);
-    assert(shard !== undefined, 'a gateway runs on the thread of the shard with its number');
     const context = { directory: node.dataDirectory, connectionLimiter, loop, clock };
     this.#kafka = new KafkaListener(settings, wiring, shard, context);
     this.#webSockets = new WebSocketListener(settings, this.#kafka.fastPath, context);
@@ -143,12 +139,11 @@ export class GatewaySubsystem {
       shardOf,
       peerTls: options.peerTls,
       shards: this.#links,
-      coordinators: wiring.links.map(
-        ({ memory, groups }) => options.localShard(memory.shard)?.groups ?? new ThreadChannel<GroupCoordinator>(groups).send,
+      coordinators: wiring.links.map(({ memory, groups }) =>
+        memory.shard === wiring.gateway ? shard.groups : new ThreadChannel<GroupCoordinator>(groups).send,
       ),
-      transactionCoordinators: wiring.links.map(
-        ({ memory, transactions }) =>
-          options.localTransactions(memory.shard) ?? new ThreadChannel<TransactionCoordinator>(transactions).send,
+      transactionCoordinators: wiring.links.map(({ memory, transactions }) =>
+        memory.shard === wiring.gateway ? options.transactions : new ThreadChannel<TransactionCoordinator>(transactions).send,
       ),
       shardHosts: wiring.links.map(({ host }) => new ThreadChannel<ShardHost>(host).send),
       commands,
@@ -156,15 +151,7 @@ export class GatewaySubsystem {
       services: this.services,
       log,
       cluster: this.watch,
-      node: nodeView(
-        node,
-        this.watch,
-        () => this.#health,
-        () => clock.monotonicMs() - startedMs,
-        () => this.#clientRejection(),
-        () => this.#isStarting,
-        options.metricsBuffers,
-      ),
+      node: this.#nodeView(options),
       clock,
       nextTurn: (callback, hasSteps) => (hasSteps ? setImmediate(callback) : loop.defer(callback)),
       copy: copierOf(options.onCopy),
@@ -201,6 +188,39 @@ export class GatewaySubsystem {
 
   get skippedRecords(): readonly SkippedTotal[] {
     return this.#gateway.queueEvents.skippedTotals;
+  }
+
+  #nodeView({ node: { settings }, metricsBuffers }: GatewaySubsystemOptions): NodeView {
+    const { view } = this.watch;
+    const startedMs = this.#clock.monotonicMs();
+    return {
+      version,
+      uptimeMs: () => this.#clock.monotonicMs() - startedMs,
+      notReadyReasons: () =>
+        this.#clientRejection() === leaseExpired ? [...this.#health.reasons, leaseExpired.message] : this.#health.reasons,
+      isStarting: () => this.#isStarting,
+      clientRejection: () => this.#clientRejection(),
+      produceRejection: () => {
+        const rejection = this.#health.produceRejection;
+        return rejection !== undefined && view.nodes.length > 1 ? withFailover(rejection) : rejection;
+      },
+      offlineCounts: () => ({
+        partitions: offlinePartitionCount(view),
+        coordinators: valuesIn(metricsBuffers, coordinatorMetrics, 'offline').reduce((sum, count) => sum + count, 0),
+      }),
+      clocks: () => this.#health.clocks,
+      dataSize: () => this.#health.usage.reduce((sum, { size }) => sum + size, 0),
+      diskFree: () => this.#health.diskFree,
+      drives: () => this.#health.drives,
+      settings,
+      logLevel: () => this.#health.logLevel,
+      configsOf: (topic) =>
+        describeConfigs(view.configsOf(topic) ?? {}, view.topicDefaults).map(({ doc, ...each }) => ({
+          ...each,
+          documentation: doc,
+          isReadOnly: false,
+        })),
+    };
   }
 
   #registry(wiring: GatewayWiring, metricsBuffers: readonly MetricsBuffer[]): MetricsRegistry {
@@ -272,44 +292,4 @@ export class GatewaySubsystem {
     await this.#webSockets.close(this.#gateway);
     for (const link of this.#links) link.close();
   }
-}
-
-function nodeView(
-  { settings }: StaticNodeInfo,
-  watch: ClusterWatch,
-  health: () => NodeHealth,
-  uptimeMs: () => number,
-  clientRejection: () => Failure | undefined,
-  isStarting: () => boolean,
-  metricsBuffers: readonly MetricsBuffer[],
-): NodeView {
-  return {
-    version,
-    uptimeMs,
-    notReadyReasons: () => (clientRejection() === leaseExpired ? [...health().reasons, leaseExpired.message] : health().reasons),
-    isStarting,
-    clientRejection,
-    produceRejection: () => {
-      const rejection = health().produceRejection;
-      return rejection !== undefined && watch.view.nodes.length > 1 ? withFailover(rejection) : rejection;
-    },
-    offlineCounts: () => ({
-      partitions: offlinePartitionCount(watch.view),
-      coordinators: valuesIn(metricsBuffers, coordinatorMetrics, 'offline').reduce((sum, count) => sum + count, 0),
-    }),
-    clocks: () => health().clocks,
-    dataSize: () => health().usage.reduce((sum, { size }) => sum + size, 0),
-    diskFree: () => health().diskFree,
-    drives: () => health().drives,
-    settings,
-    logLevel: () => health().logLevel,
-    configsOf: (topic) => {
-      const { view } = watch;
-      return describeConfigs(view.configsOf(topic) ?? {}, view.topicDefaults).map(({ doc, ...each }) => ({
-        ...each,
-        documentation: doc,
-        isReadOnly: false,
-      }));
-    },
-  };
 }

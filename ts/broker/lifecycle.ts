@@ -1,5 +1,6 @@
 import { fstatSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
+import { deferred } from '@millrace/common/async';
 import { type Logger, pino } from 'pino';
 import type { BrokerConfig } from '../model/config/broker-config.js';
 import { developmentLogin } from '../model/config/development.js';
@@ -33,11 +34,11 @@ export async function runUntilSignal(
 ): Promise<ExitReason> {
   const { log, flushLog } = openLog(config);
   // Install the signal handlers first, so that a node signalled during startup stops as soon as it is ready.
-  let stop: () => void = () => undefined;
-  const stopping = new Promise<void>((resolve) => {
-    stop = resolve;
-    void waitForSignal(terminal).then(resolve);
-  });
+  const { promise: stopping, resolve: stop } = deferred();
+  // Keep the listener installed, or a second SIGTERM would kill the process in the middle of the drain. Two signals are
+  // common: systemd signals every process of a service, including a parent npm, which forwards its signal.
+  process.on('SIGTERM', () => stop());
+  terminal.onInterrupt(stop);
   const onRemoved = () => {
     log.warn('this node was removed from the cluster, and stops; its data directory is no longer needed');
     stop();
@@ -94,13 +95,4 @@ function openLog(config: BrokerConfig): { readonly log: Logger; flushLog(): void
     }
   };
   return { log: pino({ name: 'millrace', level: config['log-level'] }, output), flushLog };
-}
-
-function waitForSignal(terminal: NodeTerminal): Promise<void> {
-  return new Promise((resolve) => {
-    // Keep the listener installed, or a second SIGTERM would kill the process in the middle of the drain. Two signals are
-    // common: systemd signals every process of a service, including a parent npm, which forwards its signal.
-    process.on('SIGTERM', () => resolve());
-    terminal.onInterrupt(resolve);
-  });
 }

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Worker } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';
+import { deferred } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { formatAddress, parseAddress } from '@millrace/common/quantities';
@@ -72,7 +73,7 @@ import type {
   LocalCommands,
   NodeHealth,
 } from './threads/messages.js';
-import { memoryOf, planThreads } from './threads/thread-plan.js';
+import { memoryOf } from './threads/thread-plan.js';
 import { DataThreadHost } from './threads/threads.js';
 import { wire } from './threads/wiring.js';
 import { advertisedTlsHosts, TlsFiles } from './tls-files.js';
@@ -158,7 +159,7 @@ export class Node {
   readonly #redirector: ClientRedirector;
   /** Deduplicates log messages about failing requests that clients keep retrying. */
   readonly #logDedup: LogDeduplicator;
-  #onReady: (() => void) | undefined;
+  readonly #whenReady = deferred<true>();
   readonly #localCommands: LocalCommands = {
     setLogLevel: async (level) => ok(this.#health.setLogLevel(level)),
     requireService: async (name) => ok(this.#services.require(name)),
@@ -189,10 +190,9 @@ export class Node {
     const peerTls = tls.peers && { credentialsId: tls.peers.credentialsId, name: config['peer.ssl.name'] };
     // Use the number of prepared threads, because the number of available cores may have changed since.
     const shardsCount = workers.length;
-    const plan = planThreads(shardsCount);
-    const memory = planMemory(memoryOf(config), plan.length, shardsCount);
+    const memory = planMemory(memoryOf(config), shardsCount, shardsCount);
     const connectionLimiter = createConnectionLimiter(config['connections-max'] ?? defaultConnectionsMax(memoryOf(config)), {
-      threadsCount: plan.length,
+      threadsCount: shardsCount,
       requiresLogin: config['security.enable'],
       perAddressMax: config['connections-per-address-max'],
       proxies: trustedProxiesOf(config),
@@ -218,7 +218,7 @@ export class Node {
     });
     const drivePaths = storage.drives.flatMap(({ path, shardsCount }) => Array<string>(shardsCount).fill(path));
     const { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells } = wire(
-      plan,
+      shardsCount,
       memory,
       this.#services.metricsBuffers,
       drivePaths,
@@ -292,7 +292,7 @@ export class Node {
         onAssignment: (number, assignment) =>
           this.#hostOf(assignment.shard).send.assign(assignment, (results) => this.#assigned(number, assignment.shard, results)),
         onRoles: (update) => this.#hostOf(update.shard).send.applyRoles(update),
-        handOver: (shard, call) => this.#hostOf(shard).call.handOver(shard, call),
+        handOver: (shard, call) => this.#hostOf(shard).call.handOver(call),
         copyReplica: (...move) => this.#drives.copyReplica(...move),
         onView: (change) => {
           if (change.cluster !== undefined) this.#settings.apply(change.cluster.nodeConfigs);
@@ -337,13 +337,13 @@ export class Node {
       failureTimeoutsOf(config).peerMs,
     );
     const batchSizeMax = Math.min(...storage.drives.map(({ directory }) => directory.report.batchSizeMax));
-    const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax, tls.clients?.credentialsId);
+    const gateway = gatewaySettings(config, memory, shardsCount, batchSizeMax, tls.clients?.credentialsId);
     const node = { dataDirectory: storage.home.path, settings };
     const coordinators = coordinatorSettings(config, batchSizeMax);
     const transactions = transactionSettings(config);
     this.#threads = workers.map((worker, index) => {
       const wiring = threads[index];
-      assert(wiring !== undefined, 'the number of prepared threads must match the thread plan');
+      assert(wiring !== undefined, 'the number of prepared threads must match the wiring');
       const core = cores[index % cores.length];
       const drive = this.#drives.driveOf(index);
       assert(drive !== undefined, 'every shard must have a drive');
@@ -356,13 +356,12 @@ export class Node {
       };
       return new DataThreadHost(worker, start, { ...events, usage });
     });
-    const cleanedShards = this.#threads.map((thread, shard) => thread.cleaning(shard));
     this.#repair = this.#createRepair(config, clock, new RepairReporter(repairMetricsBuffer, log, nameOf));
     const cleanerReporter = new CleanerReporter(cleanerMetricsBuffer, log, nameOf);
     this.#cleaner = new LogCleaner(
       config,
       clock,
-      cleanedShards,
+      this.#threads.map(({ call }) => call),
       cleanerReporter,
       (name, pass) => this.#drives.compact(name, pass),
       (name) => void this.#repair.examine(name),
@@ -405,8 +404,8 @@ export class Node {
       scrubRateMax: () => this.#settings.current('log.scrub.io.max.bytes.per.second'),
       isWritable: (name) => this.#drives.driveOf(this.#controlPlane.shardOf(name))?.health.status.state === 'online',
       run: async ({ topicId, partition }, call) => {
-        const shard = this.#controlPlane.shardOf({ topicId, partition });
-        return this.#threads[shard]?.call.repair(shard, { topicId, partition }, call) ?? unavailable;
+        const name = { topicId, partition };
+        return this.#threads[this.#controlPlane.shardOf(name)]?.call.repair(name, call) ?? unavailable;
       },
     });
   }
@@ -479,19 +478,10 @@ export class Node {
     const shardsCount = storage.drives.reduce((sum, drive) => sum + drive.shardsCount, 0);
     for (const worker of workers.slice(shardsCount)) void worker.terminate();
     const bound = boundConfig(config, claims);
-    for (const warning of securityWarnings(
-      config,
-      storage.drives.map(({ path }) => path),
-    ))
-      log.warn({}, warning);
-    const node = new Node(
-      bound,
-      storage,
-      { clients: tls.value, peers: peerTls.value },
-      workers.slice(0, shardsCount),
-      startedMs,
-      environment,
-    );
+    const paths = storage.drives.map(({ path }) => path);
+    for (const warning of securityWarnings(config, paths)) log.warn({}, warning);
+    const nodeTls = { clients: tls.value, peers: peerTls.value };
+    const node = new Node(bound, storage, nodeTls, workers.slice(0, shardsCount), startedMs, environment);
     const running = await node.#start(bound, claims, users.value, stopping);
     // The data threads are already running and would keep the process alive.
     if (!running.ok) onFatal(running.error);
@@ -509,9 +499,7 @@ export class Node {
   ): Promise<Result<void, NodeExit>> {
     const { peer } = config;
     const listeners = [...config.gateway, ...adminListenersOf(config)];
-    const ready = new Promise<true>((resolve) => {
-      this.#onReady = () => resolve(true);
-    });
+    const ready = this.#whenReady.promise;
     this.#health.setStarting(true);
     await Promise.all(this.#threads.map((thread) => thread.call.opened()));
     this.#tls.clients?.start(advertisedTlsHosts(config), (tls) => this.#health.setTls({ tls }));
@@ -563,7 +551,7 @@ export class Node {
   }
 
   async #listen(purpose: ListenPurpose): Promise<Result<GatewayAddresses, NodeExit>> {
-    const gateways = (await Promise.all(this.#threads.map((thread) => thread.call.listen(purpose)))).flat();
+    const gateways = await Promise.all(this.#threads.map((thread) => thread.call.listen(purpose)));
     const gateway = gateways.find(({ ok }) => !ok) ?? gateways[0];
     assert(gateway !== undefined, 'a node must have at least one gateway');
     return gateway.ok ? gateway : failed({ reason: 'failed', message: gateway.error });
@@ -598,7 +586,7 @@ export class Node {
 
   #ready(): void {
     for (const data of this.dataDirectories) removeRecoveryRequest(data, this.#log);
-    this.#onReady?.();
+    this.#whenReady.resolve(true);
   }
 
   #hostOf(shard: number): DataThreadHost {
@@ -620,7 +608,7 @@ export class Node {
 
   async #logEnds(names: readonly PartitionName[]): Promise<readonly ReplicaLogEnd[]> {
     const namesOn = (shard: number) => names.filter((name) => this.#controlPlane.shardOf(name) === shard);
-    const ends = await Promise.all(this.#threads.map((thread, shard) => thread.call.logEnds(shard, namesOn(shard))));
+    const ends = await Promise.all(this.#threads.map((thread, shard) => thread.call.logEnds(namesOn(shard))));
     return ends.flat();
   }
 

@@ -22,7 +22,7 @@ import { Replication, type ShardLog } from '../shard/replication.js';
 import { Shard } from '../shard/shard.js';
 import { systemRandom } from './clock.js';
 import { TierChannel } from './services/tier-channel.js';
-import { shardPort } from './threads/gateway-links.js';
+import { linkPort } from './threads/gateway-links.js';
 import type { TickLoop } from './threads/tick-loop.js';
 import type { LinkEndWiring, ShardWiring } from './threads/wiring.js';
 
@@ -142,7 +142,7 @@ function shardEnd({ memory, port, doorbell }: LinkEndWiring, options: ShardSubsy
   };
   return new ShardEnd(
     rings,
-    shardPort(port, () => options.loop.wakeSoon()),
+    linkPort(port, () => options.loop.wakeSoon()),
     memory.responsesSizeMax,
   );
 }

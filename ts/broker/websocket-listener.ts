@@ -8,7 +8,6 @@ import { receivedSizeMax } from '../gateway/settings.js';
 import type { FastPathSockets } from '../gateway/sockets/fast-path-results.js';
 import { slowFrameMs } from '../gateway/websocket/message-assembler.js';
 import type { NativeWebSocketServer, WebSocketSockets } from '../gateway/websocket/native/server.js';
-import type { MessageLimits } from '../native/fast-path.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { Net } from '../native/net.js';
 import { allocateShared } from '../rpc/ring/memory.js';
@@ -20,14 +19,6 @@ export interface ListenerContext {
   readonly connectionLimiter: BindingConnectionLimiter;
   readonly loop: TickLoop;
   readonly clock: Clock;
-}
-
-function messageLimits({ limits }: GatewaySettings): MessageLimits {
-  return {
-    sizeMax: limits.messageSizeMax,
-    requestsMax: limits.requestsMax,
-    inFlightSizeMax: limits.produceSizeInFlightMax,
-  };
 }
 
 /**
@@ -77,7 +68,8 @@ export class WebSocketListener implements WebSocketSockets {
     assert(opened.ok, opened.ok ? '' : `could not open the WebSocket socket layer: ${opened.error.message}`);
     this.net = opened.value;
     this.fastPath = fastPath;
-    this.net.joinFastPath(fastPath.native, messageLimits(settings));
+    const { messageSizeMax: sizeMax, requestsMax, produceSizeInFlightMax: inFlightSizeMax } = limits;
+    this.net.joinFastPath(fastPath.native, { sizeMax, requestsMax, inFlightSizeMax });
     this.sharesPort = webSockets.sharesPort;
     this.socketBuffers = webSockets.socketBuffers;
     this.wake = () => loop.wakeSoon();

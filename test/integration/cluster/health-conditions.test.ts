@@ -9,7 +9,6 @@ import { planMemory } from '../../../ts/broker/config/memory.js';
 import { clusterConditions, nodeConditions } from '../../../ts/broker/health/conditions.js';
 import { HealthVerdict } from '../../../ts/broker/health/verdict.js';
 import type { NodeHealth } from '../../../ts/broker/threads/messages.js';
-import { planThreads } from '../../../ts/broker/threads/thread-plan.js';
 import { wire } from '../../../ts/broker/threads/wiring.js';
 import { backupMetrics } from '../../../ts/services/backup/service/metrics.js';
 import { mirrorMetrics } from '../../../ts/services/mirror/metrics.js';
@@ -21,7 +20,7 @@ const healthyNode = { isStarting: false, drives: [] } as unknown as NodeHealth;
 
 function setUp() {
   const ofServices = [backupMetrics, mirrorMetrics, registryMetrics, tierMetrics].map((each) => createMetricsBuffer(each));
-  const metricsBuffers = wire(planThreads(1), planMemory(64 << 20, 1, 1), ofServices).threads[0]?.metricsBuffers ?? [];
+  const metricsBuffers = wire(1, planMemory(64 << 20, 1, 1), ofServices).threads[0]?.metricsBuffers ?? [];
   let nowMs = 0;
   const memory = { residentSize: 100, heapSize: 10, limitSize: 1000, hostFreeShare: 0.5 };
   const verdict = new HealthVerdict({

@@ -7,7 +7,7 @@ import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { type ShardSubsystem, startShard } from '../../../ts/broker/shard-subsystem.js';
 import { openGatewayLinks } from '../../../ts/broker/threads/gateway-links.js';
 import { TickLoop } from '../../../ts/broker/threads/tick-loop.js';
-import { type GatewayWiring, type ShardWiring, wire } from '../../../ts/broker/threads/wiring.js';
+import { type GatewayWiring, wire } from '../../../ts/broker/threads/wiring.js';
 import { WebSocketListener } from '../../../ts/broker/websocket-listener.js';
 import { coordinatorDefaults } from '../../../ts/coordinator/groups/settings.js';
 import type { GatewaySettings } from '../../../ts/gateway/settings.js';
@@ -36,17 +36,17 @@ export class TestThread {
   readonly #watch: { close(): void };
 
   constructor(clock: Clock) {
-    const wiring = wire([{ gateways: [0], shards: [0] }], planMemory(16 << 20, 1, 1));
+    const wiring = wire(1, planMemory(16 << 20, 1, 1));
     const [thread] = wiring.threads;
     if (thread === undefined) throw new Error('no thread');
     keepAlive.push(wiring);
     this.#clock = clock;
-    this.#gatewayWiring = thread.gateways[0] as GatewayWiring;
+    this.#gatewayWiring = thread.gateway;
     this.#doorbell = thread.doorbell;
     this.#directory = openDirectory(this.#data);
     this.loop = new TickLoop(clock, none);
     this.#watch = watchDoorbell(openDoorbell(thread.doorbell), () => this.loop.wake());
-    this.shard = startShard(thread.shards[0] as ShardWiring, {
+    this.shard = startShard(thread.shard, {
       directory: this.#directory.id,
       clock,
       loop: this.loop,

@@ -11,7 +11,6 @@ const { transactionSettings } = await import(`${dist}broker/config/transaction-s
 const { ThreadChannel } = await import(`${dist}rpc/thread-channel.js`);
 const { gatewaySettings } = await import(`${dist}broker/config/gateway-settings.js`);
 const { planMemory } = await import(`${dist}broker/config/memory.js`);
-const { planThreads } = await import(`${dist}broker/threads/thread-plan.js`);
 const { wire } = await import(`${dist}broker/threads/wiring.js`);
 const { anonymousIdentity } = await import(`${dist}gateway/kafka/authentication.js`);
 const { VisibleAssignment } = await import(`${dist}gateway/authorization/visible-assignment.js`);
@@ -77,7 +76,7 @@ export class Broker {
     if (!opened.ok) throw new Error(opened.error.message);
     this.#directory = opened.value;
     const memory = planMemory(128 << 20, shards, shards);
-    const { threads, doorbells } = wire(planThreads(shards), memory);
+    const { threads, doorbells } = wire(shards, memory);
     this.#doorbells = doorbells;
     this.#metricsBuffers = threads[0].metricsBuffers;
     /** @type {() => void} */
@@ -177,7 +176,7 @@ export class Broker {
 
   /** @returns {any} */
   operations(thread = 0) {
-    return this.#threads[thread].gateways[0].operations;
+    return this.#threads[thread].gateway.operations;
   }
 
   /**

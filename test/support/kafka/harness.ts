@@ -11,8 +11,9 @@ import { planMemory } from '../../../ts/broker/config/memory.js';
 import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { type ShardSubsystem, startShard } from '../../../ts/broker/shard-subsystem.js';
 import { openGatewayLinks } from '../../../ts/broker/threads/gateway-links.js';
+import { portsOf } from '../../../ts/broker/threads/threads.js';
 import { TickLoop } from '../../../ts/broker/threads/tick-loop.js';
-import { wire } from '../../../ts/broker/threads/wiring.js';
+import { type GatewayWiring, type ShardWiring, wire } from '../../../ts/broker/threads/wiring.js';
 import { ControlPlane } from '../../../ts/cluster/control-plane.js';
 import { singleNodeEvents, singleNodeOptions } from '../../../ts/cluster/single-node.fixture.js';
 import { coordinatorDefaults } from '../../../ts/coordinator/groups/settings.js';
@@ -98,11 +99,16 @@ export class KafkaHarness implements Peer {
     const directory = openDirectory(data, { shards: shardsCount, batchSizeMax, nodeId: 1 });
     const consensus = opened(directory.takeConsensus());
     const memory = planMemory(64 << 20, 1, shardsCount);
-    const { threads, doorbells } = wire([{ gateways: [0], shards: [...Array(shardsCount).keys()] }], memory);
+    const { threads, doorbells } = wire(shardsCount, memory);
     const [thread, doorbell] = [threads[0], doorbells[0]];
-    keepAlive.push(thread, doorbell);
-    const gateway = thread?.gateways[0];
-    if (thread === undefined || gateway === undefined || doorbell === undefined) throw new Error('no thread');
+    keepAlive.push(threads, doorbells);
+    if (thread === undefined || doorbell === undefined) throw new Error('no thread');
+    // All shards and the first gateway run on this thread, so every link rings the first doorbell.
+    const onThisThread = <End extends GatewayWiring | ShardWiring>(end: End): End => ({
+      ...end,
+      links: end.links.map((link) => ({ ...link, doorbell: doorbell.id })),
+    });
+    const gateway = onThisThread(thread.gateway);
     const duty = new TickLoop(clock, () => undefined);
     const bell = watchDoorbell(doorbell, () => duty.wake());
     const fatal = (reason: string) => {
@@ -118,7 +124,7 @@ export class KafkaHarness implements Peer {
     };
     const groupOptions = { coordinators: coordinatorDefaults, cluster: new FakeGroupCluster(), onGroupsProblem: fatal };
     const common = { ...here, ...groupOptions, onOffline: fatal, onNoSpace: none };
-    const shardSubsystems = thread.shards.map((shard) => startShard(shard, common));
+    const shardSubsystems = threads.map(({ shard }) => startShard(onThisThread(shard), common));
     const settings = gatewaySettings(config.value, memory, 1);
     const listenerContext = { directory: data, connectionLimiter: createConnectionLimiter(100), loop: duty, clock };
     const kafka = new KafkaListener(settings, gateway, shardSubsystems[0] as ShardSubsystem, listenerContext);
@@ -235,7 +241,7 @@ export class KafkaHarness implements Peer {
       bell.close();
       for (const subsystem of shardSubsystems) subsystem.close();
       directory.close();
-      for (const { port } of [...thread.shards, ...thread.gateways].flatMap((end) => end.links)) port.close();
+      for (const port of threads.flatMap(portsOf)) port.close();
     });
     controlPlane.start();
   }

@@ -19,9 +19,9 @@ async function createFixture(logs: CompactedLog[], threadsCount = 1) {
   const running = new Map<number, (report: PassReport) => void>();
   const events: string[] = [];
   const shardOf = (shard: number): CleanedShard => ({
-    survey: async () => logs.filter(({ handle }) => handle % 2 === shard),
-    plan: async ({ handle }) => ({ planId: handle, inputSize: 0, dirtySize: 0 }),
-    end: async (_log, planId, end) => events.push(`${end} ${planId}`) > 0 && end === 'swap',
+    surveyCleaning: async () => logs.filter(({ handle }) => handle % 2 === shard),
+    planCleaning: async ({ handle }) => ({ planId: handle, inputSize: 0, dirtySize: 0 }),
+    endCleaning: async (_log, planId, end) => events.push(`${end} ${planId}`) > 0 && end === 'swap',
   });
   const after = (_delayMs: number, callback: () => void) => {
     state.timer = callback;

@@ -5,9 +5,9 @@ import type { CompactedLog, PlanEnd } from '../../shard/cleaning.js';
 
 /** One shard's `Cleaning`, reached through messages. */
 export interface CleanedShard {
-  survey(): Promise<readonly CompactedLog[]>;
-  plan(log: CompactedLog): Promise<CleaningPlan | undefined>;
-  end(log: CompactedLog, planId: number, end: PlanEnd): Promise<boolean>;
+  surveyCleaning(): Promise<readonly CompactedLog[]>;
+  planCleaning(log: CompactedLog): Promise<CleaningPlan | undefined>;
+  endCleaning(log: CompactedLog, planId: number, end: PlanEnd): Promise<boolean>;
 }
 
 export interface FinishedPass {
@@ -104,7 +104,7 @@ export class CleanerScheduler {
   async #survey(): Promise<void> {
     if (this.#isSurveying || this.#onStopped !== undefined) return;
     this.#isSurveying = true;
-    const surveys = this.#ports.shards.map(async (shard) => (await shard.survey()).map((log) => ({ shard, log })));
+    const surveys = this.#ports.shards.map(async (shard) => (await shard.surveyCleaning()).map((log) => ({ shard, log })));
     const candidates = (await Promise.all(surveys)).flat();
     this.#isSurveying = false;
     const listed = new Set(candidates.map(({ log }) => partitionIdKey(log)));
@@ -136,7 +136,7 @@ export class CleanerScheduler {
   async #clean(pass: RunningPass): Promise<void> {
     const key = partitionIdKey(pass.log);
     this.#running.set(key, pass);
-    const plan = await pass.shard.plan(pass.log);
+    const plan = await pass.shard.planCleaning(pass.log);
     const finished = plan && (await this.#run(pass, plan));
     const failuresCount = finished?.failuresCount ?? this.#failuresOf(pass.log);
     this.#history.set(key, { notBeforeMs: this.#ports.clock.monotonicMs() + this.#pauseAfter(finished), failuresCount });
@@ -155,7 +155,7 @@ export class CleanerScheduler {
     if (pass.isCancelled) this.#cancel(pass);
     const report = await this.#ports.run(plan.planId, log);
     const end = ({ complete: 'swap', partial: 'swap', abandoned: 'discard', failed: 'fail' } as const)[report.outcome];
-    const isSwapped = await shard.end(log, plan.planId, end);
+    const isSwapped = await shard.endCleaning(log, plan.planId, end);
     const failuresCount = { swap: 0, discard: this.#failuresOf(log), fail: this.#failuresOf(log) + 1 }[end];
     return { log, plan, report, isSwapped, durationMs: clock.monotonicMs() - startMs, failuresCount };
   }

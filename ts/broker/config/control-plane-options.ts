@@ -16,8 +16,8 @@ import type { NodeStorage } from '../log-directory.js';
 import { tcpControlNetwork } from '../peer-network.js';
 import { readRecoveryRequest } from '../recovery-file.js';
 import { version } from '../version.js';
+import { nodePolicyOf } from './gateway-settings.js';
 import { offsetsTopicSettings } from './group-settings.js';
-import { nodePolicyOf } from './node-policy.js';
 import { transactionsTopicSettings } from './transaction-settings.js';
 
 /** Settings of `__audit_log`. They override every default of the cluster that could lose or reject an event. */

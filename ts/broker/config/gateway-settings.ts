@@ -1,15 +1,16 @@
 import { formatAddress } from '@millrace/common/quantities';
+import { parseSuperUsers } from '@millrace/protocol/security/principal';
 import { fixedLimits, fixedSettings, type GatewaySettings } from '../../gateway/settings.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { adminListenersOf } from '../../model/config/connection-config.js';
 import { failureTimeoutsOf } from '../../model/config/failure-timeouts.js';
 import { type ListenerAddress, usesTls } from '../../model/config/listeners.js';
 import { clientAuthOf } from '../../model/config/tls-config.js';
+import type { NodePolicy } from '../../model/security/node-policies.js';
 import { createSharedTable } from '../../rpc/ring/shared-table.js';
 import { createFailureMemory } from '../../security/failure-limiter.js';
 import { loginSettingsOf } from '../../security/settings.js';
 import type { MemoryPlan } from './memory.js';
-import { nodePolicyOf } from './node-policy.js';
 
 /**
  * Derives one gateway's settings from the broker config, the memory plan, the largest batch that the journals can hold and the
@@ -100,5 +101,14 @@ export function gatewaySettings(
     latestValuesSizeMax: config['latest-values-memory'] ?? memory.latestValuesSize,
     sharePartitionsSizeMax: memory.sharePartitionsSizeMax,
     fetchMemoryMax: memory.fetchSizeMax,
+  };
+}
+
+/** Returns `undefined` if security is off. */
+export function nodePolicyOf(config: BrokerConfig): NodePolicy | undefined {
+  if (!config['security.enable']) return undefined;
+  return {
+    superUsers: parseSuperUsers(config['super.users']),
+    allowsEveryoneWithoutAcl: config['allow.everyone.if.no.acl.found'],
   };
 }

@@ -142,10 +142,7 @@ export class DriveMonitor {
       clock: this.#ports.clock,
       from: { path: from.path, directoryId: from.directory.id },
       to: { path: to.path, headroomSize: () => to.health.space.headroomSize },
-      writtenOffset: async () => {
-        const shard = controlPlane().shardOf(name);
-        return (await threads()[shard]?.call.writtenOffset(shard, name)) ?? 0;
-      },
+      writtenOffset: async () => (await threads()[controlPlane().shardOf(name)]?.call.writtenOffset(name)) ?? 0,
       rateMax: () => Number(rateMax() ?? Number.POSITIVE_INFINITY),
     });
   }
@@ -183,7 +180,7 @@ export class DriveMonitor {
         if (error !== undefined && hasSeveralDrives && this.#isWatchingStalls) health.onOffline(undefined, error);
       },
       hasStalledShard: () => shards.some(isShardStalled),
-      threadPings: shards.map((shard) => async () => threads()[shard]?.call.logEnds(shard, [])),
+      threadPings: shards.map((shard) => async () => threads()[shard]?.call.logEnds([])),
       pollVoters: () => controlPlane().voterDisks.poll(),
       resign: () => controlPlane().resign(),
       disconnectClients: (includesAccepted) => disconnectClients(clientPorts, includesAccepted),

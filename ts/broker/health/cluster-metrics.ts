@@ -6,6 +6,7 @@ import { countPartitions } from '../../model/cluster-health.js';
 import { dynamicValue, nodeConfigNames } from '../../model/config/node-configs.js';
 import type { ClusterView } from '../../model/ports.js';
 import { policyDifferences } from '../../model/security/node-policies.js';
+import { unlabelled } from './scrape-metrics.js';
 
 // Metrics computed from the cluster view on each scrape. As in Kafka, a partition's leader reports its replication state, so
 // those metrics add up over the nodes. Every node reports the `cluster_` metrics for the whole cluster.
@@ -77,7 +78,6 @@ export function clusterMetrics(view: ClusterView, exceptionsCount = 0): readonly
     view.nodeConfigs,
     nodes.map((node) => node.nodeId),
   );
-  const single = (metric: Metric, value: number) => ({ metric, samples: [{ labels: {}, value }] });
   const byState = (metric: Metric, counted: ClusterView['nodes']) => ({
     metric,
     samples: metric.series.map((labels) => ({ labels, value: counted.filter(({ state }) => state === labels['state']).length })),
@@ -90,25 +90,25 @@ export function clusterMetrics(view: ClusterView, exceptionsCount = 0): readonly
     byState(metrics.nodes, nodes),
     byState(metrics.voters, voters),
     { metric: metrics.failingLink, samples: failingLinks.map((labels) => ({ labels, value: 1 })) },
-    single(metrics.isVoter, Number(view.voters.includes(nodeId))),
-    single(metrics.offline, all.offline),
-    single(metrics.notOnPreferredLeader, all.notOnPreferredLeader),
-    single(metrics.securityDiffers, Number(differences.length > 0)),
-    single(metrics.dynamicSettings, nodeConfigNames.filter((name) => dynamicValue(view.nodeConfigs, nodeId, name)).length),
-    single(metrics.metadataVersion, view.metadataVersion),
-    single(metrics.isController, Number(controllerId === nodeId)),
-    single(metrics.knowsController, Number(controllerId !== noNode)),
-    single(metrics.exceptions, exceptionsCount),
-    single(metrics.leaders, led.partitions),
-    single(metrics.replicas, countPartitions(view, ({ replicas }) => replicas.includes(nodeId)).partitions),
-    single(metrics.inSyncReplicas, countPartitions(view, ({ isr }) => isr.includes(nodeId)).partitions),
-    single(metrics.underReplicated, led.underReplicated),
-    single(metrics.underMinIsr, led.underMinIsr),
-    single(
+    unlabelled(metrics.isVoter, Number(view.voters.includes(nodeId))),
+    unlabelled(metrics.offline, all.offline),
+    unlabelled(metrics.notOnPreferredLeader, all.notOnPreferredLeader),
+    unlabelled(metrics.securityDiffers, Number(differences.length > 0)),
+    unlabelled(metrics.dynamicSettings, nodeConfigNames.filter((name) => dynamicValue(view.nodeConfigs, nodeId, name)).length),
+    unlabelled(metrics.metadataVersion, view.metadataVersion),
+    unlabelled(metrics.isController, Number(controllerId === nodeId)),
+    unlabelled(metrics.knowsController, Number(controllerId !== noNode)),
+    unlabelled(metrics.exceptions, exceptionsCount),
+    unlabelled(metrics.leaders, led.partitions),
+    unlabelled(metrics.replicas, countPartitions(view, ({ replicas }) => replicas.includes(nodeId)).partitions),
+    unlabelled(metrics.inSyncReplicas, countPartitions(view, ({ isr }) => isr.includes(nodeId)).partitions),
+    unlabelled(metrics.underReplicated, led.underReplicated),
+    unlabelled(metrics.underMinIsr, led.underMinIsr),
+    unlabelled(
       metrics.reassigning,
       countPartitions(view, ({ leader, reassignment }) => leader === nodeId && reassignment !== undefined).partitions,
     ),
-    single(metrics.moved, countPartitions(view, ({ shards }) => shards?.[nodeId] !== undefined).partitions),
+    unlabelled(metrics.moved, countPartitions(view, ({ shards }) => shards?.[nodeId] !== undefined).partitions),
   ];
 }
 
@@ -125,7 +125,7 @@ export const balanceMetricDefinitions = {
 } as const;
 
 export function balanceMetrics(counts: BalanceCounts | undefined): readonly Collected[] {
-  return Object.entries(balanceMetricDefinitions).map(([name, metric]) => {
-    return { metric, samples: [{ labels: {}, value: counts?.[name as keyof BalanceCounts] ?? 0 }] };
-  });
+  return Object.entries(balanceMetricDefinitions).map(([name, metric]) =>
+    unlabelled(metric, counts?.[name as keyof BalanceCounts] ?? 0),
+  );
 }

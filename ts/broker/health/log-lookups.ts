@@ -3,6 +3,7 @@
 
 import { concatBytes } from '@millrace/common/bytes';
 import type { Clock } from '@millrace/common/clock';
+import { addToCount } from '@millrace/common/collections';
 import type { Offset } from '@millrace/protocol/offset';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { withDeadline } from '../../cluster/node/with-deadline.js';
@@ -40,15 +41,14 @@ export class LookupServer {
     const { clock, shardOf, lookUpOn } = this.#ports;
     const results: LookupResult[] = lookups.map(() => null);
     const shards = lookups.map(shardOf);
-    const count = (shard: number, change: number) => this.#inFlight.set(shard, (this.#inFlight.get(shard) ?? 0) + change);
     const askShard = async (shard: number) => {
       if ((this.#inFlight.get(shard) ?? 0) >= requestsPerShardMax) return;
-      count(shard, 1);
+      addToCount(this.#inFlight, shard, 1);
       const found = await lookUpOn(
         shard,
         lookups.filter((_, index) => shards[index] === shard),
       );
-      count(shard, -1);
+      addToCount(this.#inFlight, shard, -1);
       let next = 0;
       for (const [index, each] of shards.entries()) if (each === shard) results[index] = found[next++] ?? null;
     };

@@ -54,7 +54,7 @@ test('a draining node is not ready but still accepts writes', () => {
 
 test('broadcasts usage only after every thread has reported', () => {
   const { monitor, broadcasts } = createMonitor(2);
-  const usage = { topics: [], commits: [], skipped: [] };
+  const usage = { topics: [], commits: { commits: [], totalCount: 0 }, skipped: [] };
   const [first, second] = [{}, {}];
   monitor.setUsage(first, usage);
   expect(broadcasts).toHaveLength(0);

@@ -127,7 +127,7 @@ export class HealthMonitor {
     this.#usage.set(thread, usage);
     this.#reportCount += 1;
     if (this.#reportCount % this.#ports.threadsCount > 0) return;
-    void this.#ports.groupLags.update([...this.#usage.values()].flatMap(({ commits }) => commits));
+    void this.#ports.groupLags.update([...this.#usage.values()].map(({ commits }) => commits));
     this.broadcast();
   }
 

@@ -1,4 +1,5 @@
-import { counter, gauge, valuesOf } from '@millrace/common/metrics/definitions';
+import { groupBy } from '@millrace/common/collections';
+import { counter, gauge, type Metric, valuesOf } from '@millrace/common/metrics/definitions';
 import type { Collected, Sample } from '@millrace/common/metrics/registry';
 import { type ClockStatus, driveStates } from '@millrace/protocol/admin/cluster-status';
 import type { Failure } from '@millrace/protocol/errors';
@@ -95,28 +96,22 @@ export const collectedMetrics = {
   ),
 } as const;
 
-/** A topic's usage, summed over all shards. */
-type TopicSum = Pick<TopicUsage, 'size' | 'segmentsCount' | 'appendedSize'>;
+/** A metric without labels. It has no sample if the value is undefined. */
+export function unlabelled(metric: Metric, value: number | undefined): Collected {
+  return { metric, samples: value === undefined ? [] : [{ labels: {}, value }] };
+}
 
 export function topicMetrics(view: ClusterView, usage: readonly TopicUsage[]): readonly Collected[] {
-  const sums = new Map<string, TopicSum>();
-  for (const { topicId, size, segmentsCount, appendedSize } of usage) {
-    const topic = view.topicById(topicId as TopicId)?.name;
-    if (topic === undefined) continue;
-    const sum = sums.get(topic) ?? { size: 0, segmentsCount: 0, appendedSize: 0 };
-    sums.set(topic, {
-      size: sum.size + size,
-      segmentsCount: sum.segmentsCount + segmentsCount,
-      appendedSize: sum.appendedSize + appendedSize,
-    });
-  }
-  const offline = { metric: collectedMetrics.offlinePartitions, samples: [{ labels: {}, value: offlinePartitionCount(view) }] };
-  const samples = (of: (sum: TopicSum) => number) => [...sums].map(([topic, sum]) => ({ labels: { topic }, value: of(sum) }));
+  const byTopic = [...groupBy(usage, ({ topicId }) => view.topicById(topicId as TopicId)?.name)];
+  const samples = (key: 'size' | 'segmentsCount' | 'appendedSize') =>
+    byTopic.flatMap(([topic, ofShards]) =>
+      topic === undefined ? [] : { labels: { topic }, value: ofShards.reduce((sum, each) => sum + each[key], 0) },
+    );
   return [
-    offline,
-    { metric: collectedMetrics.topicSize, samples: samples(({ size }) => size) },
-    { metric: collectedMetrics.topicSegments, samples: samples(({ segmentsCount }) => segmentsCount) },
-    { metric: collectedMetrics.topicAppended, samples: samples(({ appendedSize }) => appendedSize) },
+    unlabelled(collectedMetrics.offlinePartitions, offlinePartitionCount(view)),
+    { metric: collectedMetrics.topicSize, samples: samples('size') },
+    { metric: collectedMetrics.topicSegments, samples: samples('segmentsCount') },
+    { metric: collectedMetrics.topicAppended, samples: samples('appendedSize') },
   ];
 }
 
@@ -170,13 +165,13 @@ export function healthMetrics(view: ClusterView, health: NodeHealth): readonly C
     return { labels, value: Number(hasReason(produceRejection) || offlinePartitionCount(view, hasReason) > 0) };
   });
   return [
-    { metric: collectedMetrics.health, samples: verdict ? [{ labels: {}, value: verdict.rank }] : [] },
+    unlabelled(collectedMetrics.health, verdict?.rank),
     { metric: collectedMetrics.problem, samples: verdict?.findings.map((labels) => ({ labels, value: 1 })) ?? [] },
     skippedMetric(health.skipped ?? []),
-    { metric: collectedMetrics.diskStalled, samples: [{ labels: {}, value: Number(health.isDiskStalled === true) }] },
+    unlabelled(collectedMetrics.diskStalled, Number(health.isDiskStalled === true)),
     { metric: collectedMetrics.produceRejected, samples: rejectionSamples },
-    { metric: collectedMetrics.peersRejected, samples: [{ labels: {}, value: rejectedPeersCount }] },
-    { metric: collectedMetrics.ready, samples: [{ labels: {}, value: Number(health.isReady) }] },
+    unlabelled(collectedMetrics.peersRejected, rejectedPeersCount),
+    unlabelled(collectedMetrics.ready, Number(health.isReady)),
     ...(health.clocks === undefined ? [] : clockMetrics(health.clocks)),
     ...tlsMetrics(health),
   ];
@@ -192,10 +187,7 @@ function skippedMetric(totals: readonly SkippedTotal[]): Collected {
 function clockMetrics({ nodeId, isConfirmed, skewMs, skewed }: ClockStatus): readonly Collected[] {
   const problems = { skewed: skewed.some((node) => node.nodeId === nodeId), unconfirmed: !isConfirmed };
   const samples = Object.entries(problems).map(([reason, value]) => ({ labels: { reason }, value: Number(value) }));
-  return [
-    { metric: collectedMetrics.clockSkew, samples: [{ labels: {}, value: skewMs / 1000 }] },
-    { metric: collectedMetrics.clockProblem, samples },
-  ];
+  return [unlabelled(collectedMetrics.clockSkew, skewMs / 1000), { metric: collectedMetrics.clockProblem, samples }];
 }
 
 function tlsMetrics({ tls, peerTls }: NodeHealth): readonly Collected[] {
@@ -204,17 +196,16 @@ function tlsMetrics({ tls, peerTls }: NodeHealth): readonly Collected[] {
     [collectedMetrics.peerCertificateExpiry, peerTls && peerTls.expiresAtMs / 1000],
     [collectedMetrics.reloadFailed, (tls ?? peerTls) && Number([tls, peerTls].some((status) => status?.hasReloadFailed))],
   ] as const;
-  return values.flatMap(([metric, value]) => (value === undefined ? [] : [{ metric, samples: [{ labels: {}, value }] }]));
+  return values.flatMap(([metric, value]) => (value === undefined ? [] : unlabelled(metric, value)));
 }
 
 export function processMetrics(): readonly Collected[] {
   const { rss, heapUsed } = process.memoryUsage();
   const { user, system } = process.cpuUsage();
-  const values = [
-    [collectedMetrics.residentSize, rss],
-    [collectedMetrics.heapSize, heapUsed],
-    [collectedMetrics.cpuTime, (user + system) / 1e6],
-    [collectedMetrics.loopDelay, loopDelay()],
-  ] as const;
-  return values.map(([metric, value]) => ({ metric, samples: [{ labels: {}, value }] }));
+  return [
+    unlabelled(collectedMetrics.residentSize, rss),
+    unlabelled(collectedMetrics.heapSize, heapUsed),
+    unlabelled(collectedMetrics.cpuTime, (user + system) / 1e6),
+    unlabelled(collectedMetrics.loopDelay, loopDelay()),
+  ];
 }

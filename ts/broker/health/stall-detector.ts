@@ -42,11 +42,6 @@ export class StallDetector {
     this.#log = log;
   }
 
-  /** Call once all threads are running. */
-  start(): void {
-    this.#poll();
-  }
-
   stop(): void {
     this.#cancel?.();
   }
@@ -68,8 +63,9 @@ export class StallDetector {
     return samples.filter(({ unchangedCount }) => unchangedCount >= this.#unchangedPollsMax);
   }
 
-  #poll(): void {
-    this.#cancel = this.#clock.after(intervalMs, () => this.#poll());
+  /** Polls now and then periodically. Call it once all threads are running. */
+  start(): void {
+    this.#cancel = this.#clock.after(intervalMs, () => this.start());
     this.#threads = updateSamples(this.#threads, valuesIn(this.#metricsBuffers, threadMetrics, 'wakes'), this.#clock.wallMs());
     for (const thread of newlyStalled(this.#threads, this.#unchangedPollsMax))
       this.#log.error({ thread }, 'data thread stalled, possibly on disk I/O; its clients are blocked');

@@ -28,7 +28,7 @@ export interface NodeRepairPorts {
   readonly isWritable: (name: PartitionName) => boolean;
   /** The current value of `log.scrub.io.max.bytes.per.second`. */
   readonly scrubRateMax: () => number;
-  readonly controlPlane: Pick<ControlPlane, 'image' | 'damagedReplicas'>;
+  readonly controlPlane: Pick<ControlPlane, 'image' | 'damagedReplicas' | 'ask'>;
   readonly reporter: RepairReporter;
 }
 
@@ -196,8 +196,8 @@ export class NodeRepair {
 
   /** Resolves with `undefined` if the node cannot be reached or does not serve the request. */
   async #ask<Q, R>(nodeId: number, call: CallSchemas<Q, R>, request: NoInfer<Q>): Promise<R | undefined> {
-    const { damagedReplicas } = this.#ports.controlPlane;
-    const response = await (nodeId === this.#nodeId ? this.respond(request) : damagedReplicas.ask(nodeId, request));
+    const { controlPlane } = this.#ports;
+    const response = await (nodeId === this.#nodeId ? this.respond(request) : controlPlane.ask(nodeId, 'repair', request));
     return matches(call.response, response) ? response : undefined;
   }
 

@@ -35,37 +35,21 @@ export interface ServiceDefinition {
   readonly heapMiBMax: number;
 }
 
-const registry: ServiceDefinition = {
-  isNeededFor: ({ route }) => route.name === schemasTopic,
-  metrics: registryMetrics,
-  heapMiBMax: 1024,
+const isNamed = (name: string) => (topic: ViewedTopic) => topic.route.name === name;
+const isTieredOrCatalog = ({ route }: ViewedTopic) => route.isTiered === true || route.name === remoteSegmentsTopic;
+
+const serviceDefinitions: Readonly<Record<ServiceName, ServiceDefinition>> = {
+  registry: { isNeededFor: isNamed(schemasTopic), metrics: registryMetrics, heapMiBMax: 1024 },
+  mirror: { isNeededFor: isNamed(mirrorsTopic), metrics: mirrorMetrics, heapMiBMax: 512 },
+  backup: { isNeededFor: isNamed(backupsTopic), metrics: backupMetrics, heapMiBMax: 1024 },
+  tier: { isNeededFor: isTieredOrCatalog, metrics: tierMetrics, heapMiBMax: 1024 },
+  scheduler: { isNeededFor: isNamed(scheduleTopic), metrics: schedulerMetrics, heapMiBMax: 1024 },
 };
 
-const mirror: ServiceDefinition = {
-  isNeededFor: ({ route }) => route.name === mirrorsTopic,
-  metrics: mirrorMetrics,
-  heapMiBMax: 512,
-};
-
-const backup: ServiceDefinition = {
-  isNeededFor: ({ route }) => route.name === backupsTopic,
-  metrics: backupMetrics,
-  heapMiBMax: 1024,
-};
-
-const tier: ServiceDefinition = {
-  isNeededFor: ({ route }) => route.isTiered === true || route.name === remoteSegmentsTopic,
-  metrics: tierMetrics,
-  heapMiBMax: 1024,
-};
-
-const scheduler: ServiceDefinition = {
-  isNeededFor: ({ route }) => route.name === scheduleTopic,
-  metrics: schedulerMetrics,
-  heapMiBMax: 1024,
-};
-
-const serviceDefinitions: Readonly<Record<ServiceName, ServiceDefinition>> = { registry, mirror, backup, tier, scheduler };
+interface AttachedThread {
+  attachService(name: ServiceName, port: MessagePort): void;
+  attachTier(port: MessagePort): void;
+}
 
 export interface SupervisorPorts {
   readonly config: BrokerConfig;
@@ -73,10 +57,7 @@ export interface SupervisorPorts {
   readonly clock: Clock;
   readonly time: SharedTime;
   readonly log: ServiceLog;
-  dataThreads(): readonly {
-    attachService(name: ServiceName, port: MessagePort): void;
-    attachTier(shard: number, port: MessagePort): void;
-  }[];
+  dataThreads(): readonly AttachedThread[];
   deletedTopics(): ReadonlyMap<TopicId, string>;
 }
 
@@ -146,10 +127,11 @@ export class ServiceSupervisor {
     await Promise.all(this.#services.map(({ worker }) => worker?.terminate()));
   }
 
-  #linkShards(): readonly MessagePort[] {
-    return this.#ports.dataThreads().map((thread, shard) => {
+  /** Opens a channel to each data thread, and returns the service's ends. */
+  #linkThreads(attach: (thread: AttachedThread, port: MessagePort) => void): readonly MessagePort[] {
+    return this.#ports.dataThreads().map((thread) => {
       const { port1, port2 } = new MessageChannel();
-      thread.attachTier(shard, port1);
+      attach(thread, port1);
       return port2;
     });
   }
@@ -158,12 +140,8 @@ export class ServiceSupervisor {
     if (!this.#isRunning) return;
     const { config, facts, clock, time, log } = this.#ports;
     const { name, metricsBuffer } = service;
-    const gateways = this.#ports.dataThreads().map((thread) => {
-      const { port1, port2 } = new MessageChannel();
-      thread.attachService(name, port1);
-      return port2;
-    });
-    const shards = name === 'tier' ? this.#linkShards() : [];
+    const gateways = this.#linkThreads((thread, port) => thread.attachService(name, port));
+    const shards = name === 'tier' ? this.#linkThreads((thread, port) => thread.attachTier(port)) : [];
     const deletedTopics = new Set(this.#ports.deletedTopics().keys());
     const view = { version: 0, cluster: this.#cluster, changed: [...this.#topics.values()], removed: [] };
     const worker = startServiceThread(

@@ -3,7 +3,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';
 import { type Counter, type Gauge, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { Result } from '@millrace/common/result';
-import { advance, mapNested, type Stepwise } from '@millrace/common/stepwise';
+import { advance, type Stepwise } from '@millrace/common/stepwise';
 import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName } from '@millrace/protocol/ids';
@@ -30,7 +30,7 @@ import { openConnectionLimiter } from '../../native/connection-limiter.js';
 import { pinToCore } from '../../native/process.js';
 import { openDoorbell, watchDoorbell } from '../../native/wakeup.js';
 import type { AcceptedConnection } from '../../rpc/peer/hello.js';
-import { discard, type PeerTls } from '../../rpc/peer/transport.js';
+import type { PeerTls } from '../../rpc/peer/transport.js';
 import { ThreadChannel, type VoidMethods } from '../../rpc/thread-channel.js';
 import type { CompactedLog, PlanEnd } from '../../shard/cleaning.js';
 import type { RepairCall, StepOutcome } from '../../shard/repair.js';
@@ -49,7 +49,7 @@ export interface DataThreadStart {
   readonly wiring: ThreadWiring;
   /** ID of the connection limiter shared by all threads. */
   readonly connectionLimiterId: number;
-  /** The id of the open data directory of the thread's shards, and the number of its first shard. */
+  /** The id of the open data directory of the thread's shard, and the number of that directory's first shard. */
   readonly directory: number;
   readonly firstShard: number;
   readonly time: SharedTime;
@@ -66,17 +66,19 @@ export interface DataThreadStart {
 
 const usageIntervalMs = 5000;
 
-/** A data thread. It hosts shards and gateways. The cluster thread calls its public methods over `port`. */
+/** A data thread. It hosts one shard and one gateway. The cluster thread calls its public methods over `port`. */
 export class DataThread {
-  readonly gateways: readonly GatewaySubsystem[];
+  readonly gateway: GatewaySubsystem;
   readonly #nodeId: number;
   readonly #cluster: VoidMethods<ClusterThread>;
   readonly #loop: TickLoop;
   readonly #log: ThreadLog;
   readonly #stopWatching: () => void;
-  readonly #shards = new Map<number, ShardSubsystem>();
-  /** The transaction coordinators, by shard. They are not part of their shard, because they write markers through the gateway. */
-  readonly #transactions = new Map<number, ShardTransactions>();
+  /** The number of the thread, its shard and its gateway. */
+  readonly #number: number;
+  readonly #subsystem: ShardSubsystem;
+  /** The transaction coordinators are not part of the shard, because they write markers through the gateway. */
+  readonly #transactions: ShardTransactions;
   readonly #catalog: ClusterCatalog;
   readonly #wakes: Counter;
   readonly #busy: Gauge;
@@ -91,6 +93,7 @@ export class DataThread {
   constructor(start: DataThreadStart, clock: SystemClock, port: MessagePort) {
     const { wiring, facts, gateway, node } = start;
     this.#nodeId = facts.nodeId;
+    this.#number = wiring.shard.shard;
     this.#clock = clock;
     const { call, send } = new ThreadChannel<ClusterThread>(port, { keepsThreadAlive: true, movedBuffers }).serve(this);
     this.#cluster = send;
@@ -104,9 +107,10 @@ export class DataThread {
     const doorbell = watchDoorbell(openDoorbell(wiring.doorbell), () => this.#loop.wake());
     this.#stopWatching = () => doorbell.close();
     this.#catalog = new ClusterCatalog(clock, facts.groupSettings);
-    for (const shard of wiring.shards) this.#openShard(shard, start, clock);
+    this.#subsystem = this.#openShard(start);
+    this.#transactions = this.#openTransactions(start);
     if (start.core !== undefined) this.#pinToCore(start.core);
-    const common = {
+    this.gateway = new GatewaySubsystem(wiring.gateway, {
       metricsBuffers: wiring.metricsBuffers,
       onCopy: () => copies.add(),
       loop: this.#loop,
@@ -116,64 +120,56 @@ export class DataThread {
       facts,
       node,
       settings: gateway,
-      localShard: (shard: number) => this.#shards.get(shard),
-      localTransactions: (shard: number) => this.#transactions.get(shard),
+      shard: this.#subsystem,
+      transactions: this.#transactions,
       log: this.#log,
       peerTls: start.peerTls,
       commands: methodProxy<GatewayCommands>(call.command),
-    };
-    this.gateways = wiring.gateways.map((each) => new GatewaySubsystem(each, common));
-    if (wiring.shards.length > 0) this.#catalog.follow(this.#gateway.operations.authorizer);
-    for (const { host } of wiring.shards.flatMap(({ links }) => links))
-      new ThreadChannel(host).serve(this.#gateway.shardHost, acquiredBuffers);
-    this.#reportUsage(clock);
+    });
+    this.#catalog.follow(this.gateway.operations.authorizer);
+    for (const { host } of wiring.shard.links) new ThreadChannel(host).serve(this.gateway.shardHost, acquiredBuffers);
+    this.#reportUsage();
   }
 
-  #openShard(shardWiring: ThreadWiring['shards'][number], start: DataThreadStart, clock: SystemClock): void {
-    const { shard } = shardWiring;
-    const { wiring, directory, firstShard, coordinators } = start;
-    const subsystem = startShard(shardWiring, {
+  #openShard({ wiring, directory, firstShard, coordinators, peerTls, gateway }: DataThreadStart): ShardSubsystem {
+    return startShard(wiring.shard, {
       directory,
       firstShard,
-      clock,
+      clock: this.#clock,
       loop: this.#loop,
       doorbell: wiring.doorbell,
       coordinators,
       cluster: this.#catalog,
       log: this.#log,
-      peerTls: start.peerTls,
-      timeouts: start.gateway.timeouts,
-      onOffline: (reason) => this.#cluster.offline(shard, reason),
+      peerTls,
+      timeouts: gateway.timeouts,
+      onOffline: (reason) => this.#cluster.offline(this.#number, reason),
       onIsrProposals: this.#cluster.isrProposals,
       onSuspects: this.#cluster.suspects,
-      onNoSpace: () => this.#cluster.noSpace(shard),
-      onGroupsProblem: (problem) => this.#cluster.coordinatorProblem(shard, problem),
+      onNoSpace: () => this.#cluster.noSpace(this.#number),
+      onGroupsProblem: (problem) => this.#cluster.coordinatorProblem(this.#number, problem),
     });
-    this.#shards.set(shard, subsystem);
-    const partitions = () => transactionPartitions(this.#gateway.operations.leaders);
+  }
+
+  /** The gateway starts later, but before any coordinator. */
+  #openTransactions({ wiring, transactions: settings }: DataThreadStart): ShardTransactions {
+    const partitions = () => transactionPartitions(this.gateway.operations.leaders);
     const transactions = new ShardTransactions({
-      openLog: (handle, leaderEpoch) => subsystem.shard.internalLogs.open(handle, leaderEpoch),
+      openLog: (handle, leaderEpoch) => this.#subsystem.shard.internalLogs.open(handle, leaderEpoch),
       partitions: {
         exists: (partition) => partitions().exists(partition),
         writeMarker: (partition, marker, done) => partitions().writeMarker(partition, marker, done),
       },
-      allocateProducer: () => this.#gateway.operations.commands.allocateProducer(),
-      producerIdsStart: () => this.#gateway.watch.view.producerIdsStart,
-      clock,
-      settings: start.transactions,
-      metricsBuffer: shardWiring.transactionsMetricsBuffer,
+      allocateProducer: () => this.gateway.operations.commands.allocateProducer(),
+      producerIdsStart: () => this.gateway.watch.view.producerIdsStart,
+      clock: this.#clock,
+      settings,
+      metricsBuffer: wiring.shard.transactionsMetricsBuffer,
       logger: this.#log,
-      onProblem: (problem) => this.#cluster.coordinatorProblem(shard, problem),
+      onProblem: (problem) => this.#cluster.coordinatorProblem(this.#number, problem),
     });
-    for (const link of shardWiring.links) new ThreadChannel(link.transactions).serve(transactions);
-    this.#transactions.set(shard, transactions);
-  }
-
-  /** The gateways start after the shards. */
-  get #gateway(): GatewaySubsystem {
-    const [gateway] = this.gateways;
-    assert(gateway !== undefined, 'a thread with a shard must have a gateway');
-    return gateway;
+    for (const link of wiring.shard.links) new ThreadChannel(link.transactions).serve(transactions);
+    return transactions;
   }
 
   /**
@@ -187,12 +183,11 @@ export class DataThread {
   }
 
   #shard(shard: number): ShardSubsystem {
-    const subsystem = this.#shards.get(shard);
-    assert(subsystem !== undefined, `shard ${shard} is not on this thread`);
-    return subsystem;
+    assert(shard === this.#number, `shard ${shard} is not on this thread`);
+    return this.#subsystem;
   }
 
-  /** Does nothing. Its response shows that the thread has opened its shards and gateways. */
+  /** Does nothing. Its response shows that the thread has opened its shard and its gateway. */
   opened(): void {
     // The constructor has done the work.
   }
@@ -206,70 +201,70 @@ export class DataThread {
     this.#shard(update.shard).applyRoles(update);
   }
 
-  logEnds(shard: number, names: readonly PartitionName[]): readonly ReplicaLogEnd[] {
-    return this.#shard(shard).shard.roles.logEnds(names);
+  logEnds(names: readonly PartitionName[]): readonly ReplicaLogEnd[] {
+    return this.#subsystem.shard.roles.logEnds(names);
   }
 
   /** The offset below which every batch of the replica is in its segment, or 0 if the shard does not have the replica. */
-  writtenOffset(shard: number, name: PartitionName): number {
-    const { store, shard: handlers } = this.#shard(shard);
-    const handle = handlers.assignments.handleOf(name);
+  writtenOffset(name: PartitionName): number {
+    const { store, shard } = this.#subsystem;
+    const handle = shard.assignments.handleOf(name);
     return (handle === undefined ? undefined : store.partition(handle)?.writtenOffset) ?? 0;
   }
 
   lookUp(lookups: readonly LogLookup[]): Promise<readonly LookupResult[]> {
     const extentOf = ({ shard, handle }: PartitionRoute) =>
-      this.#isClosed ? undefined : this.#shards.get(shard)?.store.extent(handle);
-    return lookUpLogs({ routing: this.#gateway.operations.routing, clock: this.#clock, extentOf }, lookups);
+      this.#isClosed || shard !== this.#number ? undefined : this.#subsystem.store.extent(handle);
+    return lookUpLogs({ routing: this.gateway.operations.routing, clock: this.#clock, extentOf }, lookups);
   }
 
   setGroupLags(report: GroupLagReport): void {
-    for (const gateway of this.gateways) gateway.groupLags = report;
+    this.gateway.groupLags = report;
   }
 
-  surveyCleaning(shard: number): readonly CompactedLog[] {
-    return this.#shard(shard).shard.cleaning.survey();
+  surveyCleaning(): readonly CompactedLog[] {
+    return this.#subsystem.shard.cleaning.survey();
   }
 
-  planCleaning(shard: number, log: CompactedLog): CleaningPlan | undefined {
-    return this.#shard(shard).shard.cleaning.plan(log);
+  planCleaning(log: CompactedLog): CleaningPlan | undefined {
+    return this.#subsystem.shard.cleaning.plan(log);
   }
 
-  endCleaning(shard: number, log: CompactedLog, planId: number, end: PlanEnd): boolean {
-    return this.#shard(shard).shard.cleaning.end(log, planId, end);
+  endCleaning(log: CompactedLog, planId: number, end: PlanEnd): boolean {
+    return this.#subsystem.shard.cleaning.end(log, planId, end);
   }
 
-  async handOver(shard: number, call: HandoverCall): Promise<HandoverResult> {
-    return this.#shard(shard).shard.handovers.serve(call);
+  async handOver(call: HandoverCall): Promise<HandoverResult> {
+    return this.#subsystem.shard.handovers.serve(call);
   }
 
   /** Runs a step of the scrub or of a repair. */
-  repair(shard: number, name: PartitionName, call: RepairCall): Promise<StepOutcome> {
-    return new Promise((resolve) => this.#shard(shard).shard.repair.call(name, call, resolve));
+  repair(name: PartitionName, call: RepairCall): Promise<StepOutcome> {
+    return new Promise((resolve) => this.#subsystem.shard.repair.call(name, call, resolve));
   }
 
   pauseReplication(isPaused: boolean): void {
-    for (const { replication } of this.#shards.values()) replication.setPaused(isPaused);
+    this.#subsystem.replication.setPaused(isPaused);
     this.#loop.wakeSoon();
   }
 
   attachService(name: ServiceName, port: MessagePort): void {
-    this.#gateway.services.attach(name, port);
+    this.gateway.services.attach(name, port);
   }
 
   callService({ service, method, args }: ServiceCall): ReturnType<ServiceCaller['call']> {
-    return this.#gateway.services.call(service, method, args);
+    return this.gateway.services.call(service, method, args);
   }
 
-  attachTier(shard: number, port: MessagePort): void {
-    this.#shard(shard).attachTier(port);
+  attachTier(port: MessagePort): void {
+    this.#subsystem.attachTier(port);
   }
 
   replicaUsage(): readonly ReplicaUsage[] {
-    return [...this.#shards.values()].flatMap(({ shard }) => shard.replicaUsages());
+    return this.#subsystem.shard.replicaUsages();
   }
 
-  /** Updates the coordinators before the gateways, so that a request routed to a coordinator always finds it. */
+  /** Updates the coordinators before the gateway, so that a request routed to a coordinator always finds it. */
   applyView({ changed, removed, ...change }: ViewChange): void {
     const topics = changed.map(({ route: { name, topicId, partitions } }) => ({
       name,
@@ -277,26 +272,26 @@ export class DataThread {
       partitionsCount: partitions.length,
     }));
     this.#catalog.apply({ changed: topics, removed, groups: change.groups });
-    for (const { groups } of this.#shards.values()) for (const { name, topicId } of removed) groups.forgetTopic(name, topicId);
+    for (const { name, topicId } of removed) this.#subsystem.groups.forgetTopic(name, topicId);
     const hasCoordinators = ({ name }: TopicRoute) => name === offsetsTopic || name === transactionsTopic;
     for (const { route } of changed) if (hasCoordinators(route)) this.#assignCoordinators(route);
     for (const { topicId, routes } of change.rerouted ?? []) {
-      const topic = this.gateways[0]?.watch.view.topicById(topicId);
+      const topic = this.gateway.watch.view.topicById(topicId);
       if (topic !== undefined && hasCoordinators(topic)) this.#assignCoordinators(withRoutes(topic, routes));
     }
-    for (const gateway of this.gateways) gateway.watch.apply({ changed, removed, ...change });
+    this.gateway.watch.apply({ changed, removed, ...change });
   }
 
   #assignCoordinators({ name, partitions, batchSizeMax }: TopicRoute): void {
-    for (const [number, { groups }] of this.#shards) {
-      const own = partitions.filter(({ shard, leader, isMoving }) => shard === number && leader === this.#nodeId && !isMoving);
-      if (name === offsetsTopic) groups.lead(own, { partitionsCount: partitions.length, batchSizeMax });
-      else this.#transactions.get(number)?.lead(own, partitions.length);
-    }
+    const own = partitions.filter(
+      ({ shard, leader, isMoving }) => shard === this.#number && leader === this.#nodeId && !isMoving,
+    );
+    if (name === offsetsTopic) this.#subsystem.groups.lead(own, { partitionsCount: partitions.length, batchSizeMax });
+    else this.#transactions.lead(own, partitions.length);
   }
 
-  #reportUsage(clock: SystemClock): void {
-    this.#stopReporting = clock.after(usageIntervalMs, () => this.#reportUsage(clock));
+  #reportUsage(): void {
+    this.#stopReporting = this.#clock.after(usageIntervalMs, () => this.#reportUsage());
     // Count a wake-up even when the thread is idle, because the stall detector treats an unchanged counter as a stall.
     this.#wakes.add();
     const utilization = performance.eventLoopUtilization();
@@ -305,71 +300,63 @@ export class DataThread {
       this.#busy.set(performance.eventLoopUtilization(utilization, this.#utilization).utilization);
     this.#utilization = utilization;
     this.#heap.set(getHeapStatistics().total_physical_size);
-    for (const [number, { shard, store, groups, replication }] of this.#shards) {
-      // The shard reports a leader's rejections at once, but does not see a follower's.
-      if (this.#isDiskFull && store.binding.takeLackOfSpace()) this.#cluster.noSpace(number);
-      shard.metricsSampler.sample(clock.monotonicMs());
-      replication.sampleMetrics();
-      groups.updateMetrics();
-    }
-    for (const transactions of this.#transactions.values()) transactions.updateMetrics();
-    if (this.#nextReportStep === undefined) this.#continueReport(this.#sendUsage(), clock);
+    const { shard, store, groups, replication } = this.#subsystem;
+    // The shard reports a leader's rejections at once, but does not see a follower's.
+    if (this.#isDiskFull && store.binding.takeLackOfSpace()) this.#cluster.noSpace(this.#number);
+    shard.metricsSampler.sample(this.#clock.monotonicMs());
+    replication.sampleMetrics();
+    groups.updateMetrics();
+    this.#transactions.updateMetrics();
+    if (this.#nextReportStep === undefined) this.#continueReport(this.#sendUsage());
   }
 
   /**
    * The report reads every committed offset, which can take 100 ms, so it gets one millisecond of each turn of the event loop.
    */
-  #continueReport(report: Stepwise, clock: SystemClock): void {
-    const endMs = clock.monotonicMs() + 1;
-    const { done } = advance(report, () => clock.monotonicMs() >= endMs);
-    this.#nextReportStep = done === true ? undefined : setImmediate(() => this.#continueReport(report, clock));
+  #continueReport(report: Stepwise): void {
+    const endMs = this.#clock.monotonicMs() + 1;
+    const { done } = advance(report, () => this.#clock.monotonicMs() >= endMs);
+    this.#nextReportStep = done === true ? undefined : setImmediate(() => this.#continueReport(report));
   }
 
   *#sendUsage(): Stepwise {
-    const shards = [...this.#shards.values()];
-    const usage = {
-      topics: shards.flatMap(({ shard }) => shard.metricsSampler.usage),
-      commits: yield* mapNested(shards, ({ groups }) => groups.commits()),
-      skipped: this.gateways.flatMap(({ skippedRecords }) => skippedRecords),
-    };
-    this.#cluster.usage(usage);
+    const { shard, groups } = this.#subsystem;
+    const topics = shard.metricsSampler.usage;
+    this.#cluster.usage({ topics, commits: yield* groups.commits(), skipped: this.gateway.skippedRecords });
   }
 
   /** Takes over a connection from another node, and closes its descriptor when it ends. */
   adopt(connection: AcceptedConnection): void {
-    const [gateway] = this.gateways;
-    const shard = this.#shards.get(connection.plane.shard);
-    if (connection.plane.kind === 'proxy' && gateway !== undefined) gateway.acceptProxy(connection);
-    else if (connection.plane.kind === 'replication' && shard !== undefined) shard.replication.adopt(connection);
-    else discard(connection);
+    if (connection.plane.kind === 'proxy') this.gateway.acceptProxy(connection);
+    else this.#subsystem.replication.adopt(connection);
   }
 
-  /** Starts listening. Returns the addresses of each of the thread's gateways, or an error message. */
-  listen(purpose: ListenPurpose): Promise<readonly Result<GatewayAddresses, string>[]> {
-    return Promise.all(this.gateways.map((gateway) => gateway.listen(purpose)));
+  /** Starts listening. Returns the gateway's addresses, or an error message. */
+  listen(purpose: ListenPurpose): Promise<Result<GatewayAddresses, string>> {
+    return this.gateway.listen(purpose);
   }
 
   setHealth(condition: NodeHealth): void {
-    for (const gateway of this.gateways) gateway.setHealth(condition);
-    const isDiskFull = [...this.#shards.keys()].some((shard) => driveOfShard(condition.drives, shard)?.state === 'full');
+    this.gateway.setHealth(condition);
+    const isDiskFull = driveOfShard(condition.drives, this.#number)?.state === 'full';
     if (isDiskFull === this.#isDiskFull) return;
     this.#isDiskFull = isDiskFull;
-    for (const { store } of this.#shards.values()) store.binding.setDiskFull(isDiskFull);
+    this.#subsystem.store.binding.setDiskFull(isDiskFull);
     this.#loop.wakeSoon();
   }
 
   /** Returns the thread's busiest connections over the next second. */
-  async connections(): Promise<readonly ConnectionUsage[]> {
-    return (await Promise.all(this.gateways.map((gateway) => gateway.sampleTraffic()))).flat();
+  connections(): Promise<readonly ConnectionUsage[]> {
+    return this.gateway.sampleTraffic();
   }
 
-  async handOverClients(reason: string, reconnectAfterMs: number): Promise<void> {
-    await Promise.all(this.gateways.map((gateway) => gateway.handOverClients(reason, reconnectAfterMs)));
+  handOverClients(reason: string, reconnectAfterMs: number): Promise<void> {
+    return this.gateway.handOverClients(reason, reconnectAfterMs);
   }
 
   async drain(reason: string, reconnectAfterMs: number): Promise<void> {
-    for (const { groups } of this.#shards.values()) groups.drain();
-    await Promise.all(this.gateways.map((gateway) => gateway.drain(reason, reconnectAfterMs)));
+    this.#subsystem.groups.drain();
+    await this.gateway.drain(reason, reconnectAfterMs);
   }
 
   /** Called after every gateway of the node has drained, so no requests are in flight. Returns the errors that occurred. */
@@ -378,11 +365,12 @@ export class DataThread {
     this.#stopReporting();
     clearImmediate(this.#nextReportStep);
     this.#catalog.close();
-    for (const transactions of this.#transactions.values()) transactions.close();
-    await Promise.all(this.gateways.map((gateway) => gateway.close()));
+    this.#transactions.close();
+    await this.gateway.close();
     this.#loop.stop();
     this.#stopWatching();
-    return [...this.#shards.values()].flatMap((subsystem) => subsystem.close() ?? []);
+    const problem = this.#subsystem.close();
+    return problem === undefined ? [] : [problem];
   }
 }
 

@@ -10,7 +10,7 @@ import { Lease } from '../../rpc/ring/lease.js';
 import type { BatchRing } from '../../rpc/ring/link/appends.js';
 import { GatewayEnd } from '../../rpc/ring/link/gateway-end.js';
 import { HotMemory } from '../../rpc/ring/link/hot-memory.js';
-import { type GatewayPort, LargeBatches, type LinkPort, type ShardLinkPort } from '../../rpc/ring/link/large-batches.js';
+import { LargeBatches, type LinkPort } from '../../rpc/ring/link/large-batches.js';
 import { RingViews, ringBytes, ringWords } from '../../rpc/ring/memory.js';
 import { RingReader } from '../../rpc/ring/reader.js';
 import type { Doorbell } from '../../rpc/ring/wakeup.js';
@@ -19,7 +19,7 @@ import type { TickLoop } from './tick-loop.js';
 import type { GatewayWiring, LinkEndWiring } from './wiring.js';
 
 /** `onMessage` is called after each message is delivered, because the receiver then has work to do. */
-function linkPort<Out, In>(port: MessagePort, onMessage: () => void): LinkPort<Out, In> {
+export function linkPort<Out, In>(port: MessagePort, onMessage: () => void): LinkPort<Out, In> {
   return {
     send: (message, transfer) => port.postMessage(message, [...transfer]),
     receive: (callback) => {
@@ -31,14 +31,6 @@ function linkPort<Out, In>(port: MessagePort, onMessage: () => void): LinkPort<O
       port.unref();
     },
   };
-}
-
-export function shardPort(port: MessagePort, onMessage: () => void): ShardLinkPort {
-  return linkPort(port, onMessage);
-}
-
-function gatewayPort(port: MessagePort, onMessage: () => void): GatewayPort {
-  return linkPort(port, onMessage);
 }
 
 export interface GatewayLinkOptions {
@@ -100,7 +92,7 @@ function gatewayEnd(
     return { data: new RingViews(ring).data, lease: new Lease(ring, wiring.gateway, bell) };
   });
   const batches = new LargeBatches(
-    gatewayPort(port, () => loop.wakeSoon()),
+    linkPort(port, () => loop.wakeSoon()),
     largeSizeMax,
     (isHeld) => options.hold(memory.shard, isHeld),
   );

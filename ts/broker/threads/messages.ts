@@ -61,8 +61,8 @@ export interface TlsStatus {
 
 /** The usage report that a data thread sends every few seconds. */
 export interface ThreadUsage {
-  /** The committed offsets of the groups that each of its shards coordinates. */
-  readonly commits: readonly ReportedCommits[];
+  /** The committed offsets of the groups that its shard coordinates. */
+  readonly commits: ReportedCommits;
   readonly topics: readonly TopicUsage[];
   readonly skipped: readonly SkippedTotal[];
 }

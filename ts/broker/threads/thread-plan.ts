@@ -3,21 +3,6 @@ import { defaultMemory, defaultShards, threadMemory } from '../../model/config/s
 import { dataDirectories } from '../../model/drives.js';
 import { availableResources } from '../../native/resources.js';
 
-/** The numbers of the gateways and shards that one thread hosts. */
-export interface ThreadPlan {
-  readonly gateways: readonly number[];
-  readonly shards: readonly number[];
-}
-
-/**
- * Gives every data thread one gateway and one shard. A batch that arrives on its partition's thread stays there, and any
- * other batch crosses threads once. On two cores a single data thread measured best, because a second one
- * only competes with the clients.
- */
-export function planThreads(shardsCount: number): readonly ThreadPlan[] {
-  return Array.from({ length: shardsCount }, (_, number) => ({ gateways: [number], shards: [number] }));
-}
-
 type Sizes = Pick<BrokerConfig, 'data' | 'shards' | 'memory'>;
 
 const available = availableResources();

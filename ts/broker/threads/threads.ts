@@ -1,7 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { type MessagePort, Worker } from 'node:worker_threads';
 import { ThreadChannel } from '../../rpc/thread-channel.js';
-import type { CleanedShard } from '../cleaner/scheduler.js';
 import { exitOnFailure } from '../fault.js';
 import type { DataThreadData } from '../http-library.js';
 import type { ServiceStart } from '../services/messages.js';
@@ -60,15 +59,6 @@ export class DataThreadHost extends ThreadChannel<DataThread> {
     worker.postMessage(start, portsOf(start.wiring));
   }
 
-  /** The compaction interface of one of this thread's shards. */
-  cleaning(shard: number): CleanedShard {
-    return {
-      survey: () => this.call.surveyCleaning(shard),
-      plan: (log) => this.call.planCleaning(shard, log),
-      end: (log, planId, end) => this.call.endCleaning(shard, log, planId, end),
-    };
-  }
-
   /** Stops the thread. Returns any errors that occurred while closing, for logging. */
   async close(): Promise<readonly string[]> {
     this.#isClosing = true;
@@ -79,8 +69,6 @@ export class DataThreadHost extends ThreadChannel<DataThread> {
 }
 
 /** The message ports to transfer along with a thread's wiring. */
-export function portsOf({ shards, gateways }: ThreadWiring): readonly MessagePort[] {
-  return [...shards, ...gateways].flatMap(({ links }) =>
-    links.flatMap(({ port, groups, transactions, host }) => [port, groups, transactions, host]),
-  );
+export function portsOf({ shard, gateway }: ThreadWiring): readonly MessagePort[] {
+  return [...shard.links, ...gateway.links].flatMap(({ port, groups, transactions, host }) => [port, groups, transactions, host]);
 }

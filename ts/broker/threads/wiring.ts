@@ -13,7 +13,6 @@ import type { MemoryPlan } from '../config/memory.js';
 import { machineMetrics } from '../health/machine-watch.js';
 import { repairMetrics } from '../repair/metrics.js';
 import { threadMetrics } from './thread-metrics.js';
-import type { ThreadPlan } from './thread-plan.js';
 
 /** The shared memory between one gateway and one shard. */
 export interface LinkMemory {
@@ -70,8 +69,8 @@ export interface ThreadWiring {
   /** The metrics buffers of all threads, because any gateway serves the metrics of the whole node. */
   readonly metricsBuffers: readonly MetricsBuffer[];
   readonly doorbell: number;
-  readonly shards: readonly ShardWiring[];
-  readonly gateways: readonly GatewayWiring[];
+  readonly shard: ShardWiring;
+  readonly gateway: GatewayWiring;
 }
 
 export interface Wiring {
@@ -84,77 +83,68 @@ export interface Wiring {
   readonly doorbells: readonly BindingDoorbell[];
 }
 
-/** Allocates all rings, ports and metrics buffers for a thread plan. Called once, by the thread that outlives all others. */
+/**
+ * Allocates all rings, ports and metrics buffers. Called once, by the thread that outlives all others.
+ *
+ * Every data thread gets one gateway and one shard, both with the thread's number. A batch that arrives on its partition's thread
+ * stays there, and any other batch crosses threads once.
+ */
 export function wire(
-  plan: readonly ThreadPlan[],
+  threadsCount: number,
   memory: MemoryPlan,
   serviceBuffers: readonly MetricsBuffer[] = [],
   driveOfShards: readonly string[] = [],
 ): Wiring {
-  const doorbells = plan.map(() => createDoorbell());
-  const doorbellOf = (kind: 'gateways' | 'shards', number: number) => {
-    const thread = plan.findIndex((thread) => thread[kind].includes(number));
-    return doorbells[thread]?.id ?? -1;
-  };
-  const gateways = plan.flatMap((thread) => thread.gateways).sort((one, other) => one - other);
-  const shards = plan.flatMap((thread) => thread.shards).sort((one, other) => one - other);
-  // Every gateway reads directly from every shard's rings, so each needs a lease.
-  const hotRings = shards.map(
-    () => [ring(memory.batchRingCapacity, gateways.length), ring(memory.followerRingCapacity, gateways.length)] as const,
-  );
-  const links = gateways.map((gateway) => hotRings.map(([batches], shard) => createLink(gateway, shard, batches, memory)));
-  const shardBuffers = shards.map((shard) => ({
-    ...createMetricsBuffer(shardMetrics, { shard: String(shard) }),
-    labelsByMetric: { commitLatency: { drive: driveOfShards[shard] ?? '' } },
-  }));
-  const groupsBuffers = shards.map((shard) => createMetricsBuffer(coordinatorMetrics, { shard: String(shard) }));
-  const transactionsBuffers = shards.map((shard) => createMetricsBuffer(transactionMetrics, { shard: String(shard) }));
-  const gatewayBuffers = gateways.map((gateway) => createMetricsBuffer(gatewayMetricDefinitions, { gateway: String(gateway) }));
-  const threadBuffers = plan.map((_, thread) => createMetricsBuffer(threadMetrics, { thread: String(thread) }));
+  const doorbells = Array.from({ length: threadsCount }, () => createDoorbell());
   const machineMetricsBuffer = createMetricsBuffer(machineMetrics);
   const cleanerMetricsBuffer = createMetricsBuffer(cleanerMetrics);
   const repairMetricsBuffer = createMetricsBuffer(repairMetrics);
-  const metricsBuffers = [
-    machineMetricsBuffer,
-    cleanerMetricsBuffer,
-    repairMetricsBuffer,
-    ...threadBuffers,
-    ...shardBuffers,
-    ...groupsBuffers,
-    ...transactionsBuffers,
-    ...gatewayBuffers,
-    ...serviceBuffers,
-  ];
-  const threads = plan.map((thread, index) => ({
-    doorbell: doorbells[index]?.id ?? -1,
-    metricsBuffer: threadBuffers[index] ?? createMetricsBuffer(threadMetrics),
-    metricsBuffers,
-    shards: thread.shards.map((shard) => ({
-      shard,
-      metricsBuffer: shardBuffers[shard] ?? createMetricsBuffer(shardMetrics),
-      groupsMetricsBuffer: groupsBuffers[shard] ?? createMetricsBuffer(coordinatorMetrics),
-      transactionsMetricsBuffer: transactionsBuffers[shard] ?? createMetricsBuffer(transactionMetrics),
+  const metricsBuffers = [machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer];
+  const hotRings: (readonly RingMemory[])[] = [];
+  const threads = doorbells.map(({ id: doorbell }, number) => {
+    const label = String(number);
+    const metricsBuffer = createMetricsBuffer(threadMetrics, { thread: label });
+    const shard = {
+      shard: number,
+      metricsBuffer: {
+        ...createMetricsBuffer(shardMetrics, { shard: label }),
+        labelsByMetric: { commitLatency: { drive: driveOfShards[number] ?? '' } },
+      },
+      groupsMetricsBuffer: createMetricsBuffer(coordinatorMetrics, { shard: label }),
+      transactionsMetricsBuffer: createMetricsBuffer(transactionMetrics, { shard: label }),
       replicationSizeMax: memory.replicationSizeMax,
-      batchRing: hotRings[shard]?.[0] as RingMemory,
-      followerRing: hotRings[shard]?.[1] as RingMemory,
-      links: links.flatMap((row) => {
-        const link = row[shard];
-        return link === undefined ? [] : [{ ...link.shardEnd, doorbell: doorbellOf('gateways', link.memory.gateway) }];
-      }),
-    })),
-    gateways: thread.gateways.map((gateway) => ({
-      gateway,
-      metricsBuffer: gatewayBuffers[gateway] ?? createMetricsBuffer(gatewayMetricDefinitions),
-      links: (links[gateway] ?? []).map((link) => ({ ...link.gatewayEnd, doorbell: doorbellOf('shards', link.memory.shard) })),
-      hotRings,
-    })),
-  }));
+      // Every gateway reads directly from every shard's rings, so each needs a lease.
+      batchRing: ring(memory.batchRingCapacity, threadsCount),
+      followerRing: ring(memory.followerRingCapacity, threadsCount),
+      links: [] as LinkEndWiring[],
+    };
+    const gatewayBuffer = createMetricsBuffer(gatewayMetricDefinitions, { gateway: label });
+    const gateway = { gateway: number, metricsBuffer: gatewayBuffer, links: [] as LinkEndWiring[], hotRings };
+    hotRings.push([shard.batchRing, shard.followerRing]);
+    metricsBuffers.push(
+      metricsBuffer,
+      shard.metricsBuffer,
+      shard.groupsMetricsBuffer,
+      shard.transactionsMetricsBuffer,
+      gatewayBuffer,
+    );
+    return { doorbell, metricsBuffer, metricsBuffers, shard, gateway };
+  });
+  metricsBuffers.push(...serviceBuffers);
+  for (const from of threads) {
+    for (const to of threads) {
+      const end = createLink(from.gateway.gateway, to.shard, memory);
+      from.gateway.links.push(end('port1', to.doorbell));
+      to.shard.links.push(end('port2', from.doorbell));
+    }
+  }
   return { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells };
 }
 
 const ring = (capacity: number, leaseCount: number) => allocateRing(initialiseRing, { capacity, leaseCount });
 
-function createLink(gateway: number, shard: number, batches: RingMemory, memory: MemoryPlan) {
+/** Returns a function that describes one of the link's ends. */
+function createLink(gateway: number, { shard, batchRing: batches }: ShardWiring, memory: MemoryPlan) {
   const link: LinkMemory = {
     gateway,
     shard,
@@ -167,12 +157,12 @@ function createLink(gateway: number, shard: number, batches: RingMemory, memory:
   const groups = new MessageChannel();
   const transactions = new MessageChannel();
   const host = new MessageChannel();
-  const end = (side: 'port1' | 'port2') => ({
+  return (side: 'port1' | 'port2', doorbell: number): LinkEndWiring => ({
     memory: link,
     port: large[side],
     groups: groups[side],
     transactions: transactions[side],
     host: host[side],
+    doorbell,
   });
-  return { memory: link, gatewayEnd: end('port1'), shardEnd: end('port2') };
 }
