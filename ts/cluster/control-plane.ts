@@ -1,17 +1,18 @@
 import type { Clock } from '@millrace/common/clock';
+import { failed, type Result } from '@millrace/common/result';
 import type { BalanceCounts } from '@millrace/protocol/admin/rebalance';
+import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName } from '@millrace/protocol/ids';
-import type { HostResult, ShardAssignment } from '../model/assignment.js';
+import type { HostResult } from '../model/assignment.js';
 import { noNode } from '../model/cluster.js';
 import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
-import type { LocalSettings } from '../model/config/node-settings.js';
 import type { DriveReport } from '../model/drives.js';
 import type { ExitReason } from '../model/exit-codes.js';
 import type { LogLookup, LookupResult } from '../model/log-lookup.js';
 import type { Random } from '../model/ports.js';
-import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
+import type { IsrProposal, ReplicaLogEnd } from '../model/replication.js';
 import type { ServiceCall } from '../model/services.js';
-import type { HandoverCall, HandoverResult, ShardMove } from '../model/shard-moves.js';
+import type { ShardMove } from '../model/shard-moves.js';
 import type { Hello, Rejection, Welcome } from '../rpc/peer/hello.js';
 import { Balancing } from './balance/balancing.js';
 import { manualBalancing } from './balance/settings.js';
@@ -33,16 +34,16 @@ import { DamagedReplicas } from './node/damaged-replicas.js';
 import {
   healthCall,
   historyCall,
+  logEndsCall,
   lookupCall,
-  requestLogEnds,
-  requestService,
-  type ServiceCallHandler,
+  type NodeHandlers,
+  repairCall,
   serveRequest,
+  serviceCall,
 } from './node/node-requests.js';
 import { Publications } from './node/publications.js';
 import { type NodeDescription, Registration } from './node/registration.js';
-import type { DriveMoverEvents } from './publisher/drive-mover.js';
-import { MetadataPublisher, type PublisherOptions } from './publisher/publisher.js';
+import { MetadataPublisher, type PublisherEvents, type PublisherOptions } from './publisher/publisher.js';
 import { Bootstrap, type BootstrapSettings } from './quorum/bootstrap.js';
 import { Campaigner } from './quorum/campaigner.js';
 import type { ControlLink } from './quorum/link.js';
@@ -56,7 +57,6 @@ import { nodeIdsOf } from './quorum/voters.js';
 import { Witness } from './quorum/witness.js';
 import type { MetadataLog } from './raft/host.js';
 import { MetadataReplica } from './raft/metadata-replica.js';
-import type { ViewChange } from './view.js';
 
 export interface ControlPlaneOptions {
   readonly log: MetadataLog;
@@ -79,23 +79,13 @@ export interface ControlPlaneOptions {
   readonly capacity?: number;
 }
 
-export interface ControlPlaneEvents {
-  /** Sends an assignment to a shard. The shard acknowledges it through `assigned`, and only then gets its next one. */
-  onAssignment(number: number, assignment: ShardAssignment): void;
-  onRoles(update: RoleUpdate): void;
-  /** Sends a view change to the gateways. Once all of them route by it, the caller calls `viewApplied` with its version. */
-  onView(change: ViewChange): void;
-  /** Has a shard take one step in the move of a replica between shards. */
-  handOver(shard: number, call: HandoverCall): Promise<HandoverResult>;
-  readonly copyReplica?: DriveMoverEvents['copyReplica'];
+type ShardAndGatewayEvents = Pick<PublisherEvents, 'onAssignment' | 'onRoles' | 'onView' | 'handOver' | 'copyReplica'>;
+
+export interface ControlPlaneEvents extends ShardAndGatewayEvents, NodeHandlers {
   /** Asks the shards where their replicas of these partitions end. */
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
   /** Asks the shards for the size and lag of their replicas, and the disk for its free space. */
   measureUsage(done: (usage: LocalUsage) => void): void;
-  /** Serves the lookups of `ControlPlane.lookUp`, for this node or another. */
-  readonly lookUp?: (lookups: readonly LogLookup[], done: (results: readonly LookupResult[]) => void) => void;
-  /** Receives what another node sends with `damagedReplicas.ask`. */
-  readonly onRepairRequest?: (body: unknown, respond: (body: unknown) => void) => void;
   /** The node's history. `index` is that of a metadata entry, and undefined for a snapshot. */
   readonly history?: {
     /** Gets the change that registers this run of the node. */
@@ -105,14 +95,6 @@ export interface ControlPlaneEvents {
     /** Answers what another node sends with `ask`. */
     respond(query: unknown): Promise<unknown>;
   };
-  /** What this node tells another that asks for its health. */
-  readonly checkHealth?: () => unknown;
-  /** What this node tells another that asks for its settings. */
-  readonly localSettings?: () => LocalSettings;
-  /** Receives what another node sends with `callService`. */
-  readonly onServiceCall?: ServiceCallHandler;
-  /** Whether this node's disk is close to a stall. Other nodes ask before they give up their own partitions. */
-  readonly isDiskSlow?: () => boolean;
   /** Called once, when this node is registered, hosts its partitions and has given every gateway the initial view. */
   onReady(): void;
   /** What this node waits for before it is ready and its replicas are in sync. Undefined once they are, which is final. */
@@ -216,14 +198,12 @@ export class ControlPlane {
       onFatal,
     });
     const { raft } = replica;
-    const { onRepairRequest, onServiceCall, isDiskSlow, localSettings, lookUp, history, checkHealth } = events;
-    const handlers = { onRepairRequest, onServiceCall, isDiskSlow, localSettings, lookUp, history, checkHealth };
     const links: ControlLinks = new ControlLinks(peers?.network, clock, ticksIn(timeouts.sessionMs), {
       knowledge: () => this.#bootstrap.knowledge,
       onRaftMessage: (link, message) => this.#step(link, message),
       onRequest: (...request) =>
         serveRequest(
-          { links, clock, controller, client, publications, balancing, recovery, witness, time, logEnds, ...handlers },
+          { links, clock, controller, client, publications, balancing, recovery, witness, time, logEnds, handlers: events },
           ...request,
         ),
       onChange: () => {
@@ -286,7 +266,7 @@ export class ControlPlane {
       replica,
       controller,
       longWaitMs: settings.recoveryTimeoutMs,
-      ask: (other, names, done) => (other === nodeId ? logEnds(names, done) : requestLogEnds(links.toNode(other), names, done)),
+      ask: (other, names, done) => (other === nodeId ? logEnds(names, done) : links.request(other, logEndsCall, names, done)),
       onLog: events.onLog,
     });
     const balancing: Balancing = new Balancing({
@@ -318,14 +298,7 @@ export class ControlPlane {
       isServing,
       onException,
     });
-    this.damagedReplicas = new DamagedReplicas({
-      replica,
-      links,
-      client,
-      registration: this.#registration,
-      publisher,
-      publications,
-    });
+    this.damagedReplicas = new DamagedReplicas({ client, registration: this.#registration, publisher, publications });
     this.#linkMonitor = new LinkMonitor({ replica, links, controller, onRecovered: () => balancing.onLinkRecovered() });
     const witness: Witness = new Witness(replica, links, clock);
     this.#witness = witness;
@@ -344,14 +317,14 @@ export class ControlPlane {
   }
 
   /** Calls a service of another node. */
-  callService(nodeId: number, call: ServiceCall): ReturnType<typeof requestService> {
-    return requestService(this.#links.toNode(nodeId), call);
+  async callService(nodeId: number, call: ServiceCall): Promise<Result<unknown, Failure>> {
+    const response = await this.#links.ask(nodeId, serviceCall, call);
+    return response ?? failed({ error: 'timed-out', message: 'the node cannot be reached' });
   }
 
-  /** Asks another node for its history or its health. Resolves with `undefined` if that node cannot be reached. */
-  ask(nodeId: number, subject: 'history' | 'health', query: unknown = {}): Promise<unknown> {
-    const call = subject === 'history' ? historyCall : healthCall;
-    return new Promise((resolve) => this.#links.toNode(nodeId)?.request(call, query, resolve) || resolve(undefined));
+  /** Asks another node about its history, its health or a repair. Resolves with `undefined` if that node cannot be reached. */
+  ask(nodeId: number, subject: 'history' | 'health' | 'repair', query: unknown = {}): Promise<unknown> {
+    return this.#links.ask(nodeId, { history: historyCall, health: healthCall, repair: repairCall }[subject], query);
   }
 
   /** `noNode` while this node knows no controller. */
@@ -484,7 +457,7 @@ export class ControlPlane {
     return new Promise((resolve) => {
       const { lookUp } = this.#events;
       if (nodeId === this.#options.identity.nodeId && lookUp !== undefined && this.#phase !== 'stopped') lookUp(lookups, resolve);
-      else if (this.#links.toNode(nodeId)?.request(lookupCall, lookups, (results = []) => resolve(results)) !== true) resolve([]);
+      else this.#links.request(nodeId, lookupCall, lookups, (results = []) => resolve(results));
     });
   }
 

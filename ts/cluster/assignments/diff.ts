@@ -7,13 +7,12 @@ import type { HostedPartition, ShardAssignment } from '../../model/assignment.js
 import { areSameSettings, compactionOf, keyIndexOf, tieringOf } from '../../model/config/topic-settings.js';
 import { shardsOfDrive } from '../../model/drives.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
+import { emptyImage } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';
 
 /** Assigns every partition that has a replica on the node. Used at startup, when every shard gets an assignment. */
 export function assignAll(image: Image, layout: NodeLayout): readonly ShardAssignment[] {
-  const builder = new AssignmentBuilder(layout);
-  for (const topicId of image.topics.keys()) builder.diff(topicId, undefined, image);
-  const assigned = new Map(builder.finish().map((assignment) => [assignment.shard, assignment]));
+  const assigned = new Map(assignChanges(emptyImage, image, image.topics.keys(), layout).map((each) => [each.shard, each]));
   // While a replica's drive is absent, a copy on another drive may be all that is left of it.
   const isSettled = ({ replicas, drives }: PartitionImage) =>
     replicas.length > 0 && (!replicas.includes(layout.nodeId) || shardsOfDrive(layout, drives?.[layout.nodeId]?.drive).count > 0);
@@ -30,9 +29,29 @@ export function assignChanges(
   touched: Iterable<TopicId>,
   layout: NodeLayout,
 ): readonly ShardAssignment[] {
-  const builder = new AssignmentBuilder(layout);
-  for (const topicId of touched) builder.diff(topicId, before, after);
-  return builder.finish();
+  const { nodeId } = layout;
+  const shards = emptyAssignments(layout);
+  const ifHostedHere = (state: PartitionImage | undefined) => (state?.replicas.includes(nodeId) ? state : undefined);
+  for (const topicId of touched) {
+    const oldTopic = before.topics.get(topicId);
+    const topic = after.topics.get(topicId);
+    const old = oldTopic && logSettingsOf(before, oldTopic);
+    const wanted = topic && logSettingsOf(after, topic);
+    const isReconfigured = old !== undefined && wanted !== undefined && !areSame(old, wanted);
+    const local = localShards(layout, topicId);
+    const count = Math.max(oldTopic?.partitions.length ?? 0, topic?.partitions.length ?? 0);
+    for (let partition = 0; partition < count; partition++) {
+      const previous = ifHostedHere(oldTopic?.partitions[partition]);
+      const current = ifHostedHere(topic?.partitions[partition]);
+      if (wanted !== undefined && current !== undefined) {
+        if (isReconfigured || previous === undefined || previous.drives?.[nodeId]?.drive !== current.drives?.[nodeId]?.drive)
+          shards[local.current(partition, current)]?.host.push({ topicId, partition, ...wanted });
+      } else if (previous !== undefined) {
+        shards[local.current(partition, previous)]?.remove.push({ topicId, partition });
+      }
+    }
+  }
+  return shards.filter(({ host, remove }) => host.length + remove.length > 0);
 }
 
 /** Assigns the named partitions again with their current metadata, skipping any that the node no longer has. */
@@ -54,16 +73,16 @@ export function assignAgain(image: Image, names: Iterable<PartitionName>, layout
  */
 export function regroup(
   assignments: readonly ShardAssignment[],
-  { shardsCount }: NodeLayout,
+  layout: NodeLayout,
   arrivals: ReadonlyMap<string, number> = new Map(),
 ): readonly ShardAssignment[] {
-  const shards = Array.from({ length: shardsCount }, (): ShardChanges => ({ host: [], remove: [] }));
+  const shards = emptyAssignments(layout);
   for (const { shard, host, remove } of assignments) {
     const changesFor = (name: PartitionName) => shards[arrivals.get(partitionIdKey(name)) ?? shard];
     for (const hosted of host) changesFor(hosted)?.host.push(hosted);
     for (const name of remove) changesFor(name)?.remove.push(name);
   }
-  return shards.map((changes, shard) => ({ shard, ...changes }));
+  return shards;
 }
 
 export function hostedPartition(image: Image, topic: TopicImage, partition: number): HostedPartition {
@@ -88,60 +107,7 @@ function areSame(a: LogSettings, b: LogSettings): boolean {
   );
 }
 
-interface ShardChanges {
-  readonly host: HostedPartition[];
-  readonly remove: PartitionName[];
-}
-
-class AssignmentBuilder {
-  readonly #layout: NodeLayout;
-  readonly #shards = new Map<number, ShardChanges>();
-
-  constructor(layout: NodeLayout) {
-    this.#layout = layout;
-  }
-
-  finish(): readonly ShardAssignment[] {
-    return [...this.#shards]
-      .filter(([shard]) => shard < this.#layout.shardsCount)
-      .sort(([a], [b]) => a - b)
-      .map(([shard, lists]) => ({ shard, ...lists }));
-  }
-
-  diff(topicId: TopicId, oldImage: Image | undefined, image: Image): void {
-    const before = oldImage?.topics.get(topicId);
-    const after = image.topics.get(topicId);
-    const old = oldImage && before && logSettingsOf(oldImage, before);
-    const wanted = after && logSettingsOf(image, after);
-    const isReconfigured = old !== undefined && wanted !== undefined && !areSame(old, wanted);
-    const count = Math.max(before?.partitions.length ?? 0, after?.partitions.length ?? 0);
-    for (let partition = 0; partition < count; partition++) {
-      const previous = this.#ifHostedHere(before?.partitions[partition]);
-      const current = this.#ifHostedHere(after?.partitions[partition]);
-      if (wanted !== undefined && current !== undefined) {
-        if (isReconfigured || previous === undefined || this.#driveOf(previous) !== this.#driveOf(current)) {
-          this.#changesFor(topicId, partition, current).host.push({ topicId, partition, ...wanted });
-        }
-      } else if (previous !== undefined) {
-        this.#changesFor(topicId, partition, previous).remove.push({ topicId, partition });
-      }
-    }
-  }
-
-  #ifHostedHere(state: PartitionImage | undefined): PartitionImage | undefined {
-    return state?.replicas.includes(this.#layout.nodeId) ? state : undefined;
-  }
-
-  #driveOf({ drives }: PartitionImage): number | undefined {
-    return drives?.[this.#layout.nodeId]?.drive;
-  }
-
-  #changesFor(topicId: TopicId, partition: number, state: PartitionImage): ShardChanges {
-    const shard = localShards(this.#layout, topicId).current(partition, state);
-    const known = this.#shards.get(shard);
-    if (known !== undefined) return known;
-    const lists: ShardChanges = { host: [], remove: [] };
-    this.#shards.set(shard, lists);
-    return lists;
-  }
+/** One for each shard. A replica on a drive that was not opened has a shard number beyond these, and is assigned nowhere. */
+function emptyAssignments({ shardsCount }: NodeLayout): { shard: number; host: HostedPartition[]; remove: PartitionName[] }[] {
+  return Array.from({ length: shardsCount }, (_, shard) => ({ shard, host: [], remove: [] }));
 }

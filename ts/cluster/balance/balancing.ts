@@ -114,11 +114,10 @@ export class Balancing {
     return new Promise((resolve) => {
       let status = local;
       const finish = withDeadline(clock, statusWaitMs, () => resolve(ok(status)));
-      const isSent = links.toNode(controller)?.request(rebalanceStatusCall, {}, (response) => {
+      links.request(controller, rebalanceStatusCall, {}, (response) => {
         status = response ?? local;
         finish();
       });
-      if (isSent !== true) finish();
     });
   }
 }

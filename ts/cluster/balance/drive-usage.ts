@@ -1,7 +1,7 @@
 // Describes the nodes' drives, and plans the moves that even them out. Both are pure functions of the metadata and the usage
 // reports.
 
-import { failed, ok, type Result } from '@millrace/common/result';
+import { ok, type Result } from '@millrace/common/result';
 import type { DriveDescription, PlannedDriveMove } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
 import { unhealthyMax } from '../../model/cluster-health.js';
@@ -14,6 +14,7 @@ import {
   type NodeDrive,
   takesReplicas,
 } from '../../model/drives.js';
+import { invalidRequest } from '../commands/decision.js';
 import { type HeldReplica, replicasOfNode } from '../commands/drive-placement.js';
 import { cheapest } from '../commands/tally.js';
 import type { Image, NodeImage } from '../metadata/image.js';
@@ -93,15 +94,14 @@ export function planDriveMoves(
   reports: UsageReports,
   only: number | undefined,
 ): Result<readonly PlannedDriveMove[], Failure> {
-  const invalid = (message: string) => failed({ error: 'invalid-request', message } as const);
-  if (only !== undefined && !image.nodes.has(only)) return invalid(`The cluster has no node ${only}.`);
+  if (only !== undefined && !image.nodes.has(only)) return invalidRequest(`The cluster has no node ${only}.`);
   const moves: PlannedDriveMove[] = [];
   for (const node of sortedNodes(image)) {
     const { nodeId } = node;
     if (node.drives === undefined || (only === undefined ? node.state !== 'active' : nodeId !== only)) continue;
     const report = reports.get(nodeId);
     if (report === undefined)
-      return invalid(`Node ${nodeId} did not report the sizes of its replicas. Try again, or name another node.`);
+      return invalidRequest(`Node ${nodeId} did not report the sizes of its replicas. Try again, or name another node.`);
     for (const move of evenOutDrives(loadsOf(image, node, report)))
       if (moves.push({ nodeId, ...move }) === driveMovesMax) return ok(moves);
   }

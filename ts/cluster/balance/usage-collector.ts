@@ -1,4 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
+import { appendTo } from '@millrace/common/collections';
 import { driveStates } from '@millrace/protocol/admin/cluster-status';
 import type { DiskUsage, NodeUsage, ReplicaSize, ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
@@ -18,7 +19,7 @@ type SizeDetail = (typeof sizeDetails)[number];
 
 export interface UsagePorts {
   readonly nodeId: number;
-  readonly links: Pick<ControlLinks, 'toMembers' | 'toNode'>;
+  readonly links: Pick<ControlLinks, 'toMembers' | 'request'>;
   readonly clock: Clock;
   image(): Image;
   measureUsage(done: (usage: LocalUsage) => void): void;
@@ -114,8 +115,7 @@ function reportOf({ replicas, ...disk }: LocalUsage, isSizeWanted: (name: Partit
   const sizes = new Map<string, [number, number][]>();
   for (const { topicId, partition, size, lags: followers = [] } of replicas) {
     for (const [nodeId, records] of followers) lags.set(nodeId, (lags.get(nodeId) ?? 0) + records);
-    if (isSizeWanted({ topicId, partition }) && sizes.get(topicId)?.push([partition, size]) === undefined)
-      sizes.set(topicId, [[partition, size]]);
+    if (isSizeWanted({ topicId, partition })) appendTo(sizes, topicId, [partition, size]);
   }
   const dataSize = replicas.reduce((sum, { size }) => sum + size, 0);
   return { ...disk, dataSize, lags: [...lags], sizes: Object.fromEntries(sizes) };

@@ -14,7 +14,7 @@ import {
 import { anyObject, array, object } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import { once } from './command.js';
-import { type Decision, securityEntry } from './decision.js';
+import { type Decision, invalidRequest, securityEntry } from './decision.js';
 
 const { countMax, tableLengthMax, changesMax, filtersMax } = aclLimits;
 /**
@@ -31,7 +31,7 @@ export const aclCommands = {
 /** Creates all of the ACLs or none. Creating one that exists is not an error. */
 export function createAcls(image: Image, { acls }: { readonly acls: readonly Acl[] }): Decision<undefined> {
   const problem = acls.map(aclProblem).find((each) => each !== undefined) ?? changeSizeProblem(acls);
-  if (problem !== undefined) return invalid(problem);
+  if (problem !== undefined) return invalidRequest(problem);
   const table = image.security.acls;
   const added = [...new Set(acls.map(aclKey))].filter((key) => !table.has(key));
   if (table.size + added.length > countMax || totalLength(table.keys()) + totalLength(added) > tableLengthMax) {
@@ -46,16 +46,17 @@ export function deleteAcls(
   image: Image,
   { filters }: { readonly filters: readonly AclFilter[] },
 ): Decision<readonly (readonly Acl[])[]> {
-  if (filters.length > filtersMax) return invalid(`a request may have at most ${filtersMax} filters, not ${filters.length}`);
+  if (filters.length > filtersMax)
+    return invalidRequest(`a request may have at most ${filtersMax} filters, not ${filters.length}`);
   const problem = filters.map(aclFilterProblem).find((each) => each !== undefined);
-  if (problem !== undefined) return invalid(problem);
+  if (problem !== undefined) return invalidRequest(problem);
   const all = Array.from(image.security.acls.keys(), aclOfKey);
   const byName = groupBy(all, ({ resourceName }) => resourceName);
   const candidatesOf = ({ patternType, resourceName }: AclFilter) =>
     patternType === 'match' || resourceName === undefined ? all : (byName.get(resourceName) ?? []);
   const comparisons = filters.reduce((sum, filter) => sum + candidatesOf(filter).length, 0);
   if (comparisons > comparisonsMax)
-    return invalid(
+    return invalidRequest(
       `the filters need ${comparisons} comparisons with ACLs, and at most ${comparisonsMax} are allowed; send fewer at a time`,
     );
   const matches: (readonly Acl[])[] = [];
@@ -67,11 +68,7 @@ export function deleteAcls(
     if (count > changesMax) break;
   }
   const tooLarge = changeSizeProblem(matches.flat());
-  if (tooLarge !== undefined) return invalid(tooLarge);
+  if (tooLarge !== undefined) return invalidRequest(tooLarge);
   const records = Array.from(new Set(matches.flat()), (acl) => securityEntry('acls', aclKey(acl), undefined));
   return ok({ records, response: matches });
-}
-
-function invalid(message: string): Decision<never> {
-  return failed({ error: 'invalid-request', message });
 }

@@ -19,17 +19,21 @@ import { settingsOf } from '../../model/config/topic-settings.js';
 import { array, number, object, optional, type TypeOf, text, topicId, typed } from '../../rpc/schema.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { configChange, once, repeatable } from './command.js';
-import { areSameValues, type ClusterDefaults, clientTopicOfName, type Decision, topicOfName } from './decision.js';
+import {
+  areSameValues,
+  type ClusterDefaults,
+  clientTopicOfName,
+  type Decision,
+  type TopicDecision,
+  topicOfName,
+} from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import { placePartitions } from './place.js';
-import { checkTiering } from './tiering-rules.js';
-import { checkConfigsSize, checkEpochsLeft } from './topic-limits.js';
+import { checkTopicLimits, type NodeFeatures } from './topic-limits.js';
 
 export interface AlterTopic extends ConfigChange {
   readonly name: string;
 }
-
-type NodeFeatures = Pick<ClusterDefaults, 'hasRemoteStorage'>;
 
 const newPartitions = object({
   name: text,
@@ -60,7 +64,7 @@ function markReadByKey(image: Image, { topicId }: { readonly topicId: TopicId })
   return ok({ records: topic.isReadByKey ? [] : [{ type: 'topic-changed', topicId, isReadByKey: true }], response: undefined });
 }
 
-export function alterTopic(image: Image, request: AlterTopic, node: NodeFeatures = {}): Decision<{ readonly topicId: TopicId }> {
+export function alterTopic(image: Image, request: AlterTopic, node: NodeFeatures = {}): TopicDecision {
   const topic = topicOfName(image, request.name);
   if (!topic.ok) return topic;
   const fixed = isInternalTopic(request.name) ? namesIn(request).find((name) => isFixed(request.name, name)) : undefined;
@@ -73,12 +77,7 @@ export function alterTopic(image: Image, request: AlterTopic, node: NodeFeatures
 }
 
 /** Like `alterTopic`, but may change any config of an internal topic. */
-function changeConfigs(
-  image: Image,
-  topic: TopicImage,
-  change: ConfigChange,
-  node: NodeFeatures = {},
-): Decision<{ readonly topicId: TopicId }> {
+function changeConfigs(image: Image, topic: TopicImage, change: ConfigChange, node: NodeFeatures): TopicDecision {
   const { topicId, configs: current } = topic;
   const changed = changedConfigs(current, change, image.topicDefaults);
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
@@ -88,10 +87,7 @@ function changeConfigs(
     const message = `topic '${topic.name}' cannot become a state topic, because its keys may be in any partition; create another topic with the kind 'state', and copy the records`;
     return failed({ error: 'invalid-config', message });
   }
-  const unsupported =
-    checkEpochsLeft({ ...topic, configs }) ??
-    checkTiering(image, current, configs, node) ??
-    checkConfigsSize(image, current, configs);
+  const unsupported = checkTopicLimits(image, { ...topic, configs }, current, node);
   if (unsupported !== undefined) return failed(unsupported);
   const changes = new PartitionChanges(image);
   changes.reconsider({ ...topic, configs });
@@ -170,11 +166,7 @@ function isFixed(topic: string, name: string): boolean {
   return !alterableInternalConfigs.has(key);
 }
 
-export function addPartitions(
-  image: Image,
-  request: TypeOf<typeof newPartitions>,
-  defaults: ClusterDefaults,
-): Decision<{ readonly topicId: TopicId }> {
+export function addPartitions(image: Image, request: TypeOf<typeof newPartitions>, defaults: ClusterDefaults): TopicDecision {
   const topic = clientTopicOfName(image, request.name);
   if (!topic.ok) return topic;
   const { topicId, partitions, configs } = topic.value;
@@ -188,7 +180,7 @@ export function addPartitions(
   return ok({ records: [{ type: 'topic-grown', topicId, partitions: request.partitions }, placed.value], response: { topicId } });
 }
 
-export function deleteTopic(image: Image, request: TypeOf<typeof topicDeletion>): Decision<{ readonly topicId: TopicId }> {
+export function deleteTopic(image: Image, request: TypeOf<typeof topicDeletion>): TopicDecision {
   const topic = clientTopicOfName(image, request.name);
   if (!topic.ok) return topic;
   const { topicId } = topic.value;

@@ -5,30 +5,22 @@ import { auditTopic, isInternalTopic, isServiceTopic, offsetsTopic, transactions
 import { checkTopicConfigs, topicConfigsConflict } from '@millrace/protocol/topic-config';
 import { topicNameError } from '@millrace/protocol/topic-name';
 import { automaticReplicationFactor } from '../../model/cluster.js';
-import type { Assignments } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
+import type { NewTopic } from '../../model/ports.js';
 import { array, number, object, optional, record, text, topicId, typed } from '../../rpc/schema.js';
 import { collisionKey, type Image } from '../metadata/image.js';
 import { repeatable } from './command.js';
-import type { ClusterDefaults, Decision } from './decision.js';
+import type { ClusterDefaults, TopicDecision } from './decision.js';
 import { placePartitions } from './place.js';
-import { checkTiering } from './tiering-rules.js';
-import { checkConfigsSize, checkEpochsLeft } from './topic-limits.js';
+import { checkTopicLimits } from './topic-limits.js';
 
-export interface CreateTopic {
-  readonly name: string;
-  /** Defaults to the broker setting, as does `replicationFactor`. */
-  readonly partitions?: number;
-  readonly replicationFactor?: number;
-  /** Explicit replica assignment, as an alternative to `partitions` and `replicationFactor`. */
-  readonly assignments?: Assignments;
-  readonly configs: Readonly<Record<string, string>>;
+export interface CreateTopic extends NewTopic {
   /** A new ID of 16 random bytes that no topic has had before. */
   readonly topicId: TopicId;
 }
 
 /** The sender chooses the topic ID, so a repeated creation recognizes its own first copy. */
-function alreadyCreated(image: Image, id: TopicId): Decision<{ readonly topicId: TopicId }> | undefined {
+function alreadyCreated(image: Image, id: TopicId): TopicDecision | undefined {
   return image.topics.has(id) || image.deleted.has(id) ? ok({ records: [], response: { topicId: id } }) : undefined;
 }
 
@@ -62,11 +54,7 @@ export const createTopicCommands = {
   ),
 };
 
-export function createTopic(
-  image: Image,
-  request: CreateTopic,
-  defaults: ClusterDefaults,
-): Decision<{ readonly topicId: TopicId }> {
+export function createTopic(image: Image, request: CreateTopic, defaults: ClusterDefaults): TopicDecision {
   const nameError = topicNameError(request.name);
   return nameError === undefined
     ? decideCreateTopic(image, request, defaults)
@@ -77,20 +65,12 @@ export function createTopic(
  * Creates an internal topic, whose name is reserved and rejected by `createTopic`. It ignores `default.replication.factor`:
  * if that exceeded the number of nodes, no consumer group would work.
  */
-export function createInternalTopic(
-  image: Image,
-  request: CreateTopic,
-  defaults: ClusterDefaults,
-): Decision<{ readonly topicId: TopicId }> {
+export function createInternalTopic(image: Image, request: CreateTopic, defaults: ClusterDefaults): TopicDecision {
   assert(isInternalTopic(request.name), () => `${request.name} is not an internal topic`);
   return decideCreateTopic(image, request, { ...defaults, replicationFactor: undefined });
 }
 
-function decideCreateTopic(
-  image: Image,
-  request: CreateTopic,
-  defaults: ClusterDefaults,
-): Decision<{ readonly topicId: TopicId }> {
+function decideCreateTopic(image: Image, request: CreateTopic, defaults: ClusterDefaults): TopicDecision {
   const { name, topicId, assignments } = request;
   const partitions = assignments?.length ?? request.partitions ?? defaults.partitions;
   const replicationFactor =
@@ -114,8 +94,7 @@ function decideCreateTopic(
   if (!configs.ok) return failed({ error: 'invalid-config', message: configs.error });
   const conflict = topicConfigsConflict(configs.value, image.topicDefaults);
   if (conflict !== undefined) return failed({ error: 'invalid-config', message: conflict });
-  const unsupported =
-    checkEpochsLeft(topic) ?? checkTiering(image, {}, configs.value, defaults) ?? checkConfigsSize(image, {}, configs.value);
+  const unsupported = checkTopicLimits(image, topic, {}, defaults);
   if (unsupported !== undefined) return failed(unsupported);
   if (image.topics.has(topicId) || image.deleted.has(topicId))
     return failed({ error: 'internal', message: `topic ID ${topicId} is already in use` });
@@ -145,7 +124,7 @@ function createServiceTopic(
   image: Image,
   request: Pick<CreateTopic, 'name' | 'topicId' | 'replicationFactor'>,
   defaults: ClusterDefaults,
-): Decision<{ readonly topicId: TopicId }> {
+): TopicDecision {
   if (!isServiceTopic(request.name)) return failed({ error: 'invalid-topic', message: `${request.name} is not a service topic` });
   return createInternalTopic(image, { ...request, partitions: 1, configs }, defaults);
 }

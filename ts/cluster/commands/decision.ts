@@ -1,5 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { SecurityTableName } from '../../model/security/tables.js';
 import type { Image, NodeImage, TopicImage } from '../metadata/image.js';
@@ -21,6 +22,11 @@ export interface CommandOutcome<A> {
 }
 
 export type Decision<A> = Result<CommandOutcome<A>, Failure>;
+
+/** The decision of a command that creates, changes or deletes one topic. */
+export type TopicDecision = Decision<{ readonly topicId: TopicId }>;
+
+export const invalidRequest = (message: string) => failed<Failure>({ error: 'invalid-request', message });
 
 /** The defaults and limits of the node that decides a command. */
 export interface ClusterDefaults {

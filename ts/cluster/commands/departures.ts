@@ -10,10 +10,11 @@ import type { Failure } from '@millrace/protocol/errors';
 import { type DepartureRequest, noNode } from '../../model/cluster.js';
 import { count, number, oneOf, optional, typed } from '../../rpc/schema.js';
 import { manualBalancing } from '../balance/settings.js';
-import { type Image, type NodeImage, type PartitionImage, stayingNodes, type TopicImage } from '../metadata/image.js';
+import { type Image, type NodeImage, stayingNodes } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { repeatable } from './command.js';
-import { type ClusterDefaults, type Decision, securityEntry } from './decision.js';
+import { type ClusterDefaults, type Decision, invalidRequest, securityEntry } from './decision.js';
+import { type HeldReplica, replicasOfNode } from './drive-placement.js';
 import { raiseMetadataVersion } from './metadata-version.js';
 import { PartitionChanges } from './partition-changes.js';
 import { replicasOn } from './place.js';
@@ -38,14 +39,11 @@ export function setDeparture(image: Image, request: DepartureRequest, limits: Li
   if (node === undefined) {
     const isRemoved = image.removedNodes.has(nodeId);
     if (isRemoved && request.departure === 'removing') return ok({ records: [], response: undefined });
-    return failed({
-      error: 'invalid-request',
-      message: `node ${nodeId} ${isRemoved ? 'was removed from' : 'is not in'} the cluster`,
-    });
+    return invalidRequest(`node ${nodeId} ${isRemoved ? 'was removed from' : 'is not in'} the cluster`);
   }
   const rate = request.throttle ?? (node.departure === undefined ? limits.throttle : (node.drainThrottle ?? 0));
   if (!Number.isSafeInteger(rate) || rate < 0)
-    return failed({ error: 'invalid-request', message: `the throttle must be a number of bytes per second, not ${rate}` });
+    return invalidRequest(`the throttle must be a number of bytes per second, not ${rate}`);
   const throttle = rate || undefined;
   if (request.departure === undefined) return ok({ records: undo(image, node), response: undefined });
   const departure = node.departure === 'removing' ? node.departure : request.departure;
@@ -55,9 +53,11 @@ export function setDeparture(image: Image, request: DepartureRequest, limits: Li
   const changes = new PartitionChanges(after);
   // Reconsidering a partition is enough to move its leadership.
   changes.changeReplicasOf(new Set([nodeId]), () => undefined);
-  for (const { topic, partition, state } of request.throttle === undefined ? [] : partitionsOn(image, nodeId)) {
+  for (const { topicId, partition, state } of request.throttle === undefined
+    ? []
+    : replicasOfNode(image.topics.values(), nodeId)) {
     if (removingReplicas(state).includes(nodeId))
-      changes.change({ topicId: topic.topicId, partition }, (draft) => draft.reassign(targetReplicas(state), throttle));
+      changes.change({ topicId, partition }, (draft) => draft.reassign(targetReplicas(state), throttle));
   }
   const record = { type: 'node-departure-set', nodeId, departure, throttle } as const;
   return ok({ records: [record, ...changes.records], response: undefined });
@@ -74,23 +74,11 @@ export function refusal(departure: Departure, nodeId: number, reason: string): F
 function undo(image: Image, { nodeId, departure }: NodeImage): readonly MetadataRecord[] {
   if (departure === undefined) return [];
   const changes = new PartitionChanges(image);
-  for (const { topic, partition, state } of partitionsOn(image, nodeId)) {
+  for (const { topicId, partition, state } of replicasOfNode(image.topics.values(), nodeId)) {
     if (removingReplicas(state).includes(nodeId))
-      changes.change({ topicId: topic.topicId, partition }, (draft) => void draft.cancelReassignment());
+      changes.change({ topicId, partition }, (draft) => void draft.cancelReassignment());
   }
   return [{ type: 'node-departure-set', nodeId }, ...changes.records];
-}
-
-interface Located {
-  readonly topic: TopicImage;
-  readonly partition: number;
-  readonly state: PartitionImage;
-}
-
-function* partitionsOn({ topics }: Image, nodeId: number): Iterable<Located> {
-  for (const topic of topics.values())
-    for (const [partition, state] of topic.partitions.entries())
-      if (state.replicas.includes(nodeId)) yield { topic, partition, state };
 }
 
 /** `image` already marks the node as leaving, and `node` is its state before that. */
@@ -98,8 +86,8 @@ function obstacleTo(image: Image, node: NodeImage, departure: Departure, { parti
   const { nodeId } = node;
   const running = stayingNodes(image).filter(({ state }) => state === 'active');
   if (running.length === 0) return 'no other running node would be left; add one first';
-  const held = [...partitionsOn(image, nodeId)];
-  const namesOf = (found: readonly Located[]) =>
+  const held = [...replicasOfNode(image.topics.values(), nodeId)];
+  const namesOf = (found: readonly HeldReplica[]) =>
     `${found[0]?.topic.name}-${found[0]?.partition}${found.length > 1 ? ` and ${found.length - 1} more` : ''}`;
   const offline = held.filter(({ state }) => state.leader === noNode);
   if (offline.length > 0)
@@ -139,7 +127,7 @@ export function hasUnmovedReplicas(image: Image): boolean {
   return leavingNodes(image).some(
     ({ nodeId }) =>
       replicasOn(image, nodeId) > 0 &&
-      [...partitionsOn(image, nodeId)].some(({ state }) => targetReplicas(state).includes(nodeId)),
+      [...replicasOfNode(image.topics.values(), nodeId)].some(({ state }) => targetReplicas(state).includes(nodeId)),
   );
 }
 

@@ -1,6 +1,6 @@
 // Commands about the drives of a node. drive-placement.ts then decides what follows for the replicas.
 
-import { failed, ok, type Result } from '@millrace/common/result';
+import { ok, type Result } from '@millrace/common/result';
 import { driveStates } from '@millrace/protocol/admin/cluster-status';
 import type { Failure } from '@millrace/protocol/errors';
 import {
@@ -17,7 +17,7 @@ import { array, boolean, count, object, oneOf, partitionName, type TypeOf, text,
 import type { Image, NodeImage } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { nodeRun, repeatable, uint32 } from './command.js';
-import { type Decision, nodeOfRun, topicOfName } from './decision.js';
+import { type Decision, invalidRequest, nodeOfRun, topicOfName } from './decision.js';
 import { DriveChanges, replicasOfNode } from './drive-placement.js';
 
 export const driveReports = array(
@@ -127,7 +127,7 @@ function drainDrive(image: Image, { nodeId, path, isDraining }: TypeOf<typeof dr
   const { node, drive } = found.value;
   const drives = (node.drives ?? []).map((each) => (each === drive ? { ...each, isDraining } : each));
   if (isDraining && !drives.some(takesReplicas))
-    return invalid(`Node ${nodeId} has no other working drive with free space. Add one, or drain the whole node.`);
+    return invalidRequest(`Node ${nodeId} has no other working drive with free space. Add one, or drain the whole node.`);
   const changes = new DriveChanges(image);
   for (const replica of isDraining || !drive.isDraining ? [] : replicasOfNode(image.topics.values(), nodeId))
     if (driveOfReplica(node, replica.state) === drive) changes.setTarget(replica, nodeId, undefined);
@@ -144,9 +144,9 @@ function abandonDrive(image: Image, { nodeId, path }: TypeOf<typeof abandonReque
   const { node } = found.value;
   const lost = node.drives?.filter((drive) => drive.path === path && isOffline(drive)) ?? [];
   if (lost.length === 0)
-    return invalid(`The drive ${path} of node ${nodeId} is not offline. Drain it instead, which loses nothing.`);
+    return invalidRequest(`The drive ${path} of node ${nodeId} is not offline. Drain it instead, which loses nothing.`);
   if (!node.drives?.some(takesReplicas))
-    return invalid(`Node ${nodeId} has no other working drive with free space. Add one first.`);
+    return invalidRequest(`Node ${nodeId} has no other working drive with free space. Add one first.`);
   const changes = new DriveChanges(image);
   let replicasCount = 0;
   for (const replica of replicasOfNode(image.topics.values(), nodeId)) {
@@ -173,7 +173,7 @@ function moveToDrives(image: Image, { moves }: { readonly moves: readonly DriveM
     const { node, drive } = found.value;
     const state = topic.value.partitions[partition];
     const source = state && driveOfReplica(node, state);
-    const refuse = (why: string) => invalid(`Cannot move ${name}-${partition} to ${path} on node ${nodeId}: ${why}.`);
+    const refuse = (why: string) => invalidRequest(`Cannot move ${name}-${partition} to ${path} on node ${nodeId}: ${why}.`);
     if (state === undefined || source === undefined) return refuse('the node has no replica of that partition');
     if (!isReadable(source)) return refuse(describeDrive(nodeId, source));
     if (drive !== source && !takesReplicas(drive))
@@ -186,11 +186,11 @@ function moveToDrives(image: Image, { moves }: { readonly moves: readonly DriveM
 /** A replacement comes before the removed drive that had the same path. */
 function findDrive({ nodes }: Image, nodeId: number, path: string): Result<{ node: NodeImage; drive: NodeDrive }, Failure> {
   const node = nodes.get(nodeId);
-  if (node === undefined) return invalid(`The cluster has no node ${nodeId}.`);
-  if (node.drives === undefined) return invalid(`Node ${nodeId} has only one drive.`);
+  if (node === undefined) return invalidRequest(`The cluster has no node ${nodeId}.`);
+  if (node.drives === undefined) return invalidRequest(`Node ${nodeId} has only one drive.`);
   const drive = node.drives.find((each) => each.path === path);
   const paths = [...new Set(node.drives.map((each) => each.path))].join(', ');
-  return drive === undefined ? invalid(`Node ${nodeId} has no drive ${path}. Its drives are ${paths}.`) : ok({ node, drive });
+  return drive === undefined
+    ? invalidRequest(`Node ${nodeId} has no drive ${path}. Its drives are ${paths}.`)
+    : ok({ node, drive });
 }
-
-const invalid = (message: string) => failed({ error: 'invalid-request', message } as const);

@@ -57,10 +57,9 @@ function elect(
   if (isPreferred ? leader === replicas[0] : leader !== noNode && !failed.includes(leader))
     return { error: 'election-not-needed' };
   const compared = compareLogs(image, { topicId, partition }, reportsOf({ topicId, partition }));
-  let isElected = false;
-  changes.change({ topicId, partition }, (draft) => {
-    isElected = isPreferred ? draft.electPreferred() : draft.electUnclean(compared?.longest, compared?.absent);
-  });
+  const isElected = changes.change({ topicId, partition }, (draft) =>
+    isPreferred ? draft.electPreferred() : draft.electUnclean(compared?.longest, compared?.absent),
+  );
   if (isElected) return undefined;
   return { error: isPreferred ? 'preferred-leader-not-available' : 'eligible-leaders-not-available' };
 }
@@ -75,9 +74,7 @@ export function restoreLeaders(image: Image): Decision<number> {
   for (const { topicId, partitions } of image.topics.values()) {
     for (const [partition, { leader, replicas, reassignment }] of partitions.entries()) {
       if (leader === replicas[0] || reassignment !== undefined || count === restoredLeadersMax) continue;
-      changes.change({ topicId, partition }, (draft) => {
-        if (draft.electPreferred()) count += 1;
-      });
+      if (changes.change({ topicId, partition }, (draft) => draft.electPreferred())) count += 1;
     }
   }
   return ok({ records: changes.records, response: count });

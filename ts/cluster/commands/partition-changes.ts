@@ -70,10 +70,10 @@ export class PartitionChanges {
     return this.#changed.get(topicId)?.get(partition) ?? this.#image.topics.get(topicId)?.partitions[partition];
   }
 
-  /** Changes one partition, if it exists. */
-  change(name: PartitionName, edit: (draft: PartitionDraft) => void): void {
+  /** Changes one partition, and returns the result of `edit`, or `undefined` if the partition does not exist. */
+  change<T>(name: PartitionName, edit: (draft: PartitionDraft) => T): T | undefined {
     const topic = this.#image.topics.get(name.topicId);
-    if (topic !== undefined) this.#change(topic, name.partition, edit);
+    return topic && this.#change(topic, name.partition, edit);
   }
 
   /** Changes every partition that has a replica on one of the nodes. */
@@ -118,11 +118,11 @@ export class PartitionChanges {
     });
   }
 
-  #change(topic: TopicImage, partition: number, edit: (draft: PartitionDraft) => void): void {
+  #change<T>(topic: TopicImage, partition: number, edit: (draft: PartitionDraft) => T): T | undefined {
     const { topicId, configs } = topic;
     const { nodes, topicDefaults } = this.#image;
     const before = this.stateOf({ topicId, partition });
-    if (before === undefined) return;
+    if (before === undefined) return undefined;
     const draft = new PartitionDraft(before, {
       minInSyncReplicas: minInSyncReplicasOf(configs, topicDefaults),
       allowsUncleanElection: allowsUncleanElection(configs, topicDefaults),
@@ -132,9 +132,9 @@ export class PartitionChanges {
       linkFaults: this.#linkFaults,
       choose: (candidates) => this.#balance.choose(topic, partition, candidates),
     });
-    edit(draft);
+    const result = edit(draft);
     const after = draft.finish();
-    if (after === undefined) return;
-    this.#changed.set(topicId, (this.#changed.get(topicId) ?? new Map<number, PartitionImage>()).set(partition, after));
+    if (after !== undefined) this.#changed.set(topicId, (this.#changed.get(topicId) ?? new Map()).set(partition, after));
+    return result;
   }
 }

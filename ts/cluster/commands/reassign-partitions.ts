@@ -76,10 +76,7 @@ class Reassigner {
     if (state === undefined) return { error: 'unknown-partition', message: `Topic '${name}' has no partition ${partition}.` };
     if (replicas === undefined) {
       if (state.reassignment === undefined) return { error: 'no-reassignment-in-progress' };
-      let obstacle: string | undefined;
-      this.changes.change(id, (draft) => {
-        obstacle = draft.cancelReassignment();
-      });
+      const obstacle = this.changes.change(id, (draft) => draft.cancelReassignment());
       const message = `Cannot cancel the reassignment of ${name}-${partition}: ${obstacle}.`;
       return obstacle === undefined ? undefined : { error: 'invalid-assignment', message };
     }

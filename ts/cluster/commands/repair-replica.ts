@@ -29,11 +29,7 @@ export function discardDamaged(image: Image, request: RepairReplica): Decision<u
 
 function decide(image: Image, request: RepairReplica, edit: (draft: PartitionDraft) => boolean): Decision<undefined> {
   const changes = new PartitionChanges(image);
-  let isAllowed = false;
-  if (nodeOfRun(image, request) !== undefined && changes.stateOf(request)?.replicas.includes(request.nodeId))
-    changes.change(request, (draft) => {
-      isAllowed = edit(draft);
-    });
-  if (isAllowed) return ok({ records: changes.records, response: undefined });
+  const isReplica = nodeOfRun(image, request) !== undefined && changes.stateOf(request)?.replicas.includes(request.nodeId);
+  if (isReplica && changes.change(request, edit)) return ok({ records: changes.records, response: undefined });
   return failed({ error: 'leader-not-available', message: 'the leader or the in-sync replicas have changed' });
 }

@@ -1,5 +1,6 @@
 // Adds to the table that model/security/revocations.ts describes, and keeps it bounded. Only a full table is read as a whole.
 
+import { appendTo } from '@millrace/common/collections';
 import { ok } from '@millrace/common/result';
 import {
   findRevocation,
@@ -58,8 +59,7 @@ function replaceOldest(security: SecurityTables): readonly MetadataRecord[] {
     if (typeof name !== 'string') continue;
     if (subject !== undefined) subjectKeys.push(key);
     const holder = subject === undefined ? null : name;
-    if (!keysByHolder.has(holder)) keysByHolder.set(holder, []);
-    keysByHolder.get(holder)?.push(key);
+    appendTo(keysByHolder, holder, key);
   }
   const [holder, held] = [...keysByHolder].reduce((largest, each) => (each[1].length > largest[1].length ? each : largest));
   const ownCutoff = holder === null ? revocationKey(null) : revocationKey(holder, null);

@@ -1,13 +1,24 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';
+import { effectiveConfig, listOf, type TopicDefaults } from '@millrace/protocol/topic-config';
+import { isTiered } from '../../model/config/topic-settings.js';
 import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { epochMax } from '../metadata/partition-state.js';
+import type { ClusterDefaults } from './decision.js';
 
 type Topic = Pick<TopicImage, 'name' | 'configs' | 'partitions'>;
 
+export type NodeFeatures = Pick<ClusterDefaults, 'hasRemoteStorage'>;
+
+/** Checks that the cluster can support a topic's new configs. A new topic had no configs `before`. */
+export function checkTopicLimits(image: Image, topic: Topic, before: TopicConfigs, node: NodeFeatures): Failure | undefined {
+  const { configs } = topic;
+  return checkEpochsLeft(topic) ?? checkTiering(image, before, configs, node) ?? checkConfigsSize(image, before, configs);
+}
+
 /** A read-only topic must be able to become writable again. */
-export function checkEpochsLeft(topic: Topic): Failure | undefined {
+function checkEpochsLeft(topic: Topic): Failure | undefined {
   const { name, partitions } = topic;
   if (!isReadOnlyTopic(topic)) return undefined;
   if (partitions.every(({ leaderEpoch }) => leaderEpochFrom(leaderEpochFrom(leaderEpoch, true), false) <= epochMax))
@@ -28,11 +39,34 @@ function replicaListsSize(configs: TopicConfigs): number {
 }
 
 /** Checks a change of one topic's configs against the limit for all topics together. */
-export function checkConfigsSize({ topics }: Image, before: TopicConfigs, after: TopicConfigs): Failure | undefined {
+function checkConfigsSize({ topics }: Image, before: TopicConfigs, after: TopicConfigs): Failure | undefined {
   let size = replicaListsSize(after) - replicaListsSize(before);
   if (size <= 0) return undefined;
   for (const { configs } of topics.values()) size += replicaListsSize(configs);
   if (size <= replicaListsSizeMax) return undefined;
   const message = `the lists of throttled replicas of all topics would have ${size} characters, and at most ${replicaListsSizeMax} are allowed; use * or remove unused ones`;
   return { error: 'policy-violation', message };
+}
+
+const invalid = (message: string): Failure => ({ error: 'invalid-config', message });
+
+function checkTiering(image: Image, before: TopicConfigs, after: TopicConfigs, node: NodeFeatures): Failure | undefined {
+  if (isTiered(before) && !isTiered(after))
+    return invalid(
+      'remote.storage.enable cannot be turned off, because the bucket may hold the only copy of some records. Set remote.log.copy.disable=true to stop uploading.',
+    );
+  if (!isTiered(after)) return undefined;
+  if (!isTiered(before) && !node.hasRemoteStorage)
+    return invalid('Tiered storage is disabled in the broker. Start every node with --remote-storage s3://BUCKET/PREFIX first.');
+  const defaults = image.topicDefaults;
+  if (listOf(effectiveConfig(after, 'cleanup.policy', defaults)).includes('compact'))
+    return invalid('Remote log storage is unsupported for compacted topics: remote.storage.enable needs cleanup.policy=delete.');
+  return checkLocalLimit(after, 'retention.ms', defaults) ?? checkLocalLimit(after, 'retention.bytes', defaults);
+}
+
+function checkLocalLimit(configs: TopicConfigs, key: 'retention.ms' | 'retention.bytes', defaults: TopicDefaults) {
+  const total = BigInt(effectiveConfig(configs, key, defaults));
+  const local = BigInt(effectiveConfig(configs, `local.${key}`, defaults));
+  const exceeds = total >= 0n && (local === -1n || local > total);
+  return exceeds ? invalid(`local.${key} (${local === -1n ? 'unlimited' : local}) must not exceed ${key} (${total})`) : undefined;
 }

@@ -4,6 +4,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { PendingElection, QuorumDescription } from '../../model/cluster.js';
 import type { Failure as LogFailure } from '../../native/failure.js';
 import type { Decision, NodeRun } from '../commands/decision.js';
+import { invalidRequest } from '../commands/decision.js';
 import { refusal } from '../commands/departures.js';
 import type { ReportsOf } from '../commands/elect-longest-logs.js';
 import { fenceNodes } from '../commands/node-state.js';
@@ -174,13 +175,9 @@ export class Controller {
 
   /** A registration that was delayed until its node had joined again with another disk must not undo that. */
   #checkMember({ removedNodes }: Image, { name, body }: ControllerRequest): Decision<never> | undefined {
-    if (name === 'registerNode' && removedNodes.has(body.nodeId))
-      return failed({ error: 'invalid-request', message: removedNode(body.nodeId).message });
+    if (name === 'registerNode' && removedNodes.has(body.nodeId)) return invalidRequest(removedNode(body.nodeId).message);
     if (name !== 'registerNode' || body.memberId === newestMemberOf(this.#raft.members, body.nodeId)) return undefined;
-    return failed({
-      error: 'invalid-request',
-      message: `node ${body.nodeId} has since joined the cluster with another data directory`,
-    });
+    return invalidRequest(`node ${body.nodeId} has since joined the cluster with another data directory`);
   }
 
   #checkRemoval(image: Image, { name, body }: ControllerRequest): Decision<never> | undefined {
@@ -271,7 +268,7 @@ export class Controller {
     const isRemoved = removedNodes.has(joiner.nodeId);
     if (isRemoved || joiner.nodeId === own().nodeId || links.isDuplicate(joiner)) {
       const { message } = (isRemoved ? removedNode : duplicateNodeId)(joiner.nodeId);
-      this.#respond(respond, failed({ error: 'invalid-request', message }));
+      this.#respond(respond, invalidRequest(message));
       return;
     }
     const memberId = nextMemberOf(this.#raft.members, joiner.nodeId);

@@ -5,7 +5,6 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Departure } from '@millrace/protocol/admin/cluster-status';
 import type { TopicId } from '@millrace/protocol/ids';
 import { noNode } from '../../model/cluster.js';
-import type { GroupConfigs } from '../../model/config/group-config.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/config/topic-defaults.js';
 import type { SecurityTableName } from '../../model/security/tables.js';
 import {
@@ -60,16 +59,16 @@ export function reduce(before: Image, records: readonly MetadataRecord[]): Resul
   return contradiction === undefined ? ok({ before, after: draft.image, touched: draft.touched }) : failed(contradiction);
 }
 
+/** The maps of an image that one batch of records may change many times. */
+type LargeMap = 'topics' | 'byName' | 'collisions' | 'deleted' | 'groupConfigs';
+type Mutable<T> = T extends ReadonlyMap<infer Key, infer Value> ? Map<Key, Value> : never;
+
 /** Builds the next image. Each map is copied on its first write, once for any number of records. */
 export class Draft {
   readonly touched = new Set<TopicId>();
   readonly #loads: LoadsDraft;
   #image: Image;
-  #topics: Map<TopicId, TopicImage> | undefined;
-  #byName: Map<string, TopicImage> | undefined;
-  #collisions: Map<string, string> | undefined;
-  #deleted: Map<TopicId, string> | undefined;
-  #groupConfigs: Map<string, GroupConfigs> | undefined;
+  readonly #copied = new Set<LargeMap>();
   readonly #security: Partial<Record<SecurityTableName, Map<string, string>>> = {};
 
   constructor(before: Image) {
@@ -79,17 +78,7 @@ export class Draft {
 
   /** The current state. It shares maps with the draft, so keep it only if no more records will be applied. */
   get image(): Image {
-    const { topics, byName, collisions, deleted, groupConfigs } = this.#image;
-    return {
-      ...this.#image,
-      topics: this.#topics ?? topics,
-      byName: this.#byName ?? byName,
-      collisions: this.#collisions ?? collisions,
-      deleted: this.#deleted ?? deleted,
-      groupConfigs: this.#groupConfigs ?? groupConfigs,
-      security: { ...this.#image.security, ...this.#security },
-      loads: this.#loads.current,
-    };
+    return { ...this.#image, security: { ...this.#image.security, ...this.#security }, loads: this.#loads.current };
   }
 
   /** Returns an error message if a record contradicts the image. The draft is unusable after that. */
@@ -140,11 +129,9 @@ export class Draft {
       case 'node-removed':
         return this.#removeNode(record);
       case 'recovery-set':
-        this.#image = { ...this.#image, recovery: record.recovery };
-        return undefined;
+        return this.#set({ recovery: record.recovery });
       case 'voters-chosen':
-        this.#image = { ...this.#image, voterChoice: record.choice };
-        return undefined;
+        return this.#set({ voterChoice: record.choice });
       case 'topic-defaults-set':
         return this.#setTopicDefaults(record);
       case 'group-configs-set':
@@ -154,8 +141,7 @@ export class Draft {
       case 'metadata-version-set':
         return this.#setMetadataVersion(record.version);
       case 'rebalance-set':
-        this.#image = { ...this.#image, rebalance: record.limits };
-        return undefined;
+        return this.#set({ rebalance: record.limits });
       case 'producer-ids-taken':
         return this.#takeProducerIds(record);
       case 'cluster-named':
@@ -166,13 +152,13 @@ export class Draft {
   }
 
   #create({ topicId, name, partitions, settings }: TopicCreated): string | undefined {
-    if (this.#topic(topicId) !== undefined || this.#deletedIds().has(topicId)) return `topic ID ${topicId} is used twice`;
-    if (this.#names().has(name)) return `topic ${name} is created twice`;
+    if (this.#image.topics.has(topicId) || this.#image.deleted.has(topicId)) return `topic ID ${topicId} is used twice`;
+    if (this.#image.byName.has(name)) return `topic ${name} is created twice`;
     if (partitions > topicPartitionsMax) return `topic ${name} has too many partitions (${partitions})`;
     const placements = Array.from({ length: partitions }, () => unplaced);
     this.#put({ topicId, name, settings, configs: {}, bufferedUntilEpoch: 0, partitions: placements });
     const key = collisionKey(name);
-    if (key !== undefined) this.#mutableCollisions().set(key, name);
+    if (key !== undefined) this.#mutable('collisions').set(key, name);
     this.#addPartitionsCount(partitions);
     return undefined;
   }
@@ -203,7 +189,7 @@ export class Draft {
   }
 
   #changePartitions(topicId: TopicId, changes: readonly PartitionChange[]): string | undefined {
-    const topic = this.#topic(topicId);
+    const topic = this.#image.topics.get(topicId);
     if (topic === undefined) return unknownTopicError(topicId);
     const partitions = [...topic.partitions];
     const count = this.#loads.counterFor(topicId);
@@ -224,7 +210,7 @@ export class Draft {
   }
 
   #setShards({ topicId, partition, shards }: ReplicaShardsSet): string | undefined {
-    const topic = this.#topic(topicId);
+    const topic = this.#image.topics.get(topicId);
     const before = topic?.partitions[partition];
     if (topic === undefined || before === undefined) return `topic ${topicId} has no partition ${partition}`;
     const after = withPlacement(before, { shards, drives: before.drives });
@@ -236,7 +222,7 @@ export class Draft {
   }
 
   #setReplicaDrives({ topicId, changes }: ReplicaDrivesSet): string | undefined {
-    const topic = this.#topic(topicId);
+    const topic = this.#image.topics.get(topicId);
     if (topic === undefined) return unknownTopicError(topicId);
     const partitions = [...topic.partitions];
     const count = this.#loads.counterFor(topicId);
@@ -262,21 +248,20 @@ export class Draft {
   #setNodeConfigs({ nodeId, configs }: Omit<NodeConfigsSet, 'type'>): undefined {
     const nodeConfigs = new Map(this.#image.nodeConfigs).set(nodeId, configs);
     if (Object.keys(configs).length === 0) nodeConfigs.delete(nodeId);
-    this.#image = { ...this.#image, nodeConfigs };
+    this.#set({ nodeConfigs });
   }
 
   #delete(topicId: TopicId): string | undefined {
-    const topic = this.#topic(topicId);
+    const topic = this.#image.topics.get(topicId);
     if (topic === undefined) return unknownTopicError(topicId);
-    this.#mutableTopics().delete(topicId);
-    this.#mutableNames().delete(topic.name);
+    this.#mutable('topics').delete(topicId);
+    this.#mutable('byName').delete(topic.name);
     const key = collisionKey(topic.name);
-    if (key !== undefined) this.#mutableCollisions().delete(key);
-    this.#deleted ??= new Map(this.#image.deleted);
-    this.#deleted.set(topicId, topic.name);
-    for (const oldest of this.#deleted.keys()) {
-      if (this.#deleted.size <= deletedTopicsMax) break;
-      this.#deleted.delete(oldest);
+    if (key !== undefined) this.#mutable('collisions').delete(key);
+    const deleted = this.#mutable('deleted').set(topicId, topic.name);
+    for (const oldest of deleted.keys()) {
+      if (deleted.size <= deletedTopicsMax) break;
+      deleted.delete(oldest);
     }
     this.touched.add(topicId);
     this.#addPartitionsCount(-topic.partitions.length);
@@ -286,7 +271,7 @@ export class Draft {
   }
 
   #start({ nodeId, startCount }: NodeStarted): string | undefined {
-    for (const { topicId, partitions } of this.#allTopics().values()) {
+    for (const { topicId, partitions } of this.#image.topics.values()) {
       const changes: PartitionChange[] = [];
       for (const [partition, before] of partitions.entries()) {
         if (before.replicas.some((replica) => replica !== nodeId)) continue;
@@ -340,8 +325,7 @@ export class Draft {
     nodes.delete(nodeId);
     this.#loads.remove(nodeId);
     this.#setNodeConfigs({ nodeId, configs: {} });
-    this.#image = { ...this.#image, nodes, removedNodes: new Map(this.#image.removedNodes).set(nodeId, brokerEpoch) };
-    return undefined;
+    return this.#set({ nodes, removedNodes: new Map(this.#image.removedNodes).set(nodeId, brokerEpoch) });
   }
 
   #setNodeState({ nodeId, brokerEpoch, state }: NodeStateChanged): string | undefined {
@@ -354,8 +338,8 @@ export class Draft {
     if (node.nodeId === noNode) return 'a record has the invalid node ID 0';
     if (this.#image.removedNodes.has(node.nodeId)) return `node ${node.nodeId} returns after its removal`;
     if (node.shardsCount === 0) return `node ${node.nodeId} has no shards`;
-    this.#image = { ...this.#image, nodes: new Map(this.#image.nodes).set(node.nodeId, node) };
-    this.#loads.setLayout(node, this.#allTopics());
+    this.#set({ nodes: new Map(this.#image.nodes).set(node.nodeId, node) });
+    this.#loads.setLayout(node, this.#image.topics);
     return undefined;
   }
 
@@ -363,15 +347,14 @@ export class Draft {
     const invalid = topicDefaultsError(staticSettings) ?? topicDefaultsError(dynamicSettings);
     if (invalid !== undefined) return invalid;
     const topicDefaults = clusterTopicDefaults(staticSettings, dynamicSettings);
-    this.#image = { ...this.#image, staticSettings, dynamicSettings, topicDefaults };
-    for (const topicId of this.#allTopics().keys()) this.touched.add(topicId);
+    this.#set({ staticSettings, dynamicSettings, topicDefaults });
+    for (const topicId of this.#image.topics.keys()) this.touched.add(topicId);
     return undefined;
   }
 
   #setGroupConfigs({ groupId, configs }: GroupConfigsSet): undefined {
-    this.#groupConfigs ??= new Map(this.#image.groupConfigs);
-    if (Object.keys(configs).length === 0) this.#groupConfigs.delete(groupId);
-    else this.#groupConfigs.set(groupId, configs);
+    if (Object.keys(configs).length === 0) this.#mutable('groupConfigs').delete(groupId);
+    else this.#mutable('groupConfigs').set(groupId, configs);
   }
 
   #setSecurityEntry({ table, key, value }: SecurityEntrySet): undefined {
@@ -384,71 +367,48 @@ export class Draft {
   #setMetadataVersion(metadataVersion: number): string | undefined {
     const known = this.#image.metadataVersion;
     if (metadataVersion < known) return `the metadata version decreases from ${known} to ${metadataVersion}`;
-    this.#image = { ...this.#image, metadataVersion };
-    return undefined;
+    return this.#set({ metadataVersion });
   }
 
   #takeProducerIds({ nodeId, end }: ProducerIdsTaken): string | undefined {
     const known = this.#image.producerIdsEnd;
     if (end < known) return `the end of the allocated producer IDs decreases from ${known} to ${end}`;
     if (end === known && nodeId !== noNode) return `the block of producer IDs that ends at ${end} overlaps an earlier one`;
-    this.#image = { ...this.#image, producerIdsEnd: end };
-    return undefined;
+    return this.#set({ producerIdsEnd: end });
   }
 
   #setClusterId(clusterId: string): string | undefined {
     const known = this.#image.clusterId;
     if (known !== undefined && known !== clusterId) return `the cluster ID changes from ${known} to ${clusterId}`;
-    this.#image = { ...this.#image, clusterId };
-    return undefined;
+    return this.#set({ clusterId });
   }
 
   #change(topicId: TopicId, change: (topic: TopicImage) => TopicImage): string | undefined {
-    const topic = this.#topic(topicId);
+    const topic = this.#image.topics.get(topicId);
     if (topic === undefined) return unknownTopicError(topicId);
     this.#put(change(topic));
     return undefined;
   }
 
   #put(topic: TopicImage): void {
-    this.#mutableTopics().set(topic.topicId, topic);
-    this.#mutableNames().set(topic.name, topic);
+    this.#mutable('topics').set(topic.topicId, topic);
+    this.#mutable('byName').set(topic.name, topic);
     this.touched.add(topic.topicId);
   }
 
   #addPartitionsCount(added: number): void {
-    this.#image = { ...this.#image, partitionsCount: this.#image.partitionsCount + added };
+    this.#set({ partitionsCount: this.#image.partitionsCount + added });
   }
 
-  #topic(topicId: TopicId): TopicImage | undefined {
-    return this.#allTopics().get(topicId);
+  #set(fields: Partial<Image>): undefined {
+    this.#image = { ...this.#image, ...fields };
   }
 
-  #allTopics(): ReadonlyMap<TopicId, TopicImage> {
-    return this.#topics ?? this.#image.topics;
-  }
-
-  #names(): ReadonlyMap<string, TopicImage> {
-    return this.#byName ?? this.#image.byName;
-  }
-
-  #deletedIds(): ReadonlyMap<TopicId, string> {
-    return this.#deleted ?? this.#image.deleted;
-  }
-
-  #mutableCollisions(): Map<string, string> {
-    this.#collisions ??= new Map(this.#image.collisions);
-    return this.#collisions;
-  }
-
-  #mutableTopics(): Map<TopicId, TopicImage> {
-    this.#topics ??= new Map(this.#image.topics);
-    return this.#topics;
-  }
-
-  #mutableNames(): Map<string, TopicImage> {
-    this.#byName ??= new Map(this.#image.byName);
-    return this.#byName;
+  /** Returns the draft's own copy of a map. */
+  #mutable<Name extends LargeMap>(name: Name): Mutable<Image[Name]> {
+    if (!this.#copied.has(name)) this.#set({ [name]: new Map<string, unknown>(this.#image[name]) });
+    this.#copied.add(name);
+    return this.#image[name] as Mutable<Image[Name]>;
   }
 }
 

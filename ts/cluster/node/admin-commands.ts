@@ -1,4 +1,5 @@
 import { assert } from '@millrace/common/assert';
+import { coalesced } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
@@ -36,7 +37,7 @@ import { reduce } from '../metadata/reducer.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';
 import type { ControlLinks } from '../quorum/links.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
-import { sharedMetadataSync } from './metadata-sync.js';
+import { syncMetadata } from './metadata-sync.js';
 import { awaitOtherNodes, requestSettings } from './node-requests.js';
 import type { Publications } from './publications.js';
 import { StopChecker, type StopRequest } from './stop-check.js';
@@ -182,7 +183,7 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     describeQuorum: (): Outcome<QuorumDescription> =>
       new Promise((resolve) => client.call('describeQuorum', {}, ({ result }) => resolve(result))),
     /** Brings the caller's view up to date. The view changes arrive before the response, because both use one thread channel. */
-    syncMetadata: sharedMetadataSync(ports) as () => Outcome<undefined>,
+    syncMetadata: coalesced(() => syncMetadata(ports)) as () => Outcome<undefined>,
     /** Resolves with the future voters once the choice is recorded. */
     chooseVoters: (request: BodyOf<'chooseVoters'>) => sender.run('chooseVoters', request),
     checkStop: (request: StopRequest) => stopChecker.check(request),

@@ -2,15 +2,10 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName } from '@millrace/protocol/ids';
 import type { ControllerClient } from '../controller/client.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';
-import type { ControlLinks } from '../quorum/links.js';
-import type { MetadataReplica } from '../raft/metadata-replica.js';
-import { repairCall } from './node-requests.js';
 import type { Publications } from './publications.js';
 import type { Registration } from './registration.js';
 
 export interface DamagedReplicasPorts {
-  readonly replica: MetadataReplica;
-  readonly links: ControlLinks;
   readonly client: ControllerClient;
   readonly registration: Registration;
   readonly publisher: MetadataPublisher;
@@ -23,14 +18,6 @@ export class DamagedReplicas {
 
   constructor(ports: DamagedReplicasPorts) {
     this.#ports = ports;
-  }
-
-  /** Sends a request to another node's `onRepairRequest`. Resolves with `undefined` if that node cannot be reached. */
-  ask(nodeId: number, body: unknown): Promise<unknown> {
-    const link = this.#ports.links.toNode(nodeId);
-    return new Promise((resolve) => {
-      if (link?.request(repairCall, body, resolve) !== true) resolve(undefined);
-    });
   }
 
   /** Resolves once the controller has agreed, and this node has published the change. */

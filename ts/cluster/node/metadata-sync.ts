@@ -8,7 +8,6 @@
 //   3. It asks the voters for their epochs. A later controller needs a majority of them, so if a majority knows no later epoch,
 //      nothing beyond that index had been committed when the sync began.
 
-import { coalesced } from '@millrace/common/async';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { QuorumDescription } from '../../model/cluster.js';
@@ -21,13 +20,8 @@ type Ports = Omit<StopCheckerPorts, 'nodeId'>;
 
 const votersWaitMs = 2000;
 
-/** Returns a `syncMetadata` whose callers share the next sync while one is running. */
-export function sharedMetadataSync(ports: Ports): () => Promise<Result<undefined, Failure>> {
-  return coalesced(() => syncMetadata(ports));
-}
-
 /** Resolves once this node's gateways have been sent every change that was committed before the call. */
-async function syncMetadata(ports: Ports): Promise<Result<undefined, Failure>> {
+export async function syncMetadata(ports: Ports): Promise<Result<undefined, Failure>> {
   const { result, index } = await new Promise<ControllerResponse<QuorumDescription>>((resolve) =>
     ports.client.call('describeQuorum', {}, resolve),
   );

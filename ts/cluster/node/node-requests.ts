@@ -43,6 +43,22 @@ import { type ClusterTime, timeCall } from './cluster-time.js';
 import type { Publications } from './publications.js';
 import { withDeadline } from './with-deadline.js';
 
+/** The parts of the node outside the control plane that answer other nodes. */
+export interface NodeHandlers {
+  /** Serves the lookups of `ControlPlane.lookUp`, for this node or another. */
+  readonly lookUp?: (lookups: readonly LogLookup[], done: (results: readonly LookupResult[]) => void) => void;
+  /** Whether this node's disk is close to a stall. Other nodes ask before they give up their own partitions. */
+  readonly isDiskSlow?: () => boolean;
+  /** What this node tells another that asks for its settings. */
+  readonly localSettings?: () => LocalSettings;
+  /** Receives what another node sends with `ControlPlane.callService`. */
+  readonly onServiceCall?: (call: ServiceCall, respond: (result: Result<unknown, Failure>) => void) => void;
+  /** These three answer what another node sends with `ControlPlane.ask`. */
+  readonly onRepairRequest?: (body: unknown, respond: (body: unknown) => void) => void;
+  readonly checkHealth?: () => unknown;
+  readonly history?: { respond(query: unknown): Promise<unknown> };
+}
+
 export interface RequestServerPorts {
   readonly links: ControlLinks;
   readonly clock: Clock;
@@ -54,16 +70,8 @@ export interface RequestServerPorts {
   readonly witness: Witness;
   readonly time: ClusterTime | undefined;
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
-  readonly lookUp: ((lookups: readonly LogLookup[], done: (results: readonly LookupResult[]) => void) => void) | undefined;
-  readonly isDiskSlow: (() => boolean) | undefined;
-  readonly localSettings: (() => LocalSettings) | undefined;
-  readonly onRepairRequest: ((body: unknown, respond: (body: unknown) => void) => void) | undefined;
-  readonly onServiceCall: ServiceCallHandler | undefined;
-  readonly checkHealth: (() => unknown) | undefined;
-  readonly history: { respond(query: unknown): Promise<unknown> } | undefined;
+  readonly handlers: NodeHandlers;
 }
-
-export type ServiceCallHandler = (call: ServiceCall, respond: (result: Result<unknown, Failure>) => void) => void;
 
 /** How long a command waits for the other nodes. One that is slower will not be fenced for another two seconds. */
 const publishWaitMs = 1000;
@@ -76,7 +84,7 @@ export const healthCall = { name: 'health', request: anything, response: anythin
 /** Carries the queries of ts/broker/history/reports.ts, which has their schemas. */
 export const historyCall = { name: 'history', request: anything, response: anything };
 
-const serviceCall = {
+export const serviceCall = {
   name: 'service',
   request: typed<ServiceCall>({ service: oneOf('backup', 'scheduler'), method: text, args: array(anything) }),
   response: result(anything, failure),
@@ -91,7 +99,7 @@ const logEnd = typed<ReplicaLogEnd>({
   earlierEpochs: array(typed(epochEnd)),
   hadHoles: boolean,
 });
-const logEndsCall = { name: 'logEnds', request: array(object(partitionName)), response: array(logEnd) };
+export const logEndsCall = { name: 'logEnds', request: array(object(partitionName)), response: array(logEnd) };
 
 const setting = typed<NodeSetting>({
   name: text,
@@ -148,7 +156,8 @@ export function serveRequest(
   body: unknown,
   respond: (body: unknown) => void,
 ): void {
-  const { client, balancing, time, lookUp, onRepairRequest, onServiceCall, history } = ports;
+  const { client, balancing, time, handlers } = ports;
+  const { lookUp, onRepairRequest, onServiceCall, history } = handlers;
   const serves = <Q, R>(call: NodeCall<Q, R>, handle: (request: Q, done: Respond<R>) => void) => {
     if (name !== call.name || !matches(call.request, body)) return false;
     handle(body, respond);
@@ -171,11 +180,11 @@ export function serveRequest(
       ),
     ) ||
     serves(logEndsCall, ports.logEnds) ||
-    serves(diskCall, (_, done) => done({ isSlow: ports.isDiskSlow?.() === true })) ||
+    serves(diskCall, (_, done) => done({ isSlow: handlers.isDiskSlow?.() === true })) ||
     serves(linksCall, (_, done) => done(ports.links.report)) ||
     serves(witnessCall, (request, done) => done(ports.witness.vouchesFor(link.peer, request))) ||
-    serves(settingsCall, (_, done) => done(ports.localSettings?.())) ||
-    serves(healthCall, (_, done) => done(ports.checkHealth?.())) ||
+    serves(settingsCall, (_, done) => done(handlers.localSettings?.())) ||
+    serves(healthCall, (_, done) => done(handlers.checkHealth?.())) ||
     serves(usageCall, ({ detail }, done) => balancing.usage.report(detail, done)) ||
     serves(rebalanceStatusCall, (_, done) => done(balancing.status)) ||
     (time !== undefined && serves(timeCall, (_, done) => done(time.tell()))) ||
@@ -211,31 +220,13 @@ export function awaitOtherNodes(links: ControlLinks, clock: Clock, index: number
   }
 }
 
-/** Asks another node where its replicas of these partitions end. The result is `undefined` if it does not say. */
-export function requestLogEnds(
-  link: ControlLink | undefined,
-  names: readonly PartitionName[],
-  done: (ends: readonly ReplicaLogEnd[] | undefined) => void,
-): void {
-  if (link?.request(logEndsCall, names, done) !== true) done(undefined);
-}
-
 export function requestSettings(links: ControlLinks, clock: Clock, nodeId: number): Promise<Result<LocalSettings, Failure>> {
   return new Promise((resolve) => {
     const message = `node ${nodeId} did not report its settings; it may be down`;
     const giveUp = withDeadline(clock, settingsWaitMs, () => resolve(failed({ error: 'timed-out', message })));
-    const onResponse = (settings: LocalSettings | undefined) => {
+    links.request(nodeId, settingsCall, {}, (settings) => {
       if (settings !== undefined) resolve(ok(settings));
       giveUp();
-    };
-    if (links.toNode(nodeId)?.request(settingsCall, {}, onResponse) !== true) giveUp();
-  });
-}
-
-/** Calls a method of another node's service. */
-export function requestService(link: ControlLink | undefined, call: ServiceCall): Promise<Result<unknown, Failure>> {
-  const unreachable = failed<Failure>({ error: 'timed-out', message: 'the node cannot be reached' });
-  return new Promise((resolve) => {
-    if (link?.request(serviceCall, call, (response) => resolve(response ?? unreachable)) !== true) resolve(unreachable);
+    });
   });
 }

@@ -22,20 +22,18 @@ interface PendingChange {
   readonly waiters: Waiter[];
 }
 
-export interface PendingChangeEvents {
-  /** Called when all shards are done. Publishes the change and returns its view version. */
-  publish(number: number, assigned: ReadonlySet<TopicId>): number;
-}
+/** Called when all shards are done. Publishes the change and returns its view version. */
+type Publish = (number: number, assigned: ReadonlySet<TopicId>) => number;
 
 /** Tracks committed changes until the shards and gateways have applied them. They may complete in any order. */
 export class PendingChanges {
-  readonly #events: PendingChangeEvents;
+  readonly #publish: Publish;
   readonly #pending = new Map<number, PendingChange>();
   #lastNumber = 0;
   #appliedVersion = 0;
 
-  constructor(events: PendingChangeEvents) {
-    this.#events = events;
+  constructor(publish: Publish) {
+    this.#publish = publish;
   }
 
   get count(): number {
@@ -75,7 +73,7 @@ export class PendingChanges {
   advance(number: number): void {
     const change = this.#pending.get(number);
     if (change === undefined || change.shardsLeft.size > 0) return;
-    change.version ??= this.#events.publish(number, change.assigned);
+    change.version ??= this.#publish(number, change.assigned);
     if (change.version > this.#appliedVersion) return;
     this.#pending.delete(number);
     for (const { topicId, done } of change.waiters.splice(0)) {

@@ -119,7 +119,7 @@ export class MetadataPublisher {
     this.#events = events;
     this.#outbox = new Outbox((number, assignment) => events.onAssignment(number, assignment));
     this.#view = new ViewPublisher(this.#layout, (change) => events.onView(change));
-    this.#pending = new PendingChanges({ publish: (number, assigned) => this.#view.release(this.#image, number, assigned) });
+    this.#pending = new PendingChanges((number, assigned) => this.#view.release(this.#image, number, assigned));
     this.#retrier = new OfflinePartitionRetrier(clock, (names) => this.#assignAgain(names));
   }
 

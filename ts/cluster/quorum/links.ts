@@ -3,7 +3,7 @@ import { type FailingLink, noNode } from '../../model/cluster.js';
 import type { HandshakeFailure } from '../../rpc/peer/handshake.js';
 import type { Hello, Rejection, Welcome } from '../../rpc/peer/hello.js';
 import type { NodeImage } from '../metadata/image.js';
-import { ControlLink, type ControlLinkEvents } from './link.js';
+import { ControlLink, type ControlLinkEvents, type NodeCall } from './link.js';
 import { nodeOf } from './members.js';
 import type { ControlNetwork, OpenChannel } from './network.js';
 import {
@@ -97,6 +97,15 @@ export class ControlLinks {
 
   toNode(nodeId: number): ControlLink | undefined {
     return this.#memberLinksTo(nodeId)[0];
+  }
+
+  /** Like `ControlLink.request`, but also calls `done` with `undefined` if the request cannot be sent. */
+  request<Q, R>(nodeId: number, call: NodeCall<Q, R>, body: NoInfer<Q>, done: (response: R | undefined) => void): void {
+    if (this.toNode(nodeId)?.request(call, body, done) !== true) done(undefined);
+  }
+
+  ask<Q, R>(nodeId: number, call: NodeCall<Q, R>, body: NoInfer<Q>): Promise<R | undefined> {
+    return new Promise((resolve) => this.request(nodeId, call, body, resolve));
   }
 
   /** Ticks since the node's last frame, or `undefined` if it has never had a link as a member. */
