@@ -63,32 +63,20 @@ export interface AssignmentHandlerPorts {
  * Applies partition assignments from the metadata log to a shard: creates, reconfigures and removes partitions.
  */
 export class AssignmentHandler {
-  readonly #store: LogStore;
-  readonly #requestIds: RequestIds;
-  readonly #byHandle: Map<number, Partition>;
+  readonly #ports: AssignmentHandlerPorts;
   readonly #byName = new Map<string, Partition>();
   readonly #creations = new Map<number, Creation>();
-  readonly #operations: Operations;
-  readonly #removals: Removals;
-  readonly #roles: AssignmentHandlerPorts['roles'];
-  readonly #keyIndexes: AssignmentHandlerPorts['keyIndexes'];
 
-  constructor({ store, partitions, requestIds, operations, removals, roles, keyIndexes }: AssignmentHandlerPorts) {
-    this.#store = store;
-    this.#requestIds = requestIds;
-    this.#operations = operations;
-    this.#removals = removals;
-    this.#roles = roles;
-    this.#keyIndexes = keyIndexes;
-    this.#byHandle = partitions;
-    for (const state of store.binding.partitions()) this.#add(state);
+  constructor(ports: AssignmentHandlerPorts) {
+    this.#ports = ports;
+    for (const state of ports.store.binding.partitions()) this.#add(state);
   }
 
   #add({ handle, topic, index }: PartitionState): void {
-    const partition = new Partition(this.#store, handle, { topicId: topic as TopicId, partition: index });
-    this.#byHandle.set(handle, partition);
+    const partition = new Partition(this.#ports.store, handle, { topicId: topic as TopicId, partition: index });
+    this.#ports.partitions.set(handle, partition);
     this.#byName.set(partitionIdKey(partition.name), partition);
-    this.#roles.added(partition);
+    this.#ports.roles.added(partition);
   }
 
   /**
@@ -111,8 +99,8 @@ export class AssignmentHandler {
 
   #forget(partition: Partition): void {
     this.#byName.delete(partitionIdKey(partition.name));
-    this.#byHandle.delete(partition.handle);
-    this.#keyIndexes.close(partition);
+    this.#ports.partitions.delete(partition.handle);
+    this.#ports.keyIndexes.close(partition);
     partition.tier = undefined;
   }
 
@@ -124,11 +112,11 @@ export class AssignmentHandler {
     if (settings === undefined) partition.tier = undefined;
     else if (partition.tier !== undefined) partition.tier.settings = settings;
     else {
-      partition.tier = new TieredLog(this.#store, partition.handle, settings);
+      partition.tier = new TieredLog(this.#ports.store, partition.handle, settings);
       partition.logStart = 0;
     }
     // This comes last, or the index would drop its entries for tiered records.
-    this.#keyIndexes.configure(partition, hosted.keyIndex);
+    this.#ports.keyIndexes.configure(partition, hosted.keyIndex);
   }
 
   handleOf(name: PartitionName): number | undefined {
@@ -139,15 +127,15 @@ export class AssignmentHandler {
   released(name: PartitionName): void {
     const partition = this.#byName.get(partitionIdKey(name));
     if (partition !== undefined) this.#forget(partition);
-    this.#roles.deleted(name);
+    this.#ports.roles.deleted(name);
   }
 
   /** Called when a partition has arrived from another shard. */
   adopted(handle: number, hosted: HostedPartition): HostResult {
     const { topicId, partition, compaction } = hosted;
-    const state = this.#store.partition(handle);
+    const state = this.#ports.store.partition(handle);
     assert(state !== undefined, `partition ${handle} was just adopted`);
-    this.#store.configureCompaction(handle, compaction);
+    this.#ports.store.configureCompaction(handle, compaction);
     this.#add(state);
     this.#configure(hosted);
     return { topicId, partition, handle };
@@ -167,15 +155,15 @@ export class AssignmentHandler {
     if (partition === undefined) return { ...name, failure: failure ?? { error: 'storage-failed' } };
     const { handle } = partition;
     // A damaged partition would read as empty, and consumers at a later offset would start over.
-    if (this.#store.partition(handle)?.isDamaged === true) return { ...name, failure: damaged(index) };
+    if (this.#ports.store.partition(handle)?.isDamaged === true) return { ...name, failure: damaged(index) };
     return failure === undefined ? { ...name, handle } : { ...name, handle, failure };
   }
 
   #create(hosted: readonly HostedPartition[], pending: PendingAssignment): void {
-    const requestId = this.#requestIds.next();
+    const requestId = this.#ports.requestIds.next();
     pending.expect(hosted.length);
     this.#creations.set(requestId, { pending, remaining: hosted.length });
-    const created = this.#store.createPartitions(
+    const created = this.#ports.store.createPartitions(
       requestId,
       hosted.map(({ topicId, partition, settings }) => ({ topic: topicId, index: partition, config: settings })),
     );
@@ -189,10 +177,10 @@ export class AssignmentHandler {
       return;
     }
     for (const [index, handle] of created.value.entries()) {
-      const state = this.#store.partition(handle);
+      const state = this.#ports.store.partition(handle);
       assert(state !== undefined, `partition ${handle} was just created`);
       this.#add(state);
-      this.#store.configureCompaction(handle, hosted[index]?.compaction);
+      this.#ports.store.configureCompaction(handle, hosted[index]?.compaction);
     }
   }
 
@@ -200,24 +188,24 @@ export class AssignmentHandler {
     const partition = this.#byName.get(partitionIdKey({ topicId, partition: index }));
     assert(partition !== undefined, 'the partition is known');
     const { handle } = partition;
-    const failure = this.#store.configure(handle, settings) ?? this.#store.configureCompaction(handle, compaction);
+    const failure = this.#ports.store.configure(handle, settings) ?? this.#ports.store.configureCompaction(handle, compaction);
     if (failure !== undefined) {
       pending.failures.set(partitionIdKey({ topicId, partition: index }), { error: 'storage-failed', message: failure.message });
       return;
     }
-    if (this.#store.partition(handle)?.durability !== settings.durability) {
+    if (this.#ports.store.partition(handle)?.durability !== settings.durability) {
       this.#operate(partition, settings.durability, pending);
     }
   }
 
   #remove({ topicId, partition: index }: PartitionName, pending: PendingAssignment): void {
     const partition = this.#byName.get(partitionIdKey({ topicId, partition: index }));
-    this.#roles.deleted({ topicId, partition: index });
+    this.#ports.roles.deleted({ topicId, partition: index });
     // Recovery has already applied the deletion.
     if (partition === undefined) return;
     this.#forget(partition);
     pending.expect(1);
-    this.#removals.start(partition, (failure) => {
+    this.#ports.removals.start(partition, (failure) => {
       if (failure !== undefined) pending.unremoved.push({ topicId, partition: index, isRemoval: true, failure });
       pending.end();
     });
@@ -225,19 +213,19 @@ export class AssignmentHandler {
 
   #operate({ handle, topicId, index }: Partition, operation: 'fsync' | 'buffered', pending: PendingAssignment): void {
     pending.expect(1);
-    this.#operations.start(handle, operation, 0, (failure) => {
+    this.#ports.operations.start(handle, operation, 0, (failure) => {
       if (failure !== undefined) pending.failures.set(partitionIdKey({ topicId, partition: index }), failureOfStore(failure));
       pending.end();
     });
   }
 
   done(requestId: number): void {
-    if (!this.#removals.ended(requestId) && !this.#operations.ended(requestId)) this.#ended(requestId);
+    if (!this.#ports.removals.ended(requestId) && !this.#ports.operations.ended(requestId)) this.#ended(requestId);
   }
 
   failed(handle: number, requestId: number, failure: StoreFailure): void {
-    if (this.#removals.ended(requestId, failure) || this.#operations.ended(requestId, failure)) return;
-    const partition = this.#byHandle.get(handle);
+    if (this.#ports.removals.ended(requestId, failure) || this.#ports.operations.ended(requestId, failure)) return;
+    const partition = this.#ports.partitions.get(handle);
     if (partition !== undefined) {
       const reported = this.#onCreateFailed(partition, failureOfStore(failure));
       this.#creations.get(requestId)?.pending.failures.set(partitionIdKey(partition.name), reported);
@@ -252,7 +240,7 @@ export class AssignmentHandler {
   #onCreateFailed(partition: Partition, failure: Failure): Failure {
     const { topicId, index } = partition;
     this.#forget(partition);
-    this.#roles.dropped({ topicId, partition: index });
+    this.#ports.roles.dropped({ topicId, partition: index });
     const isFull = failure.error === 'disk-full';
     const what = isFull ? 'has no disk space for its files' : 'could not be created';
     const advice = isFull

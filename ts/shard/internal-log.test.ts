@@ -70,7 +70,13 @@ class Harness {
       };
     },
   };
-  readonly logs = new InternalLogs(this.#store, new Map([[handle, this.partition]]), new RequestIds(), () => undefined, []);
+  readonly logs = new InternalLogs({
+    store: this.#store,
+    partitions: new Map([[handle, this.partition]]),
+    requestIds: new RequestIds(),
+    wake: () => undefined,
+    rings: [],
+  });
   readonly log = this.logs.open(handle, 1);
 
   append(...records: readonly LogRecord[]): void {

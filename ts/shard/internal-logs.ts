@@ -4,50 +4,39 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { LogMarker } from '../model/groups/group-ports.js';
 import type { FileRead, StoreFailure } from '../native/log.js';
 import { internalRequestId } from '../rpc/ring/link/layout.js';
-import { InternalLog, type InternalStore } from './internal-log.js';
+import { InternalLog, type InternalLogPorts } from './internal-log.js';
 import type { Partition } from './partition.js';
 import type { RequestIds } from './request-ids.js';
+
+export interface InternalLogsPorts extends Pick<InternalLogPorts, 'store' | 'wake' | 'rings'> {
+  readonly partitions: ReadonlyMap<number, Partition>;
+  readonly requestIds: RequestIds;
+}
 
 /**
  * The internal logs that this shard's coordinators write. Routes each store event to the log that requested it. Runs on the
  * shard's thread.
  */
 export class InternalLogs {
-  readonly #store: InternalStore;
-  readonly #requestIds: RequestIds;
-  readonly #partitions: ReadonlyMap<number, Partition>;
-  readonly #wake: () => void;
-  readonly #rings: readonly Uint8Array[];
+  readonly #ports: InternalLogsPorts;
   readonly #logs = new Map<number, InternalLog>();
   readonly #appends = new Map<number, InternalLog>();
   readonly #reads = new Map<number, InternalLog>();
 
-  constructor(
-    store: InternalStore,
-    partitions: ReadonlyMap<number, Partition>,
-    requestIds: RequestIds,
-    wake: () => void,
-    rings: readonly Uint8Array[],
-  ) {
-    this.#rings = rings;
-    this.#store = store;
-    this.#partitions = partitions;
-    this.#requestIds = requestIds;
-    this.#wake = wake;
+  constructor(ports: InternalLogsPorts) {
+    this.#ports = ports;
   }
 
   /**
    * Opens the log of a partition for the leader epoch in which this shard leads it. An earlier log of the partition is closed.
    */
   open(handle: number, leaderEpoch: number): InternalLog {
-    const partition = this.#partitions.get(handle);
+    const partition = this.#ports.partitions.get(handle);
     assert(partition !== undefined, () => `partition ${handle} does not exist`);
     const log = new InternalLog(partition, leaderEpoch, {
-      store: this.#store,
-      wake: this.#wake,
-      rings: this.#rings,
-      appendRequestId: (log) => remember(this.#appends, internalRequestId(this.#requestIds.next()), log),
-      requestId: (log) => remember(this.#reads, this.#requestIds.next(), log),
+      ...this.#ports,
+      appendRequestId: (log) => remember(this.#appends, internalRequestId(this.#ports.requestIds.next()), log),
+      requestId: (log) => remember(this.#reads, this.#ports.requestIds.next(), log),
       forget: (requestId) => this.#reads.delete(requestId),
     });
     const earlier = this.#logs.get(handle);

@@ -26,15 +26,8 @@ const gauges = {
 export const replicationMetrics = { ...counters, ...gauges } as const;
 
 /** Copies the native counters into the metrics buffer. */
-export class ReplicationMetrics {
-  readonly #writer: MetricsWriter;
-
-  constructor(buffer: MetricsBuffer) {
-    this.#writer = new MetricsWriter(buffer);
-  }
-
-  sample(values: ReplicationCounters): void {
-    for (const name of Object.keys(counters) as (keyof typeof counters)[]) this.#writer.counter(name).raiseTo(values[name]);
-    for (const name of Object.keys(gauges) as (keyof typeof gauges)[]) this.#writer.gauge(name).set(values[name]);
-  }
+export function sampleReplication(buffer: MetricsBuffer, values: ReplicationCounters): void {
+  const writer = new MetricsWriter(buffer);
+  for (const name of Object.keys(counters) as (keyof typeof counters)[]) writer.counter(name).raiseTo(values[name]);
+  for (const name of Object.keys(gauges) as (keyof typeof gauges)[]) writer.gauge(name).set(values[name]);
 }

@@ -10,7 +10,7 @@ import { dialPeer } from '../rpc/peer/dial.js';
 import type { AcceptedConnection } from '../rpc/peer/hello.js';
 import { detach, discard, type PeerTls } from '../rpc/peer/transport.js';
 import { LeaderDialer } from './leader-dialer.js';
-import { ReplicationMetrics } from './replication-metrics.js';
+import { sampleReplication } from './replication-metrics.js';
 
 export interface ShardLog extends DebugLog {
   /** Logs a problem that needs an operator. Rate-limited like `info`. */
@@ -50,7 +50,6 @@ const noticeTexts: Readonly<Record<ReplicationNotice['kind'], string>> = {
  */
 export class Replication {
   readonly #ports: ReplicationPorts;
-  readonly #metrics: ReplicationMetrics;
   readonly #dialer: LeaderDialer;
   /** The partitions whose leader is not on their default shard. */
   readonly #movedLeaders = new Set<string>();
@@ -65,7 +64,6 @@ export class Replication {
 
   constructor(ports: ReplicationPorts) {
     this.#ports = ports;
-    this.#metrics = new ReplicationMetrics(ports.metricsBuffer);
     this.#dialer = new LeaderDialer({
       ...ports,
       dial: (address, hello) => dialPeer(address, hello, ports.peerTls, ports.timeouts.dialMs),
@@ -149,7 +147,7 @@ export class Replication {
 
   sampleMetrics(): void {
     const counters = this.#native?.counters();
-    if (counters !== undefined) this.#metrics.sample(counters);
+    if (counters !== undefined) sampleReplication(this.#ports.metricsBuffer, counters);
   }
 
   /** Closes every link. Call it before the store is closed. */

@@ -50,26 +50,6 @@ import { Tails } from './tails.js';
 import { ShardLocalLogs } from './tiering/local-logs.js';
 import { RemoteCalls } from './tiering/remote-calls.js';
 
-/** The size of each replica, and for those that lead, how far their followers are behind. */
-function replicaUsages(
-  store: Pick<LogStore, 'extent'>,
-  keyIndexes: KeyIndexes,
-  partitions: Iterable<Partition>,
-): readonly ReplicaUsage[] {
-  return [...partitions].flatMap((replica) => {
-    const { handle, topicId, index: partition, isLeader } = replica;
-    const extent = store.extent(handle);
-    if (extent === undefined) return [];
-    const { logEnd, followers = [] } = extent;
-    const size = extent.size + (keyIndexes.sizeOf(replica) ?? 0);
-    if (!isLeader) return { topicId, partition, size };
-    const lags = Array.from({ length: followers.length / 2 }, (_, at) => {
-      return [followers[2 * at] ?? 0, Math.max(0, logEnd - (followers[2 * at + 1] ?? 0))] as const;
-    });
-    return { topicId, partition, size, lags };
-  });
-}
-
 /** Maximum requests served per gateway and tick, so that no gateway starves the others. */
 const requestsPerTick = 256;
 /** Interval between retention checks. */
@@ -160,7 +140,7 @@ export class Shard implements LogEvents {
       roles: this.roles,
     });
     this.handovers = new Handovers({ ...ports, requestIds, assignments: this.assignments });
-    this.internalLogs = new InternalLogs(ports.store, this.#partitions, requestIds, ports.wake, ports.rings);
+    this.internalLogs = new InternalLogs({ ...ports, partitions: this.#partitions, requestIds });
     this.cleaning = new Cleaning(ports.store.cleaning, this.#partitions, ports.wake);
     const { onSuspects = () => undefined } = ports;
     this.repair = new ShardRepair({ ...ports, partitions: this.#partitions, roles: this.roles, requestIds, onSuspects });
@@ -403,8 +383,20 @@ export class Shard implements LogEvents {
     if (proposals.length > 0) this.#ports.onIsrProposals(proposals);
   }
 
+  /** The size of each replica, and for those that lead, how far their followers are behind. */
   replicaUsages(): readonly ReplicaUsage[] {
-    return replicaUsages(this.#ports.store, this.#keyIndexes, this.#partitions.values());
+    return [...this.#partitions.values()].flatMap((replica) => {
+      const { handle, topicId, index: partition, isLeader } = replica;
+      const extent = this.#ports.store.extent(handle);
+      if (extent === undefined) return [];
+      const { logEnd, followers = [] } = extent;
+      const size = extent.size + (this.#keyIndexes.sizeOf(replica) ?? 0);
+      if (!isLeader) return { topicId, partition, size };
+      const lags = Array.from({ length: followers.length / 2 }, (_, at) => {
+        return [followers[2 * at] ?? 0, Math.max(0, logEnd - (followers[2 * at + 1] ?? 0))] as const;
+      });
+      return { topicId, partition, size, lags };
+    });
   }
 
   /** Maps a rejection to the failure that the client sees, for either protocol. */
