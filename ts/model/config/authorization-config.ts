@@ -25,10 +25,8 @@ export const authorizationSettings = {
   },
   'security.max.isolation.ms': {
     kind: 'count',
-    value: 'N',
     default: 300_000,
     min: 1_000,
-    max: 2 ** 31 - 1,
     help: 'With security.enable, a node that has not reached the controller for this long serves no client until it does, because it cannot learn of deleted users and ACLs. This also applies to every node when the quorum is lost.',
   },
 } as const;

@@ -3,7 +3,6 @@
 export const backgroundSettings = {
   'log.cleaner.threads': {
     kind: 'count',
-    value: 'N',
     default: 1,
     min: 1,
     max: 64,
@@ -11,28 +10,23 @@ export const backgroundSettings = {
   },
   'log.cleaner.dedupe.buffer.size': {
     kind: 'size',
-    value: 'SIZE',
     default: '128MiB',
     min: 2 ** 16,
     help: 'Maximum memory for the key maps of all cleaner threads, at about 30 bytes per distinct key. It is used only during compaction, on top of --memory. A partition with more keys takes several passes.',
   },
   'log.cleaner.io.max.bytes.per.second': {
     kind: 'size',
-    value: 'SIZE',
     min: 1,
     help: 'Maximum bytes per second that all cleaner threads together read and write. By default there is no limit.',
   },
   'log.cleaner.backoff.ms': {
     kind: 'count',
-    value: 'N',
     default: 15_000,
     min: 1,
-    max: 2 ** 31 - 1,
     help: 'Interval between checks for partitions to compact.',
   },
   'log.scrub.interval.ms': {
     kind: 'count',
-    value: 'N',
     default: 604_800_000,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
@@ -40,7 +34,6 @@ export const backgroundSettings = {
   },
   'log.scrub.io.max.bytes.per.second': {
     kind: 'size',
-    value: 'SIZE',
     default: '32MiB',
     min: 2 ** 16,
     help: 'Maximum bytes per second that a scrub reads on this node, and the rate of millrace cluster scrub --start. Repairs are not limited.',
@@ -52,7 +45,6 @@ export const backgroundSettings = {
   },
   'backup.upload.max.bytes.per.second': {
     kind: 'size',
-    value: 'SIZE',
     min: 1024,
     help: 'Maximum rate at which this node uploads to backups. By default there is no limit.',
   },

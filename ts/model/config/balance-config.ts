@@ -25,14 +25,12 @@ export const balanceSettings = {
   },
   'rebalance-throttle': {
     kind: 'size',
-    value: 'SIZE',
     default: '50MiB',
     min: 0,
     help: 'Default for the bytes per second that a node sends, or receives, for a rebalance. 0 means unlimited.',
   },
   'rebalance-moves-per-node-max': {
     kind: 'count',
-    value: 'N',
     default: 4,
     min: 1,
     max: movesPerNodeLimit,

@@ -182,7 +182,7 @@ export function parseSetting(row: SettingRow, text: string): Result<Value, strin
         ? ok(text)
         : failed(`must be one of ${row.choices.join(', ')}, not "${text}"${suggestion(text, row.choices)}`);
     case 'count':
-      return requireInRange(row, text, parseCount(text), 'a number');
+      return requireInRange({ max: 2 ** 31 - 1, ...row }, text, parseCount(text), 'a number');
     case 'size':
       return requireInRange(row, text, parseSize(text), 'a size such as 64MiB');
     case 'address':

@@ -29,8 +29,8 @@ interface WithHelp {
 }
 
 interface WithBounds<D> extends WithHelp {
-  /** Placeholder for the value in help output, such as N or SIZE. */
-  readonly value: string;
+  /** Placeholder for the value in help output. Defaults to N for a count and SIZE for a size. */
+  readonly value?: string;
   readonly default?: D;
   readonly min?: number;
   readonly max?: number;
@@ -42,6 +42,7 @@ export type SettingRow =
   /** DIR,DIR. The value stays text, which `dataDirectories` splits. */
   | (WithHelp & { readonly kind: 'directories'; readonly value: string; readonly default: string })
   | (WithHelp & { readonly kind: 'choice'; readonly choices: readonly string[]; readonly default: string })
+  /** Without `max`, the limit is that of Kafka's 32-bit settings. */
   | (WithBounds<number> & { readonly kind: 'count' })
   /** Bytes, with an optional KiB, MiB, GiB or TiB. */
   | (WithBounds<string> & { readonly kind: 'size' })
@@ -64,7 +65,6 @@ export const nodeIdMax = 2 ** 31 - 1;
 export const brokerSettings = {
   'node-id': {
     kind: 'count',
-    value: 'N',
     default: 1,
     min: 1,
     max: nodeIdMax,
@@ -132,7 +132,6 @@ export const brokerSettings = {
   },
   shards: {
     kind: 'count',
-    value: 'N',
     min: 1,
     // A ring has lease words for at most this many readers (ring/layout.ts).
     max: 64,
@@ -144,26 +143,22 @@ export const brokerSettings = {
   },
   memory: {
     kind: 'size',
-    value: 'SIZE',
     min: 64 * 2 ** 20,
     help: 'Memory for buffers and caches; each shard needs about 45 MiB more. Defaults to about an eighth of the host or cgroup, up to 2GiB for every eight shards.',
   },
   'latest-values-memory': {
     kind: 'size',
-    value: 'SIZE',
     min: 2 ** 10,
     help: 'Memory for the latest rows of the topics that have tables, about 200 bytes for each row plus its size. It comes on top of --memory. Tables of a topic that does not fit read the key index. Defaults to one eighth of --memory.',
   },
   journal: {
     kind: 'size',
-    value: 'SIZE',
     default: '512MiB',
     min: 2 ** 20,
     help: 'Maximum size of the write-ahead journal of each shard.',
   },
   'journal-writes-max': {
     kind: 'count',
-    value: 'N',
     default: 3,
     min: 1,
     max: 4,
@@ -171,14 +166,12 @@ export const brokerSettings = {
   },
   'journal-write-size-min': {
     kind: 'size',
-    value: 'SIZE',
     default: '128KiB',
     max: 8 * 2 ** 20,
     help: 'Minimum size of a journal write while others are in flight. A smaller write waits until it reaches this size or another write completes.',
   },
   'segment-writes-max': {
     kind: 'count',
-    value: 'N',
     default: 16,
     min: 1,
     max: 256,
@@ -186,7 +179,6 @@ export const brokerSettings = {
   },
   'segment-preallocate-max': {
     kind: 'size',
-    value: 'SIZE',
     default: '16MiB',
     min: 2 ** 16,
     max: 2 ** 30,
@@ -194,10 +186,8 @@ export const brokerSettings = {
   },
   'checkpoint-interval-ms': {
     kind: 'count',
-    value: 'N',
     default: 10_000,
     min: 100,
-    max: 2 ** 31 - 1,
     help: 'Time after which a shard with new data syncs its segments and frees its journal. Heavy writing triggers this sooner. With durability buffered, a power loss can lose the data written since the last checkpoint.',
   },
   io: {
@@ -250,7 +240,6 @@ export const brokerSettings = {
   },
   'num.partitions': {
     kind: 'count',
-    value: 'N',
     default: 1,
     min: 1,
     max: 100_000,
@@ -258,14 +247,12 @@ export const brokerSettings = {
   },
   'default.replication.factor': {
     kind: 'count',
-    value: 'N',
     min: 1,
     max: 32_767,
     help: 'Default replication factor for new topics. Defaults to 3 in a cluster of three or more nodes, and otherwise to 1.',
   },
   'partitions-max': {
     kind: 'count',
-    value: 'N',
     default: 20_000,
     min: 1,
     max: 1_000_000,
@@ -274,7 +261,6 @@ export const brokerSettings = {
   ...connectionSettings,
   'subscriptions-max': {
     kind: 'count',
-    value: 'N',
     default: 4096,
     min: 1,
     max: 1_000_000,
@@ -282,7 +268,6 @@ export const brokerSettings = {
   },
   'requests-max': {
     kind: 'count',
-    value: 'N',
     default: 256,
     min: 1,
     max: 65_536,
@@ -290,7 +275,6 @@ export const brokerSettings = {
   },
   'request.elements.max': {
     kind: 'count',
-    value: 'N',
     default: 65_536,
     min: 1000,
     max: 1_000_000,
@@ -298,7 +282,6 @@ export const brokerSettings = {
   },
   'quota.request.element.rate': {
     kind: 'count',
-    value: 'N',
     default: 500,
     min: 1,
     max: 1_000_000_000,
@@ -306,7 +289,6 @@ export const brokerSettings = {
   },
   'message-size-max': {
     kind: 'size',
-    value: 'SIZE',
     default: '16MiB',
     min: 2 ** 20,
     max: 2 ** 30,
@@ -314,14 +296,12 @@ export const brokerSettings = {
   },
   'in-flight-size-max': {
     kind: 'size',
-    value: 'SIZE',
     default: '32MiB',
     min: 2 ** 20,
     help: 'Maximum unacknowledged bytes per WebSocket connection.',
   },
   'idle-seconds-max': {
     kind: 'count',
-    value: 'N',
     default: 120,
     min: 1,
     max: 86_400,
@@ -329,7 +309,6 @@ export const brokerSettings = {
   },
   'socket.request.max.bytes': {
     kind: 'size',
-    value: 'SIZE',
     default: '100MiB',
     min: 2 ** 16,
     max: 352 * 2 ** 20,
@@ -337,29 +316,24 @@ export const brokerSettings = {
   },
   'socket.receive.buffer.bytes': {
     kind: 'size',
-    value: 'SIZE',
     min: 2 ** 12,
     max: 2 ** 30,
     help: 'Kernel receive buffer size (SO_RCVBUF) of native sockets. By default the kernel tunes it.',
   },
   'socket.send.buffer.bytes': {
     kind: 'size',
-    value: 'SIZE',
     min: 2 ** 12,
     max: 2 ** 30,
     help: 'Kernel send buffer size (SO_SNDBUF) of native sockets. By default the kernel tunes it.',
   },
   'connections.max.idle.ms': {
     kind: 'count',
-    value: 'N',
     default: 600_000,
     min: 100,
-    max: 2 ** 31 - 1,
     help: 'Time after which an idle Kafka connection is closed.',
   },
   'disk-full-percent': {
     kind: 'count',
-    value: 'N',
     default: 95,
     min: 1,
     max: 100,
@@ -367,7 +341,6 @@ export const brokerSettings = {
   },
   'max.incremental.fetch.session.cache.slots': {
     kind: 'count',
-    value: 'N',
     default: 1_000,
     min: 0,
     max: 1_000_000,
@@ -376,7 +349,6 @@ export const brokerSettings = {
   ...backgroundSettings,
   'offsets.topic.num.partitions': {
     kind: 'count',
-    value: 'N',
     default: 16,
     min: 1,
     max: 1_000,
@@ -384,14 +356,12 @@ export const brokerSettings = {
   },
   'offsets.topic.replication.factor': {
     kind: 'count',
-    value: 'N',
     min: 1,
     max: 32_767,
     help: 'Replication factor of __consumer_offsets, which is created when the first group needs it. By default it has one replica, and three as soon as the cluster has three nodes.',
   },
   'offsets.topic.segment.bytes': {
     kind: 'size',
-    value: 'SIZE',
     default: '8MiB',
     min: 2 ** 20,
     max: 2 ** 30,
@@ -399,55 +369,42 @@ export const brokerSettings = {
   },
   'offsets.retention.minutes': {
     kind: 'count',
-    value: 'N',
     default: 10_080,
     min: 1,
-    max: 2 ** 31 - 1,
     help: 'How long to keep the offsets of a group that has no members.',
   },
   'offsets.retention.check.interval.ms': {
     kind: 'count',
-    value: 'N',
     default: 600_000,
     min: 1,
-    max: 2 ** 31 - 1,
     help: 'Interval between checks for expired offsets.',
   },
   'transaction.max.timeout.ms': {
     kind: 'count',
-    value: 'N',
     default: 900_000,
     min: 1,
-    max: 2 ** 31 - 1,
     help: 'Longest timeout that a producer may ask for. An open transaction holds back read_committed consumers until it times out.',
   },
   'transactional.id.expiration.ms': {
     kind: 'count',
-    value: 'N',
     default: 604_800_000,
     min: 1,
-    max: 2 ** 31 - 1,
     help: 'How long to keep a transactional ID that has no open transaction and is not used.',
   },
   'producer.id.expiration.ms': {
     kind: 'count',
-    value: 'N',
     default: 86_400_000,
     min: 1,
-    max: 2 ** 31 - 1,
     help: "How long a partition remembers a producer that has stopped writing to it and has no open transaction. Keep it above the producers' delivery.timeout.ms, or a late retry may be stored twice.",
   },
   'transaction.remove.expired.transaction.cleanup.interval.ms': {
     kind: 'count',
-    value: 'N',
     default: 3_600_000,
     min: 1,
-    max: 2 ** 31 - 1,
     help: 'Interval between checks for expired transactional IDs.',
   },
   'transaction.state.log.num.partitions': {
     kind: 'count',
-    value: 'N',
     default: 16,
     min: 1,
     max: 1_000,
@@ -455,14 +412,12 @@ export const brokerSettings = {
   },
   'transaction.state.log.replication.factor': {
     kind: 'count',
-    value: 'N',
     min: 1,
     max: 32_767,
     help: 'Replication factor of __transaction_state, which is created when the first transaction needs it. By default it has one replica, and three as soon as the cluster has three nodes.',
   },
   'transaction.state.log.segment.bytes': {
     kind: 'size',
-    value: 'SIZE',
     default: '100MiB',
     min: 2 ** 20,
     max: 2 ** 30,
@@ -470,7 +425,6 @@ export const brokerSettings = {
   },
   'offset.metadata.max.bytes': {
     kind: 'count',
-    value: 'N',
     default: 4_096,
     min: 0,
     max: 10_000,
@@ -478,31 +432,24 @@ export const brokerSettings = {
   },
   'group.min.session.timeout.ms': {
     kind: 'count',
-    value: 'N',
     default: 6_000,
     min: 1,
-    max: 2 ** 31 - 1,
     help: 'Minimum session timeout that a group member may request.',
   },
   'group.max.session.timeout.ms': {
     kind: 'count',
-    value: 'N',
     default: 1_800_000,
     min: 1,
-    max: 2 ** 31 - 1,
     help: 'Maximum session timeout that a group member may request.',
   },
   'group.initial.rebalance.delay.ms': {
     kind: 'count',
-    value: 'N',
     default: 3_000,
     min: 0,
-    max: 2 ** 31 - 1,
     help: 'Delay before the first rebalance of an empty group. It gives more members time to join.',
   },
   'group.max.size': {
     kind: 'count',
-    value: 'N',
     default: 5_000,
     min: 1,
     max: 100_000,
@@ -510,7 +457,6 @@ export const brokerSettings = {
   },
   'group.consumer.max.size': {
     kind: 'count',
-    value: 'N',
     default: 5_000,
     min: 1,
     max: 100_000,
@@ -518,7 +464,6 @@ export const brokerSettings = {
   },
   'group.share.max.size': {
     kind: 'count',
-    value: 'N',
     default: 200,
     min: 1,
     max: 100_000,
@@ -634,6 +579,10 @@ function valueName(row: SettingRow): string {
       return 'N-N,N';
     case 'origins':
       return 'ORIGIN,…';
+    case 'count':
+      return row.value ?? 'N';
+    case 'size':
+      return row.value ?? 'SIZE';
     default:
       return row.value;
   }

@@ -6,14 +6,12 @@ import { type GatewayProtocol, gatewayProtocols, type ListenerAddress, type Pref
 export const connectionSettings = {
   'connections-max': {
     kind: 'count',
-    value: 'N',
     min: 1,
     max: 1_000_000,
     help: 'Maximum number of Kafka and WebSocket connections that have logged in. Visitors cannot take the last 5 %. Defaults to one for each 16KiB of --memory, and at least 10,000. It is cut to about 65 % of the open file limit.',
   },
   'connections-per-address-max': {
     kind: 'count',
-    value: 'N',
     min: 1,
     max: 1_000_000,
     help: 'Maximum number of Kafka, WebSocket and HTTP connections from one IPv4 address or IPv6 /64, together. On a secured node, at most 256 pending logins and HTTP connections count. It is cut to three quarters of connections-max. By default there is no limit.',

@@ -153,14 +153,13 @@ export type GroupConfigSettings = { readonly [Name in GroupSettingName]: number 
 
 const numberNames = Object.keys(numbers) as readonly NumberName[];
 const textNames = Object.keys(texts) as readonly TextName[];
-const intMax = 2 ** 31 - 1;
 
 function boundName(name: NumberName, bound: Bound): GroupSettingName {
   return `group.${name.replace('.', `.${bound}.`)}` as GroupSettingName;
 }
 
 function settingRow(value: number, help: string) {
-  return { kind: 'count', value: 'N', default: value, min: 1, max: intMax, help } as const;
+  return { kind: 'count', default: value, min: 1, help } as const;
 }
 
 const numberSettings = Object.fromEntries(

@@ -20,7 +20,6 @@ export const loginSettings = {
   },
   'sasl.server.max.receive.size': {
     kind: 'size',
-    value: 'SIZE',
     default: '32KiB',
     min: 2 ** 12,
     max: 2 ** 16,
@@ -28,7 +27,6 @@ export const loginSettings = {
   },
   'login-timeout-ms': {
     kind: 'count',
-    value: 'N',
     default: 10_000,
     min: 100,
     max: 600_000,
@@ -36,7 +34,6 @@ export const loginSettings = {
   },
   'login-failures-max': {
     kind: 'count',
-    value: 'N',
     default: 20,
     min: 1,
     max: 1_000_000,
@@ -44,7 +41,6 @@ export const loginSettings = {
   },
   'password-length-min': {
     kind: 'count',
-    value: 'N',
     default: 8,
     min: 1,
     max: 128,
@@ -52,7 +48,6 @@ export const loginSettings = {
   },
   'connection.failed.authentication.delay.ms': {
     kind: 'count',
-    value: 'N',
     default: 100,
     min: 0,
     max: 5_000,
@@ -60,10 +55,8 @@ export const loginSettings = {
   },
   'connections.max.reauth.ms': {
     kind: 'count',
-    value: 'N',
     default: 0,
     min: 0,
-    max: 2 ** 31 - 1,
     help: 'Time after which a SASL connection is closed unless it has authenticated again. 0 means no limit. A connection always ends when its token expires.',
   },
   'sasl.oauthbearer.jwks.endpoint.url': {
@@ -73,10 +66,8 @@ export const loginSettings = {
   },
   'sasl.oauthbearer.jwks.endpoint.refresh.ms': {
     kind: 'count',
-    value: 'N',
     default: 3_600_000,
     min: 100,
-    max: 2 ** 31 - 1,
     help: "Age at which the identity provider's keys are loaded again. A token with an unknown key ID causes that sooner.",
   },
   'sasl.oauthbearer.expected.issuer': {
@@ -97,7 +88,6 @@ export const loginSettings = {
   },
   'sasl.oauthbearer.clock.skew.seconds': {
     kind: 'count',
-    value: 'N',
     default: 30,
     min: 0,
     max: 3_600,
@@ -105,7 +95,6 @@ export const loginSettings = {
   },
   'token.max.lifetime.ms': {
     kind: 'count',
-    value: 'N',
     default: 86_400_000,
     min: 1_000,
     max: 31_536_000_000,

@@ -12,7 +12,6 @@ export const memberSettings = {
     value: 'MS',
     default: 300_000,
     min: 0,
-    max: 2 ** 31 - 1,
     help: 'How long a partition stays offline to wait for absent replicas, if those that are running have crashed and may have lost records. Afterwards the longest available log is elected.',
   },
   'controller.quorum.recovery.timeout.ms': {
@@ -20,20 +19,16 @@ export const memberSettings = {
     value: 'MS',
     default: 10_000,
     min: 0,
-    max: 2 ** 31 - 1,
     help: 'How long a voter that has just started waits for absent voters before it helps to elect a controller without them. They may hold metadata that its disk has lost.',
   },
   'clock.max.skew.ms': {
     kind: 'count',
-    value: 'N',
     default: 10_000,
     min: 0,
-    max: 2 ** 31 - 1,
     help: "How far a node's clock may be from the majority's. Beyond that, the node reports it and uses the majority's time. A node that finds no majority expires nothing by age. With 0, this node trusts its own clock, which deletes records on all replicas if it is ahead.",
   },
   'metadata-version-max': {
     kind: 'count',
-    value: 'N',
     default: metadataVersions.max,
     min: metadataVersions.min,
     max: metadataVersions.max,

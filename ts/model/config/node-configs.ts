@@ -34,7 +34,7 @@ interface DynamicConfig {
   readonly row?: Extract<SettingRow, { kind: 'size' }>;
 }
 
-const throttle = (help: string) => ({ noLimit: noLimitValues.long, row: { kind: 'size', value: 'SIZE', min: 1, help } }) as const;
+const throttle = (help: string) => ({ noLimit: noLimitValues.long, row: { kind: 'size', min: 1, help } }) as const;
 
 /** All dynamic configs. Code that uses one must read it with `currentSetting`, or be updated by ts/broker/dynamic-settings.ts. */
 const table = {

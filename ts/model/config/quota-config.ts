@@ -3,21 +3,18 @@
 export const quotaSettings = {
   'quota.default.request.percentage': {
     kind: 'count',
-    value: 'N',
     min: 1,
     max: 100_000,
     help: 'The request_percentage of each user that has none, except super users. It does not count requests on the fast path. Anonymous clients and scoped tokens get it for each address.',
   },
   'quota.default.max.connections': {
     kind: 'count',
-    value: 'N',
     min: 1,
     max: 1_000_000,
     help: 'The max_connections of each user that has none, except super users.',
   },
   'quota.window.num': {
     kind: 'count',
-    value: 'N',
     default: 11,
     min: 2,
     max: 1000,
@@ -41,7 +38,6 @@ export const auditSettings = {
   },
   'audit.log.replication.factor': {
     kind: 'count',
-    value: 'N',
     min: 1,
     max: 32,
     help: 'Replication factor of __audit_log, which is created at the first event. By default 3 if the cluster then has three nodes, and otherwise 1.',

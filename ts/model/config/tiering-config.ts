@@ -12,22 +12,18 @@ export const tieringSettings = {
   },
   'remote-storage-cache': {
     kind: 'size',
-    value: 'SIZE',
     default: '256MiB',
     min: 16 * 2 ** 20,
     help: 'Memory for records downloaded from tiered storage. It is in addition to memory, and is used only while they are read.',
   },
   'remote.log.manager.task.interval.ms': {
     kind: 'count',
-    value: 'N',
     default: 5000,
     min: 1,
-    max: 2 ** 31 - 1,
     help: 'Interval between checks of tiered partitions for segments to upload or delete.',
   },
   'remote.log.manager.copy.max.bytes.per.second': {
     kind: 'size',
-    value: 'SIZE',
     min: 1024,
     help: 'Maximum rate at which this node uploads to tiered storage. By default there is no limit.',
   },

@@ -37,7 +37,6 @@ export const tlsSettings = {
   },
   'ssl-handshake-timeout-ms': {
     kind: 'count',
-    value: 'N',
     default: 10_000,
     min: 100,
     max: 600_000,
