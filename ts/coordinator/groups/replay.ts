@@ -8,19 +8,15 @@ export class Replay {
   /** The groups that have pending offsets. */
   readonly #inTransactions = new Set<StoredGroup>();
   #count = 0;
-  #problem: string | undefined;
+  /** Describes the first unreadable record, if any. Later records were not processed. */
+  problem: string | undefined;
 
   get groups(): Iterable<StoredGroup> {
     return this.#groups.values();
   }
 
-  /** Describes the first unreadable record, if any. Later records were not processed. */
-  get problem(): string | undefined {
-    return this.#problem;
-  }
-
   applyAll(records: readonly LogRecord[]): void {
-    for (const record of records) if (this.#problem === undefined) this.#apply(record);
+    for (const record of records) if (this.problem === undefined) this.#apply(record);
   }
 
   applyMarker({ producerId, isCommit }: LogMarker): void {
@@ -34,7 +30,7 @@ export class Replay {
   #apply(logged: LogRecord): void {
     const decoded = decodeRecord(logged);
     if (!decoded.ok) {
-      this.#problem = `could not decode record ${logged.offset ?? this.#count}: ${decoded.error}`;
+      this.problem = `could not decode record ${logged.offset ?? this.#count}: ${decoded.error}`;
       return;
     }
     this.#count += 1;

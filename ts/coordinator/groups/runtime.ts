@@ -116,10 +116,6 @@ export class GroupRuntime implements GroupCoordinator {
     return this.#loader.serving !== undefined;
   }
 
-  get groupsCount(): number {
-    return this.#loader.serving?.groupsCount ?? 0;
-  }
-
   /** See `Serving.addTo`. */
   addTo(counts: GroupCounts): void {
     this.#loader.serving?.addTo(counts);

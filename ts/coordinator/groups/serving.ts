@@ -17,7 +17,6 @@ import {
   hasMembers,
   membersCountOf,
   newGroup,
-  nextDeadline,
   type RequestId,
   restoreGroup,
   typeOf,
@@ -129,7 +128,7 @@ export class Serving {
     const { log, settings, clock } = options;
     this.#options = options;
     this.#jumps = new ClockJumpDetector(this.#now());
-    this.#assignment = new PacedTask(clock, () => this.#tickAssigning());
+    this.#assignment = new PacedTask(clock, () => this.#stepSome(this.#assigning, { kind: 'tick' }, this.#assignment));
     this.#reassignment = new PacedTask(clock, () => this.#reassign());
     this.#sweep = new PacedTask(clock, () => this.#sweepSome());
     this.#appender = new Appender(log, encodeRecord, settings.appendSizeMax, options.onFailure);
@@ -141,10 +140,6 @@ export class Serving {
     for (const entry of this.#groups.values()) this.#step(entry, { kind: 'restored' });
     this.#sweepLater();
     this.#stopWatching = options.cluster.onChange(() => options.guard(() => this.#onClusterChange()));
-  }
-
-  get groupsCount(): number {
-    return this.#groups.size;
   }
 
   /** Adds this partition's groups and members to the counts. */
@@ -322,7 +317,7 @@ export class Serving {
     if (group.stored.pending.count > 0) this.#inTransactions.add(entry);
     else this.#inTransactions.delete(entry);
     if (canDiscard(group)) this.#forget(entry);
-    else this.#scheduleCheck(nextDeadline(group));
+    else this.#scheduleCheck(group.wakeAtMs);
   }
 
   #append(entry: Entry, { records, replies }: Effects, now: Now): void {
@@ -380,23 +375,23 @@ export class Serving {
       return;
     }
     for (const entry of this.#groups.values()) {
-      if (nextDeadline(entry.group) > nowMs) this.#scheduleCheck(nextDeadline(entry.group));
+      if (entry.group.wakeAtMs > nowMs) this.#scheduleCheck(entry.group.wakeAtMs);
       else if (entry.group.assignmentPause.hasDeferred) this.#assigning.add(entry);
       else this.#step(entry, { kind: 'tick' });
     }
     if (this.#assigning.size > 0) this.#assignment.runSoonest();
   }
 
-  /** Ticks groups for one slice of time. */
-  #tickAssigning(): void {
+  /** Steps groups for one slice of time, and leaves the rest to the next run of `task`. */
+  #stepSome(entries: Set<Entry>, event: GroupEvent, task: PacedTask): void {
     const { clock } = this.#options;
     const endMs = clock.monotonicMs() + sliceMs;
-    for (const entry of this.#assigning) {
-      this.#assigning.delete(entry);
-      this.#step(entry, { kind: 'tick' });
+    for (const entry of entries) {
+      entries.delete(entry);
+      this.#step(entry, event);
       if (clock.monotonicMs() >= endMs) break;
     }
-    if (this.#assigning.size > 0) this.#assignment.request();
+    if (entries.size > 0) task.request();
   }
 
   #sweepLater(): void {
@@ -419,16 +414,10 @@ export class Serving {
    * sweep starts from the beginning.
    */
   #sweepSome(): void {
-    const { clock } = this.#options;
-    const endMs = clock.monotonicMs() + sliceMs;
-    if (!Number.isFinite(expiryTimeOf(clock)) || this.#jumps.isPending(this.#now(), this.#options.settings.sweepIntervalMs))
+    const { clock, settings } = this.#options;
+    if (!Number.isFinite(expiryTimeOf(clock)) || this.#jumps.isPending(this.#now(), settings.sweepIntervalMs))
       this.#unswept.clear();
-    for (const entry of this.#unswept) {
-      this.#unswept.delete(entry);
-      this.#step(entry, { kind: 'sweep' });
-      if (clock.monotonicMs() >= endMs) break;
-    }
-    if (this.#unswept.size > 0) this.#sweep.request();
+    this.#stepSome(this.#unswept, { kind: 'sweep' }, this.#sweep);
   }
 
   #now(): Now {

@@ -1,5 +1,4 @@
-import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
-import { bindMetrics } from '@millrace/common/metrics/buffer';
+import { bindMetrics, type MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { PacedQueue } from '../../model/paced-queue.js';

@@ -36,6 +36,12 @@ export class Harness {
     this.runtime = this.#start();
   }
 
+  get groupsCount(): number {
+    const ofAnyType = { groups: 0, members: 0 };
+    this.runtime.addTo({ size: 0, classic: ofAnyType, consumer: ofAnyType, share: ofAnyType });
+    return ofAnyType.groups;
+  }
+
   restart(): void {
     this.runtime.close();
     this.runtime = this.#start();

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Group, newGroup, nextDeadline, restoreGroup } from '../../../../ts/coordinator/groups/machine/group.js';
+import { type Group, newGroup, restoreGroup } from '../../../../ts/coordinator/groups/machine/group.js';
 import { groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
 import { type GroupEvent, step } from '../../../../ts/coordinator/groups/machine/step.js';
 import type { Effects } from '../../../../ts/coordinator/groups/machine/step-context.js';
@@ -101,8 +101,8 @@ export class LoggedGroup {
   /** Like the real timer, it leaves some time between ticks, because a timeout of 0 can be due again at once. */
   advance(ms: number): void {
     const endMs = this.nowMs + ms;
-    while (this.nowMs < endMs && nextDeadline(this.group) <= endMs) {
-      this.nowMs = Math.min(Math.max(this.nowMs + 20, nextDeadline(this.group)), endMs);
+    while (this.nowMs < endMs && this.group.wakeAtMs <= endMs) {
+      this.nowMs = Math.min(Math.max(this.nowMs + 20, this.group.wakeAtMs), endMs);
       this.apply({ kind: 'tick' });
     }
     this.nowMs = endMs;

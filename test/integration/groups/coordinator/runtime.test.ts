@@ -203,7 +203,7 @@ test('over time, silent members are removed, offsets expire and empty groups are
   harness.join('g');
   harness.join('g', { instanceId: 'i' });
   harness.commit('simple', 1);
-  expect(harness.runtime.groupsCount).toBe(2);
+  expect(harness.groupsCount).toBe(2);
   harness.clock.advance(60_000);
   harness.log.settle();
   const described = harness.send('describe', { groupId: 'g' });
@@ -211,7 +211,7 @@ test('over time, silent members are removed, offsets expire and empty groups are
   expect(expectOk(described)).toMatchObject({ state: 'Empty', members: [], protocolType: 'consumer' });
   harness.clock.advance(8 * 24 * 3_600_000);
   harness.log.settle();
-  expect(harness.runtime.groupsCount).toBe(0);
+  expect(harness.groupsCount).toBe(0);
   expect(toPlainState(harness.log.replay())).toEqual([]);
 });
 
@@ -222,7 +222,7 @@ test('offsets do not expire while the clock is unconfirmed', async () => {
     Object.assign(harness.clock, { expiryMs: () => (isConfirmed ? harness.clock.wallMs() : Number.NEGATIVE_INFINITY) });
     harness.clock.advance(8 * 24 * 3_600_000);
     harness.log.settle();
-    expect(harness.runtime.groupsCount).toBe(isConfirmed ? 0 : 1);
+    expect(harness.groupsCount).toBe(isConfirmed ? 0 : 1);
   }
 });
 

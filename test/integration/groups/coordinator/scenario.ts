@@ -1,4 +1,4 @@
-import { type Group, newGroup, nextDeadline, restoreGroup } from '../../../../ts/coordinator/groups/machine/group.js';
+import { type Group, newGroup, restoreGroup } from '../../../../ts/coordinator/groups/machine/group.js';
 import { type GroupSettings, groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
 import { type GroupEvent, step } from '../../../../ts/coordinator/groups/machine/step.js';
 import { StoredGroup } from '../../../../ts/coordinator/groups/machine/stored-group.js';
@@ -77,9 +77,9 @@ export class Scenario {
 
   advance(ms: number): void {
     const endMs = this.nowMs + ms;
-    for (let count = 0; nextDeadline(this.group) <= endMs; count++) {
+    for (let count = 0; this.group.wakeAtMs <= endMs; count++) {
       if (count > 10_000) throw new Error('a deadline never expires');
-      this.nowMs = Math.max(this.nowMs, nextDeadline(this.group));
+      this.nowMs = Math.max(this.nowMs, this.group.wakeAtMs);
       this.apply({ kind: 'tick' });
     }
     this.nowMs = endMs;

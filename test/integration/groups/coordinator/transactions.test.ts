@@ -81,7 +81,7 @@ test('a stable fetch of all offsets reports a partition whose first offset is pe
   await settle(harness);
   expect(all.map((each) => expectOk(each).topics)).toMatchObject([[], [{ partitions: [{ partition: 0, isUnstable: true }] }]]);
   await end(harness, 7, false);
-  expect(harness.runtime.groupsCount).toBe(0);
+  expect(harness.groupsCount).toBe(0);
 });
 
 test('a commit that its marker overtakes fails, leaves nothing pending and does not disturb other requests', async () => {
@@ -144,7 +144,7 @@ test.each<[string, (harness: Harness) => unknown]>([
   await end(harness, 7, true);
   expect(await offsetsOf(harness)).toEqual([undefined, undefined]);
   await restart(harness);
-  expect([await offsetsOf(harness), harness.runtime.groupsCount]).toEqual([[undefined, undefined], 0]);
+  expect([await offsetsOf(harness), harness.groupsCount]).toEqual([[undefined, undefined], 0]);
 });
 
 test('deleting a topic keeps a pending offset for the new topic of that name', async () => {

@@ -159,7 +159,7 @@ describe('fetches', () => {
     const fetch = world.startFetch('one', { groupId: 'missing', waitMs: 100 });
     await world.advance(140, 10);
     expect(deliveriesIn(fetch.value ?? [])).toEqual(['group-id-not-found']);
-    expect(world.coordinator.runtime.groupsCount).toBe(1);
+    expect(world.coordinator.groupsCount).toBe(1);
   });
 
   test('an unused share partition closes, and then has no timer and no watch', async () => {

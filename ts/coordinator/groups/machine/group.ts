@@ -66,7 +66,7 @@ export interface Group {
   leaderId: string | undefined;
   /** Wall-clock time of the last state change. */
   changedAtMs: number | undefined;
-  /** A lower bound on all of the group's deadlines. */
+  /** A lower bound on all of the group's deadlines. The group needs a tick then, which may find nothing to do. */
   wakeAtMs: number;
 }
 
@@ -106,11 +106,6 @@ export function membersCountOf({ stored, members }: Group): number {
 
 export function hasMembers(group: Group): boolean {
   return membersCountOf(group) > 0;
-}
-
-/** The earliest time at which the group needs a tick. The tick may find nothing to do. */
-export function nextDeadline(group: Group): number {
-  return group.wakeAtMs;
 }
 
 /** Whether the group is deleted or holds no state, so that its owner can drop it. */

@@ -1,7 +1,7 @@
 import type { GroupError } from '../../../model/groups/group-errors.js';
 import type { GroupProtocol, JoinRequest } from '../../../model/groups/group-requests.js';
-import type { Group, InitialDelay, RequestId } from './group.js';
-import { joinParametersOf, type Member, metadataSize } from './members.js';
+import type { Group, RequestId } from './group.js';
+import { emptyBytes, joinParametersOf, type Member, metadataSize } from './members.js';
 import { awaitRebalance, completeIfAllJoined, dropMember, joinResponseFor, membersFor } from './rebalance.js';
 import { type GroupSettings, nameLengthMax, protocolsMax } from './settings.js';
 import type { StepContext } from './step-context.js';
@@ -53,8 +53,6 @@ function rejoinResponseFor(group: Group, memberId: string, reportedLeaderId: str
   const isLeader = group.leaderId === memberId;
   return { ...joined, skipAssignment: isLeader, members: isLeader ? membersFor(group) : [] };
 }
-
-const emptyBytes = new Uint8Array(0);
 
 /** Handles JoinGroup. `freshId` is an unused member ID, for a member that joins without one. */
 export function join(context: StepContext, requestId: RequestId, request: JoinRequest, freshId: string): void {
@@ -181,13 +179,8 @@ function addMember(context: StepContext, requestId: RequestId, request: JoinRequ
     isNew: true,
   });
   group.leaderId ??= memberId;
-  const delay = initialDelayOf(group);
-  if (delay !== undefined) delay.hasGrown = true;
+  if (group.state.name === 'PreparingRebalance' && group.state.initial !== undefined) group.state.initial.hasGrown = true;
   awaitRebalance(context, requestId, memberId, `member ${memberId} joined: ${request.reason ?? 'no reason given'}`);
-}
-
-function initialDelayOf({ state }: Group): InitialDelay | undefined {
-  return state.name === 'PreparingRebalance' ? state.initial : undefined;
 }
 
 function rejoin(context: StepContext, requestId: RequestId, request: JoinRequest, member: Member): void {

@@ -179,7 +179,7 @@ export function metadataSize(protocols: readonly GroupProtocol[]): number {
   return Math.max(largest, all * offeredShare);
 }
 
-const emptyBytes = new Uint8Array(0);
+export const emptyBytes = new Uint8Array(0);
 
 export function metadataOf(member: Member, protocolName: string | undefined): Uint8Array {
   return member.protocols.find(({ name }) => name === protocolName)?.metadata ?? emptyBytes;

@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import type { JoinResult } from '../../../model/groups/group-requests.js';
 import type { Group, RequestId } from './group.js';
-import { type Member, metadataOf } from './members.js';
+import { emptyBytes, type Member, metadataOf } from './members.js';
 import type { StepContext } from './step-context.js';
 
 // The rebalance state machine, which takes a group from one generation to the next:
@@ -14,8 +14,6 @@ import type { StepContext } from './step-context.js';
 //                         │    └──► Empty                   │
 //                         └─────────────────────────────────┘
 // ```
-
-const emptyBytes = new Uint8Array(0);
 
 /** Starts a rebalance in which every member must rejoin. Pending SyncGroup requests of the old generation fail. */
 export function prepareRebalance(context: StepContext, reason: string): void {

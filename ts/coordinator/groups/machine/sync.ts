@@ -2,12 +2,10 @@ import { assert } from '@millrace/common/assert';
 import type { GroupError } from '../../../model/groups/group-errors.js';
 import type { SyncRequest } from '../../../model/groups/group-requests.js';
 import type { Group, GroupState, RequestId } from './group.js';
-import type { Member } from './members.js';
+import { emptyBytes, type Member } from './members.js';
 import type { StepContext } from './step-context.js';
 
 type Completing = Extract<GroupState, { readonly name: 'CompletingRebalance' }>;
-
-const emptyBytes = new Uint8Array(0);
 
 /**
  * Handles SyncGroup. Each member asks for its assignment, and the leader supplies all of them. A generation gets exactly

@@ -4,6 +4,7 @@ import type { Principal } from '@millrace/protocol/security/principal';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { ModernGroupType } from '../../../model/groups/group-members.js';
 import type { GroupRejection } from '../../../model/groups/group-requests.js';
+import { canDiscard, hasMembers, wrongType } from '../machine/group.js';
 import { type Member, Members, metadataOf } from '../machine/members.js';
 import { prepareRebalance } from '../machine/rebalance.js';
 import type { StepContext } from '../machine/step-context.js';
@@ -35,11 +36,7 @@ interface Converted {
 }
 
 /** Converts a classic group, which may be empty or new. Its members keep their partitions, with the generation as their epoch. */
-export function upgrade(
-  context: StepContext,
-  type: ModernGroupType,
-  principal: Principal | undefined,
-): GroupRejection | undefined {
+function upgrade(context: StepContext, type: ModernGroupType, principal: Principal | undefined): GroupRejection | undefined {
   const { group, now } = context;
   const converted = convertMembers(context);
   if (typeof converted === 'string') {
@@ -203,4 +200,25 @@ export function classicAssignmentOf(cluster: GroupCluster, modern: ModernState, 
   return encodeAssignment(
     withNames(cluster, toAssignment(modern.currentOf(memberId).assigned)).filter(({ topic }) => topic !== ''),
   );
+}
+
+/**
+ * Makes the group one of this type, or rejects that and changes nothing. A classic group can become a consumer group and keeps
+ * its offsets. A share group needs an unused ID.
+ */
+export function ensureModernGroup(
+  context: StepContext,
+  type: ModernGroupType,
+  principal?: Principal,
+): GroupRejection | undefined {
+  const { group } = context;
+  const { modern } = group.stored;
+  if (modern !== undefined) return modern.type === type ? undefined : wrongType(group.groupId, type);
+  if (type === 'share' && (hasMembers(group) || !canDiscard(group))) return wrongType(group.groupId, type);
+  return upgrade(context, type, principal);
+}
+
+export function modernOf({ group }: StepContext): ModernState {
+  assert(group.stored.modern !== undefined, 'the group is a classic group');
+  return group.stored.modern;
 }

@@ -1,3 +1,4 @@
+import { addToCount } from '@millrace/common/collections';
 import type { Stepwise } from '@millrace/common/stepwise';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Principal } from '@millrace/protocol/security/principal';
@@ -193,11 +194,7 @@ export class ModernState {
       this.#sizes.current += step * assignedMemory(epochs.size);
       if (this.type === 'share') continue;
       const counts = this.#holders.get(topicId) ?? new Map<number, number>();
-      for (const partition of epochs.keys()) {
-        const count = (counts.get(partition) ?? 0) + step;
-        if (count > 0) counts.set(partition, count);
-        else counts.delete(partition);
-      }
+      for (const partition of epochs.keys()) addToCount(counts, partition, step);
       if (counts.size > 0) this.#holders.set(topicId, counts);
       else this.#holders.delete(topicId);
     }

@@ -6,17 +6,17 @@ const schema = new VersionedCodec(
   'group metadata',
   {
     protocolType: string,
-    generation: int32,
-    protocol: string.nullable(),
-    leader: string.nullable(),
-    currentStateTimestamp: int64.since(2).default(-1),
+    generationId: int32,
+    protocolName: string.nullable(),
+    leaderId: string.nullable(),
+    changedAtMs: int64.since(2).default(-1),
     members: rows({
       memberId: string,
-      groupInstanceId: string.since(3).nullable().default(null),
+      instanceId: string.since(3).nullable().default(null),
       clientId: string,
       clientHost: string,
-      rebalanceTimeout: int32.since(1).default(-1),
-      sessionTimeout: int32,
+      rebalanceTimeoutMs: int32.since(1).default(-1),
+      sessionTimeoutMs: int32,
       subscription: bytes,
       assignment: bytes,
     }),
@@ -50,41 +50,23 @@ export interface GroupMetadata {
 }
 
 export function encodeGroupMetadata(group: GroupMetadata): Uint8Array {
-  return schema.encode(versionWritten, {
-    protocolType: group.protocolType,
-    generation: group.generationId,
-    protocol: group.protocolName ?? null,
-    leader: group.leaderId ?? null,
-    currentStateTimestamp: group.changedAtMs,
-    members: group.members.map((member) => ({
-      memberId: member.memberId,
-      groupInstanceId: member.instanceId ?? null,
-      clientId: member.clientId,
-      clientHost: member.clientHost,
-      rebalanceTimeout: member.rebalanceTimeoutMs,
-      sessionTimeout: member.sessionTimeoutMs,
-      subscription: member.subscription,
-      assignment: member.assignment,
-    })),
-  });
+  const { protocolName = null, leaderId = null } = group;
+  const members = group.members.map((member) => ({ ...member, instanceId: member.instanceId ?? null }));
+  return schema.encode(versionWritten, { ...group, protocolName, leaderId, members });
 }
 
 export function decodeGroupMetadata(value: Uint8Array): GroupMetadata {
   const stored = schema.decode(value);
   return {
-    protocolType: stored.protocolType,
-    generationId: stored.generation,
-    protocolName: stored.protocol ?? undefined,
-    leaderId: stored.leader ?? undefined,
-    changedAtMs: stored.currentStateTimestamp < 0 ? undefined : stored.currentStateTimestamp,
+    ...stored,
+    protocolName: stored.protocolName ?? undefined,
+    leaderId: stored.leaderId ?? undefined,
+    changedAtMs: stored.changedAtMs < 0 ? undefined : stored.changedAtMs,
     members: stored.members.map((member) => ({
-      memberId: member.memberId,
-      instanceId: member.groupInstanceId ?? undefined,
-      clientId: member.clientId,
-      clientHost: member.clientHost,
+      ...member,
+      instanceId: member.instanceId ?? undefined,
       // Version 0 has no rebalance timeout and used the session timeout.
-      rebalanceTimeoutMs: member.rebalanceTimeout < 0 ? member.sessionTimeout : member.rebalanceTimeout,
-      sessionTimeoutMs: member.sessionTimeout,
+      rebalanceTimeoutMs: member.rebalanceTimeoutMs < 0 ? member.sessionTimeoutMs : member.rebalanceTimeoutMs,
       // Copy the bytes, because they are long-lived and a view would keep a large read buffer alive.
       subscription: member.subscription.slice(),
       assignment: member.assignment.slice(),

@@ -36,23 +36,21 @@ export type GroupRecord = OffsetRecord | MetadataRecord | ModernRecord | ShareSt
 export const noOpRecord: OffsetRecord = { kind: 'offset', groupId: '', topic: '', partition: 0, committed: undefined };
 
 /** Kafka's OffsetCommitKey. */
-const offsetKey = new VersionedCodec('offset key', { group: string, topic: string, partition: int32 }, { last: 1 });
+const offsetKey = new VersionedCodec('offset key', { groupId: string, topic: string, partition: int32 }, { last: 1 });
 const offsetKeyWritten = 1;
 /** Kafka's GroupMetadataKey. Lower key versions identify offset records. */
-const groupKey = new VersionedCodec('group key', { group: string }, { last: 2 });
+const groupKey = new VersionedCodec('group key', { groupId: string }, { last: 2 });
 const groupKeyWritten = 2;
 
 export function encodeRecord(record: GroupRecord, timestampMs: number): LogRecord {
   if (record.kind === 'modern') return encodeModernRecord(record, timestampMs);
   if (record.kind === 'share-state') return { ...encodeShareState(record), timestampMs };
   if (record.kind === 'group') {
-    const { groupId, metadata } = record;
-    const key = groupKey.encode(groupKeyWritten, { group: groupId });
-    return { key, value: metadata && encodeGroupMetadata(metadata), timestampMs };
+    const key = groupKey.encode(groupKeyWritten, record);
+    return { key, value: record.metadata && encodeGroupMetadata(record.metadata), timestampMs };
   }
-  const { groupId, topic, partition, committed } = record;
-  const key = offsetKey.encode(offsetKeyWritten, { group: groupId, topic, partition });
-  return { key, value: committed && encodeOffsetCommit(committed), timestampMs };
+  const key = offsetKey.encode(offsetKeyWritten, record);
+  return { key, value: record.committed && encodeOffsetCommit(record.committed), timestampMs };
 }
 
 /** Returns `undefined` for an unknown record type, which the caller skips, and an error message for a malformed record. */
@@ -61,21 +59,17 @@ export function decodeRecord({ key, value }: LogRecord): Result<GroupRecord | un
     const kind = new Reader(key).int16();
     if (kind === shareStateType) return decodeShareState(key, value);
     if (kind < 0 || kind > groupKeyWritten) return ok(decodeModernRecord(kind, key, value));
-    return kind === groupKeyWritten ? ok(decodeGroup(key, value)) : decodeOffset(key, value);
+    if (kind < groupKeyWritten) return decodeOffset(key, value);
+    return ok({ kind: 'group', ...groupKey.decode(key), metadata: value && decodeGroupMetadata(value) });
   } catch (error) {
     if (error instanceof CodecError) return failed(error.message);
     throw error;
   }
 }
 
-function decodeGroup(key: Uint8Array, value: Uint8Array | undefined): MetadataRecord {
-  const { group } = groupKey.decode(key);
-  return { kind: 'group', groupId: group, metadata: value && decodeGroupMetadata(value) };
-}
-
 function decodeOffset(key: Uint8Array, value: Uint8Array | undefined): Result<OffsetRecord, string> {
-  const { group, topic, partition } = offsetKey.decode(key);
+  const { groupId, topic, partition } = offsetKey.decode(key);
   const committed = value && decodeOffsetCommit(value);
   if (value !== undefined && committed === undefined) return failed(`invalid offset for ${topic}-${partition}`);
-  return ok({ kind: 'offset', groupId: group, topic, partition, committed });
+  return ok({ kind: 'offset', groupId, topic, partition, committed });
 }

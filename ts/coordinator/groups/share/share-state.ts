@@ -9,7 +9,7 @@ import type { DescribedShareOffset, ShareOperations } from '../../../model/group
 import { hasMembers, typeOf, wrongType } from '../machine/group.js';
 import { offsetsMaxOf } from '../machine/settings.js';
 import type { StepContext } from '../machine/step-context.js';
-import { ensureModernGroup } from '../modern/creation.js';
+import { ensureModernGroup } from '../modern/migration.js';
 import { isStorableCount, isValidPage, isValidShareState, type StoredShare, storedRangeSize } from '../records/share-state.js';
 
 type Operation = keyof ShareOperations;
