@@ -6,8 +6,7 @@ import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/prot
 import type { HostedPartition, ShardAssignment } from '../../model/assignment.js';
 import { areSameSettings, compactionOf, keyIndexOf, tieringOf } from '../../model/config/topic-settings.js';
 import { shardsOfDrive } from '../../model/drives.js';
-import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
-import { emptyImage } from '../metadata/image.js';
+import { emptyImage, type Image, type PartitionImage, type TopicImage } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';
 
 /** Assigns every partition that has a replica on the node. Used at startup, when every shard gets an assignment. */

@@ -1,6 +1,5 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { TopicConfigs } from '@millrace/protocol/topic-config';
-import { effectiveConfig, listOf, type TopicDefaults } from '@millrace/protocol/topic-config';
+import { effectiveConfig, listOf, type TopicConfigs, type TopicDefaults } from '@millrace/protocol/topic-config';
 import { isTiered } from '../../model/config/topic-settings.js';
 import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
 import type { Image, TopicImage } from '../metadata/image.js';

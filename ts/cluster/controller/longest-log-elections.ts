@@ -1,5 +1,4 @@
-import type { PartitionName } from '@millrace/protocol/ids';
-import { partitionIdKey } from '@millrace/protocol/ids';
+import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import type { PendingElection } from '../../model/cluster.js';
 import { unhealthyMax } from '../../model/cluster-health.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';

@@ -5,8 +5,7 @@ import { growTopics, needsGrowth } from '../commands/replication-factor.js';
 import type { Image } from '../metadata/image.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import type { Controller } from './controller.js';
-import type { ControllerSettings } from './settings.js';
-import { internalReplication } from './settings.js';
+import { type ControllerSettings, internalReplication } from './settings.js';
 
 /**
  * On the controller, gives internal topics that were created in a small cluster the replicas that a new one would get. After a

@@ -1,6 +1,5 @@
 import { retryOf } from '@millrace/protocol/errors';
-import type { PartitionName } from '@millrace/protocol/ids';
-import { partitionIdKey } from '@millrace/protocol/ids';
+import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import type { HostResult } from '../../model/assignment.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import { isOnFullDisk, whenFull } from '../metadata/full-disks.js';

@@ -1,8 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import { partitionIdKey } from '@millrace/protocol/ids';
+import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { HostResult, ShardAssignment } from '../../model/assignment.js';
 import type { TopicRoute } from '../../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
