@@ -1,8 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import { partitionIdKey } from '@millrace/protocol/ids';
+import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { HostResult, ShardAssignment } from '../../model/assignment.js';
 import type { TopicRoute } from '../../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
@@ -119,7 +118,7 @@ export class MetadataPublisher {
     this.#events = events;
     this.#outbox = new Outbox((number, assignment) => events.onAssignment(number, assignment));
     this.#view = new ViewPublisher(this.#layout, (change) => events.onView(change));
-    this.#pending = new PendingChanges({ publish: (number, assigned) => this.#view.release(this.#image, number, assigned) });
+    this.#pending = new PendingChanges((number, assigned) => this.#view.release(this.#image, number, assigned));
     this.#retrier = new OfflinePartitionRetrier(clock, (names) => this.#assignAgain(names));
   }
 
