@@ -87,7 +87,7 @@ describe.each(httpTransports)('%s', (transport) => {
     const server = await start();
     const socket = createConnection(server.port, '127.0.0.1').pause();
     socket.write('GET /large.js HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n');
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await once(socket, 'readable');
     const draining = server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 10_000 }).then((isDone) => {
       server.gateway.close();
       return isDone;
