@@ -4,28 +4,7 @@ export type Tab = (typeof tabs)[number];
 /** The parameters after the `?` of a URL hash. One that is undefined or empty is left out of the URL. */
 export type Query = Readonly<Record<string, string | undefined>>;
 
-export type Route =
-  | { readonly view: 'overview'; readonly query?: Query }
-  | { readonly view: 'topics' }
-  | { readonly view: 'topic'; readonly topic: string; readonly tab: Tab; readonly query?: Query }
-  | { readonly view: 'groups' }
-  | { readonly view: 'group'; readonly groupId: string }
-  | { readonly view: 'streams' }
-  | { readonly view: 'schemas' }
-  | { readonly view: 'subject'; readonly subject: string }
-  | { readonly view: 'transactions' }
-  | { readonly view: 'mirrors' }
-  | { readonly view: 'connectors'; readonly group?: string | undefined; readonly name?: string | undefined }
-  | { readonly view: 'cluster' }
-  | { readonly view: 'backups' }
-  | { readonly view: 'node' }
-  | { readonly view: 'settings' }
-  | { readonly view: 'users' }
-  | { readonly view: 'acls' }
-  | { readonly view: 'visitors' }
-  | { readonly view: 'quotas' }
-  | { readonly view: 'not-found' };
-
+/** The views whose path is only their name. */
 const plainViews = [
   'overview',
   'topics',
@@ -43,6 +22,14 @@ const plainViews = [
   'visitors',
   'quotas',
 ] as const;
+
+export type Route =
+  | { readonly view: 'overview'; readonly query?: Query }
+  | { readonly view: 'topic'; readonly topic: string; readonly tab: Tab; readonly query?: Query }
+  | { readonly view: 'group'; readonly groupId: string }
+  | { readonly view: 'subject'; readonly subject: string }
+  | { readonly view: 'connectors'; readonly group?: string | undefined; readonly name?: string | undefined }
+  | { readonly view: Exclude<(typeof plainViews)[number], 'overview'> | 'not-found' };
 
 /** Parses the URL hash into a route. */
 export function routeOf(hash: string): Route {

@@ -1,23 +1,6 @@
 import type { Route } from './route.js';
 
-export type Action =
-  | 'overview'
-  | 'topics'
-  | 'groups'
-  | 'transactions'
-  | 'cluster'
-  | 'node'
-  | 'find'
-  | 'create'
-  | 'produce'
-  | 'pause'
-  | 'end'
-  | 'beginning'
-  | 'jump'
-  | 'next'
-  | 'previous'
-  | 'theme'
-  | 'shortcuts';
+export type Action = (typeof table)[number]['action'];
 
 interface Shortcut {
   readonly keys: readonly string[];
@@ -27,8 +10,7 @@ interface Shortcut {
   readonly where?: 'topics' | 'topic' | 'records';
 }
 
-/** The shortcuts listed by `?`. Keys are `KeyboardEvent.key` values. */
-export const shortcuts: readonly Shortcut[] = [
+const table = [
   { keys: ['v'], action: 'overview', description: 'Go to the overview' },
   { keys: ['t'], action: 'topics', description: 'Go to topics' },
   { keys: ['o'], action: 'groups', description: 'Go to groups' },
@@ -46,7 +28,10 @@ export const shortcuts: readonly Shortcut[] = [
   { keys: ['k', 'ArrowUp'], action: 'previous', description: 'Previous record', where: 'records' },
   { keys: ['d'], action: 'theme', description: 'Switch theme (dark, light, system)' },
   { keys: ['?'], action: 'shortcuts', description: 'Show keyboard shortcuts' },
-];
+] as const;
+
+/** The shortcuts listed by `?`. Keys are `KeyboardEvent.key` values. */
+export const shortcuts: readonly Shortcut[] = table;
 
 /** A key press and the context needed to interpret it. */
 export interface KeyPress {

@@ -4,11 +4,10 @@ import { useSignal } from '@preact/signals';
 import { count } from '../format/numbers.js';
 import { messageOf } from '../live/loaded.js';
 import { Fact } from '../parts/basics.js';
-import { numeric, Table } from '../parts/table.js';
+import { NumberCells, numeric, TitledTable } from '../parts/table.js';
 import { hashOf } from '../route.js';
-import { ActionDialog } from '../views/action-dialog.js';
+import { ActionDialog, DialogButton } from '../views/action-dialog.js';
 import { useConsole } from '../views/context.js';
-import { ConnectorState } from './connector-state.js';
 import type { ConnectorsMonitor } from './connectors-monitor.js';
 
 interface DetailsProps {
@@ -40,9 +39,7 @@ export function ConnectorDetails({ monitor, connector }: DetailsProps) {
         <h1 id="connectors-title">{name}</h1>
         <ConnectorState state={overallState(connector)} />
         <span class="grow" />
-        <button type="button" onClick={() => app.open('delete')}>
-          Delete connector
-        </button>
+        <DialogButton dialog="delete" label="Delete connector" />
         <button type="button" disabled={isBusy.value || !isRunning} onClick={() => perform('restart')}>
           Restart
         </button>
@@ -71,8 +68,10 @@ export function ConnectorDetails({ monitor, connector }: DetailsProps) {
 function Tasks({ tasks }: Pick<ConnectorOverview, 'tasks'>) {
   return (
     <>
-      <h2>Tasks</h2>
-      <Table label="Tasks" columns={['Task', 'State', 'Worker', numeric('Records', 'Dead letters', 'Failures'), 'Activity']}>
+      <TitledTable
+        label="Tasks"
+        columns={['Task', 'State', 'Worker', numeric('Records', 'Dead letters', 'Failures'), 'Activity']}
+      >
         {tasks.map((task) => (
           <tr key={task.id}>
             <th scope="row">{task.id}</th>
@@ -80,13 +79,11 @@ function Tasks({ tasks }: Pick<ConnectorOverview, 'tasks'>) {
               <ConnectorState state={task.state} />
             </td>
             <td>{task.worker_id || '–'}</td>
-            <td class="number">{count(task.records)}</td>
-            <td class="number">{count(task.dead_letters)}</td>
-            <td class="number">{count(task.failures)}</td>
+            <NumberCells of={[count(task.records), count(task.dead_letters), count(task.failures)]} />
             <td class="prose">{activityOf(task) || '–'}</td>
           </tr>
         ))}
-      </Table>
+      </TitledTable>
       {tasks
         .filter((task) => task.trace)
         .map(({ id, trace }) => (
@@ -101,19 +98,16 @@ function Tasks({ tasks }: Pick<ConnectorOverview, 'tasks'>) {
 
 function Settings({ config }: Pick<ConnectorOverview, 'config'>) {
   return (
-    <>
-      <h2>Settings</h2>
-      <Table label="Settings" columns={['Setting', 'Value']}>
-        {Object.entries(config).map(([name, value]) => (
-          <tr key={name}>
-            <th scope="row">{name}</th>
-            <td>
-              <code>{value}</code>
-            </td>
-          </tr>
-        ))}
-      </Table>
-    </>
+    <TitledTable label="Settings" columns={['Setting', 'Value']}>
+      {Object.entries(config).map(([name, value]) => (
+        <tr key={name}>
+          <th scope="row">{name}</th>
+          <td>
+            <code>{value}</code>
+          </td>
+        </tr>
+      ))}
+    </TitledTable>
   );
 }
 
@@ -139,4 +133,10 @@ function DeleteConnector({ monitor, connector: { name, deletionWarning } }: Deta
       )}
     </ActionDialog>
   );
+}
+
+const kinds: Readonly<Record<string, string>> = { RUNNING: 'connected', FAILED: 'bad', PAUSED: '', STOPPED: '' };
+
+export function ConnectorState({ state }: { readonly state: string }) {
+  return <span class={`state ${kinds[state] ?? 'warning'}`}>{state.charAt(0) + state.slice(1).toLowerCase()}</span>;
 }

@@ -2,12 +2,13 @@ import { type ConnectorOverview, overallState } from '@millrace/connect/admin';
 import { totalOf } from '@millrace/connect/internal/control/status';
 import { useEffect, useMemo } from 'preact/hooks';
 import { count } from '../format/numbers.js';
-import { Empty, Loading, Options } from '../parts/basics.js';
-import { numeric, Table } from '../parts/table.js';
-import { hashOf } from '../route.js';
+import type { loadFailure } from '../live/loaded.js';
+import { Empty, Loading, LoadStatus } from '../parts/basics.js';
+import { Select } from '../parts/field.js';
+import { LinkCell, numeric, Table } from '../parts/table.js';
+import { DialogButton } from '../views/action-dialog.js';
 import { useConsole } from '../views/context.js';
-import { ConnectorDetails } from './connector-details.js';
-import { ConnectorState } from './connector-state.js';
+import { ConnectorDetails, ConnectorState } from './connector-details.js';
 import { ConnectorsMonitor } from './connectors-monitor.js';
 import { CreateConnector } from './create-connector.js';
 
@@ -29,7 +30,7 @@ export function ConnectorsView({ group, name }: { readonly group: string | undef
         </div>
       )}
       {selected ? <ConnectorDetails monitor={monitor} connector={selected} /> : <Title monitor={monitor} />}
-      {loaded.is === 'failed' && <Failure code={loaded.code} why={loaded.why} />}
+      {loaded.is === 'failed' && <Failure loaded={loaded} />}
       {overview && !selected && <ConnectorList group={monitor.group} connectors={overview.connectors} />}
     </section>
   );
@@ -44,27 +45,24 @@ function Title({ monitor }: { readonly monitor: ConnectorsMonitor }) {
       <div class="bar">
         <h1 id="connectors-title">Connectors</h1>
         {monitor.groups.value.length > 1 && (
-          <select
+          <Select
             aria-label="Group of workers"
+            of={monitor.groups.value}
             value={monitor.group}
-            onChange={(event) => app.navigate({ view: 'connectors', group: event.currentTarget.value })}
-          >
-            <Options of={monitor.groups.value} />
-          </select>
+            onChoice={(group) => app.navigate({ view: 'connectors', group })}
+          />
         )}
         <span class="muted">{workerCount === 1 ? '1 worker' : `${workerCount} workers`}</span>
         <span class="grow" />
-        <button type="button" class="main" disabled={workerCount === 0} onClick={() => app.open('create-connector')}>
-          Create connector
-        </button>
+        <DialogButton dialog="create-connector" label="Create connector" class="main" disabled={workerCount === 0} />
       </div>
       {app.dialog.value === 'create-connector' && <CreateConnector monitor={monitor} plugins={plugins} />}
     </>
   );
 }
 
-function Failure({ code, why }: { readonly code: string; readonly why: string }) {
-  return code === 'unknown-topic' ? (
+function Failure({ loaded }: { readonly loaded: ReturnType<typeof loadFailure> }) {
+  return loaded.code === 'unknown-topic' ? (
     <Empty title="No workers yet">
       <p>
         Connectors copy data between topics and other systems. They run in a worker, whose status topic you must be allowed to
@@ -73,10 +71,7 @@ function Failure({ code, why }: { readonly code: string; readonly why: string })
       <pre>millrace connect</pre>
     </Empty>
   ) : (
-    <Empty title="Failed to load the connectors" isAlert>
-      <p>{why}</p>
-      <p>Retrying automatically.</p>
-    </Empty>
+    <LoadStatus loaded={loaded} what="connectors" next="Retrying automatically." />
   );
 }
 
@@ -86,9 +81,7 @@ function ConnectorList({ group, connectors }: { readonly group: string; readonly
     <Table label="Connectors" columns={['Connector', 'Class', 'State', numeric('Tasks', 'Records', 'Dead letters')]}>
       {connectors.map((connector) => (
         <tr key={connector.name}>
-          <th scope="row">
-            <a href={hashOf({ view: 'connectors', group, name: connector.name })}>{connector.name}</a>
-          </th>
+          <LinkCell to={{ view: 'connectors', group, name: connector.name }} text={connector.name} />
           <td>{connector.config['connector.class']}</td>
           <td>
             <ConnectorState state={overallState(connector)} />

@@ -1,8 +1,7 @@
 import { ConnectorRequestError, type PluginSummary } from '@millrace/connect/admin';
 import type { FieldError } from '@millrace/connect/internal/api/config';
 import { useSignal } from '@preact/signals';
-import { Options } from '../parts/basics.js';
-import { Field } from '../parts/field.js';
+import { Field, Select } from '../parts/field.js';
 import { ActionDialog } from '../views/action-dialog.js';
 import { useConsole } from '../views/context.js';
 import type { ConnectorsMonitor } from './connectors-monitor.js';
@@ -10,14 +9,13 @@ import type { ConnectorsMonitor } from './connectors-monitor.js';
 const otherSettings = 'other settings';
 const secretHint = ` Refer to it as \${env:NAME} or \${file:PATH}.`;
 
-/** A form with the settings that the chosen plugin declares. A worker validates them. */
-export function CreateConnector({
-  monitor,
-  plugins,
-}: {
+interface CreateProps {
   readonly monitor: ConnectorsMonitor;
   readonly plugins: readonly PluginSummary[];
-}) {
+}
+
+/** A form with the settings that the chosen plugin declares. A worker validates them. */
+export function CreateConnector({ monitor, plugins }: CreateProps) {
   const app = useConsole();
   const chosen = useSignal('');
   const errors = useSignal<readonly FieldError[]>([]);
@@ -56,9 +54,7 @@ export function CreateConnector({
         <input name="name" required autocomplete="off" />
       </Field>
       <Field label="Class" hint={description} problem={problemOf('connector.class')}>
-        <select name="connector.class" value={pluginName} onChange={(event) => choose(event.currentTarget.value)}>
-          <Options of={plugins.map(({ name }) => name)} />
-        </select>
+        <Select name="connector.class" of={plugins.map(({ name }) => name)} value={pluginName} onChoice={choose} />
       </Field>
       {settings.map((setting) => (
         <Field

@@ -1,3 +1,4 @@
+import type { NewTopic } from '@millrace/client';
 import { settingValue } from '@millrace/common/quantities';
 import type { TopicKind } from '@millrace/protocol/topic-kinds';
 
@@ -13,14 +14,6 @@ export interface TopicForm {
   readonly settings: string;
 }
 
-export interface TopicRequest {
-  readonly name: string;
-  readonly kind: TopicKind;
-  readonly partitions: number;
-  readonly replicationFactor?: number;
-  readonly configs: Readonly<Record<string, string>>;
-}
-
 /** A validation error for one field of the form. */
 export interface FieldError {
   readonly field: keyof TopicForm;
@@ -28,7 +21,7 @@ export interface FieldError {
 }
 
 export type TopicResult =
-  | { readonly isValid: true; readonly request: TopicRequest }
+  | { readonly isValid: true; readonly request: NewTopic & { readonly name: string } }
   | { readonly isValid: false; readonly problem: FieldError };
 
 const invalid = (field: keyof TopicForm, why: string): TopicResult => ({ isValid: false, problem: { field, why } });

@@ -5,7 +5,7 @@ import { hashOf, type Route, routeOf } from '../route.js';
 import type { Action } from '../shortcuts.js';
 import { GatewayConnection } from './gateway-connection.js';
 import { follow, poll } from './http.js';
-import { isDenial, type Loaded, loadFailure, loading, ready } from './loaded.js';
+import { isDenial, type Loaded, loadFailure, loading, messageOf, ready } from './loaded.js';
 import { NodeMonitor } from './node-monitor.js';
 import { startPolling } from './polling.js';
 import { Session } from './session.js';
@@ -22,14 +22,12 @@ class ClusterMonitor {
   /** The number of registered nodes, or 1 until it is known. */
   readonly nodesCount = computed(() => (this.status.value.is === 'ready' ? this.status.value.value.nodes.length : 1));
 
-  start(): () => void {
-    const stops = [
+  /** Returns the functions that stop the polling. */
+  start(): readonly (() => void)[] {
+    return [
       startPolling(pollIntervalMs, () => this.#poll()),
       follow(() => poll('describeHealth'), 2 * pollIntervalMs, this.health),
     ];
-    return () => {
-      for (const stop of stops) stop();
-    };
   }
 
   async #poll(): Promise<void> {
@@ -84,7 +82,7 @@ export class Console {
 
   async #run(): Promise<void> {
     if (!(await this.session.check())) return;
-    const stops = [this.node.start(), this.cluster.start()];
+    const stops = [this.node.start(), ...this.cluster.start()];
     await this.link.runUntilRejected(this.session.consoles);
     for (const stop of stops) stop();
     this.session.onRejected();
@@ -110,6 +108,12 @@ export class Console {
     if (outcome !== undefined) this.notify(outcome);
   }
 
+  /** Shows how an action without a dialog has ended. `action` completes "Failed to …". */
+  async report(work: Promise<unknown>, action: string, outcome: string): Promise<void> {
+    const failure = await work.then(() => undefined, messageOf);
+    this.notify(failure === undefined ? outcome : `Failed to ${action}: ${failure}`);
+  }
+
   notify(notice: string): void {
     this.notice.value = notice;
     clearTimeout(this.#noticeTimer);
@@ -127,10 +131,6 @@ export class Console {
 
   perform(action: Action): boolean {
     for (const perform of this.#actionHandlers) if (perform(action)) return true;
-    return this.#performGlobalAction(action);
-  }
-
-  #performGlobalAction(action: Action): boolean {
     switch (action) {
       case 'overview':
       case 'topics':

@@ -1,4 +1,5 @@
 import type { Admin, GroupStatus, GroupSummary } from '@millrace/client';
+import { slicesOf } from '@millrace/common/collections';
 import { signal } from '@preact/signals';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
@@ -38,7 +39,6 @@ export class GroupsMonitor {
 export async function describeGroups(admin: Admin, groupIds: readonly string[]): Promise<ReadonlyMap<string, GroupStatus>> {
   const statuses = new Map<string, GroupStatus>();
   const describe = (groupId: string) => admin.describeGroup(groupId).then((status) => statuses.set(groupId, status));
-  for (let at = 0; at < groupIds.length; at += concurrency)
-    await Promise.allSettled(groupIds.slice(at, at + concurrency).map(describe));
+  for (const slice of slicesOf(groupIds, concurrency)) await Promise.allSettled(slice.map(describe));
   return statuses;
 }

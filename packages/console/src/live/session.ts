@@ -15,12 +15,8 @@ const ended = 'Your session has ended. Log in again.';
 /** This tab's login. Logging in or out reloads the page, so that no view keeps what another principal has seen. */
 export class Session {
   readonly state = signal<SessionState>({ is: 'checking' });
-  #consoles: readonly ConsoleAddress[] = [];
-
   /** The node that served this page, then the nodes that it has named for the page to move to. The list may be empty. */
-  get consoles(): readonly ConsoleAddress[] {
-    return this.#consoles;
-  }
+  consoles: readonly ConsoleAddress[] = [];
 
   /** Undefined if security is off. */
   get principal(): string | undefined {
@@ -36,7 +32,7 @@ export class Session {
     const identity = await quickAdmin()
       .describeIdentity()
       .catch(() => undefined);
-    this.#consoles = identity?.consoles ?? [];
+    this.consoles = identity?.consoles ?? [];
     if (identity?.mustLogIn) this.onRejected();
     else this.state.value = { is: 'active', principal: identity?.isSecurityEnabled ? identity.principal : undefined };
     return identity?.mustLogIn !== true;

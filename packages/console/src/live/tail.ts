@@ -4,24 +4,17 @@ import { parseQuery } from '@millrace/protocol/record-query';
 import { batch, signal } from '@preact/signals';
 import { count } from '../format/numbers.js';
 import { eventText } from '../tail/event-text.js';
-import { type Row, rowOf, rowOfFound, type SourceRecord, sizeOf, sourceOf } from '../tail/row.js';
+import { nextRecord, type Row, rowOf, rowOfFound, type SourceRecord, sizeOf, sourceOf } from '../tail/row.js';
 import { RowBuffer } from '../tail/row-buffer.js';
 import { Sampler } from '../tail/sampler.js';
-import { nextRecord } from '../tail/scanned-records.js';
-import type { Phase, ReadState, SearchCounts } from '../tail/summary.js';
+import type { Counts, Phase, ReadState, SearchCounts } from '../tail/summary.js';
 import { liveView, type RecordsView, searchOf } from '../tail/view.js';
 import { codeOf, messageOf } from './loaded.js';
 import { nextFrame } from './polling.js';
 import { RecordDecoder } from './schemas.js';
 import { type Direction, Search } from './search.js';
 
-export interface TailCounts {
-  /** Records received since reading started. */
-  readonly received: number;
-  /** Received records that match the filter. */
-  readonly matched: number;
-  /** Matching records that were added to the list. */
-  readonly shown: number;
+export interface TailCounts extends Counts {
   /** Consumer lag across the partitions being read, as of the last batch. */
   readonly behind: number;
 }
@@ -103,7 +96,7 @@ export class Tail {
       this.#setFilter(view.query);
       return;
     }
-    this.#stop();
+    this.stop();
     this.rows.clear();
     this.#liveRows.clear();
     this.#filter = parseQuery(view.query);
@@ -137,7 +130,7 @@ export class Tail {
       return { ...this.view.value, at: direction === 'forward' ? { time } : { before: time + 1 } };
     }
     if (this.#consumer !== undefined) this.#hasLeftLive = true;
-    this.#stop();
+    this.stop();
     this.#run((generation) => this.#readPage(generation, direction));
     return undefined;
   }
@@ -150,7 +143,7 @@ export class Tail {
 
   /** Stops a search. The node keeps no state, so it has nothing to cancel, and `loadMore` continues. */
   cancel(): void {
-    this.#stop();
+    this.stop();
     this.#enter({ name: 'cancelled' });
   }
 
@@ -172,11 +165,8 @@ export class Tail {
     this.#enter(phase, !isPaused);
   }
 
-  close(): void {
-    this.#stop();
-  }
-
-  #stop(): void {
+  /** Stops reading. `open` and `loadMore` start again. */
+  stop(): void {
     this.#generation++;
     this.#behind.clear();
     this.#wake?.();

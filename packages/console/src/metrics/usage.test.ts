@@ -6,6 +6,7 @@ const partition = (number: number, highWatermark: number, size = highWatermark *
   logStartOffset: 5,
   highWatermark,
   size,
+  lastStableOffset: 0,
   segments: 1,
 });
 

@@ -1,14 +1,8 @@
+import type { PartitionUsage as ReportedUsage } from '@millrace/client';
 import { type CounterSample, rateBetween } from '@millrace/common/metrics/rates';
 
 /** A partition's usage as reported by the node. */
-export interface PartitionUsage {
-  readonly partition: number;
-  readonly logStartOffset: number;
-  readonly highWatermark: number;
-  readonly lastStableOffset?: number;
-  readonly size: number;
-  readonly segments: number;
-}
+type PartitionUsage = Omit<ReportedUsage, 'followers'>;
 
 export interface UsageRow extends PartitionUsage {
   /** High watermark minus log start offset. A compacted log holds fewer records than this. */

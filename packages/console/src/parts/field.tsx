@@ -1,4 +1,6 @@
-import type { ComponentChildren, InputHTMLAttributes } from 'preact';
+import type { Signal } from '@preact/signals';
+import type { ComponentChildren, ComponentProps, InputHTMLAttributes, SelectHTMLAttributes } from 'preact';
+import { Options } from './basics.js';
 
 interface FieldProps {
   readonly label: string;
@@ -47,5 +49,27 @@ export function ThrottleField() {
     <Field label="Throttle" hint="Bytes per second for each node, such as 20 MiB. 0 is unlimited.">
       <input type="text" name="throttle" placeholder="The controller's rebalance-throttle" autocomplete="off" />
     </Field>
+  );
+}
+
+interface SelectProps<T> extends Pick<SelectHTMLAttributes, 'aria-label' | 'name' | 'disabled' | 'value'> {
+  readonly of: ComponentProps<typeof Options>['of'];
+  readonly onChoice?: (value: T) => void;
+}
+
+export function Select<T extends string = string>({ of, onChoice, ...attributes }: SelectProps<T>) {
+  return (
+    <select {...attributes} onChange={(event) => onChoice?.(event.currentTarget.value as T)}>
+      <Options of={of} />
+    </select>
+  );
+}
+
+/** A checkbox with its label. */
+export function Checkbox({ state, children }: { readonly state: Signal<boolean>; readonly children: ComponentChildren }) {
+  return (
+    <label>
+      <input type="checkbox" checked={state.value} onChange={(event) => (state.value = event.currentTarget.checked)} /> {children}
+    </label>
   );
 }

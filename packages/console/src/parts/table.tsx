@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact';
+import { hashOf, type Route } from '../route.js';
 
 /** A column's heading. */
 type Column = string | { readonly name: string; readonly isNumber?: boolean; readonly isHidden?: boolean };
@@ -40,4 +41,32 @@ export function Table({ label, columns, frame, class: tableClass, children }: Ta
       </table>
     </div>
   );
+}
+
+/** A table whose label is also shown as a heading. */
+export function TitledTable(props: TableProps) {
+  return (
+    <>
+      <h2>{props.label}</h2>
+      <Table {...props} />
+    </>
+  );
+}
+
+/** A row's heading that links to another page. */
+export function LinkCell({ to, text }: { readonly to: Route; readonly text: string }) {
+  return (
+    <th scope="row">
+      <a href={hashOf(to)}>{text}</a>
+    </th>
+  );
+}
+
+/** The cells under consecutive `numeric` columns. */
+export function NumberCells({ of }: { readonly of: readonly (string | number)[] }) {
+  return of.map((text, index) => (
+    <td key={index} class="number">
+      {text}
+    </td>
+  ));
 }

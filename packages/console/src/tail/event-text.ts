@@ -1,19 +1,8 @@
+import type { ConsumerEvent } from '@millrace/client';
 import { count } from '../format/numbers.js';
 
-/** The fields of the SDK's consumer events that the console displays. */
-export type TailEvent =
-  | {
-      readonly type: 'offset-out-of-range' | 'truncated';
-      readonly partition: number;
-      readonly requestedOffset: number;
-      readonly offset: number;
-    }
-  | { readonly type: 'topic-recreated' | 'partition-added'; readonly partition: number; readonly offset: number }
-  | { readonly type: 'topic-deleted' | 'partition-removed'; readonly partition: number }
-  | { readonly type: 'partition-failed'; readonly partition: number; readonly error: { readonly message: string } };
-
 /** Describes a consumer event for display in the record list. */
-export function eventText(event: TailEvent): string {
+export function eventText(event: ConsumerEvent): string {
   const at = `Partition ${event.partition}`;
   switch (event.type) {
     case 'offset-out-of-range':

@@ -1,5 +1,7 @@
+import { nullLength, type RawBatch, readHeaders } from '@millrace/client';
 import type { FoundRecord } from '@millrace/client/admin';
 import { bytesOfView } from '@millrace/protocol/admin/found-records';
+import { text } from '../format/bytes.js';
 
 /** A possibly truncated copy of a key or value. `bytes` is null for a null field. */
 export interface TruncatedBytes {
@@ -50,7 +52,7 @@ export interface SourceRecord {
 
 /** Maximum bytes kept of one key, value or header. */
 const keptSizeMax = 256 * 1024;
-export const headersMax = 100;
+const headersMax = 100;
 
 export function rowOf(record: SourceRecord): RecordRow {
   const { partition, offset, timestamp, key, value, headers, headersCount = headers.length } = record;
@@ -105,4 +107,25 @@ export interface SelectedRecord {
   /** The row's number in the buffer. */
   readonly number: number;
   readonly row: RecordRow;
+}
+
+/** Longer header names are cut. */
+const nameSizeMax = 1024;
+
+/**
+ * Reads the next record of a batch, with only the headers that a row keeps. A small compressed batch can hold millions of
+ * records or headers, and an object for each of them at once would freeze the page.
+ */
+export function nextRecord(batch: RawBatch): SourceRecord | undefined {
+  const scan = batch.next();
+  if (scan === undefined) return undefined;
+  const { offset, timestamp, headersCount } = scan;
+  const field = (from: number, end: number) => (end === nullLength ? null : scan.bytes.subarray(from, end));
+  const key = field(scan.keyFrom, scan.keyEnd);
+  const value = field(scan.valueFrom, scan.valueEnd);
+  const headers = readHeaders(scan, headersMax).map((header) => ({
+    name: text(header.name.subarray(0, nameSizeMax)),
+    value: header.value,
+  }));
+  return { partition: batch.partition, offset, timestamp, key, value, headers, headersCount };
 }

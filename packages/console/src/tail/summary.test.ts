@@ -1,3 +1,4 @@
+import { MillraceError } from '@millrace/client';
 import { expect, test } from 'vitest';
 import { eventText } from './event-text.js';
 import { countsText, type ReadState, summaryOf } from './summary.js';
@@ -22,10 +23,15 @@ test('shows how many records were received, matched and displayed', () => {
 });
 
 test('describes log events with their details', () => {
-  expect(eventText({ type: 'offset-out-of-range', partition: 1, requestedOffset: 5, offset: 1_000 })).toContain(
+  expect(eventText({ type: 'offset-out-of-range', topic: 't', partition: 1, requestedOffset: 5, offset: 1_000 })).toContain(
     'offsets 5 to 999 were removed',
   );
-  expect(eventText({ type: 'partition-failed', partition: 1, error: { message: 'the disk failed' } })).toContain(
-    'the disk failed',
-  );
+  expect(
+    eventText({
+      type: 'partition-failed',
+      topic: 't',
+      partition: 1,
+      error: new MillraceError('unknown-error', 'the disk failed'),
+    }),
+  ).toContain('the disk failed');
 });

@@ -19,34 +19,31 @@ export interface Summary {
   readonly advice: string;
 }
 
+const summaries = {
+  opening: { label: 'Opening…', advice: '' },
+  searching: { label: 'Searching…', advice: '' },
+  cancelled: { label: 'Cancelled', advice: 'Records that were not searched yet may match too.' },
+  done: { label: 'Done', advice: '' },
+  incomplete: { label: 'Incomplete', advice: 'Parts of the topic could not be read.' },
+  held: { label: 'Page full', advice: 'More records are available.' },
+  live: { label: 'Live', advice: '' },
+  sampled: { label: 'Live, sampled', advice: 'Records are arriving faster than they can be shown, so this is a sample.' },
+} as const;
+
 export function summaryOf({ phase, isPaused }: ReadState, isConnected: boolean, isSampling: boolean): Summary {
   if (phase.name === 'ended') return { label: 'Ended', advice: phase.why };
   if (phase.name === 'failed') return { label: 'Failed', advice: phase.why };
   if (!isConnected) return { label: 'Reconnecting…', advice: 'Reading resumes at the same position when the node is back.' };
   if (isPaused) return { label: 'Paused', advice: 'No records are skipped. Reading resumes where it stopped.' };
-  switch (phase.name) {
-    case 'opening':
-      return { label: 'Opening…', advice: '' };
-    case 'searching':
-      return { label: 'Searching…', advice: '' };
-    case 'cancelled':
-      return { label: 'Cancelled', advice: 'Records that were not searched yet may match too.' };
-    case 'done':
-      return { label: 'Done', advice: '' };
-    case 'incomplete':
-      return { label: 'Incomplete', advice: 'Parts of the topic could not be read.' };
-    case 'held':
-      return { label: 'Page full', advice: 'More records are available.' };
-    case 'live':
-      return isSampling
-        ? { label: 'Live, sampled', advice: 'Records are arriving faster than they can be shown, so this is a sample.' }
-        : { label: 'Live', advice: '' };
-  }
+  return summaries[phase.name === 'live' && isSampling ? 'sampled' : phase.name];
 }
 
 export interface Counts {
+  /** Records received since reading started. */
   readonly received: number;
+  /** Received records that match the filter. */
   readonly matched: number;
+  /** Matching records that were added to the list. */
   readonly shown: number;
 }
 

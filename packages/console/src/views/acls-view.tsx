@@ -2,8 +2,7 @@ import { type Acl, type AclOperation, clusterResourceName, patternTypes } from '
 import { aclWarnings, principalFromInput, whyAclNeverMatches } from '@millrace/protocol/security/acl-mistakes';
 import { useSignal } from '@preact/signals';
 import { admin, poll } from '../live/http.js';
-import { Options } from '../parts/basics.js';
-import { Field } from '../parts/field.js';
+import { Field, Select } from '../parts/field.js';
 import { SecurityList } from './security-list.js';
 
 const listAcls = (): Promise<readonly Acl[]> => poll('listAcls');
@@ -92,14 +91,10 @@ function AclFields() {
       </div>
       <div class="pair">
         <Field label="Resource type">
-          <select name="resourceType" onChange={(event) => (type.value = event.currentTarget.value)}>
-            <Options of={Object.keys(operationsByType)} />
-          </select>
+          <Select name="resourceType" of={Object.keys(operationsByType)} onChoice={(chosen) => (type.value = chosen)} />
         </Field>
         <Field label="Operation">
-          <select key={type.value} name="operation">
-            <Options of={operationsByType[type.value] ?? []} />
-          </select>
+          <Select key={type.value} name="operation" of={operationsByType[type.value] ?? []} />
         </Field>
       </div>
       <div class="pair">
@@ -107,15 +102,11 @@ function AclFields() {
           <input type="text" name="resourceName" autocomplete="off" spellcheck={false} disabled={isCluster} required />
         </Field>
         <Field label="Pattern" hint="A prefix matches names that start with it.">
-          <select name="patternType" disabled={isCluster}>
-            <Options of={patternTypes} />
-          </select>
+          <Select name="patternType" of={patternTypes} disabled={isCluster} />
         </Field>
       </div>
       <Field label="Permission" hint="An ACL that denies wins over any that allows.">
-        <select name="permission">
-          <Options of={['allow', 'deny']} />
-        </select>
+        <Select name="permission" of={['allow', 'deny']} />
       </Field>
     </>
   );

@@ -1,21 +1,18 @@
 import type { BackupRun, BackupStatus } from '@millrace/protocol/admin/backup';
-import { useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
 import { counted, size } from '../format/numbers.js';
 import { dateTime, duration } from '../format/times.js';
-import { admin, follow, poll } from '../live/http.js';
-import { type Loaded, loading, messageOf } from '../live/loaded.js';
+import { admin, poll } from '../live/http.js';
+import { messageOf } from '../live/loaded.js';
 import { Bar, Empty, Fact, LoadStatus } from '../parts/basics.js';
-import { numeric, Table } from '../parts/table.js';
+import { NumberCells, numeric, TitledTable } from '../parts/table.js';
 import { useConsole } from './context.js';
+import { useFollowed } from './use-loaded.js';
 
 const intervalMs = 1000;
 
 export function BackupsView() {
   const app = useConsole();
-  const status = useSignal<Loaded<BackupStatus>>(loading);
-  useEffect(() => follow(() => poll('describeBackups'), intervalMs, status), [status]);
-  const loaded = status.value;
+  const loaded = useFollowed(() => poll('describeBackups'), intervalMs);
   const onStart = async () =>
     app.notify(
       await admin()
@@ -103,8 +100,7 @@ function Jobs({ jobs = [] }: Pick<BackupStatus, 'jobs'>) {
 function Runs({ runs }: Pick<BackupStatus, 'runs'>) {
   return (
     <>
-      <h2>Latest runs</h2>
-      <Table
+      <TitledTable
         label="Latest runs"
         class="multiline"
         columns={['Started', 'Result', 'Run by', 'Destination', numeric('Took', 'Size', 'Uploaded'), 'Backup or error']}
@@ -112,7 +108,7 @@ function Runs({ runs }: Pick<BackupStatus, 'runs'>) {
         {runs.map((run) => (
           <RunRow key={`${run.startedMs} ${run.nodeId}`} run={run} />
         ))}
-      </Table>
+      </TitledTable>
       <p class="muted">
         <code>millrace backup list</code> shows which backups the bucket still holds.
       </p>
@@ -130,9 +126,7 @@ function RunRow({ run }: { readonly run: BackupRun }) {
       </td>
       <td>{run.nodeId === undefined ? 'Request' : `Node ${run.nodeId}`}</td>
       <td>{run.url}</td>
-      <td class="number">{duration(run.durationMs)}</td>
-      <td class="number">{run.size === undefined ? '–' : size(run.size)}</td>
-      <td class="number">{run.uploadedSize === undefined ? '–' : size(run.uploadedSize)}</td>
+      <NumberCells of={[duration(run.durationMs), size(run.size), size(run.uploadedSize)]} />
       <td class="prose">{run.error ?? run.backupId}</td>
     </tr>
   );

@@ -7,9 +7,8 @@ import { useSignal } from '@preact/signals';
 import { count, counted } from '../format/numbers.js';
 import { admin } from '../live/http.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
-import { Options } from '../parts/basics.js';
-import { Field, TextInput } from '../parts/field.js';
-import { numeric, Table } from '../parts/table.js';
+import { Checkbox, Field, Select, TextInput } from '../parts/field.js';
+import { NumberCells, numeric, Table } from '../parts/table.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 
@@ -43,12 +42,7 @@ export function AddPartitions({ watch, partitionsCount, isCompacted }: Partition
         <b>Most keys then go to another partition</b>, while their existing records stay where they are. A consumer can therefore
         get a key's new records before its old ones, and a Streams application that reads the topic no longer finds its state.
       </p>
-      {isCompacted && (
-        <label>
-          <input type="checkbox" onChange={(event) => (isForced.value = event.currentTarget.checked)} /> Add them, although this
-          topic is compacted and {growthRisk}
-        </label>
-      )}
+      {isCompacted && <Checkbox state={isForced}>Add them, although this topic is compacted and {growthRisk}</Checkbox>}
     </ActionDialog>
   );
 }
@@ -59,6 +53,7 @@ const trimKinds = {
   end: { name: 'All records', field: undefined, hint: '' },
 } as const;
 type TrimKind = keyof typeof trimKinds;
+const kindOptions = Object.entries(trimKinds).map(([value, { name }]) => [value, name] as const);
 
 function parseBefore(kind: TrimKind, text: string): AdminRequest<'trimTopic'>['before'] {
   if (kind === 'end') return kind;
@@ -113,15 +108,14 @@ export function TrimTopic({ watch, partitionsCount }: PartitionsProps) {
     >
       <div class="pair">
         <Field label="Partition">
-          <select value={partition} onChange={(event) => edit({ partition: event.currentTarget.value })}>
-            <option value="">All partitions</option>
-            <Options of={[...Array(partitionsCount).keys()]} />
-          </select>
+          <Select
+            of={[['', 'All partitions'], ...Array(partitionsCount).keys()]}
+            value={partition}
+            onChoice={(partition) => edit({ partition })}
+          />
         </Field>
         <Field label="Delete">
-          <select value={kind} onChange={(event) => edit({ kind: event.currentTarget.value as TrimKind, text: '' })}>
-            <Options of={Object.entries(trimKinds).map(([value, { name }]) => [value, name] as const)} />
-          </select>
+          <Select of={kindOptions} value={kind} onChoice={(kind: TrimKind) => edit({ kind, text: '' })} />
         </Field>
       </div>
       {field !== undefined && (
@@ -144,9 +138,7 @@ function TrimPreview({ partitions, total }: { readonly partitions: readonly Trim
             <th scope="row" class="number">
               {each.partition}
             </th>
-            <td class="number">{count(each.previousLogStart)}</td>
-            <td class="number">{count(each.logStart)}</td>
-            <td class="number">{count(trimmedCount(each))}</td>
+            <NumberCells of={[count(each.previousLogStart), count(each.logStart), count(trimmedCount(each))]} />
           </tr>
         ))}
       </Table>

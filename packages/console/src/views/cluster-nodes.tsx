@@ -2,16 +2,16 @@ import { type ClusterStatus, type NodeState, type NodeStatus, votersText } from 
 import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
 import { count, size } from '../format/numbers.js';
 import { duration } from '../format/times.js';
-import type { BalanceMonitor } from '../live/balance-monitor.js';
 import { Bar } from '../parts/basics.js';
-import { actionsColumn, numeric, Table } from '../parts/table.js';
+import { actionsColumn, NumberCells, numeric, TitledTable } from '../parts/table.js';
 import { hashOf } from '../route.js';
 import { useConsole } from './context.js';
 import { DrainButton, departureText } from './drain.js';
 
 interface NodesProps {
   readonly status: ClusterStatus;
-  readonly monitor: BalanceMonitor;
+  /** Lacks the nodes that have not responded. */
+  readonly usages: readonly NodeUsage[];
   onDrain(node: NodeStatus): void;
 }
 
@@ -21,13 +21,12 @@ const nodeStates: Readonly<Record<NodeState, readonly [text: string, kind: strin
   fenced: ['Down', 'bad'],
 };
 
-export function Nodes({ status, monitor, onDrain }: NodesProps) {
+export function Nodes({ status, usages, onDrain }: NodesProps) {
   const { nodes, counts, quorum } = status;
   const hasRacks = nodes.some(({ rack }) => rack !== undefined);
   return (
     <>
-      <h2>Nodes</h2>
-      <Table
+      <TitledTable
         label="Nodes"
         columns={[
           'Node',
@@ -40,9 +39,9 @@ export function Nodes({ status, monitor, onDrain }: NodesProps) {
         ]}
       >
         {nodes.map((node) => (
-          <NodeRow key={node.nodeId} status={status} monitor={monitor} onDrain={onDrain} node={node} hasRacks={hasRacks} />
+          <NodeRow key={node.nodeId} status={status} usages={usages} onDrain={onDrain} node={node} hasRacks={hasRacks} />
         ))}
-      </Table>
+      </TitledTable>
       {nodes.length === 1 && <p class="muted">This cluster has a single node, so each partition has one copy.</p>}
       {nodes.length > 1 && quorum && (
         <p class="muted">
@@ -59,20 +58,16 @@ export function Nodes({ status, monitor, onDrain }: NodesProps) {
   );
 }
 
-function NodeRow({
-  status,
-  monitor,
-  onDrain,
-  node,
-  hasRacks,
-}: NodesProps & { readonly node: NodeStatus; readonly hasRacks: boolean }) {
+type RowProps = NodesProps & { readonly node: NodeStatus; readonly hasRacks: boolean };
+
+function NodeRow({ status, usages, onDrain, node, hasRacks }: RowProps) {
   const isOwn = useConsole().link.nodeId.value === node.nodeId;
   const member = status.quorum?.members.find(({ nodeId }) => nodeId === node.nodeId);
   const role = member === undefined ? '–' : member.isVoter ? 'Voter' : 'Learner';
   // Only a controller can tell that a node is down.
   const isUnknown = status.controllerId === 0 && !isOwn && node.state !== 'fenced';
   const [text, kind] = isUnknown ? ['Unknown', 'connecting'] : nodeStates[node.state];
-  const usage = monitor.usageOf(node.nodeId);
+  const usage = usages.find(({ nodeId }) => nodeId === node.nodeId);
   return (
     <tr>
       <th scope="row">
@@ -86,9 +81,7 @@ function NodeRow({
       </td>
       <td>{node.nodeId === status.controllerId ? 'Controller' : role}</td>
       {hasRacks && <td>{node.rack ?? '–'}</td>}
-      <td class="number">{count(member?.lag)}</td>
-      <td class="number">{count(node.leaders)}</td>
-      <td class="number">{count(node.replicas)}</td>
+      <NumberCells of={[count(member?.lag), count(node.leaders), count(node.replicas)]} />
       <td class="number" title="Records that the node's followers lack">
         {count(usage?.replicationLag)}
       </td>
@@ -110,20 +103,17 @@ function Disk({ usage: { nodeId, diskSize, diskFree, diskHeadroom } }: { readonl
 export function Addresses({ nodes }: { readonly nodes: readonly NodeStatus[] }) {
   const ownId = useConsole().link.nodeId.value;
   return (
-    <>
-      <h2>Versions and addresses</h2>
-      <Table label="Versions and addresses" frame="fit" columns={['Node', 'Version', 'Gateway', 'Kafka', 'Peer']}>
-        {nodes.map(({ nodeId, state, version, gateway, kafka, peer }) => (
-          <tr key={nodeId}>
-            <th scope="row">{nodeId}</th>
-            <td>{version}</td>
-            <td>{nodeId === ownId || state === 'fenced' ? gateway : <ConsoleLink gateway={gateway} />}</td>
-            <td>{kafka.join(', ') || '–'}</td>
-            <td>{peer ?? '–'}</td>
-          </tr>
-        ))}
-      </Table>
-    </>
+    <TitledTable label="Versions and addresses" frame="fit" columns={['Node', 'Version', 'Gateway', 'Kafka', 'Peer']}>
+      {nodes.map(({ nodeId, state, version, gateway, kafka, peer }) => (
+        <tr key={nodeId}>
+          <th scope="row">{nodeId}</th>
+          <td>{version}</td>
+          <td>{nodeId === ownId || state === 'fenced' ? gateway : <ConsoleLink gateway={gateway} />}</td>
+          <td>{kafka.join(', ') || '–'}</td>
+          <td>{peer ?? '–'}</td>
+        </tr>
+      ))}
+    </TitledTable>
   );
 }
 

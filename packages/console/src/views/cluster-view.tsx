@@ -1,13 +1,11 @@
 import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import { type NodeScrubStatus, offsetsText } from '@millrace/protocol/admin/scrub';
-import { useSignal } from '@preact/signals';
-import { useEffect, useMemo } from 'preact/hooks';
 import { count } from '../format/numbers.js';
-import { BalanceMonitor } from '../live/balance-monitor.js';
+import { poll } from '../live/http.js';
 import { Fact, LoadStatus } from '../parts/basics.js';
 import { ReplicationCells, replicationHeadings } from '../parts/states.js';
-import { numeric, Table } from '../parts/table.js';
-import { hashOf } from '../route.js';
+import { LinkCell, NumberCells, numeric, TitledTable } from '../parts/table.js';
+import { DialogButton, useDialogFor } from './action-dialog.js';
 import { Addresses, Nodes } from './cluster-nodes.js';
 import { useConsole } from './context.js';
 import { DrainDialog } from './drain.js';
@@ -15,33 +13,30 @@ import { DriveProblems, Drives } from './drives.js';
 import { useVerdict } from './health.js';
 import { Reassignments } from './reassignments.js';
 import { RebalanceDialog, RunningRebalance } from './rebalance.js';
+import { useFollowed } from './use-loaded.js';
 
 function DamagedReplicas({ nodes }: { readonly nodes: readonly NodeScrubStatus[] }) {
   const rows = nodes.flatMap(({ nodeId, status }) => (status?.damaged ?? []).map((replica) => ({ nodeId, ...replica })));
   if (rows.length === 0) return null;
-  const total = scrubTotal(nodes, 'damagedCount');
+  const total = nodes.reduce((sum, { status }) => sum + (status?.damagedCount ?? 0), 0);
   return (
     <>
-      <h2>Damaged replicas</h2>
-      <Table
+      <TitledTable
         label="Damaged replicas"
         frame="fit"
         columns={['Topic', numeric('Partition', 'Node', 'First damaged offset'), 'State']}
       >
         {rows.map(({ topic, partition, nodeId, offset, file, state }) => (
           <tr key={`${topic}/${partition}/${nodeId}`}>
-            <th scope="row">
-              <a href={hashOf({ view: 'topic', topic, tab: 'partitions' })}>{topic}</a>
-            </th>
-            <td class="number">{partition}</td>
-            <td class="number">{nodeId}</td>
+            <LinkCell to={{ view: 'topic', topic, tab: 'partitions' }} text={topic} />
+            <NumberCells of={[partition, nodeId]} />
             <td class="number" title={file}>
               {offset === undefined ? 'all' : count(offset)}
             </td>
             <td>{state}</td>
           </tr>
         ))}
-      </Table>
+      </TitledTable>
       <p class="muted">
         {total > rows.length && `Showing ${count(rows.length)} of ${count(total)}. `}
         Damaged records are not served until another replica has restored them. Check the disks of these nodes.
@@ -67,18 +62,16 @@ function DroppedRecords({ nodes }: { readonly nodes: readonly NodeScrubStatus[] 
   if (rows.length === 0) return null;
   return (
     <>
-      <h2>Dropped records</h2>
-      <Table label="Dropped records" frame="fit" columns={['Topic', numeric('Partition', 'Node'), 'Offsets', 'File']}>
+      <TitledTable label="Dropped records" frame="fit" columns={['Topic', numeric('Partition', 'Node'), 'Offsets', 'File']}>
         {rows.map((file) => (
           <tr key={`${file.nodeId}/${file.path}`}>
             <th scope="row">{file.topic}</th>
-            <td class="number">{file.partition}</td>
-            <td class="number">{file.nodeId}</td>
+            <NumberCells of={[file.partition, file.nodeId]} />
             <td>{offsetsText(file)}</td>
             <td>{file.path}</td>
           </tr>
         ))}
-      </Table>
+      </TitledTable>
       <p class="muted">
         These records may have been acknowledged. Read each file on its node with <code>millrace log dump</code>, produce again
         what the topic lacks, and delete the file.
@@ -91,19 +84,24 @@ interface StatusProps {
   readonly status: ClusterStatus;
 }
 
+const progressIntervalMs = 1_000;
+/** Each poll makes every shard of every node list its replicas. */
+const usageIntervalMs = 3_000;
+
 export function ClusterView() {
   const app = useConsole();
   const status = app.cluster.status.value;
-  const monitor = useMemo(() => new BalanceMonitor(), []);
   // These requests need the same permission as the status, and the node audits each denial.
   const isAllowed = status.is === 'ready';
-  useEffect(() => (isAllowed ? monitor.start() : undefined), [monitor, isAllowed]);
-  const chosen = useSignal<NodeStatus | undefined>(undefined);
-  const onDrain = (node: NodeStatus) => {
-    chosen.value = node;
-    app.open('drain');
-  };
-  const rebalance = monitor.rebalance.value;
+  const usePolled = <T,>(load: () => Promise<T>, intervalMs: number) =>
+    useFollowed(isAllowed ? load : undefined, intervalMs, [isAllowed]);
+  const usage = usePolled(() => poll('describeUsage'), usageIntervalMs);
+  const drives = usePolled(() => poll('describeDrives'), usageIntervalMs);
+  const scrub = usePolled(() => poll('describeScrub'), usageIntervalMs);
+  const rebalance = usePolled(() => poll('describeRebalance'), progressIntervalMs);
+  const reassignments = usePolled(() => poll('listReassignments'), progressIntervalMs);
+  const [chosen, onDrain] = useDialogFor<NodeStatus>('drain');
+
   const mayRebalance = app.cluster.nodesCount.value > 1 && rebalance.is === 'ready' && !rebalance.value.isRunning;
   return (
     <section aria-labelledby="cluster-title">
@@ -111,11 +109,7 @@ export function ClusterView() {
         <h1 id="cluster-title">Cluster</h1>
         {status.is === 'ready' && <Health />}
         <span class="grow" />
-        {mayRebalance && (
-          <button type="button" onClick={() => app.open('rebalance')}>
-            Rebalance…
-          </button>
-        )}
+        {mayRebalance && <DialogButton dialog="rebalance" label="Rebalance…" />}
       </div>
       <LoadStatus loaded={status} what="cluster status" next="Retrying every second." />
       {status.is === 'ready' && (
@@ -125,24 +119,20 @@ export function ClusterView() {
           <LinkProblems status={status.value} />
           <DriveProblems problems={status.value.driveProblems} />
           <Facts status={status.value} />
-          <Nodes status={status.value} monitor={monitor} onDrain={onDrain} />
-          <Drives drives={monitor.drives} />
+          <Nodes status={status.value} usages={usage.is === 'ready' ? usage.value.nodes : []} onDrain={onDrain} />
+          <Drives drives={drives.is === 'ready' ? drives.value.drives : []} />
           {rebalance.is === 'ready' && rebalance.value.isRunning && <RunningRebalance status={rebalance.value} />}
-          <Reassignments loaded={monitor.reassignments.value} />
+          <Reassignments loaded={reassignments} />
           <Unhealthy status={status.value} />
-          <DamagedReplicas nodes={monitor.scrubs} />
-          <DroppedRecords nodes={monitor.scrubs} />
+          {scrub.is === 'ready' && <DamagedReplicas nodes={scrub.value.nodes} />}
+          {scrub.is === 'ready' && <DroppedRecords nodes={scrub.value.nodes} />}
           <Addresses nodes={status.value.nodes} />
         </>
       )}
       {app.dialog.value === 'rebalance' && <RebalanceDialog />}
-      {app.dialog.value === 'drain' && chosen.value && <DrainDialog node={chosen.value} />}
+      {chosen && <DrainDialog node={chosen} />}
     </section>
   );
-}
-
-function scrubTotal(nodes: readonly NodeScrubStatus[], key: 'damagedCount' | 'droppedCount'): number {
-  return nodes.reduce((sum, { status }) => sum + (status?.[key] ?? 0), 0);
 }
 
 function Health() {
@@ -195,23 +185,20 @@ function Unhealthy({ status: { unhealthy, counts } }: StatusProps) {
   const hasReasons = unhealthy.some(({ reason }) => reason !== undefined);
   return (
     <>
-      <h2>Unhealthy partitions</h2>
-      <Table
+      <TitledTable
         label="Unhealthy partitions"
         frame="fit"
         columns={['Topic', numeric('Partition'), replicationHeadings, hasReasons && 'Why offline']}
       >
         {unhealthy.map((row) => (
           <tr key={`${row.topic}/${row.partition}`}>
-            <th scope="row">
-              <a href={hashOf({ view: 'topic', topic: row.topic, tab: 'partitions' })}>{row.topic}</a>
-            </th>
+            <LinkCell to={{ view: 'topic', topic: row.topic, tab: 'partitions' }} text={row.topic} />
             <td class="number">{row.partition}</td>
             <ReplicationCells status={row} />
             {hasReasons && <td>{row.reason}</td>}
           </tr>
         ))}
-      </Table>
+      </TitledTable>
       {total > unhealthy.length && (
         <p class="muted">
           Showing the worst {count(unhealthy.length)} of {count(total)}.

@@ -1,8 +1,7 @@
 import { type TopicKind, topicKinds } from '@millrace/protocol/topic-kinds';
 import { useSignal } from '@preact/signals';
-import { parseTopicForm, type TopicForm } from '../forms/new-topic.js';
-import { Options } from '../parts/basics.js';
-import { Field, TextInput } from '../parts/field.js';
+import { type FieldError, parseTopicForm, type TopicForm } from '../forms/new-topic.js';
+import { Field, Select, TextInput } from '../parts/field.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 
@@ -22,7 +21,7 @@ export function CreateTopic() {
     durability: 'fsync',
     settings: '',
   });
-  const problem = useSignal<{ readonly field: keyof TopicForm; readonly why: string } | undefined>(undefined);
+  const problem = useSignal<FieldError | undefined>(undefined);
   const nodesCount = app.cluster.nodesCount.value;
   const set = (change: Partial<TopicForm>) => {
     form.value = { ...form.value, ...change };
@@ -52,9 +51,7 @@ export function CreateTopic() {
         <TextInput value={form.value.name} onText={(input) => set({ name: input })} />
       </Field>
       <Field label="Kind" hint={kindHints[form.value.kind]}>
-        <select value={form.value.kind} onChange={(event) => set({ kind: event.currentTarget.value as TopicKind })}>
-          <Options of={topicKinds} />
-        </select>
+        <Select of={topicKinds} value={form.value.kind} onChoice={(kind: TopicKind) => set({ kind })} />
       </Field>
       <Field label="Partitions" problem={errorFor('partitions')} hint={partitionsHint}>
         <TextInput inputMode="numeric" value={form.value.partitions} onText={(input) => set({ partitions: input })} />
@@ -79,13 +76,11 @@ export function CreateTopic() {
         label="Durability"
         hint="fsync: a write is acknowledged after it is synced to disk. buffered: acknowledged from the page cache, as in Kafka."
       >
-        <select
+        <Select
+          of={['fsync', 'buffered']}
           value={form.value.durability}
-          onChange={(event) => set({ durability: event.currentTarget.value === 'buffered' ? 'buffered' : 'fsync' })}
-        >
-          <option value="fsync">fsync</option>
-          <option value="buffered">buffered</option>
-        </select>
+          onChoice={(durability: TopicForm['durability']) => set({ durability })}
+        />
       </Field>
       <Field
         label="Settings"

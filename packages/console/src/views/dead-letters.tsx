@@ -12,7 +12,7 @@ import { count, counted } from '../format/numbers.js';
 import { dateTime } from '../format/times.js';
 import { LoadStatus } from '../parts/basics.js';
 import { numeric, Table } from '../parts/table.js';
-import { ActionDialog } from './action-dialog.js';
+import { ActionDialog, DialogButton } from './action-dialog.js';
 import { useConsole } from './context.js';
 import { RecordLink } from './record-context.js';
 import { useLoaded } from './use-loaded.js';
@@ -101,9 +101,7 @@ export function DeadLetters({ client, status, topic }: DeadLettersProps) {
         <button type="button" disabled={unsent.length === 0} onClick={() => choose(unsent, true)}>
           Select all shown
         </button>
-        <button type="button" disabled={chosen.value.size === 0} onClick={() => app.open('resend')}>
-          Send again…
-        </button>
+        <DialogButton dialog="resend" label="Send again…" disabled={chosen.value.size === 0} />
       </div>
       <LoadStatus loaded={loaded} what="dead letters" />
       {loaded.is === 'ready' && letters.length === 0 && olderCount === 0 && <p class="muted">This queue has no dead letters.</p>}

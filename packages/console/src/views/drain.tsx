@@ -2,7 +2,6 @@ import type { NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import { counted } from '../format/numbers.js';
 import { throttleField } from '../forms/throttle.js';
 import { admin } from '../live/http.js';
-import { messageOf } from '../live/loaded.js';
 import { ThrottleField } from '../parts/field.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
@@ -16,13 +15,8 @@ export function DrainButton({ node, onDrain }: { readonly node: NodeStatus; onDr
   const app = useConsole();
   const { nodeId, departure } = node;
   const what = departure === 'removing' ? 'removal' : 'drain';
-  const undo = () =>
-    admin()
-      .undoDrain({ node: nodeId })
-      .then(
-        () => app.notify(`Node ${nodeId} takes replicas again. A rebalance gives it its share.`),
-        (error) => app.notify(`Failed to undo the ${what} of node ${nodeId}: ${messageOf(error)}`),
-      );
+  const outcome = `Node ${nodeId} takes replicas again. A rebalance gives it its share.`;
+  const undo = () => app.report(admin().undoDrain({ node: nodeId }), `undo the ${what} of node ${nodeId}`, outcome);
   return departure === undefined ? (
     <button type="button" aria-label={`Drain node ${nodeId}`} onClick={() => onDrain(node)}>
       Drain…

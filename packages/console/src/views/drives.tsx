@@ -1,12 +1,10 @@
 import type { DriveState } from '@millrace/protocol/admin/cluster-status';
 import type { DriveDescription } from '@millrace/protocol/admin/generated/api';
-import { useSignal } from '@preact/signals';
 import { count, counted, size } from '../format/numbers.js';
 import { admin } from '../live/http.js';
-import { messageOf } from '../live/loaded.js';
 import { Bar } from '../parts/basics.js';
-import { actionsColumn, numeric, Table } from '../parts/table.js';
-import { ActionDialog } from './action-dialog.js';
+import { actionsColumn, numeric, TitledTable } from '../parts/table.js';
+import { ActionDialog, useDialogFor } from './action-dialog.js';
 import { useConsole } from './context.js';
 
 const driveStates: Readonly<Record<DriveState, readonly [text: string, kind: string]>> = {
@@ -36,33 +34,26 @@ export function DriveProblems({ problems = [] }: { readonly problems: readonly s
 
 /** The table is left out while every node has a single drive, because the table of nodes then says the same. */
 export function Drives({ drives }: { readonly drives: readonly DriveDescription[] }) {
-  const app = useConsole();
-  const chosen = useSignal<DriveDescription | undefined>(undefined);
+  const [chosen, onDrain] = useDialogFor<DriveDescription>('drain-drive');
   const hasOthers = (drive: DriveDescription) => drives.some((other) => other !== drive && other.nodeId === drive.nodeId);
-  const onDrain = (drive: DriveDescription) => {
-    chosen.value = drive;
-    app.open('drain-drive');
-  };
+
   return (
     <>
       {drives.some(hasOthers) && (
-        <>
-          <h2>Drives</h2>
-          <Table
-            label="Drives"
-            columns={['Node', 'Drive', 'State', numeric('Replicas', 'Leaving', 'Arriving', 'Data'), 'Space', actionsColumn]}
-          >
-            {drives.map((drive, index) => (
-              <DriveRow
-                key={`${nameOf(drive)} ${index}`}
-                drive={drive}
-                onDrain={hasOthers(drive) && drive.state !== 'removed' ? onDrain : undefined}
-              />
-            ))}
-          </Table>
-        </>
+        <TitledTable
+          label="Drives"
+          columns={['Node', 'Drive', 'State', numeric('Replicas', 'Leaving', 'Arriving', 'Data'), 'Space', actionsColumn]}
+        >
+          {drives.map((drive, index) => (
+            <DriveRow
+              key={`${nameOf(drive)} ${index}`}
+              drive={drive}
+              onDrain={hasOthers(drive) && drive.state !== 'removed' ? onDrain : undefined}
+            />
+          ))}
+        </TitledTable>
       )}
-      {app.dialog.value === 'drain-drive' && chosen.value && <DrainDialog drive={chosen.value} />}
+      {chosen && <DrainDialog drive={chosen} />}
     </>
   );
 }
@@ -79,13 +70,9 @@ function DriveRow({ drive, onDrain }: RowProps) {
   // The state of a node that does not respond is the last one that it reported.
   const isUnknown = dataSize === undefined && state === 'online';
   const isOpen = state === 'online' || state === 'full';
+  const outcome = `The drive ${nameOf(drive)} takes replicas again.`;
   const stop = () =>
-    admin()
-      .drainDrive({ nodeId, path, isDraining: false })
-      .then(
-        () => app.notify(`The drive ${nameOf(drive)} takes replicas again.`),
-        (error) => app.notify(`Failed to stop draining ${nameOf(drive)}: ${messageOf(error)}`),
-      );
+    app.report(admin().drainDrive({ nodeId, path, isDraining: false }), `stop draining ${nameOf(drive)}`, outcome);
   return (
     <tr>
       <th scope="row">{nodeId}</th>

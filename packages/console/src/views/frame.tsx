@@ -2,7 +2,8 @@ import { useEffect } from 'preact/hooks';
 import { ConnectorsView } from '../connect/connectors-view.js';
 import { isDenied } from '../live/loaded.js';
 import { Empty } from '../parts/basics.js';
-import { actionOf } from '../shortcuts.js';
+import { Dialog } from '../parts/dialog.js';
+import { actionOf, shortcuts } from '../shortcuts.js';
 import { AclsView } from './acls-view.js';
 import { BackupsView } from './backups-view.js';
 import { ConsoleLink } from './cluster-nodes.js';
@@ -19,7 +20,6 @@ import { Overview } from './overview.js';
 import { QuotasView } from './quotas-view.js';
 import { SchemasView } from './schemas-view.js';
 import { SettingsView } from './settings-view.js';
-import { Shortcuts } from './shortcuts-list.js';
 import { StreamsView } from './streams-view.js';
 import { SubjectView } from './subject-view.js';
 import { TopicView } from './topic-view.js';
@@ -182,5 +182,39 @@ function OtherConsoles() {
         <ConsoleLink key={nodeId} gateway={gateway} />
       ))}
     </p>
+  );
+}
+
+const keyTexts: Readonly<Record<string, string>> = { ' ': 'Space', ArrowDown: '↓', ArrowUp: '↑' };
+const scopeLabels = { topics: 'in the topic list', topic: 'in a topic', records: 'in the Records tab' } as const;
+
+function Shortcuts() {
+  const app = useConsole();
+  return (
+    <Dialog title="Keyboard shortcuts" onClose={() => app.close()}>
+      <table aria-label="Keyboard shortcuts">
+        <tbody>
+          {shortcuts.map(({ keys, description, where }) => (
+            <tr key={description}>
+              <th scope="row" class="keys">
+                {keys.map((key) => (
+                  <kbd key={key}>{keyTexts[key] ?? key}</kbd>
+                ))}
+              </th>
+              <td>
+                {description}
+                {where !== undefined && <small> {scopeLabels[where]}</small>}
+              </td>
+            </tr>
+          ))}
+          <tr>
+            <th scope="row" class="keys">
+              <kbd>Esc</kbd>
+            </th>
+            <td>Close the open dialog or panel</td>
+          </tr>
+        </tbody>
+      </table>
+    </Dialog>
   );
 }

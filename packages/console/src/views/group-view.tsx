@@ -1,16 +1,15 @@
 import type { Client, GroupStatus } from '@millrace/client';
 import { countJobs } from '@millrace/client/internal/core/queue/job-counts';
 import { assignmentText, ownersIn, totalLagOf } from '@millrace/protocol/admin/group-status';
-import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { count } from '../format/numbers.js';
 import { dateTime, duration } from '../format/times.js';
 import { GroupMonitor } from '../live/group-monitor.js';
 import { loading } from '../live/loaded.js';
 import { Empty, Fact, LoadStatus } from '../parts/basics.js';
-import { actionsColumn, numeric, Table } from '../parts/table.js';
+import { actionsColumn, NumberCells, numeric, TitledTable } from '../parts/table.js';
 import { hashOf } from '../route.js';
-import { ActionDialog } from './action-dialog.js';
+import { ActionDialog, DialogButton, useDialogFor } from './action-dialog.js';
 import { useConsole } from './context.js';
 import { DeadLetters } from './dead-letters.js';
 import { GroupProblems, GroupState } from './health.js';
@@ -59,12 +58,8 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
         {isActive && <span class="muted">Stop all members to reset or delete the group.</span>}
         {status && (
           <>
-            <button type="button" disabled={isActive} onClick={() => app.open('delete')}>
-              Delete group
-            </button>
-            <button type="button" class="main" disabled={isActive} onClick={() => app.open('reset')}>
-              Reset offsets
-            </button>
+            <DialogButton dialog="delete" label="Delete group" disabled={isActive} />
+            <DialogButton dialog="reset" label="Reset offsets" class="main" disabled={isActive} />
           </>
         )}
       </div>
@@ -132,8 +127,7 @@ function deadLetterLink({ deadLetterTopic: topic }: GroupStatus) {
 function Members({ status: { members } }: { readonly status: GroupStatus }) {
   return (
     <>
-      <h2>Members</h2>
-      <Table label="Members" columns={['Member', 'Client', 'Host', 'Partitions']}>
+      <TitledTable label="Members" columns={['Member', 'Client', 'Host', 'Partitions']}>
         {members.slice(0, rowsMax).map((member) => (
           <tr key={member.memberId}>
             <th scope="row">
@@ -145,7 +139,7 @@ function Members({ status: { members } }: { readonly status: GroupStatus }) {
             <td>{assignmentText(member) || '–'}</td>
           </tr>
         ))}
-      </Table>
+      </TitledTable>
       {members.length > rowsMax && <p class="muted">{`Showing ${rowsMax} of ${count(members.length)} members.`}</p>}
     </>
   );
@@ -158,20 +152,14 @@ interface PartitionsProps {
 }
 
 function Partitions({ client, status, watch }: PartitionsProps) {
-  const app = useConsole();
-  const skipTarget = useSignal<SkipTarget | undefined>(undefined);
-  const confirmSkip = (target: SkipTarget) => {
-    skipTarget.value = target;
-    app.open('skip');
-  };
+  const [skipTarget, confirmSkip] = useDialogFor<SkipTarget>('skip');
   const { partitions, type } = status;
   const ownersOf = ownersIn(status);
   const isCut = partitions.length > rowsMax;
   const shown = isCut ? [...partitions].sort((a, b) => (b.lag ?? 0) - (a.lag ?? 0)).slice(0, rowsMax) : partitions;
   return (
     <>
-      <h2>Partitions</h2>
-      <Table
+      <TitledTable
         label="Partitions"
         class="names"
         columns={[
@@ -193,8 +181,7 @@ function Partitions({ client, status, watch }: PartitionsProps) {
                 <a href={hashOf({ view: 'topic', topic, tab: 'partitions' })}>{topic}</a>
                 {standstillMs >= standstillMsMin && <small class="state warning">No progress for {duration(standstillMs)}</small>}
               </th>
-              <td class="number">{partition}</td>
-              <td class="number">{count(lag)}</td>
+              <NumberCells of={[partition, count(lag)]} />
               <td class="number">
                 {hasNext ? <RecordLink topic={topic} partition={partition} offset={offset} /> : count(offset)}
               </td>
@@ -218,11 +205,9 @@ function Partitions({ client, status, watch }: PartitionsProps) {
             </tr>
           );
         })}
-      </Table>
+      </TitledTable>
       {isCut && <p class="muted">{`Showing the ${rowsMax} of ${count(partitions.length)} partitions that lag most.`}</p>}
-      {app.dialog.value === 'skip' && skipTarget.value && (
-        <SkipRecord client={client} status={status} target={skipTarget.value} onSkipped={() => void watch.refresh()} />
-      )}
+      {skipTarget && <SkipRecord client={client} status={status} target={skipTarget} onSkipped={() => void watch.refresh()} />}
     </>
   );
 }

@@ -6,8 +6,7 @@ import { count } from '../format/numbers.js';
 import { GroupsMonitor } from '../live/groups-monitor.js';
 import { isDenied, loading } from '../live/loaded.js';
 import { Empty, LoadStatus } from '../parts/basics.js';
-import { numeric, Table } from '../parts/table.js';
-import { hashOf } from '../route.js';
+import { LinkCell, numeric, Table } from '../parts/table.js';
 import { useConsole } from './context.js';
 import { FilterField, FilterHint } from './filter.js';
 import { GroupState } from './health.js';
@@ -88,9 +87,7 @@ function GroupRow({ group, status }: { readonly group: GroupSummary; readonly st
   const topics = [...new Set(status?.partitions.map(({ topic }) => topic))];
   return (
     <tr>
-      <th scope="row">
-        <a href={hashOf({ view: 'group', groupId })}>{groupId}</a>
-      </th>
+      <LinkCell to={{ view: 'group', groupId }} text={groupId} />
       <td class="number">{count(totalLagOf(status?.partitions ?? []))}</td>
       <td>
         <GroupState groupId={groupId} state={state} />

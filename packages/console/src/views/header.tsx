@@ -1,6 +1,6 @@
 import type { ConnectionState } from '../live/gateway-connection.js';
 import { storedToken } from '../live/http.js';
-import { type Theme, themes } from '../live/theme.js';
+import type { Theme } from '../live/theme.js';
 import { Options } from '../parts/basics.js';
 import type { Route } from '../route.js';
 import { useConsole } from './context.js';
@@ -61,8 +61,8 @@ export function Header() {
       <Account />
       <label class="theme">
         <span class="hidden">Theme</span>
-        <select value={app.theme.theme.value} onChange={(event) => choose(event.currentTarget.value)}>
-          <Options of={themes.map((theme) => [theme, themeTexts[theme]] as const)} />
+        <select value={app.theme.theme.value} onChange={(event) => app.theme.choose(event.currentTarget.value as Theme)}>
+          <Options of={Object.entries(themeTexts)} />
         </select>
       </label>
       <button
@@ -76,11 +76,6 @@ export function Header() {
       </button>
     </header>
   );
-
-  function choose(value: string): void {
-    const theme = themes.find((one) => one === value);
-    if (theme !== undefined) app.theme.choose(theme);
-  }
 }
 
 /** A client that its certificate identifies has no token, so it cannot log out. */

@@ -6,8 +6,8 @@ import { count } from '../format/numbers.js';
 import { dateTime } from '../format/times.js';
 import type { Tail } from '../live/tail.js';
 import { Diff } from '../parts/json.js';
-import { hashOf } from '../route.js';
 import type { RecordRow } from '../tail/row.js';
+import { RecordLink } from './record-context.js';
 import { EmptyList } from './record-list.js';
 
 /** Only this many lines of a value are compared, because a comparison takes quadratic time. */
@@ -31,15 +31,13 @@ export function KeyHistory({ tail }: { readonly tail: Tail }) {
   );
 }
 
-function Version({
-  tail,
-  row,
-  previous,
-}: {
+interface VersionProps {
   readonly tail: Tail;
   readonly row: RecordRow;
   readonly previous: RecordRow | undefined;
-}) {
+}
+
+function Version({ tail, row, previous }: VersionProps) {
   const [before, after] = [previous, row].map((each) => each && tail.decoder.shown(each, 'value')?.json);
   const { lines, isCut } = useMemo(() => {
     const older = previous ? linesOf(previous, before) : [];
@@ -48,14 +46,14 @@ function Version({
     const compared = diffLines((previous ? older : newer).slice(0, linesMax), newer.slice(0, linesMax));
     return { lines: previous ? nearChanges(compared) : compared, isCut };
   }, [row, previous, before, after]);
-  const query = { partition: String(row.partition), offset: String(row.offset) };
+
   return (
     <article>
       <p>
         <strong>{dateTime(row.timestamp)}</strong>{' '}
-        <a href={hashOf({ view: 'topic', topic: tail.topic, tab: 'records', query })}>
+        <RecordLink topic={tail.topic} partition={row.partition} offset={row.offset}>
           {`partition ${row.partition}, offset ${count(row.offset)}`}
-        </a>
+        </RecordLink>
       </p>
       {row.value.bytes === null ? (
         <p class="muted">Deleted: the record has no value.</p>

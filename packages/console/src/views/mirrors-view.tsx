@@ -1,12 +1,9 @@
 import { type CutOver, type MirrorState, type MirrorStatus, problemText } from '@millrace/protocol/admin/mirror';
-import { useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
 import { count } from '../format/numbers.js';
-import { follow, poll } from '../live/http.js';
-import { type Loaded, loading } from '../live/loaded.js';
+import { poll } from '../live/http.js';
 import { Empty, Fact, LoadStatus } from '../parts/basics.js';
-import { numeric, Table } from '../parts/table.js';
-import { hashOf } from '../route.js';
+import { LinkCell, NumberCells, numeric, Table } from '../parts/table.js';
+import { useFollowed } from './use-loaded.js';
 
 /** Each request makes a node read the source's groups, ACLs and schemas. */
 const pollIntervalMs = 5_000;
@@ -20,9 +17,7 @@ async function loadMirrors(): Promise<readonly MirrorStatus[]> {
 }
 
 export function MirrorsView() {
-  const mirrors = useSignal<Loaded<readonly MirrorStatus[]>>(loading);
-  useEffect(() => follow(loadMirrors, pollIntervalMs, mirrors), []);
-  const loaded = mirrors.value;
+  const loaded = useFollowed(loadMirrors, pollIntervalMs);
   return (
     <section aria-labelledby="mirrors-title">
       <div class="bar">
@@ -111,9 +106,7 @@ function Partitions({ mirror }: { readonly mirror: MirrorStatus }) {
     >
       {mirror.partitions.map(({ topic, partition, position, sourceEnd, lag, isStopped, isPending }) => (
         <tr key={`${topic}-${partition}`}>
-          <th scope="row">
-            <a href={hashOf({ view: 'topic', topic, tab: 'partitions' })}>{topic}</a>
-          </th>
+          <LinkCell to={{ view: 'topic', topic, tab: 'partitions' }} text={topic} />
           <td>
             {isStopped ? (
               <span class="state bad">stopped</span>
@@ -123,10 +116,7 @@ function Partitions({ mirror }: { readonly mirror: MirrorStatus }) {
               <State state={mirror.state} />
             )}
           </td>
-          <td class="number">{partition}</td>
-          <td class="number">{count(position)}</td>
-          <td class="number">{count(sourceEnd)}</td>
-          <td class="number">{count(lag)}</td>
+          <NumberCells of={[partition, count(position), count(sourceEnd), count(lag)]} />
         </tr>
       ))}
     </Table>

@@ -5,7 +5,8 @@ import type { TopicMonitor } from '../live/topic-monitor.js';
 import type { UsageRow } from '../metrics/usage.js';
 import { Fact, Loading, LoadStatus } from '../parts/basics.js';
 import { ReplicationCells, replicationHeadings } from '../parts/states.js';
-import { numeric, Table } from '../parts/table.js';
+import { NumberCells, numeric, Table } from '../parts/table.js';
+import { DialogButton } from './action-dialog.js';
 import { AddPartitions, TrimTopic } from './change-partitions.js';
 import { useConsole } from './context.js';
 import { TopicChart } from './history-charts.js';
@@ -14,16 +15,15 @@ const shownMax = 1_000;
 
 export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
   const app = useConsole();
-  const { cluster } = app;
+
   const details = watch.details.value;
   const usage = watch.usage.value;
   if (details.is === 'failed') return <LoadStatus loaded={details} what="topic" next="Retrying automatically." />;
   if (details.is === 'loading' || usage === undefined) return <Loading what="partitions" />;
   const { partitions, replicationFactor, minInSyncReplicas, durability, topicId, health, kind } = details.value;
-  const showsReplication = cluster.nodesCount.value > 1 || health !== 'healthy';
+  const showsReplication = app.cluster.nodesCount.value > 1 || health !== 'healthy';
   const rows = new Map(usage.partitions.map((row) => [row.partition, row]));
-  const followers = new Map(details.value.usage.map((row) => [row.partition, row.followers]));
-  const compactions = new Map(details.value.usage.map((row) => [row.partition, row.compaction]));
+  const reports = new Map(details.value.usage.map((row) => [row.partition, row]));
   const isCompacted = details.value.usage.some((row) => row.compaction !== undefined);
   const tierings = new Map(details.value.usage.flatMap((row) => (row.tiering ? [[row.partition, row.tiering] as const] : [])));
   const indexSizes = details.value.usage.flatMap((row) => row.keyIndexSize ?? []);
@@ -42,14 +42,8 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
       </dl>
       {!isInternalTopic(watch.name) && (
         <div class="bar">
-          {kind !== 'state' && (
-            <button type="button" onClick={() => app.open('add')}>
-              Add partitions
-            </button>
-          )}
-          <button type="button" onClick={() => app.open('trim')}>
-            Trim records
-          </button>
+          {kind !== 'state' && <DialogButton dialog="add" label="Add partitions" />}
+          <DialogButton dialog="trim" label="Trim records" />
         </div>
       )}
       {app.dialog.value === 'add' && (
@@ -84,12 +78,12 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
             {showsReplication && (
               <>
                 <ReplicationCells status={status} />
-                <td>{lagText(status, followers.get(status.partition))}</td>
+                <td>{lagText(status, reports.get(status.partition)?.followers)}</td>
               </>
             )}
             <UsageCells row={rows.get(status.partition)} />
             <td class="number">{count(status.leaderEpoch)}</td>
-            {isCompacted && <CompactionCells state={compactions.get(status.partition)} />}
+            {isCompacted && <CompactionCells state={reports.get(status.partition)?.compaction} />}
             {tierings.size > 0 && <TieringCells state={tierings.get(status.partition)} />}
           </tr>
         ))}
@@ -115,18 +109,8 @@ function lagText({ leaderId, replicas }: PartitionDescription, followers: Partit
 
 /** `row` is undefined while the partition has no leader that responds. */
 function UsageCells({ row }: { readonly row: UsageRow | undefined }) {
-  const unknown = Number.NaN;
-  return (
-    <>
-      <td class="number">{count(row?.logStartOffset ?? unknown)}</td>
-      <td class="number">{count(row?.highWatermark ?? unknown)}</td>
-      <td class="number">{count(row?.lastStableOffset ?? unknown)}</td>
-      <td class="number">{count(row?.records ?? unknown)}</td>
-      <td class="number">{recordRate(row?.recordRate)}</td>
-      <td class="number">{size(row?.size ?? unknown)}</td>
-      <td class="number">{count(row?.segments ?? unknown)}</td>
-    </>
-  );
+  const counts = [row?.logStartOffset, row?.highWatermark, row?.lastStableOffset, row?.records].map((value) => count(value));
+  return <NumberCells of={[...counts, recordRate(row?.recordRate), size(row?.size), count(row?.segments)]} />;
 }
 
 function TieringFacts({ states }: { readonly states: readonly NonNullable<PartitionUsage['tiering']>[] }) {
@@ -139,23 +123,10 @@ function TieringFacts({ states }: { readonly states: readonly NonNullable<Partit
 }
 
 function TieringCells({ state }: { readonly state: PartitionUsage['tiering'] }) {
-  return (
-    <>
-      <td class="number">{count(state?.localStartOffset)}</td>
-      <td class="number">{size(state?.remoteSize)}</td>
-      <td class="number">{size(state?.uploadLagSize)}</td>
-    </>
-  );
+  return <NumberCells of={[count(state?.localStartOffset), size(state?.remoteSize), size(state?.uploadLagSize)]} />;
 }
 
 function CompactionCells({ state }: { readonly state: PartitionUsage['compaction'] }) {
-  return (
-    <>
-      <td class="number">{count(state?.cleanedOffset)}</td>
-      <td class="number">
-        {size(state?.dirtySize)}
-        {state?.isUncleanable && ' (compaction failed)'}
-      </td>
-    </>
-  );
+  const failure = state?.isUncleanable ? ' (compaction failed)' : '';
+  return <NumberCells of={[count(state?.cleanedOffset), size(state?.dirtySize) + failure]} />;
 }

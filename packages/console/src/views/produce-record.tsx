@@ -2,14 +2,12 @@ import type { Client } from '@millrace/client';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
 import { count } from '../format/numbers.js';
-import { type Encoding, parseRecordForm, type RecordForm } from '../forms/new-record.js';
+import { type Encoding, type HeaderForm, parseRecordForm, type RecordForm } from '../forms/new-record.js';
 import { messageOf } from '../live/loaded.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
-import { Options } from '../parts/basics.js';
 import { Dialog } from '../parts/dialog.js';
-import { Field, TextInput } from '../parts/field.js';
+import { Field, Select, TextInput } from '../parts/field.js';
 import { useConsole } from './context.js';
-import { HeaderFields } from './header-fields.js';
 
 const encodings: readonly (readonly [Encoding, string])[] = [
   ['text', 'Text'],
@@ -60,7 +58,7 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
   };
 
   const details = watch.details.value;
-  const partitions = details.is === 'ready' ? details.value.partitions : [];
+  const partitions = details.is === 'ready' ? details.value.partitions.map(({ partition }) => partition) : [];
   return (
     <Dialog title="Produce record" onClose={() => app.close()}>
       <form
@@ -86,20 +84,14 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
         </Field>
         <div class="pair">
           <Field label="Value format">
-            <select
-              value={form.value.encoding}
-              onChange={(event) =>
-                set({ encoding: encodings.find(([name]) => name === event.currentTarget.value)?.[0] ?? 'text' })
-              }
-            >
-              <Options of={encodings} />
-            </select>
+            <Select of={encodings} value={form.value.encoding} onChoice={(encoding: Encoding) => set({ encoding })} />
           </Field>
           <Field label="Partition">
-            <select value={form.value.partition} onChange={(event) => set({ partition: event.currentTarget.value })}>
-              <option value="">Automatic</option>
-              <Options of={partitions.map(({ partition }) => partition)} />
-            </select>
+            <Select
+              of={[['', 'Automatic'], ...partitions]}
+              value={form.value.partition}
+              onChoice={(partition) => set({ partition })}
+            />
           </Field>
         </div>
         <label>
@@ -130,5 +122,56 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
         </div>
       </form>
     </Dialog>
+  );
+}
+
+interface HeaderFieldsProps {
+  readonly headers: readonly HeaderForm[];
+  readonly problem: string | undefined;
+  readonly onChange: (headers: readonly HeaderForm[]) => void;
+}
+
+const headersMax = 100;
+
+function HeaderFields({ headers, problem, onChange }: HeaderFieldsProps) {
+  const change = (at: number, part: Partial<HeaderForm>) =>
+    onChange(headers.map((header, index) => (index === at ? { ...header, ...part } : header)));
+  return (
+    <fieldset class={problem === undefined ? 'headers' : 'headers wrong'}>
+      <legend>Headers</legend>
+      {headers.map((header, index) => (
+        // Headers have no stable identity other than their index.
+        <div class="header-row" key={index}>
+          <TextInput
+            aria-label={`Name of header ${index + 1}`}
+            placeholder="Name"
+            value={header.name}
+            onText={(input) => change(index, { name: input })}
+          />
+          <TextInput
+            aria-label={`Value of header ${index + 1}`}
+            placeholder="Value"
+            value={header.value}
+            onText={(input) => change(index, { value: input })}
+          />
+          <button
+            type="button"
+            class="quiet"
+            aria-label={`Remove header ${index + 1}`}
+            onClick={() => onChange(headers.filter((_, other) => other !== index))}
+          >
+            ✕
+          </button>
+        </div>
+      ))}
+      <button
+        type="button"
+        disabled={headers.length >= headersMax}
+        onClick={() => onChange([...headers, { name: '', value: '' }])}
+      >
+        Add header
+      </button>
+      {problem !== undefined && <small role="alert">{problem}</small>}
+    </fieldset>
   );
 }

@@ -3,8 +3,7 @@ import { type QuotaEntity, type QuotaName, quotaNames } from '@millrace/protocol
 import { useSignal } from '@preact/signals';
 import { count, sizeRate } from '../format/numbers.js';
 import { admin, poll } from '../live/http.js';
-import { Options } from '../parts/basics.js';
-import { Field } from '../parts/field.js';
+import { Field, Select } from '../parts/field.js';
 import { SecurityList } from './security-list.js';
 
 /** One quota of one entity. */
@@ -96,9 +95,7 @@ function QuotaFields() {
     <>
       <div class="pair">
         <Field label="Quota" hint="It also applies to super users.">
-          <select name="quota" onChange={(event) => (quota.value = event.currentTarget.value as QuotaName)}>
-            <Options of={quotaNames} />
-          </select>
+          <Select name="quota" of={quotaNames} onChoice={(name: QuotaName) => (quota.value = name)} />
         </Field>
         <Field label="Limit on each node" hint={kinds[quota.value].hint}>
           <input type="text" name="limit" autocomplete="off" spellcheck={false} required />

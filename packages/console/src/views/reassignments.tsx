@@ -4,8 +4,7 @@ import { count, counted, size, sizeRate } from '../format/numbers.js';
 import { admin } from '../live/http.js';
 import type { Loaded } from '../live/loaded.js';
 import { Bar } from '../parts/basics.js';
-import { actionsColumn, numeric, Table } from '../parts/table.js';
-import { hashOf } from '../route.js';
+import { actionsColumn, LinkCell, numeric, Table } from '../parts/table.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 
@@ -62,9 +61,7 @@ function Row({ row, onCancel }: { readonly row: ReassignmentProgress; onCancel()
   const { topic, partition, original, target, catchingUp, copiedBytes, totalBytes, throttle } = row;
   return (
     <tr>
-      <th scope="row">
-        <a href={hashOf({ view: 'topic', topic, tab: 'partitions' })}>{topic}</a>
-      </th>
+      <LinkCell to={{ view: 'topic', topic, tab: 'partitions' }} text={topic} />
       <td class="number">{partition}</td>
       <td>{original.join(', ')}</td>
       <td>{target.join(', ')}</td>

@@ -10,10 +10,10 @@ import { useEffect } from 'preact/hooks';
 import { count, counted, size, sizeRate } from '../format/numbers.js';
 import { throttleField } from '../forms/throttle.js';
 import { admin } from '../live/http.js';
-import { type Loaded, loadFailure, loading, messageOf, ready } from '../live/loaded.js';
+import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { Bar, Fact } from '../parts/basics.js';
 import { ThrottleField } from '../parts/field.js';
-import { numeric, Table } from '../parts/table.js';
+import { NumberCells, numeric, Table } from '../parts/table.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 
@@ -21,14 +21,10 @@ import { useConsole } from './context.js';
 export function RebalanceDialog() {
   const app = useConsole();
   const loaded = useSignal<Loaded<RebalancePreview>>(loading);
-  useEffect(() => {
-    void admin()
-      .planRebalance()
-      .then(ready, loadFailure)
-      .then((plan) => {
-        loaded.value = plan;
-      });
-  }, [loaded]);
+  const load = async () => {
+    loaded.value = await admin().planRebalance().then(ready, loadFailure);
+  };
+  useEffect(() => void load(), []);
   const start = async (field: (name: string) => string) => {
     await admin().startRebalance(throttleField(field('throttle')));
     app.close('The rebalance has started.');
@@ -61,9 +57,7 @@ function Plan({ plan: { nodes, excluded, movesCount, copiesCount, copySize } }: 
         {nodes.map((node) => (
           <tr key={node.nodeId}>
             <th scope="row">{node.nodeId}</th>
-            <td class="number">{change(node, 'replicas', count)}</td>
-            <td class="number">{change(node, 'leaders', count)}</td>
-            <td class="number">{change(node, 'size', size)}</td>
+            <NumberCells of={[change(node, 'replicas', count), change(node, 'leaders', count), change(node, 'size', size)]} />
           </tr>
         ))}
       </Table>
@@ -82,13 +76,8 @@ function change({ before, after }: PlannedNode, key: keyof NodeShare, format: (v
 
 export function RunningRebalance({ status: { progress, throttle } }: { readonly status: RebalanceStatus }) {
   const app = useConsole();
-  const stop = () =>
-    admin()
-      .stopRebalance()
-      .then(
-        () => app.notify('No further moves will start. Those in progress continue.'),
-        (error) => app.notify(`Failed to stop the rebalance: ${messageOf(error)}`),
-      );
+  const outcome = 'No further moves will start. Those in progress continue.';
+  const stop = () => app.report(admin().stopRebalance(), 'stop the rebalance', outcome);
   return (
     <>
       <div class="bar">

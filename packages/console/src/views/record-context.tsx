@@ -10,7 +10,7 @@ import { quickAdmin } from '../live/http.js';
 import type { Loaded } from '../live/loaded.js';
 import { registry } from '../live/schemas.js';
 import { Empty, Fact, LoadStatus } from '../parts/basics.js';
-import { numeric, Table } from '../parts/table.js';
+import { LinkCell, numeric, Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
 import type { RecordRow } from '../tail/row.js';
 import { GroupState } from './health.js';
@@ -92,10 +92,6 @@ export function MissingGroups({ mayHideGroups, omittedCount = 0 }: Partial<Topic
   );
 }
 
-function GroupLink({ groupId }: { readonly groupId: string }) {
-  return <a href={hashOf({ view: 'group', groupId })}>{groupId}</a>;
-}
-
 /** Returns a group's progress relative to a record, and the class of its state. */
 function progressOf({ type, offset: committed }: TopicGroup, offset: number): readonly [text: string, kind: string] {
   if (committed === undefined) return ['No offset in this partition', ''];
@@ -122,9 +118,7 @@ export function RecordGroups({ topic, partition, offset }: RecordPlace) {
               const [text, kind] = progressOf(group, offset);
               return (
                 <tr key={group.groupId}>
-                  <th scope="row">
-                    <GroupLink groupId={group.groupId} />
-                  </th>
+                  <LinkCell to={{ view: 'group', groupId: group.groupId }} text={group.groupId} />
                   <td>
                     <span class={`state ${kind}`}>{text}</span>
                   </td>
@@ -157,9 +151,7 @@ export function GroupsTab({ topic }: { readonly topic: string }) {
             .sort((a, b) => (b.lag ?? -1) - (a.lag ?? -1))
             .map(({ groupId, lag = Number.NaN, state, type }) => (
               <tr key={groupId}>
-                <th scope="row">
-                  <GroupLink groupId={groupId} />
-                </th>
+                <LinkCell to={{ view: 'group', groupId }} text={groupId} />
                 <td class="number">{count(lag)}</td>
                 <td>
                   <GroupState groupId={groupId} state={state} />

@@ -8,7 +8,8 @@ import type { Tail } from '../live/tail.js';
 import { Empty } from '../parts/basics.js';
 import { rangeOf, scrollToRow, type Viewport } from '../tail/range.js';
 import type { SelectedRecord } from '../tail/row.js';
-import { useActions, useConsole } from './context.js';
+import { DialogButton } from './action-dialog.js';
+import { useActions } from './context.js';
 import { lineId, RecordLine, rowHeight } from './record-line.js';
 
 interface RecordListProps {
@@ -142,7 +143,6 @@ export function RecordList({ tail, selected, isFollowing }: RecordListProps) {
 }
 
 export function EmptyList({ tail }: { readonly tail: Tail }) {
-  const app = useConsole();
   const { phase } = tail.reading.value;
   const filter = tail.view.value.query;
   if (phase.name === 'opening') return <Empty title="Opening…" />;
@@ -160,9 +160,7 @@ export function EmptyList({ tail }: { readonly tail: Tail }) {
       <p>New records appear here as they are produced.</p>
       {filter === '' && !isInternalTopic(tail.topic) && (
         <p>
-          <button type="button" onClick={() => app.open('produce')}>
-            Produce record
-          </button>
+          <DialogButton dialog="produce" label="Produce record" />
         </p>
       )}
     </Empty>

@@ -50,7 +50,7 @@ export function RecordsTab({ client, watch }: { readonly client: Client; readonl
     awaitsRecord.current = typeof at === 'object' && 'offset' in at && partition !== undefined && query === '';
   };
   useLayoutEffect(open, [tail, view]);
-  useEffect(() => () => tail.close(), [tail]);
+  useEffect(() => () => tail.stop(), [tail]);
   useEffect(
     () =>
       tail.renderVersion.subscribe(() => {

@@ -2,9 +2,8 @@ import type { Client, GroupReset, GroupStatus, OffsetChange } from '@millrace/cl
 import { useSignal } from '@preact/signals';
 import { count } from '../format/numbers.js';
 import { parseResetTarget, type ResetKind } from '../forms/reset-target.js';
-import { Options } from '../parts/basics.js';
-import { Field, TextInput } from '../parts/field.js';
-import { numeric, Table } from '../parts/table.js';
+import { Field, Select, TextInput } from '../parts/field.js';
+import { NumberCells, numeric, Table } from '../parts/table.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 
@@ -15,6 +14,7 @@ const kinds: Readonly<Record<ResetKind, { readonly name: string; readonly field?
   time: { name: 'A time', field: 'Time', hint: 'Such as 14:30, 2026-01-31 14:30:05 or 15m (ago), in local time.' },
   shift: { name: 'A shift', field: 'Records', hint: 'Negative to go back, positive to skip records.' },
 };
+const kindOptions = Object.entries(kinds).map(([value, { name }]) => [value, name] as const);
 const rowsMax = 200;
 
 interface ResetProps {
@@ -31,6 +31,7 @@ export function ResetOffsets({ client, status: { groupId, partitions }, onReset 
   const problem = useSignal<string | undefined>(undefined);
   const { kind, text, topic } = form.value;
   const { field, hint = '' } = kinds[kind];
+  const topics = new Set(partitions.map((each) => each.topic));
 
   const edit = (change: Partial<typeof form.value>) => {
     form.value = { ...form.value, ...change };
@@ -65,15 +66,10 @@ export function ResetOffsets({ client, status: { groupId, partitions }, onReset 
     >
       <div class="pair">
         <Field label="Topic">
-          <select value={topic} onChange={(event) => edit({ topic: event.currentTarget.value })}>
-            <option value="">All topics</option>
-            <Options of={[...new Set(partitions.map((each) => each.topic))]} />
-          </select>
+          <Select of={[['', 'All topics'], ...topics]} value={topic} onChoice={(topic) => edit({ topic })} />
         </Field>
         <Field label="Reset to">
-          <select value={kind} onChange={(event) => edit({ kind: event.currentTarget.value as ResetKind, text: '' })}>
-            <Options of={Object.entries(kinds).map(([value, { name }]) => [value, name] as const)} />
-          </select>
+          <Select of={kindOptions} value={kind} onChoice={(kind: ResetKind) => edit({ kind, text: '' })} />
         </Field>
       </div>
       {field !== undefined && (
@@ -93,9 +89,7 @@ function Changes({ changes }: { readonly changes: readonly OffsetChange[] }) {
         {changes.slice(0, rowsMax).map(({ topic, partition, before = Number.NaN, after }) => (
           <tr key={`${topic} ${partition}`}>
             <th scope="row">{`${topic}-${partition}`}</th>
-            <td class="number">{count(before)}</td>
-            <td class="number">{count(after)}</td>
-            <td class="number">{`${after > before ? '+' : ''}${count(after - before)}`}</td>
+            <NumberCells of={[count(before), count(after), `${after > before ? '+' : ''}${count(after - before)}`]} />
           </tr>
         ))}
       </Table>

@@ -2,8 +2,7 @@ import { formatNames } from '@millrace/client/internal/registry/display';
 import { useSignal } from '@preact/signals';
 import { registry } from '../live/schemas.js';
 import { Empty, LoadStatus } from '../parts/basics.js';
-import { numeric, Table } from '../parts/table.js';
-import { hashOf } from '../route.js';
+import { LinkCell, NumberCells, numeric, Table } from '../parts/table.js';
 import { FilterField, FilterHint } from './filter.js';
 import { useLoaded } from './use-loaded.js';
 
@@ -52,12 +51,9 @@ function SubjectRow({ subject }: { readonly subject: string }) {
   const latest = loaded.is === 'ready' ? loaded.value : undefined;
   return (
     <tr>
-      <th scope="row">
-        <a href={hashOf({ view: 'subject', subject })}>{subject}</a>
-      </th>
+      <LinkCell to={{ view: 'subject', subject }} text={subject} />
       <td>{latest ? formatNames[latest.type] : '–'}</td>
-      <td class="number">{latest?.version ?? '–'}</td>
-      <td class="number">{latest?.id ?? '–'}</td>
+      <NumberCells of={[latest?.version ?? '–', latest?.id ?? '–']} />
     </tr>
   );
 }

@@ -5,7 +5,7 @@ import { isDenied, type Loaded, loadFailure, loading, ready } from '../live/load
 import { startPolling } from '../live/polling.js';
 import { Empty, LoadStatus } from '../parts/basics.js';
 import { numeric, Table } from '../parts/table.js';
-import { ActionDialog } from './action-dialog.js';
+import { ActionDialog, DialogButton, useDialogFor } from './action-dialog.js';
 import { useConsole } from './context.js';
 import { FilterField, FilterHint } from './filter.js';
 
@@ -43,7 +43,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
   const items = useSignal<Loaded<readonly T[]>>(loading);
   const filter = useSignal('');
   const warnings = useSignal<readonly string[]>([]);
-  const doomed = useSignal<T | undefined>(undefined);
+  const [item, confirmDelete] = useDialogFor<T>('delete');
   const refresh = async () => {
     items.value = await load().then(ready, loadFailure);
   };
@@ -62,21 +62,16 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
     warnings.value = [];
     await finish(`The ${noun} was deleted.`);
   };
-  const confirmDelete = (item: T) => {
-    doomed.value = item;
-    app.open('delete');
-  };
+
   const loaded = items.value;
-  const item = doomed.value;
+
   return (
     <section aria-labelledby="security-title">
       <div class="bar">
         <h1 id="security-title">{title}</h1>
         <FilterField what={`${noun}s`} placeholder="Filter" filter={filter} />
         <span class="grow" />
-        <button type="button" class="main" disabled={loaded.is !== 'ready'} onClick={() => app.open('add')}>
-          {action} {noun}
-        </button>
+        <DialogButton dialog="add" label={`${action} ${noun}`} class="main" disabled={loaded.is !== 'ready'} />
       </div>
       {warnings.value.map((warning) => (
         <div key={warning} class="banner" role="alert">
@@ -90,7 +85,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
           {props.children}
         </ActionDialog>
       )}
-      {app.dialog.value === 'delete' && item !== undefined && (
+      {item !== undefined && (
         <ActionDialog title={`Delete ${noun}`} action="Delete" isDangerous onSubmit={() => remove(item)}>
           <strong>{props.nameOf(item)}</strong>
           <p>{props.whenDeleted}</p>

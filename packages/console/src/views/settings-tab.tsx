@@ -5,6 +5,7 @@ import { quickAdmin } from '../live/http.js';
 import { isDenied } from '../live/loaded.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
 import { Empty, LoadStatus } from '../parts/basics.js';
+import { Checkbox } from '../parts/field.js';
 import { actionsColumn, Table } from '../parts/table.js';
 import { ChangeSetting, isOwnSetting, type Setting } from './change-setting.js';
 import { FilterField } from './filter.js';
@@ -33,14 +34,7 @@ export function SettingsTab({ client, watch }: { readonly client: Client; readon
     <>
       <div class="bar">
         <FilterField what="settings" placeholder="Filter by name or description" filter={filter} />
-        <label>
-          <input
-            type="checkbox"
-            checked={isChangedOnly.value}
-            onChange={(event) => (isChangedOnly.value = event.currentTarget.checked)}
-          />{' '}
-          Set for this topic
-        </label>
+        <Checkbox state={isChangedOnly}>Set for this topic</Checkbox>
       </div>
       {found.length === 0 && (
         <Empty title="No matching settings">

@@ -8,7 +8,7 @@ import { Empty, LoadStatus, Options } from '../parts/basics.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field } from '../parts/field.js';
 import { SubmitForm } from '../parts/submit-form.js';
-import { actionsColumn, Table } from '../parts/table.js';
+import { actionsColumn, TitledTable } from '../parts/table.js';
 import { useConsole } from './context.js';
 import { FilterField } from './filter.js';
 import { useLoaded } from './use-loaded.js';
@@ -90,28 +90,25 @@ interface SettingsTableProps {
 function SettingsTable({ title, settings, onEdit }: SettingsTableProps) {
   if (settings.length === 0) return null;
   return (
-    <>
-      <h2>{title}</h2>
-      <Table class="settings" label={title} columns={['Name', 'Value', 'Source', 'Description', actionsColumn]}>
-        {settings.map(({ name, value, source, documentation, changeable }) => (
-          <tr key={name} class={source === 'default' ? '' : 'set'}>
-            <th scope="row">
-              <code>{name}</code>
-            </th>
-            <td title={value ?? ''}>{settingValueText(value)}</td>
-            <td>{sourceTexts[source]}</td>
-            <td class="prose">{documentation}</td>
-            <td>
-              {changeable !== 'never' && (
-                <button type="button" aria-label={`Change ${name}`} onClick={() => onEdit(name)}>
-                  Change
-                </button>
-              )}
-            </td>
-          </tr>
-        ))}
-      </Table>
-    </>
+    <TitledTable class="settings" label={title} columns={['Name', 'Value', 'Source', 'Description', actionsColumn]}>
+      {settings.map(({ name, value, source, documentation, changeable }) => (
+        <tr key={name} class={source === 'default' ? '' : 'set'}>
+          <th scope="row">
+            <code>{name}</code>
+          </th>
+          <td title={value ?? ''}>{settingValueText(value)}</td>
+          <td>{sourceTexts[source]}</td>
+          <td class="prose">{documentation}</td>
+          <td>
+            {changeable !== 'never' && (
+              <button type="button" aria-label={`Change ${name}`} onClick={() => onEdit(name)}>
+                Change
+              </button>
+            )}
+          </td>
+        </tr>
+      ))}
+    </TitledTable>
   );
 }
 

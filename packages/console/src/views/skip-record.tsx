@@ -5,6 +5,7 @@ import { excerpt } from '../format/bytes.js';
 import { dateTime } from '../format/times.js';
 import { admin, quickAdmin } from '../live/http.js';
 import { Fact, LoadStatus } from '../parts/basics.js';
+import { Checkbox } from '../parts/field.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 import { RecordLink } from './record-context.js';
@@ -105,14 +106,9 @@ export function SkipRecord({ client, status, target, onSkipped }: SkipProps) {
         </>
       )}
       {(isUncommitted || readsCommitted.value) && (
-        <label>
-          <input
-            type="checkbox"
-            checked={readsCommitted.value}
-            onChange={(event) => (readsCommitted.value = event.currentTarget.checked)}
-          />{' '}
+        <Checkbox state={readsCommitted}>
           The group reads only committed records (read_committed), so look for the first of those
-        </label>
+        </Checkbox>
       )}
     </ActionDialog>
   );

@@ -7,7 +7,7 @@ import { count } from '../format/numbers.js';
 import { describeGroups } from '../live/groups-monitor.js';
 import { isDenied } from '../live/loaded.js';
 import { Empty, LoadStatus } from '../parts/basics.js';
-import { numeric, Table } from '../parts/table.js';
+import { LinkCell, numeric, Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
 import { useConsole } from './context.js';
 import { GroupTabs } from './groups-view.js';
@@ -95,9 +95,7 @@ function ApplicationRow({ status, internalTopics }: Application) {
   );
   return (
     <tr>
-      <th scope="row">
-        <a href={hashOf({ view: 'group', groupId })}>{groupId}</a>
-      </th>
+      <LinkCell to={{ view: 'group', groupId }} text={groupId} />
       <td class="number">{count(totalLagOf(partitions))}</td>
       <td>{members.length === 0 ? <span class="state">Stopped</span> : <GroupState groupId={groupId} state={state} />}</td>
       <td>

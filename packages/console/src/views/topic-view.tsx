@@ -6,7 +6,7 @@ import { TopicMonitor } from '../live/topic-monitor.js';
 import { Empty, Loading } from '../parts/basics.js';
 import { Field, TextInput } from '../parts/field.js';
 import { hashOf, type Tab, tabs } from '../route.js';
-import { ActionDialog } from './action-dialog.js';
+import { ActionDialog, DialogButton } from './action-dialog.js';
 import { useConsole } from './context.js';
 import { PartitionsTab } from './partitions-tab.js';
 import { ProduceRecord } from './produce-record.js';
@@ -73,12 +73,8 @@ export function TopicView({ topic, tab }: { readonly topic: string; readonly tab
         <span class="grow" />
         {!isMissing && !isInternalTopic(topic) && (
           <>
-            <button type="button" onClick={() => app.open('delete')}>
-              Delete topic
-            </button>
-            <button type="button" class="main" onClick={() => app.open('produce')}>
-              Produce record
-            </button>
+            <DialogButton dialog="delete" label="Delete topic" />
+            <DialogButton dialog="produce" label="Produce record" class="main" />
           </>
         )}
       </div>

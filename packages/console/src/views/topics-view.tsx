@@ -9,14 +9,14 @@ import { Empty, Loading, LoadStatus } from '../parts/basics.js';
 import { HealthState } from '../parts/states.js';
 import { numeric, Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
+import { DialogButton } from './action-dialog.js';
 import { useConsole } from './context.js';
 import { FilterField } from './filter.js';
 
 const pageSize = 50;
 
 export function TopicsView() {
-  const app = useConsole();
-  const client = app.link.client.value;
+  const client = useConsole().link.client.value;
   const watch = useMemo(() => (client === undefined ? undefined : new TopicsMonitor(client.admin)), [client]);
   useEffect(() => watch?.start(), [watch]);
   const filter = useSignal('');
@@ -27,9 +27,7 @@ export function TopicsView() {
         <h1 id="topics-title">Topics</h1>
         <FilterField what="topics" placeholder="Filter by name" filter={filter} onInput={() => (page.value = 0)} />
         <span class="grow" />
-        <button type="button" class="main" onClick={() => app.open('create')}>
-          Create topic
-        </button>
+        <DialogButton dialog="create" label="Create topic" class="main" />
       </div>
       {watch === undefined ? (
         <Loading what="topics" />
@@ -48,7 +46,6 @@ interface ContentProps {
 }
 
 function Content({ watch, filter, page: requestedPage, onPageChange }: ContentProps) {
-  const app = useConsole();
   const topics = watch.topics.value;
   const all = topics.is === 'ready' ? topics.value : [];
   const found = all.filter(({ name }) => name.toLowerCase().includes(filter.trim().toLowerCase()));
@@ -65,9 +62,7 @@ function Content({ watch, filter, page: requestedPage, onPageChange }: ContentPr
       <Empty title="No topics yet">
         <p>Create one, or produce to any name: a topic is created automatically with its first record.</p>
         <p>
-          <button type="button" class="main" onClick={() => app.open('create')}>
-            Create topic
-          </button>
+          <DialogButton dialog="create" label="Create topic" class="main" />
         </p>
         <pre>echo hello | millrace produce my-topic</pre>
       </Empty>
@@ -139,17 +134,12 @@ function TopicRow({ topic, usage, isCluster }: TopicRowProps) {
   );
 }
 
-function Pages({
-  count: all,
-  page,
-  last,
-  onPageChange,
-}: {
+interface PagesProps extends Pick<ContentProps, 'page' | 'onPageChange'> {
   readonly count: number;
-  readonly page: number;
   readonly last: number;
-  readonly onPageChange: (page: number) => void;
-}) {
+}
+
+function Pages({ count: all, page, last, onPageChange }: PagesProps) {
   if (last === 0) return null;
   return (
     <nav class="pages" aria-label="Pages">

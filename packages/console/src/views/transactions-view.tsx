@@ -5,17 +5,14 @@ import {
   type TransactionPartition,
   type TransactionStatus,
 } from '@millrace/protocol/admin/transaction-status';
-import { useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
 import { count } from '../format/numbers.js';
 import { duration } from '../format/times.js';
-import { follow } from '../live/http.js';
-import { type Loaded, loading } from '../live/loaded.js';
 import { Empty, LoadStatus } from '../parts/basics.js';
 import { actionsColumn, numeric, Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
-import { ActionDialog } from './action-dialog.js';
+import { ActionDialog, useDialogFor } from './action-dialog.js';
 import { useConsole } from './context.js';
+import { useFollowed } from './use-loaded.js';
 
 const nameOf = ({ transactionalId, producerId }: TransactionStatus) => transactionalId ?? `producer ${producerId}`;
 
@@ -50,17 +47,10 @@ const partitionsShownMax = 5;
 const stateStyles: Partial<Readonly<Record<TransactionStatus['state'], string>>> = { Hanging: 'bad', Unknown: 'warning' };
 
 export function TransactionsView() {
-  const app = useConsole();
-  const client = app.link.client.value;
+  const client = useConsole().link.client.value;
   // A failure replaces the list, because an old one would show wrong ages.
-  const transactions = useSignal<Loaded<readonly TransactionStatus[]>>(loading);
-  useEffect(() => client && follow(() => client.admin.listTransactions(), pollIntervalMs, transactions), [client]);
-  const chosen = useSignal<TransactionStatus | undefined>(undefined);
-  const loaded = transactions.value;
-  const onAbort = (transaction: TransactionStatus) => {
-    chosen.value = transaction;
-    app.open('abort');
-  };
+  const loaded = useFollowed(client && (() => client.admin.listTransactions()), pollIntervalMs, [client]);
+  const [chosen, onAbort] = useDialogFor<TransactionStatus>('abort');
   return (
     <section aria-labelledby="transactions-title">
       <div class="bar">
@@ -68,7 +58,7 @@ export function TransactionsView() {
       </div>
       <LoadStatus loaded={loaded} what="transactions" next="Retrying automatically." />
       {loaded.is === 'ready' && <TransactionList transactions={loaded.value} onAbort={onAbort} />}
-      {app.dialog.value === 'abort' && client && chosen.value && <AbortTransaction client={client} transaction={chosen.value} />}
+      {client && chosen && <AbortTransaction client={client} transaction={chosen} />}
     </section>
   );
 }

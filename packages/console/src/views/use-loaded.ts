@@ -1,4 +1,6 @@
+import { useSignal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
+import { follow } from '../live/http.js';
 import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { startPolling } from '../live/polling.js';
 
@@ -36,4 +38,15 @@ export function useLoaded<T>(
     };
   }, inputs);
   return loaded;
+}
+
+/** Polls while there is a `load`, and starts again when `inputs` change. Unlike with `useLoaded`, a failure replaces the data. */
+export function useFollowed<T>(
+  load: (() => Promise<T>) | undefined,
+  intervalMs: number,
+  inputs: readonly unknown[] = [],
+): Loaded<T> {
+  const loaded = useSignal<Loaded<T>>(loading);
+  useEffect(() => load && follow(load, intervalMs, loaded), inputs);
+  return loaded.value;
 }
