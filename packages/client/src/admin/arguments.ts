@@ -1,16 +1,22 @@
 // The arguments of the admin methods, and the checks that the SDK makes before it sends them.
 
+import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
 import type { AdminRoute, JsonSchema } from '@millrace/protocol/admin/route';
 import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
+import type { ScopeEntry } from '@millrace/protocol/security/principal';
 import type { QuotaEntity } from '@millrace/protocol/security/quotas';
+import { parseTokenLimits, type TopicLimit } from '@millrace/protocol/security/token-limits';
+import type { VisitorLimits } from '@millrace/protocol/security/visitor';
 import {
   aBoolean,
   aCount,
+  anArray,
   anObject,
   arrayOf,
   aString,
   checkArgument,
   checkOptions,
+  checkRange,
   objectOf,
   oneOf,
   type Rule,
@@ -20,7 +26,7 @@ import {
   unknownName,
 } from '../core/arguments.js';
 import { invalidArgument, type MillraceError } from '../core/errors.js';
-import type { Topic, TopicSettings } from '../core/topic.js';
+import { type Topic, type TopicSettings, withNames } from '../core/topic.js';
 import { aName } from '../core/transaction/options.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -150,4 +156,47 @@ function ruleOf(schema: JsonSchema): Rule {
   }
   if (type === 'integer') return minimum === 0 ? aCount : rule('an integer', Number.isSafeInteger);
   return minLength ? aName : rule(`a ${type}`, (value) => typeof value === type);
+}
+
+/** Without `rules`, `readTopics`, `writeTopics` and `scope`, the token can do everything that its issuer can. */
+export interface TokenOptions {
+  /** Default: 15 minutes. The node cuts it to `token.max.lifetime.ms`, and to the time that this client's own login has left. */
+  readonly lifetimeMs?: number;
+  /** Names the visitor that gets this limited token. Each subject has its own quotas, and its tokens can be revoked. */
+  readonly subject?: string;
+  /** Limits the token to what this rule set grants the subject and the claims. */
+  readonly rules?: string;
+  /** Values for the placeholders of the rules, such as `{ teams: ['red'] }`. */
+  readonly claims?: Readonly<Record<string, unknown>>;
+  /** Limits the token to reading these topics, or some of their keys, and to whatever the other options add. */
+  readonly readTopics?: readonly TopicLimit<Topic>[];
+  /** Like `readTopics`, for writing. */
+  readonly writeTopics?: readonly TopicLimit<Topic>[];
+  /** Limits the token to these operations. */
+  readonly scope?: readonly ScopeEntry[];
+  /** Changes the small limits that the holder of a limited token has by default. */
+  readonly limits?: Partial<VisitorLimits>;
+  /** A limited token works only on the gateway, unless this also lets Kafka clients log in with it. Default: false. */
+  readonly allowKafka?: boolean;
+}
+
+const tokenShape: Shape<TokenOptions> = {
+  lifetimeMs: aCount,
+  subject: aString,
+  rules: aString,
+  claims: anObject,
+  readTopics: anArray,
+  writeTopics: anArray,
+  scope: anArray,
+  limits: anObject,
+  allowKafka: aBoolean,
+};
+
+export function tokenRequest(options: TokenOptions): AdminRequest<'issueToken'> {
+  checkOptions('issueToken', options, tokenShape);
+  const { lifetimeMs, allowKafka } = options;
+  if (lifetimeMs !== undefined) checkRange('lifetimeMs', lifetimeMs, 1, Number.MAX_SAFE_INTEGER);
+  const limits = parseTokenLimits(withNames(options));
+  if (!limits.ok) throw invalidArgument(`issueToken: ${limits.error}`);
+  return { lifetimeMs, allowKafka, ...limits.value };
 }

@@ -2,7 +2,7 @@
 
 import type { ClientMessage, MetadataRequest } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../core/arguments.js';
+import { aCount, checkArgument, checkOptions, checkPartition, checkTopicName, partitionNumbers } from '../core/arguments.js';
 import type { Body } from '../core/connection/connection.js';
 import { type IsolationOption, isolationShape } from '../core/consumer/isolation.js';
 import type { Positions, StartPosition } from '../core/consumer/positions.js';
@@ -73,8 +73,7 @@ export function dataPathMethods(context: Context, timeoutMs: number) {
 
     /** Deletes a partition's records below `offset`. */
     async deleteRecords(given: Topic, partition: number, offset: number): Promise<void> {
-      const topic = checkTopicName('deleteRecords', given);
-      checkArgument('deleteRecords', 'the partition', partition, aCount);
+      const topic = checkPartition('deleteRecords', given, partition);
       checkArgument('deleteRecords', 'offset', offset, aCount);
       await change({ deleteRecords: { topic, partition, offset } }, 'deleteRecords');
     },
@@ -99,8 +98,7 @@ export function dataPathMethods(context: Context, timeoutMs: number) {
 
     /** Lists a partition's transactions that have no marker yet, including imported ones. If there are very many, only some. */
     async listOpenTransactions(given: Topic, partition: number): Promise<readonly OpenTransaction[]> {
-      const topic = checkTopicName('listOpenTransactions', given);
-      checkArgument('listOpenTransactions', 'the partition', partition, aCount);
+      const topic = checkPartition('listOpenTransactions', given, partition);
       const body = { listOpenTransactions: { topic, partition } };
       const reply = await queryTopic(topic, (ms) => connection.call(body, 'listOpenTransactions', ms));
       return reply.transactions.map(({ producerId, producerEpoch, firstOffset }) => ({ producerId, producerEpoch, firstOffset }));

@@ -22,7 +22,6 @@ import {
   topicDetailsOf,
   topicWith,
 } from '../core/descriptions.js';
-import { type TokenOptions, tokenRequest } from '../core/tokens.js';
 import { type Topic, withNames } from '../core/topic.js';
 import { newTopicOf } from '../core/topic-creation.js';
 import { aName } from '../core/transaction/options.js';
@@ -41,6 +40,8 @@ import {
   quotaEntityShape,
   quotaValues,
   requestOf,
+  type TokenOptions,
+  tokenRequest,
 } from './arguments.js';
 import type { DataPathMethods } from './data-path.js';
 import { errorOf, namingTopic } from './errors.js';

@@ -1,4 +1,5 @@
 import { assert } from '@millrace/common/assert';
+import { concatBytes } from '@millrace/common/bytes';
 import { failed, ok } from '@millrace/common/result';
 import { isOffset } from '@millrace/protocol/offset';
 import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
@@ -28,16 +29,7 @@ export function schemaCodec(table: string): MessageCodec {
   const schema = parseSchema(table);
   const requests = schema[clientMessage] as Fields;
   return {
-    encode(message) {
-      const chunks = chunksOf(schema, requests, message as Message);
-      const bytes = new Uint8Array(sizeOf(chunks));
-      let position = 0;
-      for (const chunk of chunks) {
-        bytes.set(chunk, position);
-        position += chunk.length;
-      }
-      return bytes;
-    },
+    encode: (message) => concatBytes(chunksOf(schema, requests, message as Message)),
     decode(bytes) {
       try {
         return ok(messageOf(schema, serverMessage, bytes) as unknown as ServerMessage);

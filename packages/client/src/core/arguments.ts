@@ -76,6 +76,13 @@ export function checkTopicName(method: string, topic: Topic): string {
   return topic;
 }
 
+/** Returns the topic's name. */
+export function checkPartition(method: string, topic: Topic, partition: number): string {
+  const name = checkTopicName(method, topic);
+  checkArgument(method, 'the partition', partition, aCount);
+  return name;
+}
+
 /** Throws if `options` has a key that `shape` lacks, or a value that breaks its rule. An undefined option counts as absent. */
 export function checkOptions(method: string, options: unknown, shape: Readonly<Record<string, Rule>>): void {
   checkArgument(method, 'the options', options, anObject);

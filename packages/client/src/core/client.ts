@@ -1,4 +1,3 @@
-import type { Clock, Random } from '@millrace/common/clock';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { crc32c } from '@millrace/protocol/records/crc32c';
@@ -24,9 +23,10 @@ import { invokeCallback, warn } from './callbacks.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { type Body, Connection, type Reply } from './connection/connection.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
+import type { ConnectionRuntime } from './connection/dialer.js';
 import { gatewayUrls, shuffled } from './connection/gateway-url.js';
 import { anSslOption, type SslOptions } from './connection/ssl.js';
-import type { Dial, MessageCodec } from './connection/transport.js';
+import type { Dial } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
 import { Consumer } from './consumer/consumer.js';
 import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
@@ -40,7 +40,6 @@ import { resolveTopics, withDeserializers } from './declaration.js';
 import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
 import { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, isMemberOption } from './group/options.js';
-import type { Observer } from './observer.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
 import { findOrCreate } from './producer/topics.js';
@@ -129,18 +128,11 @@ const connectShape: Shape<ConnectOptions> = {
 };
 
 /** Platform services that the SDK depends on. The Node and browser entry points each supply an implementation. */
-export interface Runtime {
+export interface Runtime extends ConnectionRuntime {
   readonly name: string;
-  readonly dial: Dial;
   /** Creates a `dial` with its own TLS settings, if the platform allows that. */
   readonly dialWithSsl?: (ssl: SslOptions) => Dial;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly codecs: CodecLoaders;
-  readonly messages: MessageCodec;
-  readonly observe: Observer;
-  /** Set if `dial` always reaches the node that this code runs in. */
-  readonly isInProcess?: boolean;
   readonly isBrowser?: true;
   /** The kind of connection that also connects to partition leaders, if the platform has one. */
   readonly directConnection?: typeof Connection;
@@ -272,15 +264,11 @@ export class Client {
       await this.#context.connection.opened(checkRange('timeoutMs', timeoutMs, 0, timerMsMax));
     } catch (error) {
       if (!(error instanceof MillraceError) || error.code !== 'connection-lost') throw error;
-      const reason = this.#context.connection.lastFailure;
+      const { lastFailure, tokenError } = this.#context.connection;
+      const hint = 'check that the gateway is running at that address';
       throw (
-        this.#context.connection.tokenError ??
-        new ConnectionError(
-          'connection-failed',
-          `could not connect within ${timeoutMs} ms: ${reason}`,
-          true,
-          'check that the gateway is running at that address',
-        )
+        tokenError ??
+        new ConnectionError('connection-failed', `could not connect within ${timeoutMs} ms: ${lastFailure}`, true, hint)
       );
     }
   }

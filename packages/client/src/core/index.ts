@@ -27,7 +27,7 @@ export type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/secu
 export type { IssuedToken, TopicLimit } from '@millrace/protocol/security/token-limits';
 export type { VisitorLimits } from '@millrace/protocol/security/visitor';
 export type { TopicKind } from '@millrace/protocol/topic-kinds';
-export type { ElectionOptions, ElectionResult, NewTopic } from '../admin/arguments.js';
+export type { ElectionOptions, ElectionResult, NewTopic, TokenOptions } from '../admin/arguments.js';
 export type { Admin } from '../admin/methods.js';
 export type { Client, ConnectionChange, ConnectOptions, GatewayAddresses } from './client.js';
 export type { AuthOptions, TokenProvider } from './connection/credentials.js';
@@ -118,7 +118,6 @@ export type { FetchBatchesOptions, ImportOptions, OpenTransaction, StoredBatches
 export type { TableChange } from './table/entries.js';
 export type { TableKey, TableOptions } from './table/options.js';
 export type { Table, TableEvents, TableStatus } from './table/table.js';
-export type { TokenOptions } from './tokens.js';
 export type { DeclaredTopic, StandardSchema, Topic } from './topic.js';
 export type { ConsumedOffsets, GroupOffset } from './transaction/offsets.js';
 export type { TransactionalProducerOptions } from './transaction/options.js';

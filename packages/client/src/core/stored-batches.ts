@@ -63,23 +63,19 @@ const fetchShape: Shape<FetchBatchesOptions> = {
   maxWaitMs: aCount,
 };
 
-const wireTopicId = ({ topicId }: PartitionOptions) => (topicId === undefined ? undefined : topicIdBytes(topicId as TopicId));
+function wireTopic({ topic, topicId }: PartitionOptions) {
+  return { topic: withNames(topic), topicId: topicId === undefined ? undefined : topicIdBytes(topicId as TopicId) };
+}
 
 export function importRequest(options: ImportOptions) {
   checkOptions('importBatches', withNames(options), importShape);
-  return { ...options, topic: withNames(options.topic), topicId: wireTopicId(options) };
+  return { ...options, ...wireTopic(options) };
 }
 
 export function fetchBatchesRequest(options: FetchBatchesOptions) {
   checkOptions('fetchBatches', withNames(options), fetchShape);
   const isolation = wireIsolation({ isolation: 'read_uncommitted' });
-  return {
-    ...options,
-    topic: withNames(options.topic),
-    topicId: wireTopicId(options),
-    minBytes: options.maxWaitMs ? 1 : 0,
-    isolation,
-  };
+  return { ...options, ...wireTopic(options), minBytes: options.maxWaitMs ? 1 : 0, isolation };
 }
 
 export function storedBatchesOf(

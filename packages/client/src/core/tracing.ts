@@ -5,8 +5,9 @@
 // keeps them. A span's parent comes from the record's headers, so a trace continues even where the active context does not.
 
 import type * as otel from '@opentelemetry/api';
-import type { DeliveryObserver } from './producer/record.js';
-import type { Bytes, ConsumerHeader } from './serde.js';
+import type { RawRecord } from './errors.js';
+import type { DeliveryObserver, RecordMetadata } from './producer/record.js';
+import type { Bytes } from './serde.js';
 import { version } from './version.js';
 
 /** What the application has registered with the OpenTelemetry API. */
@@ -17,12 +18,7 @@ interface Registered {
 }
 
 /** The fields of a consumed record that its spans need. */
-interface Received {
-  readonly topic: string;
-  readonly partition: number;
-  readonly offset: number;
-  readonly headers: readonly ConsumerHeader[];
-}
+type Received = Pick<RawRecord, 'topic' | 'partition' | 'offset' | 'headers'>;
 
 interface ProcessSpan {
   /** Returns the record's headers with this span's context. */
@@ -79,13 +75,7 @@ function markFailed(span: otel.Span, error: unknown): void {
   span.setStatus({ code: errorStatus, message });
 }
 
-function positionOf({
-  partition,
-  offset,
-}: {
-  readonly partition: number;
-  readonly offset?: number | undefined;
-}): otel.Attributes {
+function positionOf({ partition, offset }: Pick<RecordMetadata, 'partition' | 'offset'>): otel.Attributes {
   return { 'messaging.destination.partition.id': String(partition), 'messaging.kafka.offset': offset };
 }
 

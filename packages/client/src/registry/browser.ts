@@ -3,8 +3,8 @@
 import { onPage } from '../browser/page.js';
 import type { GatewayAddresses } from '../core/client.js';
 import { browserSender } from '../http/browser.js';
+import { type RegistryOptions, registryHttp } from './api.js';
 import { SchemaRegistry } from './client.js';
-import { type RegistryOptions, registryHttp } from './http.js';
 
 export * from './index.js';
 

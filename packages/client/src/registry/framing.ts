@@ -1,3 +1,4 @@
+import { concatBytes } from '@millrace/common/bytes';
 import { type ConsumerHeader, type RecordPart, schemaIdHeaders } from '../core/serde.js';
 import { ByteWriter } from './formats/binary.js';
 import type { SchemaId } from './schema.js';
@@ -32,10 +33,7 @@ export function readFrame(bytes: Uint8Array, headers: readonly ConsumerHeader[],
   const header = headers.findLast(({ name }) => name === schemaIdHeaders[part])?.value;
   const frame = readPrefix(header ?? bytes);
   if (frame === undefined || !header) return frame;
-  const payload = new Uint8Array(frame.payload.length + bytes.length);
-  payload.set(frame.payload);
-  payload.set(bytes, frame.payload.length);
-  return { id: frame.id, payload };
+  return { id: frame.id, payload: concatBytes([frame.payload, bytes]) };
 }
 
 function readPrefix(bytes: Uint8Array): Frame | undefined {

@@ -1,11 +1,10 @@
 // The public names that the Node and browser entry points share.
 
-export type { CompatibilityResult, ReadOptions } from './api.js';
+export type { CompatibilityResult, ReadOptions, RegistryOptions } from './api.js';
 export type { SchemaRegistry, SchemaSerde, SerdeOptions } from './client.js';
 export type { DeserializerOptions, SchemaDeserializer } from './deserializer.js';
 export { RegistryError } from './errors.js';
 export { readFrame } from './framing.js';
-export type { RegistryOptions } from './http.js';
 export type {
   CompatibilityLevel,
   RegistryMode,

@@ -2,8 +2,8 @@
 
 import type { GatewayAddresses } from '../core/client.js';
 import { type LookupFor, nodeSender } from '../http/node.js';
+import { type RegistryOptions, registryHttp } from './api.js';
 import { SchemaRegistry } from './client.js';
-import { type RegistryOptions, registryHttp } from './http.js';
 
 export * from './index.js';
 

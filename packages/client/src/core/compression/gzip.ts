@@ -11,18 +11,11 @@ export const gzip: Codec = {
     }),
 };
 
-interface ByteTransformStream {
-  readonly readable: {
-    getReader(): { read(): Promise<{ readonly done: boolean; readonly value?: Uint8Array }>; cancel(): Promise<void> };
-  };
-  readonly writable: { getWriter(): { write(bytes: Uint8Array): Promise<void>; close(): Promise<void> } };
-}
-
-async function transform(stream: unknown, bytes: Uint8Array, sizeMax: number): Promise<Uint8Array> {
-  const { readable, writable } = stream as ByteTransformStream;
+async function transform(stream: CompressionStream, bytes: Uint8Array, sizeMax: number): Promise<Uint8Array> {
+  const { readable, writable } = stream;
   const writer = writable.getWriter();
   // Errors on the writable side also surface on the readable side, so they can be ignored here.
-  const written = writer.write(bytes).then(() => writer.close());
+  const written = writer.write(bytes as Uint8Array<ArrayBuffer>).then(() => writer.close());
   written.catch(() => undefined);
   const collected = new ChunkBuffer(sizeMax);
   const reader = readable.getReader();

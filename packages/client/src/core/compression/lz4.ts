@@ -1,4 +1,4 @@
-import { ChunkBuffer } from './chunk-buffer.js';
+import { concatBytes } from '@millrace/common/bytes';
 import type { Codec } from './codec.js';
 import { compressBlock, decompressBlock } from './lz4-block.js';
 import { xxh32 } from './xxh32.js';
@@ -29,17 +29,15 @@ const uncompressedFlag = 0x80000000;
 export const lz4: Codec = { compress, decompress };
 
 function compress(bytes: Uint8Array): Uint8Array {
-  const frame = new ChunkBuffer(Number.MAX_SAFE_INTEGER);
-  frame.add(frameHeader());
+  const parts = [frameHeader()];
   for (let at = 0; at < bytes.length; at += writeBlockSize) {
     const block = bytes.subarray(at, at + writeBlockSize);
     const target = new Uint8Array(block.length);
     const size = compressBlock(block, target);
-    frame.add(uint32Bytes(size === 0 ? (block.length | uncompressedFlag) >>> 0 : size));
-    frame.add(size === 0 ? block : target.subarray(0, size));
+    parts.push(uint32Bytes(size === 0 ? (block.length | uncompressedFlag) >>> 0 : size));
+    parts.push(size === 0 ? block : target.subarray(0, size));
   }
-  frame.add(uint32Bytes(0));
-  return frame.get();
+  return concatBytes([...parts, uint32Bytes(0)]);
 }
 
 function frameHeader(): Uint8Array {

@@ -1,3 +1,4 @@
+import { concatBytes } from '@millrace/common/bytes';
 import { compress, uncompress } from 'snappyjs';
 import { ChunkBuffer } from './chunk-buffer.js';
 import type { Codec } from './codec.js';
@@ -11,16 +12,14 @@ const magicSize = 8;
 
 export const snappy: Codec = {
   compress(bytes) {
-    const framed = new ChunkBuffer(Number.MAX_SAFE_INTEGER);
-    framed.add(header);
+    const parts: Uint8Array[] = [header];
     for (let at = 0; at < bytes.length; at += blockSize) {
       const block = compress(asUint8Array(bytes.subarray(at, at + blockSize)));
       const size = new Uint8Array(4);
       new DataView(size.buffer).setUint32(0, block.length);
-      framed.add(size);
-      framed.add(block);
+      parts.push(size, block);
     }
-    return framed.get();
+    return concatBytes(parts);
   },
 
   decompress(bytes, sizeMax) {

@@ -1,4 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
+import type { Context } from '../context.js';
 import type { Connection } from './connection.js';
 
 /**
@@ -20,4 +21,9 @@ export function whenDisconnectedFor(connection: Connection, clock: Clock, timeou
     stopTimer();
     stopListening();
   };
+}
+
+/** Waits for `work`, which must not reject, but only `closeTimeoutMs` without a connection. */
+export function unlessDisconnected({ connection, clock, closeTimeoutMs }: Context, work: Promise<unknown>): Promise<void> {
+  return new Promise((resolve) => void work.then(whenDisconnectedFor(connection, clock, closeTimeoutMs, resolve)).then(resolve));
 }

@@ -1,5 +1,5 @@
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
-import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../arguments.js';
+import { checkArgument, checkOptions, checkPartition, checkTopicName, partitionNumbers } from '../arguments.js';
 import type { Context } from '../context.js';
 import { resolveTopics, topicsOf, withDeserializers } from '../declaration.js';
 import { closedError, invalidArgument } from '../errors.js';
@@ -167,8 +167,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /** Moves a partition to a new position and discards its buffered records. */
   seek(topic: Topic, partition: number, from: ConsumerStart | Position): void {
-    const name = checkTopicName('seek', topic);
-    checkArgument('seek', 'the partition', partition, aCount);
+    const name = checkPartition('seek', topic, partition);
     if (!isLast(from)) checkPosition('seek', from);
     this.#getReader(name).seek(partition, isPosition(from) ? from : checkedStart(from));
   }
@@ -196,8 +195,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * resolved.
    */
   position(topic: Topic, partition: number): Position | undefined {
-    const name = checkTopicName('position', topic);
-    checkArgument('position', 'the partition', partition, aCount);
+    const name = checkPartition('position', topic, partition);
     return this.#findReader(name)?.partitions.get(partition)?.delivered;
   }
 

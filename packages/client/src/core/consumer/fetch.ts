@@ -105,109 +105,81 @@ export async function fetchOnce<Key, Value>(
     return context.recentTopics.request(topic, () => context.connection.call({ fetch }, 'fetch', ms));
   });
   const reply = await unlessAborted(promise, signal);
-  return new FetchDecoder(context, options, position.offset, reply).decode();
+  return resultOf(context, options, position.offset, reply);
 }
 
 /** Converts a fetch response to the result returned to the application. */
-class FetchDecoder<Key, Value> {
-  readonly #context: Context;
-  readonly #options: FetchOptions<Key, Value>;
-  readonly #from: number;
-  readonly #reply: FetchResponse;
-  readonly #topicId: Position['topicId'];
-
-  constructor(context: Context, options: FetchOptions<Key, Value>, from: number, reply: FetchResponse) {
-    const topicId = topicIdOf(reply.topicId);
-    if (topicId === undefined) throw new ProtocolError('unexpected-reply', 'the fetch response has no topic id');
-    this.#context = context;
-    this.#options = options;
-    this.#from = from;
-    this.#reply = reply;
-    this.#topicId = topicId;
+async function resultOf<Key, Value>(
+  context: Context,
+  options: FetchOptions<Key, Value>,
+  from: number,
+  reply: FetchResponse,
+): Promise<FetchResult<Key, Value>> {
+  const topicId = topicIdOf(reply.topicId);
+  if (topicId === undefined) throw new ProtocolError('unexpected-reply', 'the fetch response has no topic id');
+  const { logStartOffset, highWatermark, lastStableOffset, nextOffset: offset, leaderEpoch } = reply;
+  const event = eventOf(reply, options, topicId);
+  const status = { logStartOffset, highWatermark, lastStableOffset, event };
+  if (event !== undefined || reply.batches.length === 0) {
+    // A position's epoch comes from the last batch read. None was read here, so keep the previous epoch unless the log has
+    // diverged.
+    const epoch = event === undefined && typeof options.offset === 'object' ? options.offset.leaderEpoch : undefined;
+    return { records: [], next: { topicId, offset, leaderEpoch: epoch }, ...status };
   }
-
-  async decode(): Promise<FetchResult<Key, Value>> {
-    const { logStartOffset, highWatermark, lastStableOffset, nextOffset: offset, leaderEpoch } = this.#reply;
-    const topicId = this.#topicId;
-    const event = this.#event();
-    if (event !== undefined || this.#reply.batches.length === 0) {
-      // A position's epoch comes from the last batch read. None was read here, so keep the previous epoch unless the log has
-      // diverged.
-      const at = this.#options.offset;
-      const epoch = event === undefined && typeof at === 'object' ? at.leaderEpoch : undefined;
-      return {
-        records: [],
-        next: { topicId, offset, leaderEpoch: epoch },
-        logStartOffset,
-        highWatermark,
-        lastStableOffset,
-        event,
-      };
-    }
-    const batches = await this.#batches();
-    const last = batches.at(-1);
-    const next = last === undefined ? { topicId, offset, leaderEpoch } : { topicId, ...last.end };
-    const records = { [Symbol.iterator]: () => this.#recordsOf(batches) };
-    return { records, next, logStartOffset, highWatermark, lastStableOffset, event };
-  }
-
-  /** Decodes batches up to the first corrupt one. The corruption is thrown only if it is in the first batch. */
-  async #batches(): Promise<readonly DecodedBatch[]> {
-    const { topic, partition } = this.#options;
-    const topicPartition = { topic, partition };
-    const batches: DecodedBatch[] = [];
-    // All batches stay in memory until they are read, so leave the rest to the next fetch once they reach the limit.
-    let size = 0;
-    try {
-      for (let rest = this.#reply.batches; rest.length > 0 && size < this.#context.codecs.decompressedSizeMax; ) {
-        const header = parseBatchHeader(rest, topicPartition);
-        const batch = rest.subarray(0, header.size);
-        rest = rest.subarray(header.size);
-        checkCrc(batch, header, topicPartition, this.#context);
-        const end = { offset: header.lastOffset + 1, leaderEpoch: header.leaderEpoch };
-        const recordBytes = hasNoRecords(header)
-          ? undefined
-          : await decompressRecords(batch, header, topicPartition, this.#context);
-        size += recordBytes?.length ?? 0;
-        const from = this.#from;
-        const records = recordBytes && new StoredRecords(header, recordBytes, from, Number.POSITIVE_INFINITY, topicPartition);
-        await records?.prepare(deserializersOf(this.#options), this.#options.signal);
-        batches.push({ end, records });
-      }
-    } catch (error) {
-      if (batches.length === 0 || !(error instanceof CorruptDataError)) throw error;
-    }
-    return batches;
-  }
-
-  *#recordsOf(batches: readonly DecodedBatch[]): Generator<ConsumerRecord<Key, Value>, void> {
-    for (const { records } of batches) {
-      if (records !== undefined)
-        yield* records.deserialized(deserializersOf(this.#options)) as Iterable<ConsumerRecord<Key, Value>>;
-    }
-  }
-
-  #event(): FetchResult['event'] {
-    const { topic, partition } = this.#options;
-    const reply = this.#reply;
-    switch (reply.diverged) {
-      case 'offsetOutOfRange': {
-        const { requestedOffset, offset } = reply.offsetOutOfRange;
-        return { type: 'offset-out-of-range', topic, partition, requestedOffset: requestedOffset, offset };
-      }
-      case 'truncated': {
-        const { requestedOffset, offset } = reply.truncated;
-        return { type: 'truncated', topic, partition, requestedOffset: requestedOffset, offset };
-      }
-      case 'recreated':
-        return { type: 'topic-recreated', topic, partition, topicId: this.#topicId, offset: reply.recreated.offset };
-      default:
-        return undefined;
-    }
-  }
+  const batches = await decodeBatches(context, options, from, reply.batches);
+  const records = { [Symbol.iterator]: () => recordsIn(batches, options) };
+  return { records, next: { topicId, ...(batches.at(-1)?.end ?? { offset, leaderEpoch }) }, ...status };
 }
 
 interface DecodedBatch {
   readonly end: { readonly offset: number; readonly leaderEpoch: number };
   readonly records: StoredRecords | undefined;
+}
+
+type AnyOptions = FetchOptions<unknown, unknown>;
+
+/** Decodes batches up to the first corrupt one. The corruption is thrown only if it is in the first batch. */
+async function decodeBatches(context: Context, options: AnyOptions, from: number, bytes: Uint8Array): Promise<DecodedBatch[]> {
+  const source = { topic: options.topic, partition: options.partition };
+  const batches: DecodedBatch[] = [];
+  // All batches stay in memory until they are read, so leave the rest to the next fetch once they reach the limit.
+  let size = 0;
+  try {
+    for (let rest = bytes; rest.length > 0 && size < context.codecs.decompressedSizeMax; ) {
+      const header = parseBatchHeader(rest, source);
+      const batch = rest.subarray(0, header.size);
+      rest = rest.subarray(header.size);
+      checkCrc(batch, header, source, context);
+      const recordBytes = hasNoRecords(header) ? undefined : await decompressRecords(batch, header, source, context);
+      size += recordBytes?.length ?? 0;
+      const records = recordBytes && new StoredRecords(header, recordBytes, from, Number.POSITIVE_INFINITY, source);
+      await records?.prepare(deserializersOf(options), options.signal);
+      batches.push({ end: { offset: header.lastOffset + 1, leaderEpoch: header.leaderEpoch }, records });
+    }
+  } catch (error) {
+    if (batches.length === 0 || !(error instanceof CorruptDataError)) throw error;
+  }
+  return batches;
+}
+
+function* recordsIn<Key, Value>(batches: readonly DecodedBatch[], options: FetchOptions<Key, Value>) {
+  for (const { records } of batches)
+    if (records !== undefined) yield* records.deserialized(deserializersOf(options)) as Iterable<ConsumerRecord<Key, Value>>;
+}
+
+function eventOf(reply: FetchResponse, { topic, partition }: AnyOptions, topicId: Position['topicId']): FetchResult['event'] {
+  switch (reply.diverged) {
+    case 'offsetOutOfRange': {
+      const { requestedOffset, offset } = reply.offsetOutOfRange;
+      return { type: 'offset-out-of-range', topic, partition, requestedOffset, offset };
+    }
+    case 'truncated': {
+      const { requestedOffset, offset } = reply.truncated;
+      return { type: 'truncated', topic, partition, requestedOffset, offset };
+    }
+    case 'recreated':
+      return { type: 'topic-recreated', topic, partition, topicId, offset: reply.recreated.offset };
+    default:
+      return undefined;
+  }
 }

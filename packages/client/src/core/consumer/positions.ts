@@ -1,3 +1,4 @@
+import { latin1Bytes, latin1Of } from '@millrace/common/bytes';
 import { isTopicId, type TopicId, topicIdBytes } from '@millrace/protocol/ids';
 import { isOffset } from '@millrace/protocol/offset';
 import type { StartAt, Position as WirePosition } from '@millrace/protocol/proto/generated/messages';
@@ -95,8 +96,7 @@ function toRow(topic: string, partition: number, at: Position | ConsumerStart): 
 }
 
 function base64url(text: string): string {
-  let binary = '';
-  for (const byte of new TextEncoder().encode(text)) binary += String.fromCharCode(byte);
+  const binary = latin1Of(new TextEncoder().encode(text));
   return btoa(binary).replaceAll('+', '-').replaceAll('/', '_').replace(/==?$/, '');
 }
 
@@ -118,8 +118,8 @@ function parseRows(token: string): readonly Row[] {
   try {
     if (!token.startsWith(version)) throw new Error('version');
     const binary = atob(token.slice(version.length).replaceAll('-', '+').replaceAll('_', '/'));
-    const bytes = Uint8Array.from(binary, (character) => character.charCodeAt(0));
-    const rows: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
+
+    const rows: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(latin1Bytes(binary)));
     if (Array.isArray(rows) && rows.every(isRow)) return rows;
   } catch {
     // Fall through to the same error as for invalid rows.

@@ -1,3 +1,4 @@
+import { groupBy } from '@millrace/common/collections';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Push, SubscribeRequest, SubscribeResponse, SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
@@ -37,11 +38,7 @@ export function splitRequest(
   own: Channel,
   channelFor: (partition: number) => Channel,
 ): Map<Channel, Subscribe> {
-  const listed = new Map<Channel, NonNullable<Subscribe['partitions']>[number][]>();
-  for (const start of request.partitions ?? []) {
-    const channel = channelFor(start.partition ?? 0);
-    if (listed.get(channel)?.push(start) === undefined) listed.set(channel, [start]);
-  }
+  const listed = groupBy(request.partitions ?? [], ({ partition }) => channelFor(partition ?? 0));
   const excludedPartitions = [...listed].flatMap(([channel, starts]) =>
     channel === own ? [] : starts.map(({ partition = 0 }) => partition),
   );

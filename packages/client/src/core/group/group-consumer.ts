@@ -1,7 +1,7 @@
 import { deferred } from '@millrace/common/async';
 import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import { partitionKey } from '@millrace/protocol/ids';
-import { aCount, checkArgument, checkOptions, checkRange, checkTopicName } from '../arguments.js';
+import { checkOptions, checkPartition, checkRange } from '../arguments.js';
 import { invokeCallback, warn } from '../callbacks.js';
 import type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
@@ -414,13 +414,6 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 const isKnown = ({ phase, checkpoint }: OwnedPartition) => phase !== 'loading' && checkpoint !== undefined;
 
 const notOwned = (partition: TopicPartition) => commitFailed(`${partitionKey(partition)} is no longer assigned to this consumer`);
-
-/** Returns the topic's name. */
-function checkPartition(method: string, topic: Topic, partition: number): string {
-  const name = checkTopicName(method, topic);
-  checkArgument(method, 'the partition', partition, aCount);
-  return name;
-}
 
 function positionsOf(partitions: readonly OwnedPartition[], read: (owned: OwnedPartition) => Position | undefined): Positions {
   const rowsOf = (list: readonly OwnedPartition[]) =>

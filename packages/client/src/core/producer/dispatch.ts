@@ -1,6 +1,6 @@
 import { backoffMs, inMicrotask } from '@millrace/common/async';
 import { acks, durabilities } from '@millrace/protocol/proto/enums';
-import type { ProduceResponse } from '@millrace/protocol/proto/generated/messages';
+import type { ProduceResponse, ProduceResult } from '@millrace/protocol/proto/generated/messages';
 import type { Connection } from '../connection/connection.js';
 import { type Context, retryDelayMs } from '../context.js';
 import {
@@ -22,6 +22,8 @@ interface RequestBatch {
   readonly entry: Entry<OpenBatch>;
   readonly bytes: Uint8Array;
 }
+
+type OutcomeFor = (queue: PartitionQueue, index: number) => Outcome;
 
 /** The producer's use of one connection, until that connection is lost. */
 interface Destination {
@@ -239,11 +241,7 @@ export class ProduceDispatcher {
       destination.connection.reset(`the produce response has ${results.length} results for ${sent.length} batches`);
       return;
     }
-    this.#applyOutcomes(
-      destination,
-      sent,
-      results.map((result, index) => outcomeOf(result, sent[index]?.queue)),
-    );
+    this.#applyOutcomes(destination, sent, (queue, index) => outcomeOf(results[index] as ProduceResult, queue));
   }
 
   #handleFailure(destination: Destination, sent: readonly RequestBatch[], error: MillraceError): void {
@@ -254,22 +252,16 @@ export class ProduceDispatcher {
       return;
     }
     const outcome = outcomeOfError(error);
-    this.#applyOutcomes(
-      destination,
-      sent,
-      sent.map(() => outcome),
-    );
+    this.#applyOutcomes(destination, sent, () => outcome);
   }
 
   /**
    * Applies each batch's outcome. A delivery callback may close the producer, after which the remaining outcomes are
    * skipped.
    */
-  #applyOutcomes(destination: Destination, sent: readonly RequestBatch[], outcomes: readonly Outcome[]): void {
-    for (const [index, batch] of sent.entries()) {
-      const outcome = outcomes[index];
-      if (outcome !== undefined && !destination.isAbandoned) this.#applyOutcome(batch, outcome);
-    }
+  #applyOutcomes(destination: Destination, sent: readonly RequestBatch[], outcomeFor: OutcomeFor): void {
+    for (const [index, batch] of sent.entries())
+      if (!destination.isAbandoned) this.#applyOutcome(batch, outcomeFor(batch.queue, index));
   }
 
   #applyOutcome({ queue, entry }: RequestBatch, outcome: Outcome): void {

@@ -1,4 +1,4 @@
-import { unlessAborted } from '@millrace/common/async';
+import { deferred, unlessAborted } from '@millrace/common/async';
 import {
   aFunction,
   aNumber,
@@ -10,7 +10,7 @@ import {
   type Shape,
   timerMsMax,
 } from '../arguments.js';
-import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
+import { unlessDisconnected } from '../connection/disconnect-timeout.js';
 import { type ConsumerRecord, deserializeRaw } from '../consumer/batch.js';
 import { aKey, bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
@@ -60,10 +60,7 @@ export class Updates {
     const bytes = new Uint8Array(bytesOf(key));
     const name = `${withNames(topic)} ${bytes}`;
     const previous = this.#last.get(name);
-    let end = (): void => undefined;
-    const ended = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: ended, resolve: end } = deferred();
     this.#last.set(name, ended);
     void ended.then(() => this.#last.get(name) === ended && this.#last.delete(name));
     const run = async () => {
@@ -77,12 +74,7 @@ export class Updates {
 
   /** Waits for the updates that have been started, unless the connection stays lost. */
   async close(): Promise<void> {
-    const { connection, clock, closeTimeoutMs } = this.#context;
-    if (this.#last.size === 0) return;
-    await new Promise<void>((resolve) => {
-      const cancel = whenDisconnectedFor(connection, clock, closeTimeoutMs, resolve);
-      void Promise.all(this.#last.values()).then(cancel).then(resolve);
-    });
+    if (this.#last.size > 0) await unlessDisconnected(this.#context, Promise.all(this.#last.values()));
   }
 
   async #run(given: Topic, key: Uint8Array, change: Updater<never, unknown>, options: Options, timeoutMs: number) {

@@ -1,4 +1,4 @@
-import { sleep, unlessAborted } from '@millrace/common/async';
+import { sleep } from '@millrace/common/async';
 import { aFunction, checkArgument, checkOptions, checkRange, checkTopicName, oneOf, timerMsMax } from '../arguments.js';
 import { invokeCallback, throwUncaught, warn } from '../callbacks.js';
 import type { EncodedFilter, KeyFilter } from '../consumer/filter.js';
@@ -212,9 +212,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
         if (!(error instanceof MillraceError) || !error.retriable || error.code === 'unknown-topic') return this.#fail(error);
         if (error.code === 'connection-lost') continue;
         this.#interrupt();
-        await unlessAborted(sleep(context.clock, retryDelayMs(context, error, this.#failuresCount++)), signal).catch(
-          () => undefined,
-        );
+        await sleep(context.clock, retryDelayMs(context, error, this.#failuresCount++), signal);
       }
     }
   }

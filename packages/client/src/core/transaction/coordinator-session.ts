@@ -3,10 +3,17 @@ import type { ClientMessage } from '@millrace/protocol/proto/generated/messages'
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Body, Reply } from '../connection/connection.js';
 import { type Context, withRetries } from '../context.js';
-import { closedError, type MillraceError, ProtocolError, toMillraceError } from '../errors.js';
+import {
+  closedError,
+  type ErrorCode,
+  type MillraceError,
+  ProtocolError,
+  TransactionAbortedError,
+  TransactionOutcomeUnknownError,
+  toMillraceError,
+} from '../errors.js';
 import type { TransactionScope } from '../producer/dispatch.js';
 import type { ProducerIdentity } from '../producer/partition-sender.js';
-import { outcomeUnknown, transactionAborted } from './errors.js';
 import type { PendingOffsets } from './offsets.js';
 import type { TransactionSettings } from './options.js';
 
@@ -149,4 +156,34 @@ export class CoordinatorSession implements TransactionScope {
       return this.#context.connection.call(body, name, Math.min(remainingMs, this.#settings.requestTimeoutMs));
     });
   }
+}
+
+/** It is retriable unless the same transaction would fail again, as it would with a record that is too large. */
+export function transactionAborted(cause: unknown): TransactionAbortedError {
+  const { reason, retriable, code } = toMillraceError(cause);
+  const isTransient = retriable || transientInTransaction.includes(code);
+  return Object.assign(
+    new TransactionAbortedError('transaction-aborted', `the transaction was aborted: ${reason}`, isTransient),
+    { cause },
+  );
+}
+
+/**
+ * Errors that are final for a batch, but do not affect the next transaction. A producer that really is fenced learns it when it
+ * aborts.
+ */
+const transientInTransaction: readonly ErrorCode[] = [
+  'delivery-uncertain',
+  'out-of-order-sequence',
+  'unknown-producer',
+  'producer-fenced',
+  'no-transaction',
+  'invalid-producer-id-mapping',
+  'transaction-abortable',
+];
+
+function outcomeUnknown(cause: MillraceError): TransactionOutcomeUnknownError {
+  const message = `the transaction may or may not have been committed: ${cause.reason}`;
+  const hint = 'do not simply repeat it; resume from the committed offsets';
+  return Object.assign(new TransactionOutcomeUnknownError('transaction-outcome-unknown', message, false, hint), { cause });
 }

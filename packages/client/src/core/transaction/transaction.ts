@@ -5,8 +5,7 @@ import type { Producer } from '../producer/producer.js';
 import type { ProducerRecord, RecordMetadata } from '../producer/record.js';
 import type { Bytes } from '../serde.js';
 import type { Topic } from '../topic.js';
-import type { CoordinatorSession } from './coordinator-session.js';
-import { transactionAborted } from './errors.js';
+import { type CoordinatorSession, transactionAborted } from './coordinator-session.js';
 import { type ConsumedOffsets, type PendingOffsets, pendingOffsets } from './offsets.js';
 
 interface MemberOffsets {

@@ -1,5 +1,5 @@
 import { aFunction, checkArgument } from '../arguments.js';
-import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
+import { unlessDisconnected } from '../connection/disconnect-timeout.js';
 import { encodeToken } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { closedError, invalidArgument, TimeoutError } from '../errors.js';
@@ -79,13 +79,7 @@ export class TransactionalProducer<Key = Bytes, Value = Bytes> {
   /** Aborts a transaction that has not reached its commit. Waits for its end, but only `closeTimeoutMs` without a connection. */
   async close(): Promise<void> {
     this.destroy();
-    const { connection, clock, closeTimeoutMs } = this.#context;
-    const running = this.#running;
-    if (running === undefined) return;
-    await new Promise<void>((resolve) => {
-      const cancel = whenDisconnectedFor(connection, clock, closeTimeoutMs, resolve);
-      void Promise.allSettled([running]).then(cancel).then(resolve);
-    });
+    if (this.#running !== undefined) await unlessDisconnected(this.#context, Promise.allSettled([this.#running]));
   }
 
   /** Like `close`, without waiting. */
