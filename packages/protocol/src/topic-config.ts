@@ -419,10 +419,6 @@ export const topicConfigs = {
 
 export type TopicConfigKey = keyof typeof topicConfigs;
 
-function isTopicConfigKey(key: string): key is TopicConfigKey {
-  return Object.hasOwn(topicConfigs, key);
-}
-
 /** An alias for `flush.messages`. It is never stored under its own name. */
 const durabilityAlias = 'durability';
 
@@ -452,19 +448,14 @@ export function checkValue(row: TopicConfigRow, text: string): Result<string, st
     case 'boolean':
       return checkBoolean(value.toLowerCase());
     case 'choice':
-      return isOneOf(row.choices, value) ? ok(value) : failed(invalidChoiceMessage(row.choices, value));
+      return row.choices.includes(value) ? ok(value) : failed(invalidChoiceMessage(row.choices, value));
     case 'list':
       return checkList(row, value);
   }
 }
 
 function checkBoolean(value: string): Result<string, string> {
-  if (!isOneOf(['true', 'false'], value)) return failed(`must be true or false, not "${value}"`);
-  return ok(value);
-}
-
-function isOneOf(choices: readonly string[], value: string): boolean {
-  return choices.includes(value);
+  return value === 'true' || value === 'false' ? ok(value) : failed(`must be true or false, not "${value}"`);
 }
 
 function invalidChoiceMessage(choices: readonly string[], value: string): string {
@@ -494,7 +485,7 @@ function checkList({ of }: ListRow, value: string): Result<string, string> {
     const isValid = value === '*' || parts.every((part) => /^\d+:\d+$/.test(part));
     return isValid ? ok(parts.join(',')) : failed(`must be * or a list of PARTITION:BROKER, not "${value}"`);
   }
-  const wrong = parts.find((part) => !isOneOf(of, part));
+  const wrong = parts.find((part) => !of.includes(part));
   return wrong === undefined ? ok([...new Set(parts)].join(',')) : failed(invalidChoiceMessage(of, wrong));
 }
 
@@ -550,7 +541,7 @@ export function isAlias(name: string): boolean {
 /** Returns the key under which a config is stored, or `undefined` if the name is unknown. */
 export function storedKey(name: string): TopicConfigKey | undefined {
   if (name === durabilityAlias) return 'flush.messages';
-  return isTopicConfigKey(name) ? name : undefined;
+  return Object.hasOwn(topicConfigs, name) ? (name as TopicConfigKey) : undefined;
 }
 
 export function unknownConfig(name: string): string {

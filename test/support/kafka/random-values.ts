@@ -16,7 +16,6 @@ const scalars: Readonly<Record<Scalar, fc.Arbitrary<unknown>>> = {
   int16: signed(16),
   uint16: unsigned(16),
   int32: signed(32),
-  uint32: unsigned(32),
   int64: fc.oneof(fc.maxSafeInteger(), fc.constantFrom(-1, 0, 1, Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER)),
   float64: fc.double(),
   uuid: fc.uint8Array({ minLength: 16, maxLength: 16 }).map((digits) => Buffer.from(digits).toString('hex')),

@@ -1,5 +1,6 @@
 // What the CLI and the console derive from a group's status.
 
+import { appendTo } from '@millrace/common/collections';
 import type { GroupMemberStatus, GroupReset, GroupStatus, LocatedRecord } from './generated/api.js';
 
 export type {
@@ -26,8 +27,7 @@ export function ownersIn({ members }: GroupStatus): (topic: string, partition: n
   const owners = new Map<string, GroupMemberStatus[]>();
   for (const member of members) {
     for (const { topic, partitions } of member.assignment) {
-      for (const key of partitions.map((partition) => `${topic} ${partition}`))
-        if (owners.get(key)?.push(member) === undefined) owners.set(key, [member]);
+      for (const partition of partitions) appendTo(owners, `${topic} ${partition}`, member);
     }
   }
   return (topic, partition) => owners.get(`${topic} ${partition}`) ?? [];

@@ -1,6 +1,6 @@
 // The history that nodes keep of their main figures and of the cluster's events, and its texts for the CLI and the console.
 
-import { durationText } from '@millrace/common/quantities';
+import { counted, durationText } from '@millrace/common/quantities';
 import type { DriveForecast, HistoryEvent, HistoryGap } from './generated/api.js';
 
 export type { ClusterHistory, DriveForecast, History, HistoryEvent, HistoryGap, HistoryPoint } from './generated/api.js';
@@ -30,10 +30,10 @@ export const historyGapReasons = ['no-response', 'no-figures', 'partial-figures'
 /** Describes an event in one sentence, without a capital or a full stop. */
 export function eventText(event: HistoryEvent): string {
   const { movedCount = 0, offlineCount = 0, names = [], namesCount = 0 } = event;
-  const partitions = (count: number) => `${count} partition${count === 1 ? '' : 's'}`;
+
   const details = [
-    movedCount > 0 && `${partitions(movedCount)} got a new leader`,
-    offlineCount > 0 && `${partitions(offlineCount)} went offline`,
+    movedCount > 0 && `${counted(movedCount, 'partition')} got a new leader`,
+    offlineCount > 0 && `${counted(offlineCount, 'partition')} went offline`,
     ...names,
     namesCount > names.length && `and ${namesCount - names.length} more`,
   ].filter(Boolean);

@@ -1,6 +1,7 @@
 // Partition reassignment (KIP-455), as every subsystem sees it.
 
 import type { Failure } from '../errors.js';
+import type { TopicPartition } from '../ids.js';
 
 export type { ReassignmentList, ReassignmentProgress } from './generated/api.js';
 
@@ -21,9 +22,7 @@ interface Replicated {
   readonly reassignment?: Reassignment | undefined;
 }
 
-export interface PartitionTarget {
-  readonly topic: string;
-  readonly partition: number;
+export interface PartitionTarget extends TopicPartition {
   /** The new replicas, with the preferred leader first. If absent, the reassignment in progress is cancelled. */
   readonly replicas?: readonly number[] | undefined;
 }
@@ -36,9 +35,7 @@ export interface ReassignmentRequest {
   readonly allowsReplicationFactorChange?: boolean | undefined;
 }
 
-export interface ReassignmentResult {
-  readonly topic: string;
-  readonly partition: number;
+export interface ReassignmentResult extends TopicPartition {
   /** Absent if the reassignment was started or cancelled. */
   readonly failure?: Failure;
 }

@@ -1,14 +1,6 @@
 // Converts between ACLs and the numeric codes of Kafka's ACL APIs. An unknown code becomes a name that validation rejects.
 
-import {
-  type Acl,
-  type AclFilter,
-  type AclOperation,
-  aclOperations,
-  patternTypes,
-  permissions,
-  resourceTypes,
-} from '../security/acl.js';
+import { type Acl, type AclFilter, aclOperations, patternTypes, permissions, resourceTypes } from '../security/acl.js';
 import type { Decoded } from './field.js';
 import type { aclFilter } from './schema/acls.js';
 
@@ -41,9 +33,7 @@ const permissionCodes = codes(permissions, 2);
 const patternCodes = codes(patternTypes, 3);
 const patternFilterCodes = codes(['match', ...patternTypes], 2);
 
-export function operationCodeOf(operation: AclOperation): number {
-  return operationCodes.codeOf(operation);
-}
+export const operationCodeOf = operationCodes.codeOf;
 
 export function aclOfFields(fields: ReturnType<typeof aclFields>): Acl {
   return {

@@ -21,7 +21,6 @@ import {
   struct,
   topicId,
   uint16,
-  uint32,
 } from './field.js';
 import { Reader } from './reader.js';
 import { type Encoded, type Span, Writer } from './writer.js';
@@ -54,10 +53,10 @@ function errorOf(action: () => unknown): CodecError {
 }
 
 describe('values', () => {
-  const fields = { a: int8, b: int16, c: uint16, d: int32, e: uint32, f: int64, g: float64, h: boolean, i: string, j: bytes };
+  const fields = { a: int8, b: int16, c: uint16, d: int32, f: int64, g: float64, h: boolean, i: string, j: bytes };
   const message = messageOf(fields);
-  const value = { a: -1, b: -2, c: 65535, d: -3, e: 4294967295, f: -4, g: 0.5, h: true, i: 'né', j: Uint8Array.of(1, 2) };
-  const text = 'ff fffe ffff fffffffd ffffffff fffffffffffffffc 3fe0000000000000 01 00036ec3a9 000000020102';
+  const value = { a: -1, b: -2, c: 65535, d: -3, f: -4, g: 0.5, h: true, i: 'né', j: Uint8Array.of(1, 2) };
+  const text = 'ff fffe ffff fffffffd fffffffffffffffc 3fe0000000000000 01 00036ec3a9 000000020102';
 
   test('encodes and decodes every scalar type to known bytes', () => {
     expect(hex(message, 0, value)).toBe(text.replaceAll(' ', ''));
@@ -240,7 +239,6 @@ describe('errors report the field path and byte position', () => {
     [{ at: int16 }, { at: -32769 }],
     [{ at: uint16 }, { at: -1 }],
     [{ at: int32 }, { at: 0.5 }],
-    [{ at: uint32 }, { at: 2 ** 32 }],
     [{ at: int64 }, { at: 2 ** 53 }],
     [{ at: topicId }, { at: 'x' as typeof noTopicId }],
     [{ at: string }, { at: 'x'.repeat(32768) }],

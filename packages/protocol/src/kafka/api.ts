@@ -68,7 +68,7 @@ export class Message<F extends Fields> {
   }
 
   #withMessageName(error: unknown, version: number): unknown {
-    if (error instanceof CodecError) error.setMessageName(`${this.name} v${version}`);
+    if (error instanceof CodecError) error.messageName = `${this.name} v${version}`;
     return error;
   }
 }

@@ -8,7 +8,8 @@ export class CodecError extends Error {
   /** The byte position in the input or output at which the error was detected. */
   readonly position: number;
   #path = '';
-  #messageName = '';
+  /** The message's name and version, such as `Fetch request v12`. */
+  messageName = '';
 
   constructor(reason: string, position: number) {
     super();
@@ -23,7 +24,7 @@ export class CodecError extends Error {
 
   override get message(): string {
     const at = this.#path === '' ? '' : ` ${this.#path}`;
-    return `${this.#messageName}${at}: ${this.reason}, at byte ${this.position}`;
+    return `${this.messageName}${at}: ${this.reason}, at byte ${this.position}`;
   }
 
   /**
@@ -33,11 +34,6 @@ export class CodecError extends Error {
   prependPath(segment: string | number): void {
     const separator = this.#path === '' || this.#path.startsWith('[') ? '' : '.';
     this.#path = `${typeof segment === 'number' ? `[${segment}]` : segment}${separator}${this.#path}`;
-  }
-
-  /** Sets the message name and version, such as `Fetch request v12`. */
-  setMessageName(messageName: string): void {
-    this.#messageName = messageName;
   }
 }
 

@@ -39,7 +39,8 @@ export function generateReader(steps: readonly Step[], absent: Value): (reader: 
   return compileFunction(
     constants,
     `(reader) => { let at = 0; try { ${reads.join('\n')}\nreturn { ${fields.join(', ')} }; } catch (error) { ${rethrow} } }`,
-    { steps, absent },
+    steps,
+    absent,
   );
 }
 
@@ -51,25 +52,17 @@ export function generateWriter(steps: readonly Step[]): (writer: Writer, value: 
   return compileFunction(
     constants,
     `(writer, value) => { let at = 0; try { ${writes.join('\n')} } catch (error) { ${rethrow} } }`,
-    {
-      steps,
-      absent: {},
-    },
+    steps,
   );
 }
 
 const rethrow = 'throw under(error, steps[at].name);';
 
-interface Bindings {
-  readonly steps: readonly Step[];
-  readonly absent: Value;
-}
-
 /**
  * Compiles the generated source. It contains no external input, because field names come from the schemas in this
  * repository.
  */
-function compileFunction<T>(constants: readonly string[], code: string, { steps, absent }: Bindings): T {
+function compileFunction<T>(constants: readonly string[], code: string, steps: readonly Step[], absent: Value = {}): T {
   const factory = new Function('steps', 'absent', 'under', `'use strict'; ${constants.join('\n')}\nreturn ${code};`);
   return factory(steps, absent, withPath);
 }

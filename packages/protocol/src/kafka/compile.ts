@@ -1,9 +1,9 @@
 import { assert } from '@millrace/common/assert';
 import { withPath } from './codec-error.js';
 import { generateReader, generateWriter, type Step, type Value } from './codegen.js';
-import type { Field, Fields, Rows, Type } from './field.js';
+import type { Field, Fields, Rows } from './field.js';
 import type { Reader } from './reader.js';
-import { type FieldCodec, type LengthPrefix, longPrefix, readSize, scalars, writeNull } from './scalars.js';
+import { type FieldCodec, longPrefix, readSize, scalars, writeNull } from './scalars.js';
 import type { Writer } from './writer.js';
 
 // Compiles a schema and a version into encoder and decoder closures. All version-dependent decisions (whether a field
@@ -117,8 +117,17 @@ function arrayCodec(field: Field, context: VersionContext, isNullable: boolean):
     return values;
   };
   const write = (writer: Writer, values: Rows<unknown> | null): void => {
-    if (values === null) writeNull(prefix, writer, isNullable);
-    else writeElements(element, prefix, writer, values);
+    if (values === null) {
+      writeNull(prefix, writer, isNullable);
+      return;
+    }
+    prefix.write(writer, values.length);
+    let index = 0;
+    try {
+      for (; index < values.length; index++) element.write(writer, values.at(index) as never);
+    } catch (error) {
+      throw withPath(error, index);
+    }
   };
   if (typeof field.type === 'string') return { sizeMin: prefix.sizeMin, read, write };
   const isRowLarge = (row: unknown) => element.stepwise?.isLarge(row as never) === true;
@@ -143,26 +152,11 @@ function arrayCodec(field: Field, context: VersionContext, isNullable: boolean):
   return { sizeMin: prefix.sizeMin, read, write, stepwise };
 }
 
-function writeElements(element: FieldCodec, prefix: LengthPrefix, writer: Writer, values: Rows<unknown>): void {
-  prefix.write(writer, values.length);
-  let index = 0;
-  try {
-    for (; index < values.length; index++) element.write(writer, values.at(index) as never);
-  } catch (error) {
-    throw withPath(error, index);
-  }
-}
-
-interface TaggedFieldsCodec {
-  read(reader: Reader, value: Record<string, unknown>): void;
-  write(writer: Writer, value: Value): void;
-}
-
 /**
  * Compiles the tagged fields that follow the other fields in a flexible version. Fields with default values are not
  * written.
  */
-function taggedFieldsCodec(present: readonly (readonly [string, Field])[], context: VersionContext): TaggedFieldsCodec {
+function taggedFieldsCodec(present: readonly (readonly [string, Field])[], context: VersionContext) {
   const known = present
     .flatMap(([name, field]) => {
       const { tag } = field.traits;
@@ -171,7 +165,7 @@ function taggedFieldsCodec(present: readonly (readonly [string, Field])[], conte
     .sort((a, b) => a.tag - b.tag);
   const byTag = new Map(known.map((step) => [step.tag, step]));
   return {
-    read(reader, value) {
+    read(reader: Reader, value: Record<string, unknown>): void {
       const count = reader.varint();
       if (count > 0) reader.checkElementCount(count, 0);
       for (let remaining = count; remaining > 0; remaining--) {
@@ -181,7 +175,7 @@ function taggedFieldsCodec(present: readonly (readonly [string, Field])[], conte
         else value[step.name] = readTagged(step, reader, size);
       }
     },
-    write(writer, value) {
+    write(writer: Writer, value: Value): void {
       let count = 0;
       for (const { name, isDefault } of known) if (!isDefault(value[name])) count++;
       writer.varint(count);
@@ -220,20 +214,12 @@ function defaultsOf(fields: Fields): Value {
 }
 
 function defaultOf({ type, traits }: Field): unknown {
-  return traits.fallback === undefined ? zeroOf(type) : traits.fallback;
-}
-
-function zeroOf(type: Type): unknown {
+  if (traits.fallback !== undefined) return traits.fallback;
   if (typeof type === 'string') return scalars[type].zero;
   return 'array' in type ? Object.freeze([]) : defaultsOf(type.struct);
 }
 
-interface DefaultCheck {
-  readonly name: string;
-  readonly isDefault: (value: unknown) => boolean;
-}
-
-function checkOf([name, field]: readonly [string, Field]): DefaultCheck {
+function checkOf([name, field]: readonly [string, Field]) {
   return { name, isDefault: defaultTest(field) };
 }
 

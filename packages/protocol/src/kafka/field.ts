@@ -10,7 +10,6 @@ export type Scalar =
   | 'int16'
   | 'uint16'
   | 'int32'
-  | 'uint32'
   | 'int64'
   | 'float64'
   | 'uuid'
@@ -106,7 +105,6 @@ export const int8: Plain<number> = new Field('int8');
 export const int16: Plain<number> = new Field('int16');
 export const uint16: Plain<number> = new Field('uint16');
 export const int32: Plain<number> = new Field('int32');
-export const uint32: Plain<number> = new Field('uint32');
 /** See `Reader.int64` for values outside the safe integer range. */
 export const int64: Plain<number> = new Field('int64');
 export const float64: Plain<number> = new Field('float64');

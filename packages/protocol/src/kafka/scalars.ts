@@ -93,10 +93,6 @@ function prefixed<T>(
   return { zero, codec };
 }
 
-function readView(reader: Reader, size: number): Uint8Array {
-  return reader.view(size);
-}
-
 function readBytes(reader: Reader, size: number): Uint8Array {
   const bytes = reader.view(size);
   reader.countBytes(size);
@@ -151,12 +147,6 @@ export const scalars: Readonly<Record<Scalar, ScalarDefinition>> = {
     (reader) => reader.int32(),
     (writer, value) => writer.int32(value),
   ),
-  uint32: fixed(
-    4,
-    0,
-    (reader) => reader.uint32(),
-    (writer, value) => writer.uint32(value),
-  ),
   int64: fixed(
     8,
     0,
@@ -182,5 +172,5 @@ export const scalars: Readonly<Record<Scalar, ScalarDefinition>> = {
     (writer, value, prefix) => writer.text(value, prefix.write),
   ),
   bytes: prefixed(empty, longPrefix, readBytes, writeBytes),
-  records: prefixed<Uint8Array | Span>(empty, longPrefix, readView, writeRecords),
+  records: prefixed<Uint8Array | Span>(empty, longPrefix, (reader, size) => reader.view(size), writeRecords),
 };

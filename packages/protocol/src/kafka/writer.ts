@@ -121,11 +121,6 @@ export class Writer {
     this.#word(value);
   }
 
-  uint32(value: number): void {
-    this.#check(value, 0, 0xffffffff);
-    this.#word(value);
-  }
-
   int64(value: number): void {
     this.#check(value, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
     this.#word(Math.floor(value / twoPow32));
