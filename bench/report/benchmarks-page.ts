@@ -66,7 +66,7 @@ export function benchmarksPage(
 }
 
 /** The cluster's faults name their metrics after the clients, with `peer` for Kafka. */
-export function valuesOf({ measurements }: Baseline, [, name, metric, peer]: SummaryRow): readonly (number | undefined)[] {
+function valuesOf({ measurements }: Baseline, [, name, metric, peer]: SummaryRow): readonly (number | undefined)[] {
   const { metrics = {} } = measurements.find((summary) => summary.name === name) ?? {};
   return [metrics[`ours_${metric}`] ?? metrics[metric], metrics[`${peer}_${metric}`] ?? metrics[`peer_${metric}`]].map(
     (value) => value?.[0],

@@ -17,7 +17,7 @@ export const topicPrefix = 'fuzz-';
 export const topicKinds = { plain: undefined, state: 'state', jobs: 'jobs' } as const;
 export const partitionsCount = 3;
 /** A visitor may use the keys that start with `own/`. */
-export const keys = ['own/a', 'own/b', 'other/a'];
+const keys = ['own/a', 'own/b', 'other/a'];
 
 /** A client stays with one of these for a while, and starts with its first messages. */
 const conversations = [
