@@ -2,6 +2,7 @@
 
 import type { Departure, NodeState, VoterStatus } from '@millrace/protocol/admin/cluster-status';
 import type { Failure } from '@millrace/protocol/errors';
+import type { Assignments } from './config/topic-changes.js';
 import type { NodeDrive } from './drives.js';
 
 /** The node ID that means "no node", for a partition without a leader or a cluster without a known controller. */
@@ -100,4 +101,14 @@ export interface LeaderElectionResult {
   readonly partition: number;
   /** Absent if a leader was elected. */
   readonly failure?: Failure;
+}
+
+export interface NewTopic {
+  readonly name: string;
+  /** Defaults to the broker setting. */
+  readonly partitions?: number;
+  readonly replicationFactor?: number;
+  /** Explicit replica assignment, as an alternative to `partitions` and `replicationFactor`. */
+  readonly assignments?: Assignments;
+  readonly configs: Readonly<Record<string, string>>;
 }

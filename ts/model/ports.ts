@@ -18,7 +18,6 @@ import type { ClusterNode } from './cluster.js';
 import type { GroupConfig, GroupConfigTable } from './config/group-config.js';
 import type { LogLevel } from './config/log-level.js';
 import type { ClusterNodeConfigs } from './config/node-configs.js';
-import type { Assignments } from './config/topic-changes.js';
 import type { Durability, KeyIndexSetting } from './config/topic-settings.js';
 import type { DriveStatus, ReplicaDrives } from './drives.js';
 import type { SecurityView } from './security/tables.js';
@@ -557,16 +556,6 @@ export interface ShardPort {
 }
 
 // The control plane, as seen by a gateway.
-
-export interface NewTopic {
-  readonly name: string;
-  /** Defaults to the broker setting. */
-  readonly partitions?: number;
-  readonly replicationFactor?: number;
-  /** Explicit replica assignment, as an alternative to `partitions` and `replicationFactor`. */
-  readonly assignments?: Assignments;
-  readonly configs: Readonly<Record<string, string>>;
-}
 
 /** Commands that apply to the receiving node and not to the whole cluster. */
 export interface NodeCommands {

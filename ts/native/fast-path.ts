@@ -16,7 +16,6 @@ export type {
   FastPathCounters,
   ForwardedEvent,
   ForwarderEvent,
-  MessageLimits,
   Outcome,
   ProducePolicy,
   SessionFetch,

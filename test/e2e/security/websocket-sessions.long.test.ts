@@ -96,7 +96,8 @@ async function runSession(seed: number, gateways: readonly string[], admin: Sdk,
 async function refill(admin: Sdk, topic: (typeof topics)[number]): Promise<void> {
   // A session may have created it with other configs.
   const [found] = await admin.admin.listTopics([topic.name]).catch(() => []);
-  if (found !== undefined && found.kind !== (topic.kind ?? 'events')) await admin.admin.deleteTopic(topic.name).catch(() => undefined);
+  if (found !== undefined && found.kind !== (topic.kind ?? 'events'))
+    await admin.admin.deleteTopic(topic.name).catch(() => undefined);
   const producer = admin.producer({ deliveryTimeoutMs: 2000 });
   await producer.send({ topic, key: 'other/b', value: marks.forVisitors }).catch(() => undefined);
   await producer.close().catch(() => undefined);
@@ -105,7 +106,9 @@ async function refill(admin: Sdk, topic: (typeof topics)[number]): Promise<void>
 test('random sessions get one response to each request and no forbidden record, disturb no other client, and leave nothing behind', {
   timeout: 240_000 + 2000 * sessionsCount,
 }, async () => {
-  const cluster = await ProcessCluster.start(await newDirectory(), { options: [...(await securityOptions()), '--num-partitions', `${partitionsCount}`] });
+  const cluster = await ProcessCluster.start(await newDirectory(), {
+    options: [...(await securityOptions()), '--num-partitions', `${partitionsCount}`],
+  });
   const admin = await connect(cluster.gateways.join(), { auth: userAuth('admin') });
   const resources = ['topic', 'group', 'transactional-id'] as const;
   await admin.admin.createAcls(

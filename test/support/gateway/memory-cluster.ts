@@ -5,9 +5,10 @@ import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';
 import type { ClusterCommands } from '../../../ts/cluster/node/admin-commands.js';
+import type { NewTopic } from '../../../ts/model/cluster.js';
 import { GroupConfigTable } from '../../../ts/model/config/group-config.js';
 import type { ConfigChange } from '../../../ts/model/config/topic-changes.js';
-import type { ClusterView, ClusterWatch, NewTopic, PartitionRoute, SystemClock, TopicRoute } from '../../../ts/model/ports.js';
+import type { ClusterView, ClusterWatch, PartitionRoute, SystemClock, TopicRoute } from '../../../ts/model/ports.js';
 import { aclKey, aclOfKey, matchesFilter } from '../../../ts/model/security/acl-table.js';
 import { SecurityReplica } from '../../../ts/model/security/tables.js';
 

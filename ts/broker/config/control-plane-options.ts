@@ -1,6 +1,7 @@
 import { formatAddress, isWildcard } from '@millrace/common/quantities';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { ControlPlaneOptions } from '../../cluster/control-plane.js';
+import type { NewTopic } from '../../model/cluster.js';
 import { metadataVersions } from '../../model/cluster.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { adminListenersOf } from '../../model/config/connection-config.js';
@@ -9,7 +10,6 @@ import { groupConfigSettingsOf } from '../../model/config/group-config.js';
 import { adminMark, formatListener } from '../../model/config/listeners.js';
 import { topicDefaultsOf } from '../../model/config/topic-defaults.js';
 import type { DriveReport } from '../../model/drives.js';
-import type { NewTopic } from '../../model/ports.js';
 import { auditStreams } from '../../model/security/audit.js';
 import type { PeerTls } from '../../rpc/peer/transport.js';
 import type { NodeStorage } from '../log-directory.js';

@@ -1,7 +1,7 @@
 import { groupSizeMaxIn } from '../../coordinator/groups/machine/settings.js';
 import { type CoordinatorSettings, coordinatorDefaults } from '../../coordinator/groups/settings.js';
+import type { NewTopic } from '../../model/cluster.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
-import type { NewTopic } from '../../model/ports.js';
 import { coordinatorMemory } from './memory.js';
 
 /** Lower bound on the memory limit for the groups of one partition. */

@@ -1,6 +1,6 @@
 import { type TransactionSettings, transactionDefaults } from '../../coordinator/transactions/settings.js';
+import type { NewTopic } from '../../model/cluster.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
-import type { NewTopic } from '../../model/ports.js';
 import { coordinatorMemory } from './memory.js';
 
 /** Lower bound on the memory limit for the transactional IDs of one partition. */

@@ -1,6 +1,6 @@
 import { auditTopic, offsetsTopic, serviceTopics, transactionsTopic } from '@millrace/protocol/internal-topics';
+import type { NewTopic } from '../../model/cluster.js';
 import type { GroupConfigSettings } from '../../model/config/group-config.js';
-import type { NewTopic } from '../../model/ports.js';
 import type { BalanceSettings } from '../balance/settings.js';
 import type { ClusterDefaults } from '../commands/decision.js';
 

@@ -16,8 +16,9 @@ import {
 import { type Offset, offset as offsetOf } from '@millrace/protocol/offset';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import { checkTopicConfigs } from '@millrace/protocol/topic-config';
+import type { NewTopic } from '../../../model/cluster.js';
 import type { Assignments } from '../../../model/config/topic-changes.js';
-import type { NewTopic, TopicRoute } from '../../../model/ports.js';
+import type { TopicRoute } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { deleteRecords as deleteRecordsOperation } from '../../operations/delete-records.js';
