@@ -1,5 +1,5 @@
-//! Ring buffer microbenchmark: `cargo run --release --no-default-features --example ring`. Prints one line of JSON per
-//! measurement.
+//! Ring buffer microbenchmark: `cargo run --release --no-default-features --features testing --example ring`. Prints one
+//! line of JSON per measurement.
 //!
 //! - throughput: slots per second between two threads, with 64-byte and 64 KiB payloads, including the copy into the ring
 //! - hop: latency from publish until the sleeping consumer, woken by the doorbell, reads the slot

@@ -1,11 +1,11 @@
 //! Compares the epoll and io_uring socket backends of `Net` on loopback: `cargo run --release --no-default-features
-//! --example sockets`. Prints one line of JSON per measurement. CPU time is that of the serving thread only, as reported by
-//! the kernel.
+//! --features testing --example sockets`. Prints one line of JSON per measurement. CPU time is that of the serving thread
+//! only, as reported by the kernel.
 //!
 //! - pipelined: 8 connections, each with five 64 KiB frames in flight and 100-byte responses
 //! - ping-pong: 64 connections, each with one 100-byte frame in flight and 100-byte responses
 
-use millrace_native::io::socket::{open_sockets, Sockets, SocketsChoice};
+use millrace_native::io::socket::{open_sockets, SocketsChoice};
 use millrace_native::io::AlignedBuffer;
 use millrace_native::net::{Net, NetEvent, NetSettings, SendChunk};
 use std::io::{Read, Write};
@@ -71,7 +71,7 @@ fn measure(load: &Load, choice: SocketsChoice) {
 }
 
 /// Responds to every frame until all connections have closed.
-fn serve(net: &mut Net<impl Sockets>, connections: usize) {
+fn serve(net: &mut Net, connections: usize) {
     let mut response = AlignedBuffer::new(RESPONSE_SIZE);
     response.bytes_mut()[..4].copy_from_slice(&(RESPONSE_SIZE as u32 - 4).to_be_bytes());
     let (mut events, mut parts, mut done, mut unfinished) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());

@@ -26,7 +26,7 @@ const measure = (io: BindingDiskWorkload['io'], method: BindingDiskWorkload['met
 
 test('measures every disk workload with each I/O backend, and leaves no files behind', () => {
   for (const io of probeUring().error === '' ? (['uring', 'fallback'] as const) : (['fallback'] as const))
-    for (const method of ['synced', 'direct-append', 'direct', 'preallocate', 'read'] as const)
+    for (const method of ['synced', 'direct-append', 'direct', 'preallocate'] as const)
       expect([io, method, measure(io, method)]).toEqual([io, method, 5]);
   expect(readdirSync(folder)).toEqual([]);
 });

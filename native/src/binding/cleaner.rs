@@ -5,10 +5,10 @@ use super::event_abi::exact;
 use super::guarded;
 use crate::compaction::{clean, CleanError, CleanOptions, CleanStats, CleanerThrottle};
 use crate::io::disk::task::block_on;
-use crate::io::{open_background_io, IoError, ProgressHandle};
+use crate::io::{lock, open_background_io, IoError, ProgressHandle};
 use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 const CHUNK_SIZE: usize = 1 << 20;
@@ -90,19 +90,15 @@ pub fn cancel_cleaning(plan_id: u32) {
 /// Limits the bytes that all passes together read and write per second, including the running ones. Null means no limit.
 #[napi]
 pub fn set_cleaner_io_rate(bytes_per_second: Option<f64>) {
-    guarded(|| throttle().set_rate(bytes_per_second));
-}
-
-fn throttle() -> MutexGuard<'static, CleanerThrottle> {
-    THROTTLE.lock().unwrap_or_else(PoisonError::into_inner)
+    guarded(|| lock(&THROTTLE).set_rate(bytes_per_second));
 }
 
 /// Waits until `size` bytes are paid for, or the rate changes. Returns false if the pass is cancelled.
 fn proceed(size: u64, cancellation: &ProgressHandle) -> bool {
     if size > 0 {
-        let (rate, now) = (throttle().rate(), START.elapsed());
-        let until = now + throttle().charge(size, now);
-        while START.elapsed() < until && !cancellation.is_cancelled() && throttle().rate() == rate {
+        let (rate, now) = (lock(&THROTTLE).rate(), START.elapsed());
+        let until = now + lock(&THROTTLE).charge(size, now);
+        while START.elapsed() < until && !cancellation.is_cancelled() && lock(&THROTTLE).rate() == rate {
             std::thread::sleep(until.saturating_sub(START.elapsed()).min(SLEEP_MAX));
         }
     }

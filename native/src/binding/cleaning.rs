@@ -4,10 +4,10 @@
 use super::borrowed_array::BorrowedArray;
 use super::event_abi::exact;
 use super::failure::BindingFailure;
-use super::guarded;
 use super::read_abi::{encode_read, failed_read};
 use super::registry::Registry;
 use super::store::BindingStore;
+use super::{guarded, guarded_failure};
 use crate::io::ProgressHandle;
 use crate::storage::cleaning::{CleaningPlan, CleaningResult, CompactionConfig, DirtyLog};
 use crate::storage::types::{Generation, Offset, RequestId};
@@ -110,10 +110,7 @@ impl BindingStore {
     /// Applies the topic's committed compaction settings. Without any, the topic is not compacted.
     #[napi]
     pub fn configure_compaction(&mut self, partition: u32, config: Option<BindingCompactionConfig>) -> Option<BindingFailure> {
-        guarded(|| match self.enter() {
-            Some(mut store) => store.configure_compaction(partition, config.map(Into::into)).err().map(BindingFailure::from),
-            None => Some(BindingFailure::closed()),
-        })
+        guarded_failure(|| Ok(self.entered()?.configure_compaction(partition, config.map(Into::into))?))
     }
 
     /// Describes the compacted partitions, closes their active segments if those are too old, and requests the checkpoint that

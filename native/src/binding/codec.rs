@@ -1,8 +1,8 @@
 //! Exports checksums, memory copies and record batch inspection to JavaScript.
 
 use super::failure::{BindingFailure, FailureCode};
-use super::guarded;
 use super::shared_memory::SharedMemory;
+use super::{guarded, guarded_result};
 use crate::protocol::records::batch::{BatchError, BatchHeader};
 use crate::protocol::records::compression::{decompress, Compression, Decompressor};
 use crate::protocol::records::decode::{split_payload, RecordError};
@@ -60,10 +60,7 @@ pub fn copy_into(target: SharedMemory, at: u32, source: SharedMemory) -> bool {
 /// Returns the uncompressed records of a whole batch. Fails if they exceed `size_max` bytes.
 #[napi]
 pub fn decompress_records(batch: &[u8], size_max: u32) -> Either<Uint8Array, BindingFailure> {
-    guarded(|| match records_of(batch, size_max as usize) {
-        Ok(records) => Either::A(records.into()),
-        Err(error) => Either::B(unreadable(error)),
-    })
+    guarded_result(|| records_of(batch, size_max as usize).map(Into::into).map_err(unreadable))
 }
 
 /// Decompresses the records of a whole batch into `target` and returns their size, or -1 if they do not fit. Unlike
@@ -247,17 +244,16 @@ pub fn find_invalid_records(
     count_max: u32,
 ) -> Either<Vec<InvalidRecord>, BindingFailure> {
     let rules = TopicRules::from(rules);
-    guarded(|| {
+    guarded_result(|| {
         let mut invalid = Vec::new();
         let collect_until_full = |record: &RecordSummary| {
             let Some(violation) = rules.check(record, now_ms).map(name_of) else { return false };
             invalid.push(InvalidRecord { index: record.index, violation: violation.to_owned(), timestamp: record.timestamp });
             invalid.len() > count_max as usize
         };
-        match RecordScanner::new(batch, DECOMPRESSED_SIZE_MAX).and_then(|mut scanner| scanner.find(collect_until_full)) {
-            Ok(_) => Either::A(invalid),
-            Err(error) => Either::B(unreadable(error)),
-        }
+        let mut scanner = RecordScanner::new(batch, DECOMPRESSED_SIZE_MAX).map_err(unreadable)?;
+        scanner.find(collect_until_full).map_err(unreadable)?;
+        Ok(invalid)
     })
 }
 
@@ -276,10 +272,8 @@ pub fn rebuild_visitor_batch(
     partitions_count: u32,
     now_ms: i64,
 ) -> Either<Uint8Array, BindingRefusal> {
-    guarded(|| match VisitorRules::from(rules).rebuild(batch, Placement { partition, partitions_count }, now_ms) {
-        Ok(rebuilt) => Either::A(rebuilt.into()),
-        Err(refusal) => Either::B(refusal.into()),
-    })
+    let placement = Placement { partition, partitions_count };
+    guarded_result(|| Ok(VisitorRules::from(rules).rebuild(batch, placement, now_ms)?.into()))
 }
 
 /// A record whose key, or value, has a schema ID.
@@ -299,7 +293,7 @@ pub fn find_schema_uses(
     of_values: bool,
     count_max: u32,
 ) -> Either<Vec<BindingSchemaUse>, BindingFailure> {
-    guarded(|| export_uses(schema_uses(batch, of_keys, of_values, count_max as usize)))
+    guarded_result(|| export_uses(schema_uses(batch, of_keys, of_values, count_max as usize)))
 }
 
 /// Lists each record that has the same schema ID as one of `wanted`, once. Stops once it has more than `count_max`.
@@ -317,10 +311,10 @@ pub fn find_records_with_schema_ids(
         };
         SchemaUse { index, is_key, id }
     };
-    guarded(|| export_uses(records_with_ids(batch, &Vec::from_iter(wanted.into_iter().map(import)), count_max as usize)))
+    guarded_result(|| export_uses(records_with_ids(batch, &Vec::from_iter(wanted.into_iter().map(import)), count_max as usize)))
 }
 
-fn export_uses(uses: Result<Vec<SchemaUse>, RecordError>) -> Either<Vec<BindingSchemaUse>, BindingFailure> {
+fn export_uses(uses: Result<Vec<SchemaUse>, RecordError>) -> Result<Vec<BindingSchemaUse>, BindingFailure> {
     let export = |SchemaUse { index, is_key, id }| {
         let id = match id {
             SchemaId::Missing => None,
@@ -329,10 +323,7 @@ fn export_uses(uses: Result<Vec<SchemaUse>, RecordError>) -> Either<Vec<BindingS
         };
         BindingSchemaUse { index, is_key, id }
     };
-    match uses {
-        Ok(uses) => Either::A(uses.into_iter().map(export).collect()),
-        Err(error) => Either::B(unreadable(error)),
-    }
+    Ok(uses.map_err(unreadable)?.into_iter().map(export).collect())
 }
 
 /// Re-encodes a whole batch with another compression codec, or returns null if it already uses that codec. `level` applies

@@ -5,7 +5,7 @@
 use super::data_directory::Directory;
 use super::event_abi::exact;
 use super::failure::BindingFailure;
-use super::guarded;
+use super::{guarded, guarded_failure, guarded_result};
 use crate::consensus::{
     Compaction, Consensus, ConsensusError, FinishedWrite, JournalWrite, LogEntry, MemberChange, MemberChangeKind, ReadyOutput,
 };
@@ -148,13 +148,6 @@ impl BindingConsensus {
     }
 }
 
-fn either<T, U>(result: Result<T, BindingFailure>, convert: impl FnOnce(T) -> U) -> Either<U, BindingFailure> {
-    match result {
-        Ok(value) => Either::A(convert(value)),
-        Err(failure) => Either::B(failure),
-    }
-}
-
 #[napi]
 impl BindingConsensus {
     /// Returns `None` after `close`.
@@ -214,23 +207,19 @@ impl BindingConsensus {
 
     #[napi]
     pub fn propose(&mut self, content: Uint8Array) -> Either<BindingLogPosition, BindingFailure> {
-        guarded(|| {
-            let proposed = self.run(|consensus, _| consensus.propose(content.to_vec()));
-            either(proposed, position_of)
-        })
+        guarded_result(|| self.run(|consensus, _| consensus.propose(content.to_vec())).map(position_of))
     }
 
     #[napi]
     pub fn propose_change(&mut self, kind: BindingMemberChangeKind, member: f64) -> Either<BindingLogPosition, BindingFailure> {
-        guarded(|| {
-            let kind = match kind {
-                BindingMemberChangeKind::AddLearner => MemberChangeKind::AddLearner,
-                BindingMemberChangeKind::Promote => MemberChangeKind::Promote,
-                BindingMemberChangeKind::Remove => MemberChangeKind::Remove,
-                BindingMemberChangeKind::Demote => MemberChangeKind::Demote,
-            };
-            either(self.run(|consensus, _| consensus.propose_change(MemberChange { kind, member: member as u64 })), position_of)
-        })
+        let kind = match kind {
+            BindingMemberChangeKind::AddLearner => MemberChangeKind::AddLearner,
+            BindingMemberChangeKind::Promote => MemberChangeKind::Promote,
+            BindingMemberChangeKind::Remove => MemberChangeKind::Remove,
+            BindingMemberChangeKind::Demote => MemberChangeKind::Demote,
+        };
+        let change = MemberChange { kind, member: member as u64 };
+        guarded_result(|| self.run(|consensus, _| consensus.propose_change(change)).map(position_of))
     }
 
     /// The voters and then the learners, each in order of their member ids.
@@ -280,18 +269,12 @@ impl BindingConsensus {
 
     #[napi]
     pub fn tick(&mut self) -> Option<BindingFailure> {
-        guarded(|| {
-            self.run(|consensus, _| {
-                consensus.tick();
-                Ok(())
-            })
-            .err()
-        })
+        guarded_failure(|| self.open.as_mut().map(|(consensus, _)| consensus.tick()).ok_or_else(BindingFailure::closed))
     }
 
     #[napi]
     pub fn process_ready(&mut self) -> Either<BindingReady, BindingFailure> {
-        guarded(|| either(self.run(|consensus, _| consensus.take_ready()), ready_of))
+        guarded_result(|| self.run(|consensus, _| consensus.take_ready()).map(ready_of))
     }
 
     /// Begins a write of all that the journal lacks. Nothing reaches the disk before `poll_write` or `await_write`.
@@ -306,7 +289,7 @@ impl BindingConsensus {
     /// Advances the write without blocking. Returns true once it is durable.
     #[napi]
     pub fn poll_write(&mut self) -> Either<bool, BindingFailure> {
-        guarded(|| either(self.advance_write(false), |is_done| is_done))
+        guarded_result(|| self.advance_write(false))
     }
 
     #[napi]
@@ -318,17 +301,15 @@ impl BindingConsensus {
     /// because a drive may hang, and `wakeup_descriptor` then changes.
     #[napi]
     pub fn keep_copies_in(&mut self, data: Vec<String>) -> Option<BindingFailure> {
-        guarded(|| {
-            let Some((consensus, directory)) = &mut self.open else { return Some(BindingFailure::closed()) };
+        guarded_failure(|| {
+            let (consensus, directory) = self.open.as_mut().ok_or_else(BindingFailure::closed)?;
             if self.running.count() > 0 {
-                if let Err(failure) = directory.replace_io() {
-                    return Some(failure);
-                }
+                directory.replace_io()?;
                 std::mem::forget(std::mem::replace(&mut self.running, Tasks::new(0)));
             }
             self.begun = None;
             consensus.keep_copies_in(data.iter().map(|data| DataPaths::new(Path::new(data)).metadata()).collect());
-            None
+            Ok(())
         })
     }
 

@@ -18,7 +18,7 @@ use crate::replication::frame::Fetch;
 use crate::storage::types::{Offset, PartitionId, TopicId};
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::rc::Rc;
 
 #[napi(object, js_name = "CursorSettings")]
@@ -197,6 +197,10 @@ pub struct BindingCursorCounters {
     pub evicted_size: i64,
 }
 
+pub(super) fn client_id(name: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
+}
+
 pub(super) fn at(offset: i64) -> Offset {
     Offset(offset as u64)
 }
@@ -267,18 +271,9 @@ impl BindingCursors {
     #[napi]
     pub fn open_subscription(&mut self, id: i64, spec: BindingSubscriptionSpec, selection: Option<BindingSelectionSpec>) {
         let selection = selection.map(Into::into);
-        let (BindingSubscriptionSpec { number, is_tagged, credit, credit_max, .. }, mut hasher) = (&spec, DefaultHasher::new());
-        spec.client.hash(&mut hasher);
-        let (outlet, client) = (OutletId(spec.outlet as u64), hasher.finish());
-        let spec = SubscriptionSpec {
-            outlet,
-            number: *number,
-            is_tagged: *is_tagged,
-            credit: *credit,
-            credit_max: *credit_max,
-            client,
-            selection,
-        };
+        let BindingSubscriptionSpec { number, is_tagged, credit, credit_max, .. } = spec;
+        let (outlet, client) = (OutletId(spec.outlet as u64), client_id(&spec.client));
+        let spec = SubscriptionSpec { outlet, number, is_tagged, credit, credit_max, client, selection };
         self.with(|cursors| cursors.open_subscription(SubscriptionId(id as u64), spec));
     }
 

@@ -11,14 +11,15 @@
 use super::consensus::BindingConsensus;
 use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
-use super::guarded;
 use super::handover::MovedPartitions;
 use super::key_index::KeyIndexThreads;
+use super::registry::Registry;
 use super::tuning::BindingTuning;
+use super::{guarded, guarded_failure, guarded_result};
 use crate::consensus::Consensus;
 use crate::io::disk::task::{block_on, Files};
 use crate::io::disk::trace::{Trace, TraceIo};
-use crate::io::{is_directory, open_io, ErrorPathIo, Io, IoChoice, IoError, IoResult, IoThreads};
+use crate::io::{is_directory, lock, open_io, ErrorPathIo, Io, IoChoice, IoError, IoResult, IoThreads};
 use crate::storage::format::check_format;
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::journal::writer::JournalConfig;
@@ -29,9 +30,9 @@ use crate::storage::types::{Durability, PartitionId, TopicId};
 use crate::storage::{recover, shard_of, OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport, StoreConfig};
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
-use std::collections::HashMap;
+
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 
 #[napi(object)]
 pub struct BindingOpenOptions {
@@ -152,26 +153,16 @@ struct LockedIo(Box<dyn Io>);
 unsafe impl Send for LockedIo {}
 
 /// Open directories by id, because an id can be sent in a `MessagePort` message. Ids are never reused.
-static DIRECTORIES: LazyLock<Mutex<Registry>> = LazyLock::new(Mutex::default);
-
-#[derive(Default)]
-struct Registry {
-    last: u32,
-    directories: HashMap<u32, Weak<Directory>>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
+static DIRECTORIES: LazyLock<Registry<Directory>> = LazyLock::new(Registry::default);
 
 impl Directory {
-    pub fn moved(&self) -> std::sync::MutexGuard<'_, MovedPartitions> {
-        locked(&self.moved)
+    pub fn moved(&self) -> MutexGuard<'_, MovedPartitions> {
+        lock(&self.moved)
     }
 
     /// Runs `work` with the `Io` that holds the lock. Only for the thread that opened the directory.
     pub fn with_io<T>(&self, work: impl FnOnce(&mut dyn Io) -> T) -> T {
-        work(locked(&self.io).0.as_mut())
+        work(lock(&self.io).0.as_mut())
     }
 
     /// Opens a shard's `Io` on the calling thread.
@@ -188,33 +179,22 @@ impl Directory {
     /// Replaces an `Io` whose operations may never complete. The old one is leaked, and holds the lock until the process exits.
     pub fn replace_io(&self) -> Result<(), BindingFailure> {
         let (io, _) = open_traced(self.choice, self.trace.as_ref(), Io::forbid_inline_writes)?;
-        std::mem::forget(std::mem::replace(&mut locked(&self.io).0, io));
+        std::mem::forget(std::mem::replace(&mut lock(&self.io).0, io));
         Ok(())
     }
 }
 
-fn register(directory: &Arc<Directory>) -> u32 {
-    let mut registry = locked(&DIRECTORIES);
-    registry.directories.retain(|_, directory| directory.strong_count() > 0);
-    registry.last += 1;
-    let id = registry.last;
-    registry.directories.insert(id, Arc::downgrade(directory));
-    id
-}
-
 pub(super) fn find_directory(id: u32) -> Result<Arc<Directory>, BindingFailure> {
-    locked(&DIRECTORIES).directories.get(&id).and_then(Weak::upgrade).ok_or_else(BindingFailure::closed)
+    DIRECTORIES.get(id).ok_or_else(BindingFailure::closed)
 }
 
 /// Looks up a directory by id and takes one of its shards. Each shard can be taken only once.
 pub(super) fn take_shard(id: u32, shard: u32) -> Result<(Arc<Directory>, RecoveredShard), BindingFailure> {
     let directory = find_directory(id)?;
-    let sendable = match locked(&directory.shards).get_mut(shard as usize) {
-        Some(slot) => {
-            slot.take().ok_or_else(|| BindingFailure::new(FailureCode::Busy, format!("shard {shard} has already been opened")))?
-        }
-        None => return Err(BindingFailure::new(FailureCode::WrongSetting, format!("shard {shard} does not exist"))),
-    };
+    let missing = || BindingFailure::wrong_setting(format!("shard {shard} does not exist"));
+    let taken = lock(&directory.shards).get_mut(shard as usize).ok_or_else(missing)?.take();
+    let sendable =
+        taken.ok_or_else(|| BindingFailure::new(FailureCode::Busy, format!("shard {shard} has already been opened")))?;
     Ok((directory, sendable.0))
 }
 
@@ -235,33 +215,25 @@ pub struct BindingDataDirectory {
 /// Opens and recovers a data directory. Blocks until recovery has finished.
 #[napi]
 pub fn open_data_directory(options: BindingOpenOptions) -> Either<BindingDataDirectory, BindingFailure> {
-    guarded(|| match open(&options) {
-        Ok(directory) => Either::A(directory),
-        Err(failure) => Either::B(failure),
-    })
+    guarded_result(|| open(&options))
 }
 
 /// The last sequence of a data directory's copy of the metadata log, or 0 if it has none. The newest copy has the highest.
 #[napi]
 pub fn metadata_sequence(data: String) -> Either<f64, BindingFailure> {
-    guarded(|| {
+    guarded_result(|| {
         let directory = DataPaths::new(Path::new(&data)).metadata();
-        let sequence = open_traced(IoChoice::Fallback, None, |_| ())
-            .and_then(|(mut io, _)| Ok(Consensus::last_sequence_in(io.as_mut(), &directory)?));
-        match sequence {
-            Ok(sequence) => Either::A(exact(sequence.unwrap_or(0))),
-            Err(failure) => Either::B(failure),
-        }
+        let (mut io, _) = open_traced(IoChoice::Fallback, None, |_| ())?;
+        Ok(exact(Consensus::last_sequence_in(io.as_mut(), &directory)?.unwrap_or(0)))
     })
 }
 
 /// Returns the reason if a data directory has another format. Changes nothing.
 #[napi]
 pub fn check_data_format(data: String) -> Option<BindingFailure> {
-    guarded(|| {
-        open_traced(IoChoice::Fallback, None, |_| ())
-            .and_then(|(mut io, _)| Ok(check_format(io.as_mut(), Path::new(&data))?))
-            .err()
+    guarded_failure(|| {
+        let (mut io, _) = open_traced(IoChoice::Fallback, None, |_| ())?;
+        Ok(check_format(io.as_mut(), Path::new(&data))?)
     })
 }
 
@@ -272,7 +244,7 @@ fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFai
     let core = core_options(options)?;
     let (mut io, why_not_uring) = open_traced(choice, trace.as_ref(), Io::forbid_inline_writes)?;
     if options.node_id == Some(0) {
-        return Err(BindingFailure::new(FailureCode::WrongSetting, "the node id must be at least 1"));
+        return Err(BindingFailure::wrong_setting("the node id must be at least 1"));
     }
     if options.must_exist && !absent_is_empty(was_initialized(io.as_mut(), &core.data)).unwrap_or(true) {
         return Err(BindingFailure::no_data(&core.data));
@@ -296,7 +268,7 @@ fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFai
         trace,
     });
     Ok(BindingDataDirectory {
-        id: register(&directory),
+        id: DIRECTORIES.add(&directory),
         directory: Some(directory),
         shards: core.shards,
         topics,
@@ -348,15 +320,8 @@ fn recover_with(io: &mut dyn Io, options: &OpenOptions, given: &BindingOpenOptio
 
 /// Creates the directory and any missing ancestors. Each directory entry is made durable before anything is created below it.
 fn create_directory(io: &mut dyn Io, path: &Path) -> IoResult<()> {
-    let mut missing: Vec<PathBuf> = Vec::new();
-    let mut at = path;
-    while !at.as_os_str().is_empty() && !is_directory(at) {
-        missing.push(at.to_owned());
-        match at.parent() {
-            Some(parent) => at = parent,
-            None => break,
-        }
-    }
+    let is_missing = |at: &&Path| !at.as_os_str().is_empty() && !is_directory(at);
+    let missing = path.ancestors().take_while(is_missing).map(Path::to_owned).collect();
     block_on(io, |files| async move { create_each(&files, missing).await })
 }
 
@@ -388,10 +353,7 @@ pub(super) fn io_choice(name: &str) -> Result<IoChoice, BindingFailure> {
         "auto" => Ok(IoChoice::Auto),
         "uring" => Ok(IoChoice::Uring),
         "fallback" => Ok(IoChoice::Fallback),
-        other => Err(BindingFailure::new(
-            FailureCode::WrongSetting,
-            format!("unknown I/O backend {other}: expected auto, uring or fallback"),
-        )),
+        other => Err(BindingFailure::wrong_setting(format!("unknown I/O backend {other}: expected auto, uring or fallback"))),
     }
 }
 
@@ -400,10 +362,9 @@ fn describe_torn((shard, number, position): &(u32, u64, u64)) -> String {
 }
 
 fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFailure> {
-    let invalid = |what: &str| BindingFailure::new(FailureCode::WrongSetting, what);
-    let nonce = options.nonce.as_ref().try_into().map_err(|_| invalid("the nonce must be 16 bytes"))?;
+    let nonce = options.nonce.as_ref().try_into().map_err(|_| BindingFailure::wrong_setting("the nonce must be 16 bytes"))?;
     if options.shards == 0 {
-        return Err(invalid("the shard count must be at least 1"));
+        return Err(BindingFailure::wrong_setting("the shard count must be at least 1"));
     }
     Ok(OpenOptions {
         data: PathBuf::from(&options.data),
@@ -461,7 +422,7 @@ impl BindingDataDirectory {
     pub fn recovered_logs(&self) -> Vec<BindingRecoveredLog> {
         guarded(|| {
             let Some(directory) = &self.directory else { return Vec::new() };
-            let shards = locked(&directory.shards);
+            let shards = lock(&directory.shards);
             let partitions = shards.iter().flatten().flat_map(|shard| &shard.0.partitions);
             partitions
                 .map(|partition| BindingRecoveredLog {
@@ -484,22 +445,17 @@ impl BindingDataDirectory {
     /// Hands over the metadata log. Can be called once.
     #[napi]
     pub fn take_consensus(&mut self) -> Either<BindingConsensus, BindingFailure> {
-        guarded(|| {
-            let Some(directory) = &self.directory else { return Either::B(BindingFailure::closed()) };
-            match self.topics.take_consensus() {
-                Some(consensus) => Either::A(BindingConsensus::new(consensus, directory.clone())),
-                None => Either::B(BindingFailure::new(FailureCode::Busy, "the metadata log has already been taken")),
-            }
+        guarded_result(|| {
+            let directory = self.directory.clone().ok_or_else(BindingFailure::closed)?;
+            let taken = || BindingFailure::new(FailureCode::Busy, "the metadata log has already been taken");
+            Ok(BindingConsensus::new(self.topics.take_consensus().ok_or_else(taken)?, directory))
         })
     }
 
     /// The shard that a partition belongs to.
     #[napi]
     pub fn shard_of(&self, topic: String, index: u32) -> Either<u32, BindingFailure> {
-        guarded(|| match partition_id(&topic, index) {
-            Ok(id) => Either::A(shard_of(&id, self.shards)),
-            Err(failure) => Either::B(failure),
-        })
+        guarded_result(|| Ok(shard_of(&partition_id(&topic, index)?, self.shards)))
     }
 
     /// Releases this reference to the directory. The lock is held until the last store is released.
@@ -534,8 +490,8 @@ fn settings_of(config: &LogConfig) -> BindingTopicConfig {
 }
 
 pub(super) fn partition_id(topic: &str, index: u32) -> Result<PartitionId, BindingFailure> {
-    let topic = TopicId::from_hex(topic)
-        .ok_or_else(|| BindingFailure::new(FailureCode::WrongSetting, format!("{topic} is not a valid topic id")))?;
+    let topic =
+        TopicId::from_hex(topic).ok_or_else(|| BindingFailure::wrong_setting(format!("{topic} is not a valid topic id")))?;
     Ok(PartitionId { topic, index })
 }
 
@@ -550,7 +506,7 @@ pub(super) fn durability(name: &str) -> Result<Durability, BindingFailure> {
     match name {
         "fsync" => Ok(Durability::Fsync),
         "buffered" => Ok(Durability::Buffered),
-        other => Err(BindingFailure::new(FailureCode::WrongSetting, format!("unknown durability {other}"))),
+        other => Err(BindingFailure::wrong_setting(format!("unknown durability {other}"))),
     }
 }
 

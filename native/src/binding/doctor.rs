@@ -2,8 +2,8 @@
 
 use super::guarded;
 use crate::io::probe::{
-    hold_space, measure_disk, measure_round_trip, probe_directory, probe_uring, quantiles, space, DiskBenchmark, DiskMeasurement,
-    DiskWorkload, RoundTrip, Spinners,
+    hold_space, measure_disk, probe_directory, probe_uring, quantiles, space, DiskBenchmark, DiskMeasurement, DiskWorkload,
+    Spinners,
 };
 use crate::io::socket::{open_sockets, SocketsChoice};
 use crate::io::{open_io, IoChoice, BLOCK_SIZE};
@@ -53,8 +53,7 @@ pub struct BindingDiskWorkload {
     /// - "direct": segment writes with direct I/O.
     /// - "direct-append": direct appends to a segment, bypassing the journal.
     /// - "preallocate": preallocation of segment space.
-    /// - "read": reads that bypass the page cache.
-    #[napi(ts_type = "'synced' | 'direct' | 'direct-append' | 'preallocate' | 'read'")]
+    #[napi(ts_type = "'synced' | 'direct' | 'direct-append' | 'preallocate' ")]
     pub method: String,
     /// Whether to keep every core busy meanwhile, so that no wake-up from an idle state is measured.
     pub are_cores_awake: bool,
@@ -73,14 +72,6 @@ pub struct BindingDiskTimings {
     pub p99_us: f64,
     pub count: u32,
     pub elapsed_ms: f64,
-}
-
-#[derive(Default)]
-#[napi(object)]
-pub struct BindingRoundTrip {
-    pub error: String,
-    pub p50_us: f64,
-    pub p99_us: f64,
 }
 
 /// Space on the filesystem that holds a path. The sizes are valid only if `error` is empty.
@@ -188,7 +179,6 @@ fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasu
         "direct-append" => DiskWorkload::DirectAppend,
         "preallocate" => DiskWorkload::Preallocate,
         "direct" => DiskWorkload::SequentialWrite,
-        "read" => DiskWorkload::RandomRead,
         other => return Err(format!("unknown disk workload {other}")),
     };
     let mut opened = open_io(choice)?;
@@ -201,17 +191,6 @@ fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasu
         count_max: workload.count_max.max(1) as usize,
     };
     measure_disk(opened.io.as_mut(), directory, &params).map_err(|error| error.to_string())
-}
-
-/// Measures the loopback round-trip time between two threads that are asleep before each message.
-#[napi(js_name = "measureRoundTrip")]
-pub fn binding_measure_round_trip(budget_ms: u32) -> BindingRoundTrip {
-    guarded(|| match measure_round_trip(Duration::from_millis(budget_ms.into())) {
-        Ok(RoundTrip { p50, p99 }) => {
-            BindingRoundTrip { error: String::new(), p50_us: microseconds(p50), p99_us: microseconds(p99) }
-        }
-        Err(error) => BindingRoundTrip { error: error.to_string(), ..Default::default() },
-    })
 }
 
 fn microseconds(time: Duration) -> f64 {

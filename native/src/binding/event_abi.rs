@@ -116,9 +116,7 @@ pub const STORE_CODES: [&str; 13] = [
 /// Returns both code lists as JSON, so that tests can compare them with those in ts/native.
 #[napi]
 pub fn describe_log_codes() -> String {
-    let list = |codes: &[&str]| codes.iter().map(|code| format!("\"{code}\"")).collect::<Vec<_>>().join(",");
-    let (rejections, store) = (list(&REJECTION_CODES), list(&STORE_CODES));
-    guarded(|| format!("{{\"rejections\":[{rejections}],\"store\":[{store}]}}"))
+    guarded(|| format!("{{\"rejections\":{REJECTION_CODES:?},\"store\":{STORE_CODES:?}}}"))
 }
 
 /// Converts to a JavaScript number. Doubles are exact up to 2^53 - 1, which no offset, size or counter reaches.
@@ -139,30 +137,20 @@ pub(super) fn encode(event: Event, words: &mut [f64], keep: &mut impl FnMut(u32,
             let rest = [exact(ack.base.0), exact(ack.next.0), f64::from(ack.crc), ack.timestamp as f64, flags, leader_epoch];
             put(words, 1, partition, ack.request_id.0, &rest);
         }
-        Event::Rejected { partition, request_id, error } => {
-            let (code, details) = rejection(&error);
-            put_failure(words, 2, partition, request_id.0, index_of(&REJECTION_CODES, code), details);
-        }
+        Event::Rejected { partition, request_id, error } => put(words, 2, partition, request_id.0, &rejection_words(&error)),
         Event::Done { partition, request_id } => put(words, 3, partition, request_id.0, &[]),
         Event::OpFailed { partition, request_id, error } => {
-            let (code, details) = store_failure(&error);
-            put_failure(words, 4, partition, request_id.0, index_of(&STORE_CODES, code), details);
+            put(words, 4, partition, request_id.0, &failure_words(&STORE_CODES, store_failure(&error)));
         }
         Event::Read { partition, request_id, result: Ok(read) } => {
-            put(
-                words,
-                5,
-                partition,
-                request_id.0,
-                &[0.0, exact(read.size as u64), exact(read.next.0), exact(read.required_size as u64)],
-            );
+            let rest = [0.0, exact(read.size as u64), exact(read.next.0), exact(read.required_size as u64)];
+            put(words, 5, partition, request_id.0, &rest);
             if read.required_size == 0 {
                 keep(partition, request_id.0, read);
             }
         }
         Event::Read { partition, request_id, result: Err(error) } => {
-            let (code, details) = read_failure(&error);
-            put_failure(words, 5, partition, request_id.0, index_of(&STORE_CODES, code), details);
+            put(words, 5, partition, request_id.0, &failure_words(&STORE_CODES, read_failure(&error)));
         }
         Event::TimestampFound { partition, request_id, result: Ok(found) } => {
             let rest = match found {
@@ -172,8 +160,7 @@ pub(super) fn encode(event: Event, words: &mut [f64], keep: &mut impl FnMut(u32,
             put(words, 6, partition, request_id.0, &rest);
         }
         Event::TimestampFound { partition, request_id, result: Err(error) } => {
-            let (code, details) = read_failure(&error);
-            put_failure(words, 6, partition, request_id.0, index_of(&STORE_CODES, code), details);
+            put(words, 6, partition, request_id.0, &failure_words(&STORE_CODES, read_failure(&error)));
         }
         Event::FileRegion { partition, request_id, slice } => put(words, 9, partition, request_id.0, &encode_file_region(&slice)),
         Event::HighWatermark { partition } => put(words, 10, partition, 0, &[]),
@@ -184,8 +171,7 @@ pub(super) fn encode(event: Event, words: &mut [f64], keep: &mut impl FnMut(u32,
         }
         Event::AbortedFound { partition, request_id, result: Ok(_) } => put(words, 13, partition, request_id.0, &[]),
         Event::AbortedFound { partition, request_id, result: Err(error) } => {
-            let (code, details) = read_failure(&error);
-            put_failure(words, 13, partition, request_id.0, index_of(&STORE_CODES, code), details);
+            put(words, 13, partition, request_id.0, &failure_words(&STORE_CODES, read_failure(&error)));
         }
         Event::Recalled { partition, lease } => put(words, 8, partition, lease, &[]),
         Event::Offline { error, cause } => {
@@ -215,15 +201,20 @@ fn put(words: &mut [f64], kind: u8, partition: u32, request_id: u64, rest: &[f64
     words[3..3 + rest.len()].copy_from_slice(rest);
 }
 
-fn put_failure(words: &mut [f64], kind: u8, partition: u32, request_id: u64, code: usize, [first, second, third]: [f64; 3]) {
-    put(words, kind, partition, request_id, &[code as f64, first, second, third]);
+/// The index of the code in `REJECTION_CODES`, followed by three details.
+pub(super) fn rejection_words(error: &AppendError) -> [f64; 4] {
+    failure_words(&REJECTION_CODES, rejection(error))
+}
+
+fn failure_words(codes: &[&str], (code, [first, second, third]): Details) -> [f64; 4] {
+    [index_of(codes, code) as f64, first, second, third]
 }
 
 pub(super) fn index_of(codes: &[&str], code: &str) -> usize {
     codes.iter().position(|known| *known == code).expect("the code is in the list")
 }
 
-pub(super) fn rejection(error: &AppendError) -> Details {
+fn rejection(error: &AppendError) -> Details {
     match *error {
         AppendError::Batch(ref error) => batch_rejection(error),
         AppendError::Records(ref error) => records_rejection(error),

@@ -2,6 +2,7 @@
 
 use crate::consensus::ConsensusError;
 use crate::io::IoError;
+use crate::ring::RingError;
 use crate::storage::format::describe_metadata_format;
 use crate::storage::{OpenError, StoreError};
 use napi_derive::napi;
@@ -46,6 +47,11 @@ impl BindingFailure {
     }
 
     #[must_use]
+    pub fn wrong_setting(message: impl Into<String>) -> Self {
+        Self::new(FailureCode::WrongSetting, message)
+    }
+
+    #[must_use]
     pub fn io(what: &str, error: IoError) -> Self {
         Self::new(FailureCode::Io, format!("{what}: {error}"))
     }
@@ -67,6 +73,12 @@ impl BindingFailure {
     #[must_use]
     pub fn closed() -> Self {
         Self::new(FailureCode::Closed, "already closed")
+    }
+}
+
+impl From<RingError> for BindingFailure {
+    fn from(error: RingError) -> Self {
+        Self::wrong_setting(error.to_string())
     }
 }
 

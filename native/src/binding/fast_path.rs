@@ -10,13 +10,14 @@
 
 use super::clocks::Clocks;
 use super::codec::{BindingTopicRules, BindingVisitorRules};
-use super::event_abi::{exact, index_of, rejection, REJECTION_CODES};
+use super::event_abi::{exact, rejection_words};
 use super::forwarding::{BindingAppended, BindingWindow};
-use super::guarded;
-use super::net::ThreadNet;
+use super::poll::Source;
 use super::replication::ReplicationSlot;
 use super::shared_memory::SharedMemory;
+use super::store::BindingStore;
 use super::wakeup::{mailbox_of, BindingWakeup};
+use super::{guarded, guarded_failure, guarded_result};
 use crate::fast_path::routing::{PartitionRoute, ProducePolicy, TopicPolicy};
 use crate::fast_path::{
     Access, FastPath, FastPathSettings, InFlightUsage, Link, Links, Mailbox, MessageRejection, Outcome, Protocol, ReadErrorCodes,
@@ -24,7 +25,7 @@ use crate::fast_path::{
 };
 use crate::io::Timer;
 use crate::latency_histogram::LatencyHistogram;
-use crate::net::NetEvent;
+use crate::net::{Net, NetEvent};
 use crate::protocol::websocket::NodeStatus;
 use crate::ring::{LeaseHolder, RingWriter};
 use crate::storage::types::TopicId;
@@ -41,9 +42,9 @@ use std::time::Duration;
 pub type DriverSlot = Rc<RefCell<Option<Rc<FastPathDriver>>>>;
 
 pub struct FastPathDriver {
-    pub net: Rc<RefCell<Option<ThreadNet>>>,
+    pub net: Rc<RefCell<Option<Net>>>,
     /// The sockets of WebSocket clients, once they have joined.
-    pub web_sockets: RefCell<Rc<RefCell<Option<ThreadNet>>>>,
+    pub web_sockets: RefCell<Rc<RefCell<Option<Net>>>>,
     pub store: Rc<RefCell<Option<Store>>>,
     pub clocks: Rc<Cell<Clocks>>,
     pub fast_path: RefCell<FastPath>,
@@ -160,7 +161,7 @@ impl FastPathDriver {
 }
 
 /// Serves Kafka and WebSocket clients until neither has more events.
-fn run_both(fast_path: &mut FastPath, net: &mut ThreadNet, web_sockets: &mut ThreadNet, store: &mut Store, clocks: Clocks) {
+fn run_both(fast_path: &mut FastPath, net: &mut Net, web_sockets: &mut Net, store: &mut Store, clocks: Clocks) {
     fast_path.handle_events_before_timeout(store, clocks.now());
     loop {
         fast_path.dispatch_messages(web_sockets, clocks.now(), clocks.now_us());
@@ -301,8 +302,9 @@ impl BindingFastPath {
     pub(super) fn open(
         options: &BindingFastPathOptions,
         rings: &[Vec<SharedMemory>],
-        create_driver: impl FnOnce(FastPath, Timer) -> FastPathDriver,
-    ) -> Result<(Self, Rc<FastPathDriver>), String> {
+        net: Rc<RefCell<Option<Net>>>,
+        store: &BindingStore,
+    ) -> Result<Self, String> {
         let by_shard =
             rings.iter().zip(&options.doorbells).map(|(rings, doorbell)| link_to(rings, options.shard as usize, *doorbell));
         let links = Links::new(options.shard, by_shard.collect::<Result<_, _>>()?);
@@ -329,32 +331,17 @@ impl BindingFastPath {
                 storage: code(storage),
             },
         };
-        let driver = Rc::new(create_driver(FastPath::new(links, settings, LatencyHistogram::new(options.bounds.clone())), timer));
-        Ok((Self { driver: Rc::clone(&driver), mailbox }, driver))
-    }
-}
-
-impl FastPathDriver {
-    #[must_use]
-    pub fn new(
-        net: Rc<RefCell<Option<ThreadNet>>>,
-        store: Rc<RefCell<Option<Store>>>,
-        clocks: Rc<Cell<Clocks>>,
-        replication: ReplicationSlot,
-        fast_path: FastPath,
-        timer: Timer,
-    ) -> Self {
-        let web_sockets = RefCell::default();
-        Self {
+        let driver = FastPathDriver {
             net,
-            web_sockets,
-            store,
-            clocks,
-            fast_path: RefCell::new(fast_path),
-            replication,
+            web_sockets: RefCell::default(),
+            store: Rc::clone(&store.store),
+            clocks: Rc::clone(&store.clocks),
+            fast_path: RefCell::new(FastPath::new(links, settings, LatencyHistogram::new(options.bounds.clone()))),
+            replication: store.replication.clone(),
             timer,
             fires_at_ms: Cell::new(None),
-        }
+        };
+        Ok(Self { driver: Rc::new(driver), mailbox })
     }
 }
 
@@ -363,15 +350,13 @@ impl BindingFastPath {
     /// Installs the topics' policies, replacing earlier ones. Returns an error message if a topic id is invalid.
     #[napi]
     pub fn set_policies(&mut self, policies: Vec<BindingTopicPolicy>) -> Option<String> {
-        guarded(|| {
+        guarded_failure(|| {
             let mut fast_path = self.driver.fast_path.borrow_mut();
             for policy in policies {
-                let Some(id) = TopicId::from_hex(&policy.topic) else {
-                    return Some(format!("{} is not a valid topic id", policy.topic));
-                };
+                let id = TopicId::from_hex(&policy.topic).ok_or_else(|| format!("{} is not a valid topic id", policy.topic))?;
                 fast_path.env.routing.insert(policy_of(id, policy));
             }
-            None
+            Ok(())
         })
     }
 
@@ -433,15 +418,8 @@ impl BindingFastPath {
     ) {
         guarded(|| {
             let Some(topic) = TopicId::from_hex(&topic) else { return };
-            let mut fast_path = self.driver.fast_path.borrow_mut();
-            fast_path.grant_visitor(
-                protocol_of(is_web_socket),
-                connection as u64,
-                topic,
-                rules.into(),
-                producer_id,
-                records_count,
-            );
+            let (mut fast_path, protocol) = (self.driver.fast_path.borrow_mut(), protocol_of(is_web_socket));
+            fast_path.grant_visitor(protocol, connection as u64, topic, rules.into(), producer_id, records_count);
         });
     }
 
@@ -530,11 +508,8 @@ impl BindingFastPath {
     #[napi]
     pub fn respond_to_rejected(&mut self, connection: f64, request: f64, response: &[u8]) {
         guarded(|| {
-            self.driver.fast_path.borrow_mut().kafka.clients.respond_to_rejected(
-                connection as u64,
-                request as u64,
-                response.to_vec(),
-            );
+            let (connection, request) = (connection as u64, request as u64);
+            self.driver.fast_path.borrow_mut().kafka.clients.respond_to_rejected(connection, request, response.to_vec());
             self.driver.run();
         });
     }
@@ -587,21 +562,21 @@ impl BindingFastPath {
     /// Calls back when a deadline of this thread's sockets, store or requests needs JavaScript.
     #[napi]
     pub fn watch(&mut self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-        guarded(|| {
+        guarded_result(|| {
             let driver = Rc::downgrade(&self.driver);
-            let descriptor = self.driver.timer.as_raw_fd();
+
             let poll_io = move || driver.upgrade().is_some_and(|driver| driver.on_timer());
-            BindingWakeup::on_event(env, descriptor, callback, Box::new(poll_io))
+            BindingWakeup::start(env, Source::event(self.driver.timer.as_raw_fd())?, callback, Some(Box::new(poll_io)))
         })
     }
 
     /// Calls back when a result or batch from another thread needs JavaScript.
     #[napi]
     pub fn watch_mailbox(&mut self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-        guarded(|| {
+        guarded_result(|| {
             let driver = Rc::downgrade(&self.driver);
             let poll_io = move || driver.upgrade().is_some_and(|driver| driver.on_mailbox());
-            BindingWakeup::on_doorbell(env, Arc::clone(self.mailbox.doorbell()), callback, Box::new(poll_io))
+            BindingWakeup::start(env, Source::Doorbell(Arc::clone(self.mailbox.doorbell())), callback, Some(Box::new(poll_io)))
         })
     }
 }
@@ -662,10 +637,7 @@ pub(super) fn export_outcome((outcome, log_start): (Outcome, u64)) -> BindingOut
     let none = BindingOutcome::default();
     match outcome {
         Outcome::Stored(ack) => BindingOutcome { stored: Some(BindingAppended::of(&ack, log_start)), ..none },
-        Outcome::Rejected(error) => {
-            let (code, [first, second, third]) = rejection(&error);
-            BindingOutcome { rejection: Some(vec![index_of(&REJECTION_CODES, code) as f64, first, second, third]), ..none }
-        }
+        Outcome::Rejected(error) => BindingOutcome { rejection: Some(rejection_words(&error).to_vec()), ..none },
         Outcome::Failed(failure) => BindingOutcome { failure: Some(failure), ..none },
         Outcome::TimedOut => none,
     }

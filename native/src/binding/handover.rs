@@ -4,8 +4,8 @@
 use super::data_directory::{find_directory, partition_id};
 use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
-use super::guarded;
 use super::store::BindingStore;
+use super::{guarded, guarded_failure, guarded_result};
 use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::{shard_of, Handover, HandoverStep};
 use napi::bindgen_prelude::Either;
@@ -29,7 +29,7 @@ impl MovedPartitions {
 }
 
 fn not_released(id: &PartitionId) -> BindingFailure {
-    BindingFailure::new(FailureCode::WrongSetting, format!("partition {id:?} has not been released"))
+    BindingFailure::wrong_setting(format!("partition {id:?} has not been released"))
 }
 
 /// A step that has ended. A release and a `forgetReleased` name their request, and an adoption that has settled its partition.
@@ -72,59 +72,51 @@ impl BindingStore {
     /// Adopts a partition that another shard has released, and returns its handle. A `done` event follows once that is durable.
     #[napi]
     pub fn adopt_released(&mut self, request_id: f64, topic: String, index: u32) -> Either<u32, BindingFailure> {
-        guarded(|| match partition_id(&topic, index).and_then(|id| self.adopt(RequestId(request_id as u64), id)) {
-            Ok(handle) => Either::A(handle),
-            Err(failure) => Either::B(failure),
+        guarded_result(|| {
+            let (request_id, id) = (RequestId(request_id as u64), partition_id(&topic, index)?);
+            let (directory, shard) = (self.directory.clone().ok_or_else(BindingFailure::closed)?, self.shard);
+            let mut store = self.enter_now().ok_or_else(BindingFailure::closed)?;
+            let mut moved = directory.moved();
+            let handle = store.adopt(request_id, moved.released.get(&id).ok_or_else(|| not_released(&id))?)?;
+            moved.released.remove(&id);
+            moved.owners.insert(id, shard);
+            Ok(handle)
         })
-    }
-
-    fn adopt(&mut self, request_id: RequestId, id: PartitionId) -> Result<u32, BindingFailure> {
-        let (directory, shard) = (self.directory.clone().ok_or_else(BindingFailure::closed)?, self.shard);
-        let mut store = self.enter_now().ok_or_else(BindingFailure::closed)?;
-        let mut moved = directory.moved();
-        let handle = store.adopt(request_id, moved.released.get(&id).ok_or_else(|| not_released(&id))?)?;
-        moved.released.remove(&id);
-        moved.owners.insert(id, shard);
-        Ok(handle)
     }
 
     /// Like `adopt_released`, for a copy of the files of a partition that a shard of another data directory has released. The
     /// original stays released.
     #[napi]
     pub fn adopt_copy(&mut self, request_id: f64, topic: String, index: u32, source: u32) -> Either<u32, BindingFailure> {
-        guarded(|| match partition_id(&topic, index).and_then(|id| self.adopt_from(RequestId(request_id as u64), id, source)) {
-            Ok(handle) => Either::A(handle),
-            Err(failure) => Either::B(failure),
+        guarded_result(|| {
+            let (request_id, id) = (RequestId(request_id as u64), partition_id(&topic, index)?);
+            let (directory, shard) = (self.directory.clone().ok_or_else(BindingFailure::closed)?, self.shard);
+            let handover = find_directory(source)?.moved().released.get(&id).cloned().ok_or_else(|| not_released(&id))?;
+            let mut store = self.enter_now().ok_or_else(BindingFailure::closed)?;
+            if store.handle(&id).is_some() {
+                return Err(BindingFailure::new(FailureCode::Busy, format!("partition {id:?} already exists")));
+            }
+            let handle = store.adopt(request_id, &handover)?;
+            directory.moved().owners.insert(id, shard);
+            Ok(handle)
         })
-    }
-
-    fn adopt_from(&mut self, request_id: RequestId, id: PartitionId, source: u32) -> Result<u32, BindingFailure> {
-        let (directory, shard) = (self.directory.clone().ok_or_else(BindingFailure::closed)?, self.shard);
-        let handover = find_directory(source)?.moved().released.get(&id).cloned().ok_or_else(|| not_released(&id))?;
-        let mut store = self.enter_now().ok_or_else(BindingFailure::closed)?;
-        if store.handle(&id).is_some() {
-            return Err(BindingFailure::new(FailureCode::Busy, format!("partition {id:?} already exists")));
-        }
-        let handle = store.adopt(request_id, &handover)?;
-        directory.moved().owners.insert(id, shard);
-        Ok(handle)
     }
 
     /// On the previous owner, once the adoption has settled: drops the partition from this shard's checkpoints.
     #[napi]
     pub fn forget_released(&mut self, request_id: f64, topic: String, index: u32) -> Option<BindingFailure> {
-        guarded(|| {
-            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
-            partition_id(&topic, index).map(|id| store.forget(RequestId(request_id as u64), &id)).err()
+        guarded_failure(|| {
+            self.entered()?.forget(RequestId(request_id as u64), &partition_id(&topic, index)?);
+            Ok(())
         })
     }
 
     /// On the new owner, once the previous one has forgotten the partition: lets it be deleted or moved again.
     #[napi]
     pub fn end_handover(&mut self, topic: String, index: u32) -> Option<BindingFailure> {
-        guarded(|| {
-            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
-            partition_id(&topic, index).map(|id| store.settle(&id)).err()
+        guarded_failure(|| {
+            self.entered()?.settle(&partition_id(&topic, index)?);
+            Ok(())
         })
     }
 }

@@ -12,7 +12,7 @@ use super::borrowed_array::BorrowedArray;
 use super::data_directory::{io_choice, open_traced};
 use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
-use super::guarded;
+use super::{guarded, guarded_result};
 use crate::io::{CancellableIo, ProgressHandle};
 use crate::storage::inspect::{inspect, inspect_segment, Finding, InspectedBatch, Inspection, VerifyOutcome};
 use crate::storage::topics::was_initialized;
@@ -278,20 +278,15 @@ impl BindingInspection {
     /// Returns a whole batch as stored, identified by its index in the order of `nextBatches`.
     #[napi]
     pub fn batch_bytes(&self, number: u32) -> Either<Uint8Array, BindingFailure> {
-        guarded(|| match self.fetch(number) {
-            Ok(bytes) => Either::A(bytes.into()),
-            Err(failure) => Either::B(failure),
+        guarded_result(|| {
+            let batch = self.report().batches.get(number as usize);
+            let batch =
+                *batch.ok_or_else(|| BindingFailure::new(FailureCode::OutOfRange, format!("batch {number} does not exist")))?;
+            let requests = self.requests.as_ref().ok_or_else(BindingFailure::closed)?;
+            let (reply, response) = channel();
+            requests.send(BatchRequest { batch, reply }).map_err(|_| BindingFailure::closed())?;
+            Ok(response.recv().map_err(|_| BindingFailure::closed())??.into())
         })
-    }
-
-    fn fetch(&self, number: u32) -> Outcome<Vec<u8>> {
-        let batch = self.report().batches.get(number as usize);
-        let batch =
-            *batch.ok_or_else(|| BindingFailure::new(FailureCode::OutOfRange, format!("batch {number} does not exist")))?;
-        let requests = self.requests.as_ref().ok_or_else(BindingFailure::closed)?;
-        let (reply, response) = channel();
-        requests.send(BatchRequest { batch, reply }).map_err(|_| BindingFailure::closed())?;
-        response.recv().unwrap_or_else(|_| Err(BindingFailure::closed()))
     }
 }
 

@@ -2,7 +2,7 @@
 //! by its id.
 
 use super::codec::latin1;
-use super::cursors::BindingBatchRange;
+use super::cursors::{client_id, BindingBatchRange};
 use super::guarded;
 use super::registry::Registry;
 use super::store::BindingStore;
@@ -14,7 +14,6 @@ use napi::bindgen_prelude::{Function, Uint8Array};
 use napi::threadsafe_function::ThreadsafeFunctionCallMode;
 use napi_derive::napi;
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -192,7 +191,7 @@ pub fn select_by_key(id: u32, request: BindingKeyQuery, done: Function<BindingKe
         let keys = request.keys.zip(request.prefixes).map(|(keys, prefixes)| KeySet::new(latin1(&keys), latin1(&prefixes)));
         let sampling = (sample_ms > 0).then_some((sample_ms, Offset(request.sampled_from as u64)));
         let (query, readers) = (Query { keys, is_committed, is_latest, sampling }, Arc::clone(&open.readers));
-        let client = BuildHasherDefault::<DefaultHasher>::default().hash_one(&request.sender);
+        let client = client_id(&request.sender);
         let select = move || {
             let started = Instant::now();
             let selected = open.index.select(&mut open_lookup_io(), client, &query, range.clone(), size_max as usize);

@@ -51,6 +51,7 @@ pub mod wakeup;
 pub mod websocket;
 
 use crate::io::exit_immediately;
+use napi::bindgen_prelude::Either;
 use std::panic::{catch_unwind, AssertUnwindSafe};
 
 /// See ts/model/exit-codes.ts.
@@ -61,4 +62,14 @@ const INVARIANT_BROKEN_EXIT_CODE: i32 = 13;
 /// printed the reason.
 pub(crate) fn guarded<T>(work: impl FnOnce() -> T) -> T {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| exit_immediately(INVARIANT_BROKEN_EXIT_CODE))
+}
+
+/// Like `guarded`, for work that can fail. JavaScript receives the value or the error.
+fn guarded_result<T, E>(work: impl FnOnce() -> Result<T, E>) -> Either<T, E> {
+    guarded(|| work().map_or_else(Either::B, Either::A))
+}
+
+/// Like `guarded_result`, for work without a value. JavaScript receives the error or null.
+fn guarded_failure<E>(work: impl FnOnce() -> Result<(), E>) -> Option<E> {
+    guarded(|| work().err())
 }

@@ -10,16 +10,17 @@ use super::clocks::Clocks;
 use super::connection_limiter::{address_of, BindingConnectionLimiter};
 use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
-use super::fast_path::{BindingFastPath, BindingFastPathOptions, BindingMessageLimits, DriverSlot, FastPathDriver};
-use super::guarded;
+use super::fast_path::{BindingFastPath, BindingFastPathOptions, BindingMessageLimits, DriverSlot};
 use super::net_abi::{
     apply_commands, encode, encode_flushed, COMMAND_WORDS, FLUSHED_HEADER_WORDS, NET_EVENT_WORDS, NET_HEADER_WORDS,
     NOTHING_FLUSHED, PART_WORDS,
 };
+use super::poll::Source;
 use super::shared_memory::SharedMemory;
 use super::store::BindingStore;
 use super::tls::credentials_of;
 use super::wakeup::BindingWakeup;
+use super::{guarded, guarded_result};
 use crate::fast_path::MessageLimits;
 use crate::io::open_sockets;
 use crate::io::socket::tls::{ClientAuth, TlsCredentials, TlsSockets};
@@ -111,12 +112,10 @@ pub struct BindingConnectionTraffic {
     pub blocked_ms: f64,
 }
 
-pub type ThreadNet = Net<Box<dyn Sockets>>;
-
 #[napi]
 pub struct BindingNet {
     /// `None` after `release`. Shared with this thread's event loop, which polls it between calls from JavaScript.
-    pub(super) net: Rc<RefCell<Option<ThreadNet>>>,
+    pub(super) net: Rc<RefCell<Option<Net>>>,
     clocks: Rc<Cell<Clocks>>,
     pub(super) driver: DriverSlot,
     /// The fast-path driver, if these sockets serve WebSocket clients.
@@ -137,10 +136,7 @@ pub fn open_net(
     pool: SharedMemory,
     limiter: &BindingConnectionLimiter,
 ) -> Either<BindingNet, BindingFailure> {
-    guarded(|| match open(&options, pool, limiter.share()) {
-        Ok(net) => Either::A(net),
-        Err(failure) => Either::B(failure),
-    })
+    guarded_result(|| open(&options, pool, limiter.share()))
 }
 
 fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<ConnectionLimiter>) -> Result<BindingNet, BindingFailure> {
@@ -149,21 +145,13 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         "uring" => SocketsChoice::Uring,
         "epoll" => SocketsChoice::Epoll,
         other => {
-            return Err(BindingFailure::new(
-                FailureCode::WrongSetting,
-                format!("unknown socket backend {other}: expected auto, uring or epoll"),
-            ))
+            return Err(BindingFailure::wrong_setting(format!("unknown socket backend {other}: expected auto, uring or epoll")))
         }
     };
     let framing = match options.framing.as_str() {
         "kafka" => Framing::Kafka,
         "websocket" => Framing::WebSocket,
-        other => {
-            return Err(BindingFailure::new(
-                FailureCode::WrongSetting,
-                format!("unknown framing {other}: expected kafka or websocket"),
-            ))
-        }
+        other => return Err(BindingFailure::wrong_setting(format!("unknown framing {other}: expected kafka or websocket"))),
     };
     let settings = NetSettings {
         framing,
@@ -181,12 +169,11 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
     let OpenedSockets { sockets, fallback_reason } =
         open_sockets(choice).map_err(|why| BindingFailure::new(FailureCode::NoIo, why))?;
     let name = sockets.name();
-    let released = || BindingFailure::new(FailureCode::WrongSetting, "the TLS credentials have been released".to_owned());
+    let released = || BindingFailure::wrong_setting("the TLS credentials have been released");
     let credentials = options.credentials_id.map(|id| credentials_of(id).ok_or_else(released)).transpose()?;
     let sockets: Box<dyn Sockets> = if credentials.is_some() { Box::new(TlsSockets::over(sockets)) } else { sockets };
     // SAFETY: JavaScript keeps the pool alive until `release`.
-    let net = Net::new(sockets, settings, unsafe { pool.slice() }, limiter)
-        .map_err(|why| BindingFailure::new(FailureCode::WrongSetting, why))?;
+    let net = Net::new(sockets, settings, unsafe { pool.slice() }, limiter).map_err(BindingFailure::wrong_setting)?;
     Ok(BindingNet {
         net: Rc::new(RefCell::new(Some(net))),
         clocks: Rc::new(Cell::new(Clocks::synced(0.0, 0.0))),
@@ -204,9 +191,14 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
 
 #[napi]
 impl BindingNet {
-    fn enter(&mut self) -> Option<RefMut<'_, ThreadNet>> {
+    pub(super) fn enter(&mut self) -> Option<RefMut<'_, Net>> {
         self.native_calls += 1;
         RefMut::filter_map(self.net.borrow_mut(), Option::as_mut).ok()
+    }
+
+    /// Does nothing after `release`.
+    pub(super) fn change(&mut self, change: impl FnOnce(&mut Net)) {
+        guarded(|| self.enter().as_deref_mut().map(change));
     }
 
     fn tls_listener(&self, client_auth: &str) -> Result<TlsListener, String> {
@@ -240,33 +232,25 @@ impl BindingNet {
         shares_port: bool,
         #[napi(ts_arg_type = "'none' | 'requested' | 'required' | undefined")] client_auth: Option<String>,
     ) -> Either<BindingListener, BindingFailure> {
-        guarded(|| {
-            let tls = match client_auth.map(|mode| self.tls_listener(&mode)).transpose() {
-                Ok(tls) => tls,
-                Err(message) => return Either::B(BindingFailure::new(FailureCode::WrongSetting, message)),
+        guarded_result(|| {
+            let tls = client_auth.map(|mode| self.tls_listener(&mode)).transpose().map_err(BindingFailure::wrong_setting)?;
+            let mut net = self.enter().ok_or_else(BindingFailure::closed)?;
+            let (Ok(ip), Ok(port)) = (host.parse::<IpAddr>(), u16::try_from(port)) else {
+                return Err(BindingFailure::wrong_setting(format!(
+                    "cannot listen on {host}:{port}: not a valid IP address and port"
+                )));
             };
-            let Some(mut net) = self.enter() else { return Either::B(BindingFailure::closed()) };
-            let address = match (host.parse::<IpAddr>(), u16::try_from(port)) {
-                (Ok(ip), Ok(port)) => SocketAddr::new(ip, port),
-                _ => {
-                    return Either::B(BindingFailure::new(
-                        FailureCode::WrongSetting,
-                        format!("cannot listen on {host}:{port}: not a valid IP address and port"),
-                    ))
-                }
-            };
+            let address = SocketAddr::new(ip, port);
             let listening = match tls {
                 Some(tls) => net.listen_tls(address, shares_port, tls),
                 None => net.listen(address, shares_port),
             };
             match listening {
-                Ok((index, bound)) => {
-                    Either::A(BindingListener { index, host: bound.ip().to_string(), port: u32::from(bound.port()) })
-                }
+                Ok((index, bound)) => Ok(BindingListener { index, host: bound.ip().to_string(), port: u32::from(bound.port()) }),
                 Err(error) if is_address_in_use(error) => {
-                    Either::B(BindingFailure::new(FailureCode::InUse, format!("{address} is in use by another listener")))
+                    Err(BindingFailure::new(FailureCode::InUse, format!("{address} is in use by another listener")))
                 }
-                Err(error) => Either::B(BindingFailure::io(&format!("listen on {address}"), error)),
+                Err(error) => Err(BindingFailure::io(&format!("listen on {address}"), error)),
             }
         })
     }
@@ -360,11 +344,7 @@ impl BindingNet {
     /// Interrupts the buffered sends from this file. The next tick reports how much of each is left.
     #[napi]
     pub fn revoke_file(&mut self, file: f64) {
-        guarded(|| {
-            if let Some(mut net) = self.enter() {
-                net.revoke_file(file as u64);
-            }
-        });
+        self.change(|net| net.revoke_file(file as u64));
     }
 
     /// Supplies a requested oversize buffer. Returns false if it is no longer needed.
@@ -408,29 +388,17 @@ impl BindingNet {
 
     #[napi]
     pub fn set_admin_listener(&mut self, listener: u32) {
-        guarded(|| {
-            if let Some(mut net) = self.enter() {
-                net.set_admin_listener(listener);
-            }
-        });
+        self.change(|net| net.set_admin_listener(listener));
     }
 
     #[napi]
     pub fn require_login(&mut self, listener: u32, frame_size_max: u32) {
-        guarded(|| {
-            if let Some(mut net) = self.enter() {
-                net.require_login(listener, frame_size_max);
-            }
-        });
+        self.change(|net| net.require_login(listener, frame_size_max));
     }
 
     #[napi]
     pub fn set_muted(&mut self, connection: f64, is_muted: bool) {
-        guarded(|| {
-            if let Some(mut net) = self.enter() {
-                net.set_muted(connection as u64, is_muted);
-            }
-        });
+        self.change(|net| net.set_muted(connection as u64, is_muted));
     }
 
     #[napi]
@@ -440,25 +408,17 @@ impl BindingNet {
 
     #[napi]
     pub fn limit_visitor(&mut self, connection: f64, frame_size_max: u32) {
-        guarded(|| self.enter().into_iter().for_each(|mut net| net.limit_visitor(connection as u64, frame_size_max)));
+        self.change(|net| net.limit_visitor(connection as u64, frame_size_max));
     }
 
     #[napi]
     pub fn set_client_address(&mut self, connection: f64, host: String) {
-        guarded(|| {
-            if let Some(mut net) = self.enter() {
-                net.set_client_address(connection as u64, address_of(&host));
-            }
-        });
+        self.change(|net| net.set_client_address(connection as u64, address_of(&host)));
     }
 
     #[napi]
     pub fn mark_traffic(&mut self) {
-        guarded(|| {
-            if let Some(mut net) = self.enter() {
-                net.mark_traffic();
-            }
-        });
+        self.change(|net| net.mark_traffic());
     }
 
     /// Returns up to `count_max` connections with the most traffic since the last `mark_traffic`.
@@ -486,26 +446,11 @@ impl BindingNet {
         rings: Vec<Vec<SharedMemory>>,
         options: BindingFastPathOptions,
     ) -> Either<BindingFastPath, String> {
-        guarded(|| {
-            let net = Rc::clone(&self.net);
-            let opened = BindingFastPath::open(&options, &rings, |fast_path, timer| {
-                FastPathDriver::new(
-                    net,
-                    Rc::clone(&store.store),
-                    Rc::clone(&store.clocks),
-                    store.replication.clone(),
-                    fast_path,
-                    timer,
-                )
-            });
-            match opened {
-                Ok((fast_path, driver)) => {
-                    *self.driver.borrow_mut() = Some(Rc::clone(&driver));
-                    *store.driver.borrow_mut() = Some(driver);
-                    Either::A(fast_path)
-                }
-                Err(reason) => Either::B(reason),
-            }
+        guarded_result(|| {
+            let fast_path = BindingFastPath::open(&options, &rings, Rc::clone(&self.net), store)?;
+            *self.driver.borrow_mut() = Some(Rc::clone(&fast_path.driver));
+            *store.driver.borrow_mut() = Some(Rc::clone(&fast_path.driver));
+            Ok(fast_path)
         })
     }
 
@@ -526,20 +471,19 @@ impl BindingNet {
     /// Calls back when a tick has work to do. Work that needs no JavaScript is done first, whether or not the callback follows.
     #[napi]
     pub fn watch(&mut self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-        guarded(|| {
-            let Some(descriptor) = self.enter().and_then(|mut net| net.sockets().wakeup_fd()) else {
-                return Either::B("the sockets have been released".to_owned());
-            };
+        guarded_result(|| {
+            let descriptor =
+                self.enter().and_then(|mut net| net.sockets().wakeup_fd()).ok_or("the sockets have been released")?;
             let (net, clocks) = (Rc::downgrade(&self.net), Rc::clone(&self.clocks));
             let (driver, messages_driver) = (Rc::clone(&self.driver), Rc::clone(&self.messages_driver));
             let poll_io = move || {
                 let now = clocks.get().now();
-                let is_needed = |net: &mut ThreadNet| net.poll_io(now.monotonic_ms);
+                let is_needed = |net: &mut Net| net.poll_io(now.monotonic_ms);
                 let is_needed = net.upgrade().is_some_and(|net| net.borrow_mut().as_mut().is_some_and(is_needed));
                 let driver = driver.borrow().clone().or_else(|| messages_driver.borrow().clone());
                 driver.map_or(is_needed, |driver| driver.run())
             };
-            BindingWakeup::on_epoll(env, descriptor, callback, Box::new(poll_io))
+            BindingWakeup::start(env, Source::epoll(descriptor)?, callback, Some(Box::new(poll_io)))
         })
     }
 

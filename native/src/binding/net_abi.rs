@@ -46,7 +46,6 @@
 use super::event_abi::{exact, index_of};
 use super::fast_path::FastPathDriver;
 use super::guarded;
-use crate::io::socket::Sockets;
 use crate::net::frame::FrameError;
 use crate::net::{CloseReason, Net, NetEvent, RecvBufferId, RejectReason, SlowPathState, Unfinished};
 use napi_derive::napi;
@@ -82,8 +81,7 @@ pub const REJECT_CODES: [&str; 6] =
 /// Returns both code lists as JSON, so that tests can compare them with those in ts/native.
 #[napi]
 pub fn describe_net_codes() -> String {
-    let list = |codes: &[&str]| codes.iter().map(|code| format!("\"{code}\"")).collect::<Vec<_>>().join(",");
-    guarded(|| format!("{{\"close\":[{}],\"reject\":[{}]}}", list(&CLOSE_CODES), list(&REJECT_CODES)))
+    guarded(|| format!("{{\"close\":{CLOSE_CODES:?},\"reject\":{REJECT_CODES:?}}}"))
 }
 
 pub(super) fn encode(event: NetEvent, words: &mut [f64]) {
@@ -153,7 +151,7 @@ fn close_code(reason: CloseReason) -> (&'static str, u64) {
 }
 
 /// Applies JavaScript's commands in order.
-pub(super) fn apply_commands<S: Sockets>(net: &mut Net<S>, driver: Option<&FastPathDriver>, commands: &[f64]) {
+pub(super) fn apply_commands(net: &mut Net, driver: Option<&FastPathDriver>, commands: &[f64]) {
     for [kind, subject] in commands.as_chunks::<COMMAND_WORDS>().0 {
         let subject = *subject as u64;
         match *kind as u8 {
@@ -182,7 +180,7 @@ pub(super) fn apply_commands<S: Sockets>(net: &mut Net<S>, driver: Option<&FastP
 pub(super) const NOTHING_FLUSHED: [f64; FLUSHED_HEADER_WORDS] = [0.0, 0.0, 0.0, -1.0];
 
 /// Encodes the result of a flush. `has_js_work` requests an immediate tick even if the sockets have nothing more.
-pub(super) fn encode_flushed<S: Sockets>(net: &Net<S>, has_js_work: bool, unfinished: &[Unfinished], words: &mut [f64]) {
+pub(super) fn encode_flushed(net: &Net, has_js_work: bool, unfinished: &[Unfinished], words: &mut [f64]) {
     let (header, body) = words.split_at_mut(FLUSHED_HEADER_WORDS);
     header[0] = unfinished.len() as f64;
     header[1] = f64::from(u8::from(has_js_work || net.has_more()));

@@ -2,7 +2,7 @@
 
 use super::data_directory::{durability, durability_name, log_config, partition_id, BindingTopicConfig};
 use super::event_abi::exact;
-use super::failure::{BindingFailure, FailureCode};
+use super::failure::BindingFailure;
 use crate::storage::log::config::LogConfig;
 use crate::storage::types::{Offset, PartitionId};
 use crate::storage::{PartitionOp, Store};
@@ -84,6 +84,6 @@ pub fn parse_operation(name: &str, to: Offset) -> Result<PartitionOp, BindingFai
         "release" => Ok(PartitionOp::Release),
         _ => durability(name)
             .map(PartitionOp::Durability)
-            .map_err(|_| BindingFailure::new(FailureCode::WrongSetting, format!("unknown partition operation {name}"))),
+            .map_err(|_| BindingFailure::wrong_setting(format!("unknown partition operation {name}"))),
     }
 }

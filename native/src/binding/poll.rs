@@ -40,41 +40,37 @@ const UV_READABLE: c_int = 1;
 /// wake-up.
 pub enum Source {
     Doorbell(Arc<Doorbell>),
-    /// A doorbell, with native work to run before JavaScript.
-    DoorbellWithHandler(Arc<Doorbell>, NativeHandler),
-    /// An eventfd. It is a duplicate, so the owner of the original may close that first.
+    /// An eventfd or a timer. It is a duplicate, so the owner of the original may close that first.
     Event(EventFd),
-    /// A duplicated eventfd, with native work to run before JavaScript.
-    EventWithHandler(EventFd, NativeHandler),
-    /// An epoll descriptor. It stays readable until the handler has polled it, and needs no reset.
-    Epoll(EventFd, NativeHandler),
+    /// A duplicated epoll descriptor. It stays readable until the handler has polled it, and needs no reset.
+    Epoll(EventFd),
 }
 
 /// Native work to run on a wake-up. Returns false if nothing is left for JavaScript to do.
 pub type NativeHandler = Box<dyn Fn() -> bool>;
 
 impl Source {
+    pub fn event(descriptor: c_int) -> Result<Self, String> {
+        EventFd::duplicate(descriptor).map(Self::Event).map_err(|error| error.to_string())
+    }
+
+    pub fn epoll(descriptor: c_int) -> Result<Self, String> {
+        EventFd::duplicate(descriptor).map(Self::Epoll).map_err(|error| error.to_string())
+    }
+
     fn fd(&self) -> c_int {
         match self {
-            Self::Doorbell(doorbell) | Self::DoorbellWithHandler(doorbell, _) => doorbell.event().as_raw_fd(),
-            Self::Event(event) | Self::EventWithHandler(event, _) | Self::Epoll(event, _) => event.as_raw_fd(),
+            Self::Doorbell(doorbell) => doorbell.event().as_raw_fd(),
+            Self::Event(event) | Self::Epoll(event) => event.as_raw_fd(),
         }
     }
 
-    /// Resets the source and runs its handler. Returns true if JavaScript must be called.
+    /// Returns true if the source had been signalled.
     fn reset(&self) -> bool {
         match self {
             Self::Doorbell(doorbell) => doorbell.acknowledge(),
             Self::Event(event) => event.drain(),
-            Self::DoorbellWithHandler(doorbell, handler) => {
-                doorbell.acknowledge();
-                handler()
-            }
-            Self::EventWithHandler(event, handler) => {
-                event.drain();
-                handler()
-            }
-            Self::Epoll(_, handler) => handler(),
+            Self::Epoll(_) => true,
         }
     }
 }
@@ -87,6 +83,7 @@ pub struct Poll {
     callback: sys::napi_ref,
     cleanup: sys::napi_async_cleanup_hook_handle,
     source: Source,
+    handler: Option<NativeHandler>,
     is_closing: bool,
 }
 
@@ -96,13 +93,18 @@ impl Poll {
     ///
     /// # Safety
     /// `env` must be the calling thread's environment, and `callback` a function in it.
-    pub unsafe fn start(env: sys::napi_env, source: Source, callback: sys::napi_value) -> Result<*mut Self, &'static str> {
+    pub unsafe fn start(
+        env: sys::napi_env,
+        source: Source,
+        callback: sys::napi_value,
+        handler: Option<NativeHandler>,
+    ) -> Result<*mut Self, &'static str> {
         // SAFETY: no argument is a pointer.
         let words = unsafe { uv_handle_size(UV_POLL) }.div_ceil(8);
         // SAFETY: guaranteed by the caller.
         let (callback, cleanup) = (unsafe { reference(env, callback) }?, null_mut());
         let handle = vec![0u64; words].into_boxed_slice();
-        let poll = Box::into_raw(Box::new(Self { handle, env, callback, cleanup, source, is_closing: false }));
+        let poll = Box::into_raw(Box::new(Self { handle, env, callback, cleanup, source, handler, is_closing: false }));
         // SAFETY: `poll` was just allocated, and every failing step of `register` frees it.
         unsafe { (*poll).register(poll) }.map(|()| poll)
     }
@@ -150,7 +152,8 @@ impl Poll {
 
     /// Handles one wake-up.
     fn wake(&self) {
-        if !self.source.reset() {
+        let was_signalled = self.source.reset();
+        if !self.handler.as_ref().map_or(was_signalled, |handler| handler()) {
             return;
         }
         // SAFETY: this runs on the environment's thread while no JavaScript is running, and all values live in the handle

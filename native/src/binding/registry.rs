@@ -1,8 +1,9 @@
 //! Shares objects between threads by numeric id. An id can be sent in a `MessagePort` message and, unlike a pointer or a
 //! descriptor, cannot dangle. An object is dropped with its last holder, and its id is never reused.
 
+use crate::io::lock;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 pub(super) struct Registry<T> {
     shared: Mutex<Numbered<T>>,
@@ -21,7 +22,7 @@ impl<T> Default for Registry<T> {
 
 impl<T> Registry<T> {
     pub fn add(&self, shared: &Arc<T>) -> u32 {
-        let mut numbered = self.lock();
+        let mut numbered = lock(&self.shared);
         if numbered.by_number.len() == numbered.by_number.capacity() {
             numbered.by_number.retain(|_, shared| shared.strong_count() > 0);
         }
@@ -32,14 +33,10 @@ impl<T> Registry<T> {
     }
 
     pub fn get(&self, number: u32) -> Option<Arc<T>> {
-        self.lock().by_number.get(&number).and_then(Weak::upgrade)
+        lock(&self.shared).by_number.get(&number).and_then(Weak::upgrade)
     }
 
     pub fn all(&self) -> Vec<Arc<T>> {
-        self.lock().by_number.values().filter_map(Weak::upgrade).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Numbered<T>> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.shared).by_number.values().filter_map(Weak::upgrade).collect()
     }
 }

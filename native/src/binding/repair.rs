@@ -134,7 +134,7 @@ impl BindingStore {
     /// Says whether a deletion of the partition would be the replacement of a damaged replica.
     #[napi]
     pub fn set_being_replaced(&mut self, partition: u32, is_being_replaced: bool) {
-        guarded(|| self.enter().into_iter().for_each(|mut store| store.set_being_replaced(partition, is_being_replaced)));
+        self.change(|store| store.set_being_replaced(partition, is_being_replaced));
     }
 
     #[napi]

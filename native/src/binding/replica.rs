@@ -33,19 +33,17 @@ pub struct BindingIsrProposal {
 
 impl From<BindingRole> for RoleAssignment {
     fn from(role: BindingRole) -> Self {
-        let BindingRole {
-            leader,
-            leader_epoch,
-            partition_epoch,
-            replicas,
-            isr,
-            elr,
-            last_known_elr,
-            min_in_sync_replicas,
-            unclean_epoch,
-        } = role;
-        let min_in_sync_replicas = min_in_sync_replicas as usize;
-        Self { leader, leader_epoch, partition_epoch, replicas, isr, elr, last_known_elr, min_in_sync_replicas, unclean_epoch }
+        Self {
+            leader: role.leader,
+            leader_epoch: role.leader_epoch,
+            partition_epoch: role.partition_epoch,
+            replicas: role.replicas,
+            isr: role.isr,
+            elr: role.elr,
+            last_known_elr: role.last_known_elr,
+            min_in_sync_replicas: role.min_in_sync_replicas as usize,
+            unclean_epoch: role.unclean_epoch,
+        }
     }
 }
 

@@ -9,10 +9,11 @@ use super::clocks::Clocks;
 use super::data_directory::partition_id;
 use super::event_abi::exact;
 use super::fast_path::DriverSlot;
-use super::guarded;
+use super::poll::Source;
 use super::store::BindingStore;
 use super::tls_session::take_detached;
 use super::wakeup::BindingWakeup;
+use super::{guarded, guarded_result};
 use crate::io::socket::tls::TlsSockets;
 use crate::io::socket::{Sockets, SocketsChoice};
 use crate::io::{open_sockets, IoResult, Timer};
@@ -193,20 +194,14 @@ pub struct BindingReplication {
 /// batches that are received from leaders and not yet written to their segments.
 #[napi]
 pub fn open_replication(store: &BindingStore, receive_size_max: f64, silence_ms: u32) -> Either<BindingReplication, String> {
-    guarded(|| {
-        let (sockets, timer) = match (open_sockets(SocketsChoice::Epoll), Timer::new()) {
-            (Ok(opened), Ok(timer)) => (opened.sockets, timer),
-            (Err(problem), _) => return Either::B(problem),
-            (_, Err(error)) => return Either::B(error.to_string()),
-        };
-        let Some(batch_size_max) = store.store.borrow().as_ref().map(Store::batch_size_max) else {
-            return Either::B("the store has been released".to_owned());
-        };
-        let sockets = TlsSockets::over(sockets);
+    guarded_result(|| {
+        let sockets = TlsSockets::over(open_sockets(SocketsChoice::Epoll)?.sockets);
+        let timer = Timer::new().map_err(|error| error.to_string())?;
+        let batch_size_max = store.store.borrow().as_ref().map(Store::batch_size_max).ok_or("the store has been released")?;
         let defaults = ReplicationSettings::new(receive_size_max as usize, batch_size_max);
         let replicator = Replicator::new(sockets, ReplicationSettings { silence_ms: silence_ms.into(), ..defaults });
         *store.replication.0.borrow_mut() = Some(ReplicationDriver { replicator, timer, fires_at_ms: None });
-        Either::A(BindingReplication {
+        Ok(BindingReplication {
             slot: store.replication.clone(),
             store: Rc::clone(&store.store),
             clocks: Rc::clone(&store.clocks),
@@ -379,29 +374,22 @@ impl BindingReplication {
     /// Serves the links from the event loop. Calls back when there are notices or missing links, or the thread needs a tick.
     #[napi]
     pub fn watch_links(&self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-        guarded(|| {
-            let Some(descriptor) = self.slot.with(|driver| driver.replicator.sockets().wakeup_fd()).flatten() else {
-                return Either::B("replication has been closed".to_owned());
-            };
-            let this = self.clone();
-            BindingWakeup::on_epoll(
-                env,
-                descriptor,
-                callback,
-                Box::new(move || this.on_wake(|driver| driver.replicator.poll_sockets())),
-            )
+        guarded_result(|| {
+            let descriptor = self.slot.with(|driver| driver.replicator.sockets().wakeup_fd()).flatten();
+            let (source, this) = (Source::epoll(descriptor.ok_or("replication has been closed")?)?, self.clone());
+            let handler = move || this.on_wake(|driver| driver.replicator.poll_sockets());
+            BindingWakeup::start(env, source, callback, Some(Box::new(handler)))
         })
     }
 
     /// Like `watchLinks`, for heartbeats and delays.
     #[napi]
     pub fn watch_timer(&self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-        guarded(|| {
-            let Some(descriptor) = self.slot.with(|driver| driver.timer.as_raw_fd()) else {
-                return Either::B("replication has been closed".to_owned());
-            };
-            let this = self.clone();
-            BindingWakeup::on_event(env, descriptor, callback, Box::new(move || this.on_wake(|driver| driver.fires_at_ms = None)))
+        guarded_result(|| {
+            let descriptor = self.slot.with(|driver| driver.timer.as_raw_fd());
+            let (source, this) = (Source::event(descriptor.ok_or("replication has been closed")?)?, self.clone());
+            let handler = move || this.on_wake(|driver| driver.fires_at_ms = None);
+            BindingWakeup::start(env, source, callback, Some(Box::new(handler)))
         })
     }
 

@@ -1,9 +1,9 @@
 //! Rings in memory that JavaScript allocates. JavaScript's own readers and writers, for rings with one producer, are in
 //! ts/rpc/ring. It writes batches through the native writer. The native reader is exported for tests.
 
-use super::guarded;
 use super::shared_memory::SharedMemory;
 use super::wakeup::BindingDoorbell;
+use super::{guarded, guarded_result};
 use crate::io::prefer_large_pages;
 use crate::ring::{layout, ClaimError, RingError, RingMemory, RingReader, RingWriter};
 use napi::bindgen_prelude::{BigInt, Either, Uint8Array};
@@ -19,11 +19,11 @@ pub fn describe_ring_layout() -> String {
 /// ring's byte offset, or an error message. Call once, before the memory is touched or shared with another thread.
 #[napi]
 pub fn initialise_ring(memory: SharedMemory, capacity: u32, lease_count: u32, start: BigInt) -> Either<u32, String> {
-    guarded(|| {
+    guarded_result(|| {
         prefer_large_pages(memory.pointer(), memory.size());
         let offset = RingMemory::aligned_offset(memory.pointer() as usize);
         if offset > memory.size() {
-            return Either::B(RingError::TooSmall.to_string());
+            return Err(RingError::TooSmall.to_string());
         }
         let (capacity, lease_count) = (capacity as usize, lease_count as usize);
         // SAFETY: the range lies inside the view, and the caller has not shared it yet.
@@ -31,10 +31,7 @@ pub fn initialise_ring(memory: SharedMemory, capacity: u32, lease_count: u32, st
             let base = memory.pointer().add(offset);
             RingMemory::initialise(base, memory.size() - offset, capacity, lease_count, start.get_u64().1)
         };
-        match result {
-            Ok(()) => Either::A(offset as u32),
-            Err(error) => Either::B(error.to_string()),
-        }
+        result.map(|()| offset as u32).map_err(|error| error.to_string())
     })
 }
 
@@ -75,15 +72,10 @@ pub struct BindingRingReader {
 /// `memory` must start at the ring's first byte.
 #[napi]
 pub fn attach_ring_reader(memory: SharedMemory, producer: Option<&BindingDoorbell>) -> Either<BindingRingReader, String> {
-    // SAFETY: the caller keeps the memory alive and guarantees a single consumer.
-    guarded(|| match unsafe { RingReader::attach(memory.pointer(), memory.size()) } {
-        Ok(reader) => Either::A(BindingRingReader {
-            reader: match producer {
-                Some(doorbell) => reader.with_doorbell(doorbell.share()),
-                None => reader,
-            },
-        }),
-        Err(error) => Either::B(error.to_string()),
+    guarded_result(|| {
+        // SAFETY: the caller keeps the memory alive and guarantees a single consumer.
+        let reader = unsafe { RingReader::attach(memory.pointer(), memory.size()) }.map_err(|error| error.to_string())?;
+        Ok(BindingRingReader { reader: producer.map(BindingDoorbell::share).into_iter().fold(reader, RingReader::with_doorbell) })
     })
 }
 
@@ -155,19 +147,12 @@ pub fn attach_ring_writer(
     producer: u32,
     consumer: Option<&BindingDoorbell>,
 ) -> Either<BindingRingWriter, String> {
-    // SAFETY: the caller keeps the memory alive and attaches only native producers.
-    guarded(|| {
-        match unsafe { RingWriter::attach(memory.pointer(), memory.size()) }.map(|writer| writer.for_producer(producer as usize))
-        {
-            Ok(writer) => Either::A(BindingRingWriter {
-                publisher: writer.clone(),
-                writer: match consumer {
-                    Some(doorbell) => writer.with_doorbell(doorbell.share()),
-                    None => writer,
-                },
-            }),
-            Err(error) => Either::B(error.to_string()),
-        }
+    guarded_result(|| {
+        // SAFETY: the caller keeps the memory alive and attaches only native producers.
+        let attached = unsafe { RingWriter::attach(memory.pointer(), memory.size()) }.map_err(|error| error.to_string())?;
+        let publisher = attached.for_producer(producer as usize);
+        let writer = consumer.map(BindingDoorbell::share).into_iter().fold(publisher.clone(), RingWriter::with_doorbell);
+        Ok(BindingRingWriter { writer, publisher })
     })
 }
 

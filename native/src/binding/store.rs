@@ -13,9 +13,9 @@ use super::data_directory::{log_config, take_shard, BindingTopicConfig, Director
 use super::event_abi::{encode, exact, EVENT_WORDS, HEADER_WORDS};
 use super::failure::{BindingFailure, FailureCode};
 use super::fast_path::DriverSlot;
-use super::guarded;
 use super::key_index::{KeyIndexThreads, KeyIndexes};
 use super::partition::{describe, new_partition, parse_operation, BindingEpochEnd, BindingNewPartition, BindingPartition};
+use super::poll::Source;
 use super::read_abi::{encode_read, failed_read, put_extent, put_tail};
 use super::replica::{BindingIsrProposal, BindingNodeEpoch, BindingRole};
 use super::replication::ReplicationSlot;
@@ -23,6 +23,7 @@ use super::shared_memory::SharedMemory;
 use super::store_counters::BindingStoreCounters;
 use super::usage::{usage_by_topic, BindingTopicUsage};
 use super::wakeup::{BindingDoorbell, BindingWakeup};
+use super::{guarded, guarded_failure, guarded_result};
 use crate::fast_path::is_fast_path;
 use crate::io::{descriptors_max, AlignedBuffer};
 use crate::latency_histogram::LatencyHistogram;
@@ -74,10 +75,7 @@ pub struct BindingStore {
 /// Takes over a shard of an open data directory. Call on the thread that will own the shard.
 #[napi]
 pub fn open_store(directory: u32, shard: u32, monotonic_ms: f64, wall_ms: f64) -> Either<BindingStore, BindingFailure> {
-    guarded(|| match open(directory, shard, Clocks::synced(monotonic_ms, wall_ms)) {
-        Ok(store) => Either::A(store),
-        Err(failure) => Either::B(failure),
-    })
+    guarded_result(|| open(directory, shard, Clocks::synced(monotonic_ms, wall_ms)))
 }
 
 fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, BindingFailure> {
@@ -117,6 +115,15 @@ impl BindingStore {
         RefMut::filter_map(self.store.borrow_mut(), Option::as_mut).ok()
     }
 
+    pub(super) fn entered(&mut self) -> Result<RefMut<'_, Store>, BindingFailure> {
+        self.enter().ok_or_else(BindingFailure::closed)
+    }
+
+    /// Does nothing after `release`.
+    pub(super) fn change(&mut self, change: impl FnOnce(&mut Store)) {
+        guarded(|| self.enter().as_deref_mut().map(change));
+    }
+
     /// Like `enter`, for a call between ticks that depends on the time.
     pub(super) fn enter_now(&mut self) -> Option<RefMut<'_, Store>> {
         let now = self.clocks.get().now();
@@ -128,29 +135,24 @@ impl BindingStore {
     /// Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte.
     #[napi]
     pub fn attach_ring(&mut self, memory: SharedMemory, producers: Vec<&BindingDoorbell>) -> Either<u32, BindingFailure> {
-        guarded(|| {
-            let Some(mut store) = self.enter() else { return Either::B(BindingFailure::closed()) };
+        guarded_result(|| {
+            let mut store = self.entered()?;
             // SAFETY: JavaScript keeps the memory alive until `release` and guarantees a single consumer.
-            let reader = match unsafe { RingReader::attach(memory.pointer(), memory.size()) } {
-                Ok(reader) => reader,
-                Err(error) => return Either::B(BindingFailure::new(FailureCode::WrongSetting, error.to_string())),
-            };
+            let reader = unsafe { RingReader::attach(memory.pointer(), memory.size()) }?;
             let reader = producers.iter().fold(reader, |reader, doorbell| reader.with_doorbell(doorbell.share()));
-            Either::A(store.attach_ring(reader))
+            Ok(store.attach_ring(reader))
         })
     }
 
     /// Like `attach_ring`, for the ring that the store writes itself.
     #[napi]
     pub fn attach_follower_ring(&mut self, memory: SharedMemory) -> Either<u32, BindingFailure> {
-        guarded(|| {
-            let Some(mut store) = self.enter() else { return Either::B(BindingFailure::closed()) };
+        guarded_result(|| {
+            let mut store = self.entered()?;
             let (pointer, size) = (memory.pointer(), memory.size());
             // SAFETY: JavaScript keeps the memory alive until `release`, and attaches no other producer or consumer.
-            match unsafe { (RingWriter::attach(pointer, size), RingReader::attach(pointer, size)) } {
-                (Ok(writer), Ok(reader)) => Either::A(store.attach_follower_ring(writer, reader)),
-                (Err(error), _) | (_, Err(error)) => Either::B(BindingFailure::new(FailureCode::WrongSetting, error.to_string())),
-            }
+            let (writer, reader) = unsafe { (RingWriter::attach(pointer, size)?, RingReader::attach(pointer, size)?) };
+            Ok(store.attach_follower_ring(writer, reader))
         })
     }
 
@@ -163,11 +165,7 @@ impl BindingStore {
     /// Call after every wake-up, before the tick.
     #[napi]
     pub fn awake(&mut self) {
-        guarded(|| {
-            if let Some(mut store) = self.enter() {
-                store.awake();
-            }
-        });
+        self.change(|store| store.awake());
     }
 
     #[napi]
@@ -181,10 +179,7 @@ impl BindingStore {
     /// Disk usage by topic.
     #[napi]
     pub fn topics(&mut self) -> Vec<BindingTopicUsage> {
-        guarded(|| {
-            let Some(store) = self.enter() else { return Vec::new() };
-            usage_by_topic(&store)
-        })
+        guarded(|| self.enter().map_or_else(Vec::new, |store| usage_by_topic(&store)))
     }
 
     #[napi]
@@ -200,31 +195,24 @@ impl BindingStore {
         request_id: f64,
         partitions: Vec<BindingNewPartition>,
     ) -> Either<Vec<u32>, BindingFailure> {
-        guarded(|| {
+        guarded_result(|| {
             self.native_calls += 1;
-            match self.create(request_id as u64, &partitions) {
-                Ok(handles) => Either::A(handles),
-                Err(failure) => Either::B(failure),
+            let wanted = partitions.iter().map(new_partition).collect::<Result<Vec<_>, _>>()?;
+            let (Some(store), Some(directory)) = (&mut *self.store.borrow_mut(), &self.directory) else {
+                return Err(BindingFailure::closed());
+            };
+            for (id, ..) in &wanted {
+                // Two shards must never write to one directory.
+                let owner = directory.moved().owner_of(id, directory.shards_count);
+                if let Some(owner) = owner.filter(|owner| *owner != self.shard) {
+                    return Err(BindingFailure::wrong_setting(format!("partition {id:?} belongs to shard {owner}")));
+                }
+                if owner.is_none() || store.handle(id).is_some() {
+                    return Err(BindingFailure::new(FailureCode::Busy, format!("partition {id:?} already exists")));
+                }
             }
+            Ok(store.create(RequestId(request_id as u64), &wanted))
         })
-    }
-
-    fn create(&mut self, request_id: u64, partitions: &[BindingNewPartition]) -> Result<Vec<u32>, BindingFailure> {
-        let wanted = partitions.iter().map(new_partition).collect::<Result<Vec<_>, _>>()?;
-        let (Some(store), Some(directory)) = (&mut *self.store.borrow_mut(), &self.directory) else {
-            return Err(BindingFailure::closed());
-        };
-        for (id, ..) in &wanted {
-            // Two shards must never write to one directory.
-            let owner = directory.moved().owner_of(id, directory.shards_count);
-            if let Some(owner) = owner.filter(|owner| *owner != self.shard) {
-                return Err(BindingFailure::new(FailureCode::WrongSetting, format!("partition {id:?} belongs to shard {owner}")));
-            }
-            if owner.is_none() || store.handle(id).is_some() {
-                return Err(BindingFailure::new(FailureCode::Busy, format!("partition {id:?} already exists")));
-            }
-        }
-        Ok(store.create(RequestId(request_id), &wanted))
     }
 
     /// Appends a batch that is too large for a ring, copying it into its own aligned buffer (durability.md rule 19).
@@ -278,30 +266,23 @@ impl BindingStore {
     /// Applies new topic settings. Absent fields and the durability stay unchanged.
     #[napi]
     pub fn configure(&mut self, partition: u32, config: BindingTopicConfig) -> Option<BindingFailure> {
-        guarded(|| {
-            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
-            let Some(state) = store.partition(partition) else { return Some(StoreError::UnknownPartition.into()) };
-            let changed = match log_config(&config, *state.config()) {
-                Ok(changed) => changed,
-                Err(failure) => return Some(failure),
-            };
-            store.configure(partition, changed).err().map(BindingFailure::from)
+        guarded_failure(|| {
+            let mut store = self.entered()?;
+            let changed = log_config(&config, *store.partition(partition).ok_or(StoreError::UnknownPartition)?.config())?;
+            Ok(store.configure(partition, changed)?)
         })
     }
 
     /// Applies a partition's committed state. `node_id` is this node.
     #[napi]
     pub fn set_role(&mut self, partition: u32, node_id: i32, role: BindingRole) -> Option<BindingFailure> {
-        guarded(|| {
-            let Some(mut store) = self.enter_now() else { return Some(BindingFailure::closed()) };
-            store.set_role(partition, node_id, &role.into()).err().map(BindingFailure::from)
-        })
+        guarded_failure(|| Ok(self.enter_now().ok_or_else(BindingFailure::closed)?.set_role(partition, node_id, &role.into())?))
     }
 
     /// Says that the node rejects producers for lack of disk space, so that the store saves what is left.
     #[napi]
     pub fn set_disk_full(&mut self, is_full: bool) {
-        guarded(|| self.enter().into_iter().for_each(|mut store| store.set_disk_full(is_full)));
+        self.change(|store| store.set_disk_full(is_full));
     }
 
     /// Whether a segment could not grow on the full disk since the last call, on a leader or a follower.
@@ -313,12 +294,8 @@ impl BindingStore {
     /// Sets the nodes that may join in-sync replica sets.
     #[napi]
     pub fn set_active_nodes(&mut self, nodes: Vec<BindingNodeEpoch>) {
-        guarded(|| {
-            let nodes: Vec<(i32, u64)> = nodes.iter().map(|node| (node.node_id, node.broker_epoch as u64)).collect();
-            if let Some(mut store) = self.enter() {
-                store.set_active_nodes(&nodes);
-            }
-        });
+        let nodes: Vec<(i32, u64)> = nodes.iter().map(|node| (node.node_id, node.broker_epoch as u64)).collect();
+        self.change(|store| store.set_active_nodes(&nodes));
     }
 
     #[napi]
@@ -348,15 +325,8 @@ impl BindingStore {
             let targets = words.words().as_chunks_mut::<PRODUCER_WORDS>().0;
             let written = state.producers().imported().chain(state.producers().latest()).zip(targets).map(|(known, target)| {
                 let start = state.producers().transactions.open_of(known.producer_id).map_or(-1.0, |open| exact(open.first.0));
-                let (id, timestamp) = (known.producer_id as f64, known.timestamp as f64);
-                *target = [
-                    id,
-                    known.producer_epoch.into(),
-                    known.last_sequence.into(),
-                    timestamp,
-                    known.coordinator_epoch.into(),
-                    start,
-                ];
+                let (id, epoch, timestamp) = (known.producer_id as f64, known.producer_epoch.into(), known.timestamp as f64);
+                *target = [id, epoch, known.last_sequence.into(), timestamp, known.coordinator_epoch.into(), start];
             });
             written.count() as u32
         })
@@ -365,12 +335,8 @@ impl BindingStore {
     /// Pauses or resumes everything that the wall clock ends: retention by age, compaction and the expiry of producers.
     #[napi]
     pub fn set_may_expire(&mut self, may_expire: bool, monotonic_ms: f64, wall_ms: f64) {
-        guarded(|| {
-            let now = self.sync_clocks(monotonic_ms, wall_ms);
-            if let Some(mut store) = self.enter() {
-                store.set_may_expire(may_expire, now);
-            }
-        });
+        let now = guarded(|| self.sync_clocks(monotonic_ms, wall_ms));
+        self.change(|store| store.set_may_expire(may_expire, now));
     }
 
     /// Advances log start offsets past expired segments and returns the number of partitions affected. Scans every
@@ -383,11 +349,7 @@ impl BindingStore {
     /// Sets the number of watchers for which the partition's high watermark produces events.
     #[napi]
     pub fn watch_partition(&mut self, partition: u32, watchers_count: u32) {
-        guarded(|| {
-            if let Some(mut store) = self.enter() {
-                store.set_watchers_count(partition, watchers_count);
-            }
-        });
+        self.change(|store| store.set_watchers_count(partition, watchers_count));
     }
 
     /// Runs one tick and fills `words` with events in the layout described in `event_abi.rs`.
@@ -540,11 +502,7 @@ impl BindingStore {
     /// Releases the lease on a file region that is no longer being sent.
     #[napi]
     pub fn release_lease(&mut self, lease: f64) {
-        guarded(|| {
-            if let Some(mut store) = self.enter() {
-                store.release_region(lease as u64);
-            }
-        });
+        self.change(|store| store.release_region(lease as u64));
     }
 
     /// Copies the bytes announced by a read event, once, and returns their count. Returns `None` and keeps the bytes if the
@@ -568,13 +526,7 @@ impl BindingStore {
     /// Searches for the first record at or after a timestamp. The result arrives as an event.
     #[napi]
     pub fn find(&mut self, partition: u32, request_id: f64, timestamp: f64) -> Option<BindingFailure> {
-        guarded(|| match self.enter() {
-            Some(mut store) => {
-                store.find(partition, RequestId(request_id as u64), timestamp as i64);
-                None
-            }
-            None => Some(BindingFailure::closed()),
-        })
+        guarded_failure(|| self.entered().map(|mut store| store.find(partition, RequestId(request_id as u64), timestamp as i64)))
     }
 
     /// A descriptor that is readable when I/O completions are pending, or -1 if there is none. For callers that produce on
@@ -588,10 +540,9 @@ impl BindingStore {
     /// callback follows.
     #[napi]
     pub fn watch(&mut self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-        guarded(|| {
-            let Some(descriptor) = self.enter().and_then(|store| store.io().wakeup_fd()) else {
-                return Either::B("the store has no completion descriptor to watch".to_owned());
-            };
+        guarded_result(|| {
+            let descriptor = self.enter().and_then(|store| store.io().wakeup_fd());
+            let source = Source::event(descriptor.ok_or("the store has no completion descriptor to watch")?)?;
             let (store, clocks, driver) = (Rc::downgrade(&self.store), Rc::clone(&self.clocks), Rc::clone(&self.driver));
             let poll_io = move || {
                 let now = clocks.get().now();
@@ -600,7 +551,7 @@ impl BindingStore {
                 let driver = driver.borrow().clone();
                 driver.map_or(is_needed, |driver| driver.run())
             };
-            BindingWakeup::on_event(env, descriptor, callback, Box::new(poll_io))
+            BindingWakeup::start(env, source, callback, Some(Box::new(poll_io)))
         })
     }
 
@@ -620,11 +571,7 @@ impl BindingStore {
     /// Starts recording journal write latencies in a histogram with these upper bounds, in seconds.
     #[napi]
     pub fn time_journal_writes(&mut self, bounds: Vec<f64>) {
-        guarded(|| {
-            if let Some(mut store) = self.enter() {
-                *store.journal_write_times() = LatencyHistogram::new(bounds);
-            }
-        });
+        self.change(|store| *store.journal_write_times() = LatencyHistogram::new(bounds));
     }
 
     /// Journal write latencies since the last call: the count in each bucket, followed by the sum of all latencies.

@@ -23,11 +23,7 @@ impl BindingStore {
     /// Sets the first offset in the bucket. Reads, extents and acknowledgements then report it as the log start.
     #[napi]
     pub fn set_remote_start(&mut self, partition: u32, start: f64) {
-        guarded(|| {
-            if let Some(mut store) = self.enter() {
-                store.set_remote_start(partition, Offset(start as u64));
-            }
-        });
+        self.change(|store| store.set_remote_start(partition, Offset(start as u64)));
     }
 
     /// Where the local log would start after retention with these limits. A negative value means no limit.
@@ -53,11 +49,8 @@ impl BindingStore {
         guarded(|| {
             let store = self.enter()?;
             let entries = store.partition(partition)?.epochs().entries().iter();
-            Some(
-                entries
-                    .map(|each| BindingEpochStart { leader_epoch: each.leader_epoch, start: exact(each.start_offset as u64) })
-                    .collect(),
-            )
+            let describe = |leader_epoch, start: i64| BindingEpochStart { leader_epoch, start: exact(start as u64) };
+            Some(entries.map(|each| describe(each.leader_epoch, each.start_offset)).collect())
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Exports the TLS credentials. The main thread loads and reloads them, and the data threads open them by id.
 
-use super::guarded;
 use super::registry::Registry;
+use super::{guarded, guarded_result};
 use crate::io::socket::tls::{PemFiles, TlsCredentials, TlsVersions};
 use napi::bindgen_prelude::Either;
 use napi_derive::napi;
@@ -56,12 +56,10 @@ impl BindingTlsCredentials {
 /// Returns an error message if the files are unusable.
 #[napi]
 pub fn create_tls_credentials(files: BindingPemFiles, allows_tls12: bool) -> Either<BindingTlsCredentials, String> {
-    guarded(|| {
+    guarded_result(|| {
         let versions = if allows_tls12 { TlsVersions::Tls12And13 } else { TlsVersions::Tls13 };
-        match TlsCredentials::new(files.borrowed(), versions).map(Arc::new) {
-            Ok(credentials) => Either::A(BindingTlsCredentials { id: CREDENTIALS.add(&credentials), credentials }),
-            Err(message) => Either::B(message),
-        }
+        let credentials = Arc::new(TlsCredentials::new(files.borrowed(), versions)?);
+        Ok(BindingTlsCredentials { id: CREDENTIALS.add(&credentials), credentials })
     })
 }
 

@@ -1,12 +1,13 @@
 //! Exports the TLS sessions of connections between nodes (ts/rpc/peer/tls-stream.ts).
 
-use super::guarded;
 use super::tls::credentials_of;
+use super::{guarded, guarded_result};
+use crate::io::lock;
 use crate::io::socket::tls::{ClientAuth, MemorySession};
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 /// Sessions on their way to a new owner, each together with its connection's descriptor.
 static DETACHED: Mutex<Detached> = Mutex::new(Detached { last_id: 0, sessions: BTreeMap::new() });
@@ -75,7 +76,7 @@ impl BindingTlsSession {
     pub fn detach(&mut self) -> u32 {
         guarded(|| {
             let session = self.session.take().expect("the TLS session is open");
-            let mut detached = DETACHED.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut detached = lock(&DETACHED);
             let id = detached.last_id.wrapping_add(1);
             detached.last_id = id;
             detached.sessions.insert(id, session);
@@ -100,16 +101,13 @@ fn move_into(mut target: Uint8Array, source: &mut Vec<u8>) {
 /// Returns an error message on failure.
 #[napi]
 pub fn start_tls_session(credentials_id: u32, server_name: Option<String>) -> Either<BindingTlsSession, String> {
-    guarded(|| {
-        let started = match (credentials_of(credentials_id), server_name) {
-            (None, _) => Err("the TLS credentials have been released".to_owned()),
-            (Some(credentials), Some(name)) => credentials.client_session(&name),
-            (Some(credentials), None) => credentials.server_session(ClientAuth::Required),
+    guarded_result(|| {
+        let credentials = credentials_of(credentials_id).ok_or("the TLS credentials have been released")?;
+        let session = match server_name {
+            Some(name) => credentials.client_session(&name)?,
+            None => credentials.server_session(ClientAuth::Required)?,
         };
-        match started {
-            Ok(session) => Either::A(BindingTlsSession { session: Some(Box::new(MemorySession::new(session))) }),
-            Err(message) => Either::B(message),
-        }
+        Ok(BindingTlsSession { session: Some(Box::new(MemorySession::new(session))) })
     })
 }
 
@@ -120,6 +118,5 @@ pub fn attach_tls_session(id: u32) -> BindingTlsSession {
 }
 
 pub(super) fn take_detached(id: u32) -> Box<MemorySession> {
-    let session = DETACHED.lock().unwrap_or_else(PoisonError::into_inner).sessions.remove(&id);
-    session.expect("a detached TLS session is attached exactly once")
+    lock(&DETACHED).sessions.remove(&id).expect("a detached TLS session is attached exactly once")
 }

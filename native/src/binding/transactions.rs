@@ -1,6 +1,6 @@
 //! Exports the store's calls for transactions. Markers arrive through the rings, like any other batch.
 
-use super::event_abi::{exact, index_of, rejection, REJECTION_CODES};
+use super::event_abi::{exact, rejection_words};
 use super::guarded;
 use super::store::BindingStore;
 use crate::storage::log::transactions::aborted::AbortedList;
@@ -19,10 +19,7 @@ impl BindingStore {
                 self.enter().map(|mut store| store.begin_verification(partition, (producer_id, producer_epoch), base_sequence));
             match begun.unwrap_or(Err(AppendError::UnknownPartition)) {
                 Ok(guard) => vec![exact(guard.unwrap_or(0))],
-                Err(error) => {
-                    let (code, [first, second, third]) = rejection(&error);
-                    vec![index_of(&REJECTION_CODES, code) as f64, first, second, third]
-                }
+                Err(error) => rejection_words(&error).to_vec(),
             }
         })
     }

@@ -1,10 +1,10 @@
 //! Doorbells between threads, and the JavaScript callbacks that a doorbell or an `Io` completion triggers.
 
-use super::guarded;
 use super::poll::{NativeHandler, Poll, Source};
 use super::registry::Registry;
+use super::{guarded, guarded_result};
 use crate::fast_path::Mailbox;
-use crate::io::{Doorbell, EventFd};
+use crate::io::Doorbell;
 use napi::bindgen_prelude::{Either, Env, Function, JsValue};
 use napi_derive::napi;
 use std::ptr::null_mut;
@@ -57,13 +57,11 @@ impl BindingDoorbell {
 /// Creates a doorbell, or returns an error message.
 #[napi]
 pub fn create_doorbell() -> Either<BindingDoorbell, String> {
-    guarded(|| match Doorbell::new().and_then(|doorbell| Ok((doorbell, Mailbox::new()?))) {
-        Ok((doorbell, mailbox)) => {
-            let endpoint = Arc::new(ThreadEndpoint { doorbell: Arc::new(doorbell), mailbox: Arc::new(mailbox) });
-            let id = ENDPOINTS.add(&endpoint);
-            Either::A(BindingDoorbell { id, endpoint })
-        }
-        Err(error) => Either::B(error.to_string()),
+    guarded_result(|| {
+        let (doorbell, mailbox) =
+            Doorbell::new().and_then(|doorbell| Ok((doorbell, Mailbox::new()?))).map_err(|error| error.to_string())?;
+        let endpoint = Arc::new(ThreadEndpoint { doorbell: Arc::new(doorbell), mailbox: Arc::new(mailbox) });
+        Ok(BindingDoorbell { id: ENDPOINTS.add(&endpoint), endpoint })
     })
 }
 
@@ -81,40 +79,15 @@ pub struct BindingWakeup {
 }
 
 impl BindingWakeup {
-    /// Watches an eventfd or timer owned elsewhere. `handler` runs on each wake-up, and the callback runs if it returns true.
-    pub(super) fn on_event(
+    /// With a handler, that runs on each wake-up, and the callback runs only if it returns true.
+    pub(super) fn start(
         env: Env,
-        descriptor: i32,
+        source: Source,
         callback: Function<(), ()>,
-        handler: NativeHandler,
-    ) -> Either<Self, String> {
-        match EventFd::duplicate(descriptor) {
-            Ok(event) => start(env, Source::EventWithHandler(event, handler), callback),
-            Err(error) => Either::B(error.to_string()),
-        }
-    }
-
-    /// Like `on_event`, for a doorbell that does not wake JavaScript by itself.
-    pub(super) fn on_doorbell(
-        env: Env,
-        doorbell: Arc<Doorbell>,
-        callback: Function<(), ()>,
-        handler: NativeHandler,
-    ) -> Either<Self, String> {
-        start(env, Source::DoorbellWithHandler(doorbell, handler), callback)
-    }
-
-    /// Like `on_event`, for an epoll descriptor.
-    pub(super) fn on_epoll(
-        env: Env,
-        descriptor: i32,
-        callback: Function<(), ()>,
-        handler: NativeHandler,
-    ) -> Either<Self, String> {
-        match EventFd::duplicate(descriptor) {
-            Ok(event) => start(env, Source::Epoll(event, handler), callback),
-            Err(error) => Either::B(error.to_string()),
-        }
+        handler: Option<NativeHandler>,
+    ) -> Result<Self, String> {
+        // SAFETY: the environment and the function belong to the current call.
+        Ok(Self { poll: unsafe { Poll::start(env.raw(), source, callback.raw(), handler) }? })
     }
 }
 
@@ -135,22 +108,11 @@ impl BindingWakeup {
 /// Calls back whenever the doorbell has rung. A doorbell may have only one watcher.
 #[napi]
 pub fn watch_doorbell(env: Env, doorbell: &BindingDoorbell, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-    guarded(|| start(env, Source::Doorbell(doorbell.share()), callback))
+    guarded_result(|| BindingWakeup::start(env, Source::Doorbell(doorbell.share()), callback, None))
 }
 
 /// Resets the eventfd and calls back whenever it is readable. Used for the completion descriptor of an `Io`.
 #[napi]
 pub fn watch_event(env: Env, descriptor: i32, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-    guarded(|| match EventFd::duplicate(descriptor) {
-        Ok(event) => start(env, Source::Event(event), callback),
-        Err(error) => Either::B(error.to_string()),
-    })
-}
-
-fn start(env: Env, source: Source, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-    // SAFETY: the environment and the function belong to the current call.
-    match unsafe { Poll::start(env.raw(), source, callback.raw()) } {
-        Ok(poll) => Either::A(BindingWakeup { poll }),
-        Err(reason) => Either::B(reason.to_owned()),
-    }
+    guarded_result(|| BindingWakeup::start(env, Source::event(descriptor)?, callback, None))
 }

@@ -98,31 +98,20 @@ impl BindingNet {
     /// Supplies the remaining bytes of a file region whose sendfile was interrupted.
     #[napi]
     pub fn resume_interrupted_send(&mut self, connection: f64, bytes: &[u8]) {
-        guarded(|| {
-            self.native_calls += 1;
-            if let Some(net) = &mut *self.net.borrow_mut() {
-                net.resume_interrupted_sendfile(connection as u64, bytes);
-            }
-        });
+        self.change(|net| net.resume_interrupted_sendfile(connection as u64, bytes));
     }
 
     /// Stops looking for frames in the connection's input. Its frame events then hold whatever bytes have arrived.
     #[napi]
     pub fn pass_through(&mut self, connection: f64) {
-        guarded(|| {
-            self.native_calls += 1;
-            if let Some(net) = &mut *self.net.borrow_mut() {
-                net.pass_through(connection as u64);
-            }
-        });
+        self.change(|net| net.pass_through(connection as u64));
     }
 
     /// Transfers the connection to the caller. No further events are reported for it. Returns `None` if it has already closed.
     #[napi]
     pub fn detach(&mut self, connection: f64) -> Option<BindingDetachedSocket> {
         guarded(|| {
-            self.native_calls += 1;
-            let (descriptor, rest) = self.net.borrow_mut().as_mut()?.detach(connection as u64)?;
+            let (descriptor, rest) = self.enter()?.detach(connection as u64)?;
             Some(BindingDetachedSocket { descriptor: descriptor.into_raw_fd(), rest: rest.into() })
         })
     }

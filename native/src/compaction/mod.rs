@@ -42,13 +42,6 @@ pub struct CleanOptions {
     pub output_size_max: u64,
 }
 
-impl Default for CleanOptions {
-    /// Options for tests.
-    fn default() -> Self {
-        Self { map_size_max: 1 << 20, hash_key: [7; 16], chunk_size: 16 << 10, output_size_max: u64::MAX }
-    }
-}
-
 /// Called with the size of every read and write, and with 0 between batches. It may sleep. Returning false cancels the pass.
 pub type Proceed<'a> = &'a mut dyn FnMut(u64) -> bool;
 

@@ -221,7 +221,7 @@ impl Consensus {
     /// the new cluster's metadata records. For use after the old quorum is lost for good.
     ///
     /// # Errors
-    /// Same as `process_ready`. Also fails if `content` is not a list of records.
+    /// Same as `end_write`. Also fails if `content` is not a list of records.
     pub fn found_with(&mut self, io: &mut dyn Io, content: Vec<u8>) -> Result<(), ConsensusError> {
         self.ensure_not_failed()?;
         let member = node_of(self.node.raft.id);
@@ -543,21 +543,6 @@ impl Consensus {
     pub fn write_now(&mut self, io: &mut dyn Io, compaction: Option<Compaction>) -> Result<(), ConsensusError> {
         let write = self.begin_write(compaction)?;
         self.end_write(block_on(io, |files| write.run(files)))
-    }
-
-    /// Like `take_ready`, but makes everything durable, so that nothing is held back.
-    ///
-    /// # Errors
-    /// Same as `end_write`.
-    pub fn process_ready(&mut self, io: &mut dyn Io) -> Result<ReadyOutput, ConsensusError> {
-        let mut output = self.take_ready()?;
-        if self.state().needs_write {
-            self.write_now(io, None)?;
-            let ReadyOutput { committed, outgoing, .. } = self.take_ready()?;
-            output.committed.extend(committed);
-            output.outgoing.extend(outgoing);
-        }
-        Ok(output)
     }
 
     /// Writes all that the journal lacks and its commit marker. Then closes the file, so that a different `Io` can continue.

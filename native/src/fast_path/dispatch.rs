@@ -8,7 +8,6 @@ use super::pending_ops::PendingOp;
 use super::produce::Produces;
 use super::sending::SendRound;
 use super::{Environment, FastPathSettings, Permissions};
-use crate::io::socket::Sockets;
 use crate::net::{ConnectionNumber, Net, NetEvent};
 use crate::protocol::kafka::{api_of, FETCH, PRODUCE};
 use std::collections::VecDeque;
@@ -49,7 +48,7 @@ impl KafkaRequests {
         !self.js_events.is_empty() || self.produces.rejections_count() > 0
     }
 
-    pub(super) fn dispatch<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: NetEvent) {
+    pub(super) fn dispatch(&mut self, env: &mut Environment, net: &mut Net, event: NetEvent) {
         self.permissions.grants.observe(&event);
         match event {
             NetEvent::Frame { connection, .. } => self.dispatch_frame(env, net, connection, event),
@@ -66,7 +65,7 @@ impl KafkaRequests {
         }
     }
 
-    fn dispatch_frame<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, number: ConnectionNumber, event: NetEvent) {
+    fn dispatch_frame(&mut self, env: &mut Environment, net: &mut Net, number: ConnectionNumber, event: NetEvent) {
         let client = self.clients.get_or_add(number);
         if client.admission == Admission::Unauthenticated {
             self.hand_to_js(net, number, event);
@@ -92,14 +91,14 @@ impl KafkaRequests {
         }
     }
 
-    fn hand_to_js<S: Sockets>(&mut self, net: &Net<S>, number: ConnectionNumber, event: NetEvent) {
+    fn hand_to_js(&mut self, net: &Net, number: ConnectionNumber, event: NetEvent) {
         let is_quick = api_in(net, &event).is_some_and(|api| QUICK_APIS.contains(&api));
         self.clients.get_or_add(number).js_in_flight.push_back(is_quick);
         self.js_events.push_back(event);
     }
 
     /// Dispatches held frames again once JavaScript's earlier responses have been sent.
-    pub(super) fn dispatch_deferred<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
+    pub(super) fn dispatch_deferred(&mut self, env: &mut Environment, net: &mut Net) {
         for number in std::mem::take(&mut self.deferred) {
             let Some(client) = self.clients.get_mut(number) else { continue };
             if client.js_in_flight.is_empty() && net.is_output_idle(number) {
@@ -117,13 +116,13 @@ impl KafkaRequests {
         }
     }
 
-    fn hand_held_to_js<S: Sockets>(&mut self, net: &Net<S>, number: ConnectionNumber) {
+    fn hand_held_to_js(&mut self, net: &Net, number: ConnectionNumber) {
         let held = std::mem::take(&mut self.clients.get_or_add(number).held);
         held.into_iter().for_each(|event| self.hand_to_js(net, number, event));
     }
 
     /// Starts the request on the fast path. Returns false, leaving the frame untouched, if it must take the slow path.
-    fn start_request<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: NetEvent) -> bool {
+    fn start_request(&mut self, env: &mut Environment, net: &mut Net, event: NetEvent) -> bool {
         let NetEvent::Frame { connection, buffer_id: recv_buffer, memory: 0, position, size, .. } = event else { return false };
         if env.is_stopping {
             return false;
@@ -149,7 +148,7 @@ impl KafkaRequests {
     }
 
     /// Whether the request looks eligible for the fast path, apart from what JavaScript has in flight. Best effort.
-    fn is_eligible<S: Sockets>(&mut self, env: &Environment, net: &Net<S>, event: &NetEvent) -> bool {
+    fn is_eligible(&mut self, env: &Environment, net: &Net, event: &NetEvent) -> bool {
         let NetEvent::Frame { connection, memory: 0, position, size, .. } = *event else { return false };
         let slice = net.frame(position, size);
         match api_of(slice.bytes()) {
@@ -161,7 +160,7 @@ impl KafkaRequests {
         }
     }
 
-    fn remove_client<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
+    fn remove_client(&mut self, net: &mut Net, number: ConnectionNumber) {
         let Some(client) = self.clients.remove(number) else { return };
         self.lookups.memory.leave(number);
         self.fetches.remove_connection(number);
@@ -184,7 +183,7 @@ impl KafkaRequests {
     }
 
     /// Serves the connections in the ready queue once, and sends their responses. Returns false if the queue was empty.
-    pub(super) fn serve_ready<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) -> bool {
+    pub(super) fn serve_ready(&mut self, env: &mut Environment, net: &mut Net) -> bool {
         while let Some(connection) = self.lookups.memory.grant_next() {
             self.clients.schedule(connection);
         }
@@ -200,7 +199,7 @@ impl KafkaRequests {
     }
 
     /// Advances the next ready connection: builds the responses of completed requests and queues them for its socket.
-    fn serve_next<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
+    fn serve_next(&mut self, env: &mut Environment, net: &mut Net) {
         let Some((connection, client)) = self.clients.pop_ready() else { return };
         self.produces.complete(env, connection, client);
         // Requests with acks=0 have an empty response, so they finish without a write.
@@ -245,7 +244,7 @@ impl KafkaRequests {
     }
 }
 
-fn api_in<S: Sockets>(net: &Net<S>, event: &NetEvent) -> Option<i16> {
+fn api_in(net: &Net, event: &NetEvent) -> Option<i16> {
     let NetEvent::Frame { memory: 0, position, size, .. } = *event else { return None };
     api_of(net.frame(position, size).bytes()).map(|(key, _)| key)
 }

@@ -9,7 +9,6 @@ use super::tail_reader::TailReader;
 use super::tails::PartitionKey;
 use super::websocket_output::Outgoing;
 use super::Environment;
-use crate::io::socket::Sockets;
 use crate::net::{ConnectionNumber, Net};
 use crate::push::{Broken, Cursors, Ends, FeedId, Host, Payload, Settings, SocketPush};
 use crate::replication::frame::{Fetch, Fetched, Frame};
@@ -109,7 +108,7 @@ impl Feeds {
     }
 
     /// Queues pushes. The caller must send them and then release the ring leases.
-    pub(super) fn push<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, out: &mut Outgoing) {
+    pub(super) fn push(&mut self, env: &mut Environment, net: &mut Net, out: &mut Outgoing) {
         let (now, room) = (env.now, self.unsent_size_max.saturating_sub(net.buffered_memory()));
         if self.cursors.run(&mut ThreadHost { sources: &mut self.sources, env, net }, now, room, &mut self.pushes) {
             env.links.wake_local();
@@ -130,13 +129,13 @@ fn count_feed(links: &mut Links, reader: &TailReader, change: i32) {
     links.send(reader.key.shard, Message::FeedsChanged { handle: reader.key.handle });
 }
 
-struct ThreadHost<'run, S: Sockets> {
+struct ThreadHost<'run> {
     sources: &'run mut FxHashMap<FeedId, Source>,
     env: &'run mut Environment,
-    net: &'run mut Net<S>,
+    net: &'run mut Net,
 }
 
-impl<S: Sockets> Host for ThreadHost<'_, S> {
+impl Host for ThreadHost<'_> {
     fn watch(&mut self, id: FeedId, end: Offset) -> Result<Option<Ends>, Broken> {
         match self.sources.get_mut(&id) {
             Some(Source::Local(reader)) => return reader.ends(Some(self.env.links.local_shard)).map(Some),

@@ -3,10 +3,10 @@
 use super::lookups::{Lookup, LookupResult};
 use super::rejection::Outcome;
 use super::tails::{PartitionKey, ShardTails};
-use crate::io::{Doorbell, IoResult};
+use crate::io::{lock, Doorbell, IoResult};
 use crate::push::Hub;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// The result of appending one batch.
 #[derive(Debug)]
@@ -73,13 +73,13 @@ impl Mailbox {
 
     /// Moves all of `messages` into the mailbox and rings the doorbell.
     pub(super) fn put(&self, messages: &mut Vec<Message>) {
-        self.lock().append(messages);
+        lock(&self.messages).append(messages);
         self.doorbell.ring();
     }
 
     /// Moves the mailbox's contents to the end of `messages`.
     pub(super) fn take(&self, messages: &mut Vec<Message>) {
-        messages.append(&mut self.lock());
+        messages.append(&mut lock(&self.messages));
     }
 
     /// Leaves new batches for the owner's next run. Returns false if none is certain, so that the caller must ring the doorbell.
@@ -95,9 +95,5 @@ impl Mailbox {
     /// Called by the owner at the end of a run that leaves a journal write in flight.
     pub(super) fn set_awaits_journal(&self) {
         self.flags.fetch_or(AWAITS_JOURNAL, Ordering::AcqRel);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Message>> {
-        self.messages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -21,7 +21,6 @@ use super::produce::{are_distinct, entry_of, Destination, Entry};
 use super::rejection::Outcome;
 use super::websocket_output::Outgoing;
 use super::{Environment, Permissions};
-use crate::io::socket::Sockets;
 use crate::net::frame::websocket::WHOLE_MESSAGE;
 use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
 use crate::protocol::kafka::TopicName;
@@ -209,17 +208,13 @@ impl Messages {
         [self.deadlines.first_ms(), self.deferred.first().map(|(_, until_ms)| *until_ms), push_ms].into_iter().flatten().min()
     }
 
-    fn forward_to_js(&mut self, event: NetEvent) {
-        self.js_events.push_back(event);
-    }
-
     /// Moves up to `count_max` socket events that the fast path did not handle into `events`.
-    pub fn take_events<S: Sockets>(&mut self, net: &Net<S>, count_max: usize, events: &mut Vec<NetEvent>) {
+    pub fn take_events(&mut self, net: &Net, count_max: usize, events: &mut Vec<NetEvent>) {
         let count = count_max.min(self.js_events.len());
         events.extend(self.js_events.drain(..count).map(|event| net.refresh_event(event)));
     }
 
-    pub(super) fn dispatch_events<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
+    pub(super) fn dispatch_events(&mut self, env: &mut Environment, net: &mut Net) {
         while let Some(key) = self.deadlines.pop(env.now.monotonic_ms) {
             self.time_out(key);
         }
@@ -229,39 +224,39 @@ impl Messages {
     }
 
     /// Sends pushes and responses.
-    pub(super) fn serve<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
+    pub(super) fn serve(&mut self, env: &mut Environment, net: &mut Net) {
         self.feeds.iter_mut().for_each(|feeds| feeds.push(env, net, &mut self.out));
         self.respond_to_messages(env);
         self.out.send_buffered(net, &mut self.js_events);
         env.links.release_leases();
     }
 
-    fn dispatch_message<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: NetEvent) {
+    fn dispatch_message(&mut self, env: &mut Environment, net: &mut Net, event: NetEvent) {
         self.permissions.grants.observe(&event);
         match event {
             NetEvent::Frame { .. } if self.add_credit(net, &event).is_some() => finish_frame(env, net, &event),
             NetEvent::Frame { .. } if self.answer_ping(env, net, &event).is_some() => finish_frame(env, net, &event),
             NetEvent::Drained { connection, unsent: 0 } => {
                 self.feeds.iter_mut().for_each(|feeds| feeds.cursors.on_writable(connection));
-                self.forward_to_js(event);
+                self.js_events.push_back(event);
             }
             NetEvent::Frame { connection, .. } | NetEvent::ProtocolViolation { connection, .. } => {
                 self.dispatch_message_frame(env, net, connection, event)
             }
             NetEvent::PeerShutdown { connection } => {
                 self.hand_held_to_js(net, connection);
-                self.forward_to_js(event);
+                self.js_events.push_back(event);
             }
             NetEvent::Closed { connection, .. } => {
                 self.remove_sender(net, connection);
-                self.forward_to_js(event);
+                self.js_events.push_back(event);
             }
-            other => self.forward_to_js(other),
+            other => self.js_events.push_back(other),
         }
     }
 
     /// Returns `None` if the frame is no credit message, or must follow earlier ones that may replace its subscription.
-    fn add_credit<S: Sockets>(&mut self, net: &Net<S>, event: &NetEvent) -> Option<()> {
+    fn add_credit(&mut self, net: &Net, event: &NetEvent) -> Option<()> {
         let NetEvent::Frame { connection, memory: 0, position, size, head: WHOLE_MESSAGE, mask, .. } = *event else {
             return None;
         };
@@ -270,19 +265,13 @@ impl Messages {
         cursors.find_subscription(connection, number).map(|subscription| cursors.add_credit(subscription, size.into()))
     }
 
-    fn answer_ping<S: Sockets>(&mut self, env: &Environment, net: &Net<S>, event: &NetEvent) -> Option<()> {
+    fn answer_ping(&mut self, env: &Environment, net: &Net, event: &NetEvent) -> Option<()> {
         self.pings.answer(net, event, env.now, &mut self.out, |connection, request_id| {
             self.senders.get(&connection).is_none_or(|sender| sender.in_flight.iter().all(|(_, id)| *id != request_id))
         })
     }
 
-    fn dispatch_message_frame<S: Sockets>(
-        &mut self,
-        env: &mut Environment,
-        net: &mut Net<S>,
-        connection: ConnectionNumber,
-        event: NetEvent,
-    ) {
+    fn dispatch_message_frame(&mut self, env: &mut Environment, net: &mut Net, connection: ConnectionNumber, event: NetEvent) {
         let has_held = self.senders.get(&connection).is_some_and(|sender| !sender.held.is_empty());
         let js_state = net.slow_path_state(connection);
         let is_held = js_state != SlowPathState::Busy && (has_held || js_state == SlowPathState::Quick);
@@ -291,12 +280,12 @@ impl Messages {
         } else if is_held || js_state == SlowPathState::Busy || !self.start_message(env, net, &event) {
             self.hand_held_to_js(net, connection);
             net.on_frame_delivered(connection);
-            self.forward_to_js(event);
+            self.js_events.push_back(event);
         }
     }
 
     /// Hands the connection's held frames to JavaScript, so that they stay ahead of a later frame that takes the slow path.
-    fn hand_held_to_js<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
+    fn hand_held_to_js(&mut self, net: &mut Net, number: ConnectionNumber) {
         let Some(sender) = self.senders.get_mut(&number).filter(|sender| !sender.held.is_empty()) else { return };
         for event in std::mem::take(&mut sender.held) {
             net.on_frame_delivered(number);
@@ -306,7 +295,7 @@ impl Messages {
     }
 
     /// Dispatches held frames again once JavaScript has finished, or has started something slow.
-    fn dispatch_deferred_messages<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
+    fn dispatch_deferred_messages(&mut self, env: &mut Environment, net: &mut Net) {
         for (number, until_ms) in std::mem::take(&mut self.deferred) {
             if net.slow_path_state(number) == SlowPathState::Quick {
                 if env.may_defer(net) && env.now.monotonic_ms < until_ms {
@@ -324,7 +313,7 @@ impl Messages {
     }
 
     /// Whether the message could start on the fast path, apart from what JavaScript has in flight.
-    fn is_eligible_message<S: Sockets>(&mut self, env: &Environment, net: &Net<S>, event: &NetEvent) -> bool {
+    fn is_eligible_message(&mut self, env: &Environment, net: &Net, event: &NetEvent) -> bool {
         let NetEvent::Frame { connection, .. } = *event else { return false };
         self.read_message(net, event, |messages, bytes, message| messages.eligible_entries(env, connection, bytes, message))
             .is_some()
@@ -332,9 +321,9 @@ impl Messages {
 
     /// Decodes a produce message and passes it to `act`. Returns `None` if the frame is not a produce message or `act`
     /// returns `None`.
-    fn read_message<S: Sockets, T>(
+    fn read_message<T>(
         &mut self,
-        net: &Net<S>,
+        net: &Net,
         event: &NetEvent,
         act: impl FnOnce(&mut Self, Masked, &ProduceMessage) -> Option<T>,
     ) -> Option<T> {
@@ -348,7 +337,7 @@ impl Messages {
     }
 
     /// Starts the message on the fast path. Returns false, leaving the frame untouched, if it must take the slow path.
-    fn start_message<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: &NetEvent) -> bool {
+    fn start_message(&mut self, env: &mut Environment, net: &mut Net, event: &NetEvent) -> bool {
         let NetEvent::Frame { connection, .. } = *event else { return false };
         if env.is_stopping {
             return false;
@@ -485,7 +474,7 @@ impl Messages {
         }
     }
 
-    fn remove_sender<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
+    fn remove_sender(&mut self, net: &mut Net, number: ConnectionNumber) {
         let Some(sender) = self.senders.remove(&number) else { return };
         for (key, _) in sender.in_flight {
             self.remove_in_flight(key);
@@ -498,7 +487,7 @@ impl Messages {
     }
 }
 
-fn finish_frame<S: Sockets>(env: &mut Environment, net: &mut Net<S>, event: &NetEvent) {
+fn finish_frame(env: &mut Environment, net: &mut Net, event: &NetEvent) {
     let NetEvent::Frame { connection, buffer_id, size, .. } = *event else { return };
     net.release(buffer_id);
     net.complete_frame(connection);

@@ -64,7 +64,6 @@ pub use pending_ops::is_fast_path;
 pub use rejection::{Outcome, Rejection};
 pub use tails::PartitionKey;
 
-use crate::io::socket::Sockets;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net};
 use crate::protocol::records::visitor::VisitorRules;
@@ -185,7 +184,7 @@ impl Environment {
     /// Whether frames may be held until JavaScript finishes earlier requests. They may not while JavaScript is itself
     /// waiting on a link, because each request has its own timeout, or while other connections are waiting for receive
     /// memory.
-    fn may_defer<S: Sockets>(&self, net: &Net<S>) -> bool {
+    fn may_defer(&self, net: &Net) -> bool {
         self.links.are_free() && net.waiting_count() == 0
     }
 }
@@ -239,7 +238,7 @@ impl FastPath {
 
     /// Dispatches socket and store events and advances every request they unblock. Unhandled events are left for JavaScript:
     /// socket events through `KafkaRequests::take_events`, store events in the store's own queue.
-    pub fn run<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store, now: Now, now_us: u64) {
+    pub fn run(&mut self, net: &mut Net, store: &mut Store, now: Now, now_us: u64) {
         (self.env.now, self.env.now_us) = (now, now_us);
         net.set_file_size_per_turn(self.env.catch_up_size_max());
         self.env.links.take_deferred_batches();
@@ -318,7 +317,7 @@ impl FastPath {
     }
 
     /// Serves the connections in the ready queue and sends their responses, until none can make progress.
-    fn run_ready_queue<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store) {
+    fn run_ready_queue(&mut self, net: &mut Net, store: &mut Store) {
         loop {
             self.handle_inbox(store);
             if !self.kafka.serve_ready(&mut self.env, net) {
@@ -328,13 +327,13 @@ impl FastPath {
     }
 
     /// Dispatches the events of the WebSocket sockets. Call before `run`.
-    pub fn dispatch_messages<S: Sockets>(&mut self, net: &mut Net<S>, now: Now, now_us: u64) {
+    pub fn dispatch_messages(&mut self, net: &mut Net, now: Now, now_us: u64) {
         (self.env.now, self.env.now_us) = (now, now_us);
         self.messages.dispatch_events(&mut self.env, net);
     }
 
     /// Sends WebSocket pushes and responses. Call after `run`.
-    pub fn serve_messages<S: Sockets>(&mut self, net: &mut Net<S>) {
+    pub fn serve_messages(&mut self, net: &mut Net) {
         self.messages.serve(&mut self.env, net);
     }
 
@@ -432,12 +431,6 @@ impl FastPath {
     #[must_use]
     pub fn forwarding_events_count(&self) -> usize {
         self.env.forwarder.js_events_count() + self.forwarded.js_events_count()
-    }
-
-    /// Memory used by requests that have started and have not been responded to.
-    #[must_use]
-    pub fn request_memory_size(&self) -> usize {
-        self.env.request_budget.used()
     }
 
     /// Sets whether appends to this shard must take the slow path for now.

@@ -1,7 +1,6 @@
 //! Answers the pings of WebSocket clients. TypeScript gets the unusual ones, and so enforces the limit on floods.
 
 use super::websocket_output::Outgoing;
-use crate::io::socket::Sockets;
 use crate::net::frame::websocket::WHOLE_MESSAGE;
 use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
 use crate::protocol::records::masked::Masked;
@@ -24,9 +23,9 @@ pub struct Pings {
 impl Pings {
     /// Returns `None` if the frame is no ping or must take the slow path. `is_free` says whether the connection may use a request
     /// id now.
-    pub fn answer<S: Sockets>(
+    pub fn answer(
         &mut self,
-        net: &Net<S>,
+        net: &Net,
         event: &NetEvent,
         now: Now,
         out: &mut Outgoing,

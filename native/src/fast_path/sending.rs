@@ -7,7 +7,6 @@ use super::lookups::{Batches, Location};
 use super::pending_ops::PendingOp;
 use super::response::{RecordRange, Source};
 use super::websocket_output::copy_to_send_buffer;
-use crate::io::socket::Sockets;
 use crate::io::{AlignedBuffer, FileSpan, SharedSlice};
 use crate::net::{ConnectionNumber, Net, SendChunk, Unfinished};
 use std::ops::Range;
@@ -172,7 +171,7 @@ impl SendRound {
     }
 
     /// Writes everything queued to the sockets.
-    pub fn send<S: Sockets>(&mut self, net: &mut Net<S>, clients: &mut Clients, now_ms: u64) {
+    pub fn send(&mut self, net: &mut Net, clients: &mut Clients, now_ms: u64) {
         if self.connections.is_empty() {
             return;
         }
@@ -188,8 +187,8 @@ impl SendRound {
     }
 }
 
-fn on_sent<S: Sockets>(
-    net: &mut Net<S>,
+fn on_sent(
+    net: &mut Net,
     clients: &mut Clients,
     connection: ConnectionNumber,
     size: usize,

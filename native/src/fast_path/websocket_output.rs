@@ -1,7 +1,6 @@
 //! Collects one round's output for WebSocket clients (encoded frames, and batches left in ring memory) and sends it in a
 //! single call.
 
-use crate::io::socket::Sockets;
 use crate::io::{AlignedBuffer, SharedSlice};
 use crate::net::frame::websocket::write_header;
 use crate::net::{ConnectionNumber, Net, NetEvent, SendChunk, Unfinished};
@@ -64,7 +63,7 @@ impl Outgoing {
 
     /// Sends everything queued. Each connection that did not accept all of it is reported in `events` with the same event as
     /// a later partial drain.
-    pub fn send_buffered<S: Sockets>(&mut self, net: &mut Net<S>, events: &mut VecDeque<NetEvent>) {
+    pub fn send_buffered(&mut self, net: &mut Net, events: &mut VecDeque<NetEvent>) {
         if self.queued.is_empty() {
             return;
         }

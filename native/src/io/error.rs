@@ -84,3 +84,23 @@ impl From<std::io::Error> for IoError {
         Self(error.raw_os_error().unwrap_or(libc::EIO))
     }
 }
+
+/// Converts the result of a system call, which is negative if the call has set `errno`.
+pub(super) fn checked<T: Default + PartialOrd>(result: T) -> IoResult<T> {
+    if result < T::default() {
+        Err(IoError::last())
+    } else {
+        Ok(result)
+    }
+}
+
+/// Runs a system call, retrying on EINTR, and adds each attempt to `count`.
+pub(super) fn retry_on_eintr(count: &mut u64, attempt: impl Fn() -> libc::ssize_t) -> IoResult<u64> {
+    loop {
+        *count += 1;
+        match checked(attempt()) {
+            Err(IoError(libc::EINTR)) => {}
+            result => return result.map(|value| value as u64),
+        }
+    }
+}

@@ -56,6 +56,7 @@ pub use {
 
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Identifies an operation. The submitter chooses it and gets it back with the completion; `Io` does not interpret it.
 pub type Token = u64;
@@ -260,3 +261,8 @@ macro_rules! forward_descriptions {
     };
 }
 pub(crate) use forward_descriptions;
+
+/// Locks a mutex, even if a thread has panicked while it held it.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

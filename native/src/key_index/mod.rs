@@ -36,7 +36,7 @@ pub use log_view::LogView;
 pub use plan::Query;
 pub use select::{Found, Selected};
 
-use crate::io::{Io, IoError};
+use crate::io::{lock, Io, IoError};
 use crate::storage::types::Offset;
 use files::Disk;
 use indexer::Indexer;
@@ -44,7 +44,7 @@ use plan_cache::PlanCache;
 use run::SortedRun;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Mutex, Once};
 
 /// A log that has not grown for this long is quiet. Its runs are then merged further, which would not pay while it grows.
 const QUIET_MS: u64 = 1000;
@@ -261,8 +261,4 @@ pub fn delete_files(io: &mut dyn Io, log: &LogView) {
     let is_closed = AtomicBool::new(false);
     let disk = &mut Disk::new(io, &is_closed);
     run::list(disk, log).into_iter().for_each(|(path, _)| disk.delete(&path));
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,7 +4,7 @@ use super::connections::{Connection, Counted, Phase};
 use super::handshakes::STEPS_PER_TICK;
 use super::{CloseReason, ConnectionNumber, Framing, Net, NetEvent, RejectReason};
 use crate::io::socket::tls::{Handshake, TlsSession};
-use crate::io::socket::{SocketId, Sockets};
+use crate::io::socket::SocketId;
 use crate::io::{Instant, IoError};
 use std::net::{IpAddr, SocketAddr};
 
@@ -13,7 +13,7 @@ const ACCEPTS_MAX: usize = 128;
 /// Accepting pauses while this many events wait for the caller, so that a flood leaves room for the frames of clients.
 const QUEUED_EVENTS_MAX: usize = 512;
 
-impl<S: Sockets> Net<S> {
+impl Net {
     pub(super) fn accept_waiting(&mut self) {
         if self.env.events.len() >= QUEUED_EVENTS_MAX {
             return;
@@ -22,7 +22,7 @@ impl<S: Sockets> Net<S> {
             let Some(socket) = self.listeners.begin_accepting(listener, self.env.now_ms) else { continue };
             for _ in 0..ACCEPTS_MAX {
                 let accepted = match self.listeners.shared_port(listener) {
-                    Some(port) => port.accept(&mut self.sockets, socket),
+                    Some(port) => port.accept(self.sockets.as_mut(), socket),
                     None => self.sockets.accept(socket).map(Some),
                 };
                 match accepted {

@@ -4,7 +4,6 @@ use super::connections::Connection;
 use super::event::{CloseReason, ConnectionNumber, NetEvent};
 use super::frame::{FrameError, Framing};
 use super::{Connections, MemoryWait, Net, Phase};
-use crate::io::socket::Sockets;
 use std::os::fd::OwnedFd;
 
 /// Minimum interval between timeout scans of all connections, however short their timeouts are.
@@ -12,7 +11,7 @@ const EXPIRE_MIN_MS: u64 = 20;
 /// The rate at which a frame must arrive while other connections wait for its memory.
 const BYTES_PER_MS_MIN: usize = 32;
 
-impl<S: Sockets> Net<S> {
+impl Net {
     /// Closes gracefully: accepts no more frames, sends the queued output, shuts down our side, and lingers briefly for the
     /// peer.
     pub fn close(&mut self, number: ConnectionNumber) {

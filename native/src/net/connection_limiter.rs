@@ -18,9 +18,10 @@ use super::connections::COUNT_MAX;
 use super::event::RejectReason;
 use super::frame::Framing;
 use super::shared_port::{close_passed, ListeningThreads};
+use crate::io::lock;
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// The most sockets of an admin listener. A quarter of them may be clients.
 const ADMIN_SOCKETS_MAX: usize = 2048;
@@ -85,20 +86,6 @@ pub struct ConnectionLimits {
     pub requires_login: bool,
 }
 
-impl Default for ConnectionLimits {
-    fn default() -> Self {
-        Self {
-            count_max: COUNT_MAX,
-            per_address_max: None,
-            sockets_max: COUNT_MAX,
-            proxies: Vec::new(),
-            has_admin_listener: false,
-            threads_count: 1,
-            requires_login: false,
-        }
-    }
-}
-
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct AddressCounts {
     connections: usize,
@@ -137,12 +124,6 @@ pub struct ConnectionLimiter {
     admin: Option<Arc<ConnectionLimiter>>,
 }
 
-impl Default for ConnectionLimiter {
-    fn default() -> Self {
-        Self::new(ConnectionLimits::default())
-    }
-}
-
 impl ConnectionLimiter {
     #[must_use]
     pub fn new(mut limits: ConnectionLimits) -> Self {
@@ -164,7 +145,7 @@ impl ConnectionLimiter {
     pub fn set_limits(&self, count_max: usize, per_address_max: Option<usize>) {
         self.admin.iter().for_each(|admin| admin.set_limits(admin.count_max(), per_address_max));
         let count_max = count_max.min(self.sockets_max - self.sockets_max / 8);
-        let mut counts = self.lock();
+        let mut counts = lock(&self.counts);
         counts.count_max = count_max;
         counts.per_address_max = per_address_max.map(|count| count.min((count_max * 3 / 4).max(1)));
     }
@@ -182,13 +163,13 @@ impl ConnectionLimiter {
 
     #[must_use]
     pub fn count_max(&self) -> usize {
-        self.lock().count_max
+        lock(&self.counts).count_max
     }
 
     /// The most pending logins of one thread. Each can hold tens of KiB, so they also follow `count_max`, which follows the
     /// memory.
     pub(super) fn pending_max(&self, framing: Framing) -> usize {
-        let counts = self.lock();
+        let counts = lock(&self.counts);
         let divisor = self.threads_count * if framing == Framing::Kafka { 8 } else { 2 };
         let by_memory = ((2 * counts.count_max).min(16_384) / divisor).max(1024);
         (self.sockets_max.saturating_sub(counts.count) / divisor).clamp(4, by_memory)
@@ -197,30 +178,30 @@ impl ConnectionLimiter {
     /// The most HTTP connections of one thread. Each can buffer about 100 KiB.
     #[must_use]
     pub fn http_max(&self) -> usize {
-        (self.sockets_max.saturating_sub(self.lock().count) / 8 / self.threads_count).clamp(16, 1024)
+        (self.sockets_max.saturating_sub(lock(&self.counts).count) / 8 / self.threads_count).clamp(16, 1024)
     }
 
     /// How many unknown addresses each address counts as when they compete. Its clients show that many people share it.
     pub(super) fn weights(&self, addresses: impl Iterator<Item = IpAddr>) -> Vec<usize> {
-        let counts = self.lock();
+        let counts = lock(&self.counts);
         let clients = |address| counts.per_address.get(&network_of(address)).map_or(0, |own| own.clients);
         addresses.map(|address| if self.is_proxy(address) { WEIGHT_MAX } else { WEIGHT_MAX.min(1 + clients(address)) }).collect()
     }
 
     pub(super) fn threads_on(&self, address: SocketAddr) -> ListeningThreads {
-        Arc::clone(self.lock().per_port.entry(address).or_default())
+        Arc::clone(lock(&self.counts).per_port.entry(address).or_default())
     }
 
     /// Closes the connections on these ports that one thread has passed to another, and that still wait for it.
     pub fn close_passed_connections(&self, ports: &[u16]) {
-        for (_, threads) in self.lock().per_port.iter().filter(|(address, _)| ports.contains(&address.port())) {
+        for (_, threads) in lock(&self.counts).per_port.iter().filter(|(address, _)| ports.contains(&address.port())) {
             close_passed(threads);
         }
     }
 
     /// Acquires all or none.
     pub fn acquire_sockets(&self, count: usize) -> Result<(), RejectReason> {
-        let mut counts = self.lock();
+        let mut counts = lock(&self.counts);
         if counts.sockets_count + count > self.sockets_max {
             return Err(RejectReason::TooManyConnections);
         }
@@ -229,29 +210,29 @@ impl ConnectionLimiter {
     }
 
     pub fn release_sockets(&self, count: usize) {
-        self.lock().sockets_count -= count;
+        lock(&self.counts).sockets_count -= count;
     }
 
     /// Counts a connection against its address.
     pub fn acquire_address(&self, address: IpAddr) -> Result<(), RejectReason> {
-        let mut counts = self.lock();
+        let mut counts = lock(&self.counts);
         self.check_address(&counts, address, |own| own.connections.min(own.clients + self.counted_without_login_max))?;
         self.change_address(&mut counts, address, |own| own.connections += 1);
         Ok(())
     }
 
     pub fn release_address(&self, address: IpAddr) {
-        self.change_address(&mut self.lock(), address, |own| own.connections -= 1);
+        self.change_address(&mut lock(&self.counts), address, |own| own.connections -= 1);
     }
 
     #[must_use]
     pub fn has_room(&self, kind: ClientKind) -> bool {
-        self.lock().has_room(kind)
+        lock(&self.counts).has_room(kind)
     }
 
     /// Admits a client whose socket and address are already acquired.
     pub fn admit(&self, address: IpAddr, kind: ClientKind) -> Result<(), RejectReason> {
-        let mut counts = self.lock();
+        let mut counts = lock(&self.counts);
         if !counts.has_room(kind) {
             return Err(RejectReason::TooManyConnections);
         }
@@ -262,7 +243,7 @@ impl ConnectionLimiter {
     }
 
     pub fn release(&self, address: IpAddr) {
-        let mut counts = self.lock();
+        let mut counts = lock(&self.counts);
         counts.count -= 1;
         self.change_address(&mut counts, address, |own| own.clients -= 1);
     }
@@ -291,10 +272,6 @@ impl ConnectionLimiter {
         if *own == AddressCounts::default() {
             counts.per_address.remove(&network);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -74,7 +74,7 @@ impl Listeners {
 
     pub fn add(
         &mut self,
-        sockets: &mut impl Sockets,
+        sockets: &mut dyn Sockets,
         address: SocketAddr,
         shares_port: bool,
         tls: Option<TlsListener>,
@@ -119,7 +119,7 @@ impl Listeners {
         self.listeners[listener as usize].shared.as_ref()
     }
 
-    pub fn close(&mut self, sockets: &mut impl Sockets) {
+    pub fn close(&mut self, sockets: &mut dyn Sockets) {
         for listener in &mut self.listeners {
             listener.shared = None;
             if let Some(socket) = listener.socket.take() {

@@ -4,7 +4,7 @@
 //! ```text
 //!   readable ─► input.rs: receive into a buffer, find frames ─► events ─► JavaScript ─┬─► release, answered
 //!                  ▲ pool.rs, wait_queue.rs: receive memory                           │
-//!   writable ─► resume_send.rs ◄── unsent buffer, send queue ◄── output.rs: flush ◄───┘ chunks: small bytes,
+//!   writable ─► send_buffered.rs ◄ unsent buffer, send queue ◄── output.rs: flush ◄───┘ chunks: small bytes,
 //!                                                                                       ring memory, file regions
 //! ```
 //! Each JavaScript wake-up runs one bounded tick: connections receive in round-robin order, at most `tick_size_max` bytes
@@ -31,7 +31,6 @@ mod output;
 mod oversize_requests;
 pub mod pool;
 mod receive_queue;
-mod resume_send;
 mod send_buffered;
 mod send_queue;
 pub mod settings;
@@ -63,8 +62,7 @@ use listeners::Listeners;
 use login::LoginLimits;
 use output::{Flushed, Flusher};
 use pool::Pool;
-use resume_send::{list_unsent, report_resumed};
-use send_buffered::{interrupt_sendfile, SendBuffers};
+use send_buffered::{interrupt_sendfile, list_unsent, report_resumed, SendBuffers};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -106,8 +104,8 @@ impl Environment {
 
 /// Runs the parts in order, and carries out the steps that involve several of them. Those that open and close a connection are
 /// in `accepting.rs` and `closing.rs`.
-pub struct Net<S: Sockets> {
-    sockets: S,
+pub struct Net {
+    sockets: Box<dyn Sockets>,
     env: Environment,
     connections: Connections,
     listeners: Listeners,
@@ -130,9 +128,14 @@ struct Scratch {
     chunks: Vec<SendChunk>,
 }
 
-impl<S: Sockets> Net<S> {
+impl Net {
     /// `memory` is all the receive memory, apart from oversize buffers. `limiter` is shared with the node's other `Net`s.
-    pub fn new(sockets: S, settings: NetSettings, memory: SharedSlice, limiter: Arc<ConnectionLimiter>) -> Result<Self, String> {
+    pub fn new(
+        sockets: Box<dyn Sockets>,
+        settings: NetSettings,
+        memory: SharedSlice,
+        limiter: Arc<ConnectionLimiter>,
+    ) -> Result<Self, String> {
         settings.check()?;
         let (events, diagnostics, counters) = Default::default();
         Ok(Self {
@@ -290,7 +293,7 @@ impl<S: Sockets> Net<S> {
             }
         }
         self.writable.clear();
-        flusher.send(&mut self.sockets, &mut self.env, &mut self.connections, &chunks, |_| Some(false));
+        flusher.send(self.sockets.as_mut(), &mut self.env, &mut self.connections, &chunks, |_| Some(false));
         for mut flushed in flusher.results(&chunks) {
             match flushed.failure(self.connections.live(flushed.number())) {
                 Some(reason) => self.finish(flushed.number(), reason),
@@ -318,7 +321,7 @@ impl<S: Sockets> Net<S> {
         buffer: fn(&mut SendBuffers, &mut Environment, &mut Connection, &mut Flushed<'_>),
     ) {
         let mut flusher = std::mem::take(&mut self.flusher);
-        flusher.send(&mut self.sockets, &mut self.env, &mut self.connections, chunks, |connection| {
+        flusher.send(self.sockets.as_mut(), &mut self.env, &mut self.connections, chunks, |connection| {
             let is_open = matches!(connection.phase, Phase::Open | Phase::Draining);
             is_open.then(|| connection.output.is_full())
         });
@@ -356,7 +359,7 @@ impl<S: Sockets> Net<S> {
 
     /// Stops listening. Connections still in the kernel's backlog are reset.
     pub fn close_listeners(&mut self) {
-        self.listeners.close(&mut self.sockets);
+        self.listeners.close(self.sockets.as_mut());
     }
 
     /// Applies the limits in `login.rs` to the connections that the listener accepts from now on. The listener need
@@ -366,7 +369,7 @@ impl<S: Sockets> Net<S> {
     }
     /// Starts listening. Returns the listener's index and its bound address, with the actual port if port 0 was requested.
     pub fn listen(&mut self, address: SocketAddr, shares_port: bool) -> IoResult<(u32, SocketAddr)> {
-        self.listeners.add(&mut self.sockets, address, shares_port, None)
+        self.listeners.add(self.sockets.as_mut(), address, shares_port, None)
     }
 
     /// Like `listen`, for connections that use TLS. Fails if the sockets have no TLS layer, or the credentials cannot verify
@@ -375,7 +378,7 @@ impl<S: Sockets> Net<S> {
         if self.sockets.tls().is_none() || tls.credentials.server_session(tls.client_auth).is_err() {
             return Err(IoError::INVALID);
         }
-        self.listeners.add(&mut self.sockets, address, shares_port, Some(tls))
+        self.listeners.add(self.sockets.as_mut(), address, shares_port, Some(tls))
     }
 
     /// Sets the kernel buffer sizes for connections accepted from now on.
@@ -659,8 +662,8 @@ impl<S: Sockets> Net<S> {
         [self.env.deadline_ms, self.listeners.retry_at_ms(), handshake_ms].into_iter().flatten().min()
     }
 
-    pub fn sockets(&mut self) -> &mut S {
-        &mut self.sockets
+    pub fn sockets(&mut self) -> &mut dyn Sockets {
+        self.sockets.as_mut()
     }
 }
 
@@ -670,7 +673,7 @@ fn refresh_event(event: NetEvent, connections: &Connections) -> NetEvent {
     NetEvent::Drained { connection, unsent: connections.get(connection).map_or(unsent, |connection| connection.output.unsent()) }
 }
 
-impl<S: Sockets> Drop for Net<S> {
+impl Drop for Net {
     fn drop(&mut self) {
         self.close_listeners();
         self.connections.numbers().into_iter().for_each(|number| self.finish(number, CloseReason::Requested));

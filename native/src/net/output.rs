@@ -175,7 +175,7 @@ impl Flusher {
     /// connection's socket is full, or `None` to skip its chunks.
     pub fn send(
         &mut self,
-        sockets: &mut impl Sockets,
+        sockets: &mut dyn Sockets,
         env: &mut Environment,
         connections: &mut Connections,
         chunks: &[SendChunk],
@@ -205,7 +205,7 @@ impl Flusher {
         self.entries.drain(..).map(|entry| Flushed { entry, chunks, links: &self.links })
     }
 
-    fn send_gathered(&mut self, sockets: &mut impl Sockets, env: &mut Environment, chunks: &[SendChunk]) {
+    fn send_gathered(&mut self, sockets: &mut dyn Sockets, env: &mut Environment, chunks: &[SendChunk]) {
         let Self { entries, links, slices, sends, senders, spans, span_senders } = self;
         env.counters.sends += (sends.len() + spans.len()) as u64;
         if !sends.is_empty() {

@@ -1,9 +1,13 @@
 //! Buffered sends, for callers that enforce their own memory budget (ts/gateway/subscriptions/backpressure.ts). Everything that a
 //! socket does not accept is buffered here, regardless of size, and a `Drained` event reports each time that the socket
 //! accepts some of it.
+//!
+//! Sending resumes without JavaScript when a socket becomes writable: first the unsent buffer, then the send queue. A caller of
+//! `flush` or `send_unbuffered` that still holds chunks gets `Writable` once the unsent buffer is empty.
 
 use super::connections::Connection;
 use super::event::NetEvent;
+use super::frame::Framing;
 use super::output::{Flushed, SendChunk, Source};
 use super::unsent_buffer::SpareBuffers;
 use super::Environment;
@@ -95,5 +99,27 @@ pub(super) fn interrupt_sendfile(env: &mut Environment, connection: &mut Connect
     let Some(left) = connection.output.send_queue.file_left() else { return };
     if !std::mem::replace(&mut connection.output.is_sendfile_interrupted, true) {
         env.events.push_back(NetEvent::SendfileInterrupted { connection: connection.number, left });
+    }
+}
+
+/// Appends the connection's buffered output to `chunks`. Returns false if it has none.
+pub(super) fn list_unsent(connection: &Connection, chunks: &mut Vec<SendChunk>) -> bool {
+    let (begin, buffered) = (chunks.len(), connection.output.buffered.slices());
+    chunks.extend(buffered.map(|slice| SendChunk { connection: connection.number, source: slice.into(), is_owned: true }));
+    connection.output.send_queue.list(connection.number, chunks);
+    chunks.len() > begin
+}
+
+/// Tells the caller that the socket has accepted `count` buffered bytes. `is_unreadable` says that a file region was next and
+/// could not be sent.
+pub(super) fn report_resumed(env: &mut Environment, connection: &mut Connection, count: usize, is_unreadable: bool) {
+    if connection.output.has_no_unsent() && std::mem::take(&mut connection.output.is_blocked) {
+        env.events.push_back(NetEvent::Writable { connection: connection.number });
+    }
+    if env.settings.framing == Framing::WebSocket && count > 0 {
+        env.events.push_back(NetEvent::Drained { connection: connection.number, unsent: connection.output.unsent() });
+    }
+    if is_unreadable {
+        interrupt_sendfile(env, connection);
     }
 }

@@ -25,24 +25,6 @@ pub struct NetSettings {
     pub unsent_total_max: usize,
 }
 
-impl Default for NetSettings {
-    fn default() -> Self {
-        Self {
-            framing: Framing::Kafka,
-            frame_size_max: 100 << 20,
-            chunk_size: 16 << 10,
-            in_flight_max: 64,
-            tick_size_max: 256 << 10,
-            idle_ms: 600_000,
-            slow_frame_ms: 30_000,
-            handshake_ms: 10_000,
-            linger_ms: 2_000,
-            unsent_max: 1 << 20,
-            unsent_total_max: 16 << 20,
-        }
-    }
-}
-
 impl NetSettings {
     /// Validates the settings and returns an error message if they are invalid.
     pub fn check(&self) -> Result<(), String> {

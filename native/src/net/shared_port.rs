@@ -5,11 +5,11 @@
 //! kernel's choice breaks ties, because a fixed order would put every second connection of each client on the same threads.
 
 use crate::io::socket::{SocketId, SocketNumber, Sockets};
-use crate::io::{EventFd, IoResult};
+use crate::io::{lock, EventFd, IoResult};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// A thread that has not taken this many passed connections may be stalled, and gets no more.
 const PASSED_MAX: usize = 16;
@@ -39,7 +39,7 @@ impl ListeningThread {
 pub(super) type ListeningThreads = Arc<Mutex<Vec<Option<ListeningThread>>>>;
 
 pub(super) fn close_passed(threads: &ListeningThreads) {
-    for thread in threads.lock().unwrap_or_else(PoisonError::into_inner).iter_mut().flatten() {
+    for thread in lock(threads).iter_mut().flatten() {
         thread.is_stalled |= !thread.passed.is_empty();
         thread.passed.clear();
     }
@@ -52,22 +52,22 @@ pub(super) struct SharedPort {
 }
 
 impl SharedPort {
-    pub fn join(threads: ListeningThreads, sockets: &mut impl Sockets, listener: SocketNumber) -> IoResult<Self> {
+    pub fn join(threads: ListeningThreads, sockets: &mut dyn Sockets, listener: SocketNumber) -> IoResult<Self> {
         let event = EventFd::new()?;
         sockets.watch(SocketId(event.as_raw_fd()), listener)?;
-        let mut all = threads.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&threads);
         all.push(Some(ListeningThread { served_count: 0, passed: VecDeque::new(), is_stalled: false, event }));
         Ok(Self { own: all.len() - 1, threads: Arc::clone(&threads) })
     }
 
     /// Like `Sockets::accept`, but `None` if the connection went to another thread.
-    pub fn accept(&self, sockets: &mut impl Sockets, listener: SocketId) -> IoResult<Option<(SocketId, SocketAddr)>> {
+    pub fn accept(&self, sockets: &mut dyn Sockets, listener: SocketId) -> IoResult<Option<(SocketId, SocketAddr)>> {
         if let Some((descriptor, peer)) = self.change_own(ListeningThread::take_passed) {
             // This fails if the peer has already reset the connection.
             return Ok(sockets.adopt(descriptor).ok().map(|socket| (socket, peer)));
         }
         let (socket, peer) = sockets.accept(listener)?;
-        let mut threads = self.lock();
+        let mut threads = lock(&self.threads);
         let (before, from_own) = threads.split_at_mut(self.own);
         let responsive = from_own.iter_mut().chain(before).flatten().enumerate().filter(|(_, each)| each.is_responsive());
         let Some((1.., other)) = responsive.min_by_key(|(_, each)| each.served_count + each.passed.len()) else {
@@ -83,17 +83,13 @@ impl SharedPort {
     }
 
     fn change_own<T>(&self, change: impl FnOnce(&mut ListeningThread) -> T) -> T {
-        change(self.lock()[self.own].as_mut().expect("a thread listens until its port is dropped"))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Option<ListeningThread>>> {
-        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
+        change(lock(&self.threads)[self.own].as_mut().expect("a thread listens until its port is dropped"))
     }
 }
 
 impl Drop for SharedPort {
     /// Closes the connections that were passed to this thread, as closing a listener does with its backlog.
     fn drop(&mut self) {
-        self.lock()[self.own] = None;
+        lock(&self.threads)[self.own] = None;
     }
 }

@@ -2,11 +2,12 @@
 
 use super::feed::{Feed, RecentPayloads};
 use super::flow::{Outlet, Subscription, Traffic, Turn};
-use super::hub::{lock, Hub};
+use super::hub::Hub;
 use super::matcher::{Progress, Recent};
 use super::payload::{Payload, SelectedRecords};
 use super::scan::CatchUp;
 use super::{Counters, CursorId, Event, FeedId, Head, Host, OutletId, Position, Settings, SocketPush, SubscriptionId};
+use crate::io::lock;
 use crate::protocol::records::batch::HEADER_SIZE;
 use crate::protocol::websocket::Push;
 use crate::storage::types::Offset;

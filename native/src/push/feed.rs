@@ -2,12 +2,13 @@
 
 use super::filter::Selection;
 use super::flow::WaitList;
-use super::hub::{lock, Hub, Inbox, Source};
+use super::hub::{Hub, Inbox, Source};
 use super::matcher::{Matcher, Progress, SharedMatcher};
 use super::payload::Payload;
 use super::table::Follower;
 use super::walk::{Input, Step, Walk};
 use super::{CursorId, Ends, FeedId, FeedSpec, Sink};
+use crate::io::lock;
 use crate::storage::types::{Offset, PartitionId};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::VecDeque;

@@ -7,14 +7,10 @@ use super::filter::{FilterIndex, Selection};
 use super::matcher::SharedMatcher;
 use super::table::Views;
 use super::{FeedId, ViewId};
-use crate::io::Doorbell;
+use crate::io::{lock, Doorbell};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
+use std::sync::{Arc, Mutex, RwLock, Weak};
 
 /// Finds shared values by name, for as long as they are in use.
 pub(super) struct Registry<T> {

@@ -11,10 +11,11 @@
 //! 3. An audience that cannot keep a match keeps `from`. Its cursors then read the log from there, so no limit loses a record.
 
 use super::filter::{FilterIndex, Selection};
-use super::hub::{lock, Hub, Inbox, Members};
+use super::hub::{Hub, Inbox, Members};
 use super::payload::{Selected, SelectedRecords};
 use super::walk::{Input, Record, Step, Walk, BYTES_PER_COST};
 use super::Ends;
+use crate::io::lock;
 use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;

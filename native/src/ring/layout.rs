@@ -96,12 +96,6 @@ pub const fn payload_size_max(capacity: usize) -> usize {
     capacity / 4
 }
 
-/// Bytes to allocate for a ring, regardless of the allocation's alignment.
-#[must_use]
-pub const fn allocation_size(capacity: usize) -> usize {
-    HEADER_SIZE + capacity + ALIGNMENT_SLACK
-}
-
 #[must_use]
 pub const fn is_valid_capacity(capacity: usize) -> bool {
     capacity.is_power_of_two() && capacity >= CAPACITY_MIN && capacity <= CAPACITY_MAX

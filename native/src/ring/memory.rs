@@ -2,7 +2,7 @@ use super::header::{Header, Identity};
 use super::layout::{is_valid_capacity, SlotHeader, CAPACITY_MAX, FORMAT, HEADER_SIZE, MAGIC, SLOT_HEADER_SIZE, THREADS_MAX};
 use super::sync::full_fence;
 use super::RingError;
-use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE};
+use crate::io::{SharedSlice, BLOCK_SIZE};
 
 /// A handle to a ring's shared memory, giving access to the header words and to raw bytes by position. The data area is
 /// never accessed through a Rust reference, because another thread may be writing to it (durability.md rule 21).
@@ -10,7 +10,7 @@ use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE};
 pub struct RingMemory {
     header: *const Header,
     /// The data area. If Rust allocated the ring, this slice also keeps the header alive.
-    data: SharedSlice,
+    pub(super) data: SharedSlice,
     capacity: u64,
 }
 
@@ -69,21 +69,6 @@ impl RingMemory {
         // SAFETY: the data area follows the header and lies within the checked range.
         let data = unsafe { SharedSlice::from_raw(memory.add(HEADER_SIZE), identity.capacity as u32) };
         Ok(Self { header, data, capacity: identity.capacity })
-    }
-
-    /// Allocates a new ring. Its memory is freed when the last handle and the last slice are dropped.
-    pub fn allocate(capacity: usize, lease_count: usize, start: u64) -> Result<Self, RingError> {
-        if !is_valid_capacity(capacity) {
-            return Err(RingError::BadCapacity);
-        }
-        let buffer = AlignedBuffer::new(HEADER_SIZE + capacity);
-        let (memory, size) = (buffer.io_slice(0, buffer.size()).pointer(), buffer.size());
-        // SAFETY: the buffer is not shared yet, and the result keeps it alive.
-        let attached = unsafe {
-            Self::initialise(memory, size, capacity, lease_count, start)?;
-            Self::attach(memory, size)?
-        };
-        Ok(Self { data: buffer.io_slice(HEADER_SIZE, capacity), ..attached })
     }
 
     /// Called by the supervisor after the producer's thread has exited. Its unpublished claims are abandoned.

@@ -12,6 +12,8 @@ mod lease;
 #[cfg(all(test, feature = "loom"))]
 mod loom;
 mod memory;
+#[cfg(any(test, feature = "testing"))]
+#[path = "tests/owned.rs"]
 mod owned;
 mod reader;
 mod sync;
@@ -23,6 +25,7 @@ mod writer;
 pub use error::{BelowFloor, ClaimError, RingError};
 pub use lease::LeaseHolder;
 pub use memory::RingMemory;
+#[cfg(any(test, feature = "testing"))]
 pub use owned::OwnedRing;
 pub use reader::{RingReader, Slot};
 pub use writer::{Claim, RingWriter};

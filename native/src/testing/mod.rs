@@ -7,6 +7,7 @@ pub mod cleaner;
 mod cluster;
 pub mod compacted;
 pub mod crash_images;
+mod defaults;
 pub mod fuzz;
 pub mod sim;
 pub mod transactions;

@@ -28,7 +28,7 @@ pub const FIRST_EPOCH: i32 = 1;
 
 pub struct Fixture {
     pub sim: SimSockets,
-    pub net: Net<SimSockets>,
+    pub net: Net,
     pub fast_path: FastPath,
     pub mailbox: Arc<Mailbox>,
     pub harness: Harness,
@@ -108,7 +108,7 @@ impl Fixture {
         let sim = SimSockets::seeded(seed);
         let memory = AlignedBuffer::new(POOL);
         let net_settings = NetSettings { chunk_size: 4096, ..NetSettings::default() };
-        let mut net = Net::new(sim.clone(), net_settings, memory.io_slice(0, POOL), Arc::default()).expect("settings");
+        let mut net = Net::new(Box::new(sim.clone()), net_settings, memory.io_slice(0, POOL), Arc::default()).expect("settings");
         let (_, address) = net.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 9092)), false).expect("listens");
         let fast_path = FastPath::new(links, settings, LatencyHistogram::new(vec![0.1]));
         let mut fixture = Self {
@@ -227,7 +227,7 @@ impl Fixture {
     }
 
     /// Serves the WebSocket sockets. Call after `run`.
-    pub fn serve_messages(&mut self, net: &mut Net<SimSockets>) {
+    pub fn serve_messages(&mut self, net: &mut Net) {
         self.fast_path.serve_messages(net);
     }
 
@@ -316,5 +316,13 @@ impl Client {
 
     pub fn reset(&self) {
         self.peer.reset();
+    }
+}
+
+impl FastPath {
+    /// Memory used by requests that have started and have not been responded to.
+    #[must_use]
+    pub fn request_memory_size(&self) -> usize {
+        self.env.request_budget.used()
     }
 }

@@ -19,7 +19,7 @@ const POOL: usize = 4 << 20;
 pub struct WebSocketFixture {
     pub fixture: Fixture,
     pub sim: SimSockets,
-    net: Net<SimSockets>,
+    net: Net,
     address: SocketAddr,
     _memory: AlignedBuffer,
     /// Frames handed to JavaScript that it has not processed yet. The last element is the request id.
@@ -42,7 +42,7 @@ impl WebSocketFixture {
         let sim = SimSockets::seeded(seed);
         let memory = AlignedBuffer::new(POOL);
         let settings = NetSettings { framing: Framing::WebSocket, chunk_size: 4096, ..NetSettings::default() };
-        let mut net = Net::new(sim.clone(), settings, memory.io_slice(0, POOL), Arc::default()).expect("settings");
+        let mut net = Net::new(Box::new(sim.clone()), settings, memory.io_slice(0, POOL), Arc::default()).expect("settings");
         let (_, address) = net.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 9080)), false).expect("listens");
         Self { fixture, sim, net, address, _memory: memory, js_frames: Vec::new(), events: Vec::new() }
     }

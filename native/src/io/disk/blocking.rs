@@ -1,5 +1,5 @@
-use crate::io::{AlignedBuffer, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, IOV_MAX};
-use std::path::{Path, PathBuf};
+use crate::io::{Completion, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, IOV_MAX};
+use std::path::Path;
 
 /// Synchronous access to an `Io` that has nothing else in flight, for startup, recovery and `log verify`. It assigns its own
 /// tokens.
@@ -41,8 +41,7 @@ impl<'io> Blocking<'io> {
     }
 
     pub fn open(&mut self, path: &Path, mode: OpenMode) -> IoResult<FileId> {
-        let path: PathBuf = path.to_owned();
-        self.call(Op::Open { path, mode }).map(|id| FileId(id as u32))
+        self.call(Op::Open { path: path.to_owned(), mode }).map(|id| FileId(id as u32))
     }
 
     pub fn close(&mut self, file: FileId) -> IoResult<()> {
@@ -68,11 +67,6 @@ impl<'io> Blocking<'io> {
         self.write_all(file, position, slices, false)
     }
 
-    /// Like `write`, and syncs the file.
-    pub fn write_durably(&mut self, file: FileId, position: u64, slices: &[SharedSlice]) -> IoResult<()> {
-        self.write_all(file, position, slices, true)
-    }
-
     pub fn write_all(&mut self, file: FileId, position: u64, slices: &[SharedSlice], is_durable: bool) -> IoResult<()> {
         let mut position = position;
         for group in slices.chunks(IOV_MAX) {
@@ -88,26 +82,5 @@ impl<'io> Blocking<'io> {
 
     pub fn sync(&mut self, file: FileId) -> IoResult<()> {
         self.call(Op::Sync { file }).map(drop)
-    }
-
-    pub fn sync_directory(&mut self, path: &Path) -> IoResult<()> {
-        let directory = self.open(path, OpenMode::Directory)?;
-        let synced = self.sync(directory);
-        self.close(directory)?;
-        synced
-    }
-
-    /// Reads a small file completely. Returns `None` if it does not exist.
-    pub fn read_file(&mut self, path: &Path) -> IoResult<Option<Vec<u8>>> {
-        let file = match self.open(path, OpenMode::Read) {
-            Ok(file) => file,
-            Err(IoError::NOT_FOUND) => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        let size = self.io.file_size(path)?.unwrap_or(0) as usize;
-        let buffer = AlignedBuffer::new(size);
-        let count = self.read(file, 0, buffer.io_slice(0, size));
-        self.close(file)?;
-        Ok(Some(buffer.bytes()[..count?].to_vec()))
     }
 }

@@ -33,14 +33,14 @@ impl ProgressHandle {
 
 /// An `Io` wrapper that reports progress and supports cancellation. After a cancel, callers wait only for operations already
 /// in flight.
-pub struct CancellableIo<I> {
-    inner: I,
+pub struct CancellableIo {
+    inner: Box<dyn Io>,
     progress: ProgressHandle,
     cancelled: Vec<Completion>,
 }
 
-impl<I: Io> CancellableIo<I> {
-    pub fn new(inner: I, progress: ProgressHandle) -> Self {
+impl CancellableIo {
+    pub fn new(inner: Box<dyn Io>, progress: ProgressHandle) -> Self {
         Self { inner, progress, cancelled: Vec::new() }
     }
 
@@ -57,7 +57,7 @@ impl<I: Io> CancellableIo<I> {
     }
 }
 
-impl<I: Io> Io for CancellableIo<I> {
+impl Io for CancellableIo {
     fn submit(&mut self, token: Token, op: Op) {
         let is_closing = matches!(op, Op::Close { .. });
         if self.progress.is_cancelled() && !is_closing {

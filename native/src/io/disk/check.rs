@@ -1,6 +1,5 @@
-use super::alignment::is_aligned;
 use super::file_table::FileTable;
-use crate::io::{FileId, IoError, IoResult, Op, BLOCK_SIZE, IOV_MAX};
+use crate::io::{FileId, IoError, IoResult, Op, SharedSlice, BLOCK_SIZE, IOV_MAX};
 
 /// Validates an operation and returns the file that it acts on, if any. Operations that the kernel accepts on some file
 /// systems and rejects on others are always rejected here.
@@ -38,4 +37,11 @@ pub(in crate::io) fn is_well_formed(is_direct: bool, op: &Op) -> bool {
 /// This also rules out -1, which io_uring interprets as "the current file position".
 fn fits_file(position: u64) -> bool {
     i64::try_from(position).is_ok()
+}
+
+/// Whether an operation meets the alignment required for a `Direct` file. Some devices accept less, but we enforce the same
+/// rule everywhere so that code that works on one machine works on all.
+pub(in crate::io) fn is_aligned(position: u64, slices: &[SharedSlice]) -> bool {
+    let fits = |slice: &SharedSlice| slice.address().is_multiple_of(BLOCK_SIZE) && slice.size().is_multiple_of(BLOCK_SIZE);
+    position.is_multiple_of(BLOCK_SIZE as u64) && slices.iter().all(fits)
 }

@@ -1,5 +1,6 @@
 //! Blocking calls for startup and other cold paths.
 
+use crate::io::error::checked;
 use crate::io::{DirEntry, IoError, IoResult, BLOCK_SIZE};
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::ErrorKind;
@@ -59,9 +60,7 @@ impl Locks {
         }
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         // SAFETY: the descriptor is open.
-        if unsafe { libc::flock(file.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } == -1 {
-            return Err(IoError::last());
-        }
+        checked(unsafe { libc::flock(file.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) })?;
         self.files.push((path.to_owned(), file));
         Ok(())
     }

@@ -30,11 +30,6 @@ impl DirectDescriptors {
     pub fn close(&mut self, file: FileId) {
         self.0.remove(&file);
     }
-
-    #[cfg(test)]
-    pub fn open_count(&self) -> usize {
-        self.0.len()
-    }
 }
 
 /// Reopens the file by descriptor instead of by name, so it is the same file even after a rename or unlink. The inode is in
@@ -84,6 +79,12 @@ mod tests {
     use crate::io::disk::suite::patterned;
     use crate::io::AlignedBuffer;
     use proptest::prelude::*;
+
+    impl DirectDescriptors {
+        pub fn open_count(&self) -> usize {
+            self.0.len()
+        }
+    }
 
     proptest! {
         #[test]

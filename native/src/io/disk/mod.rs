@@ -1,10 +1,8 @@
 //! File I/O: the implementations of the `Io` trait (io_uring, a thread pool, the simulator) and what they share.
 
 pub(super) mod aligned;
-pub(super) mod alignment;
 pub(super) mod background;
 pub(super) mod blocking;
-pub(super) mod boxed;
 pub(super) mod calls;
 pub(super) mod cancellable;
 pub(super) mod check;

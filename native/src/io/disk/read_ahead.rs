@@ -177,7 +177,7 @@ impl Drop for LockedMapping {
 
 /// The tests that apply to every `Io` implementation are in `disk/suite/read_ahead.rs`.
 #[cfg(test)]
-pub(in crate::io) mod tests {
+pub(crate) mod tests {
     use super::*;
     use std::io::Write;
 

@@ -5,21 +5,16 @@
 //! So threads exchange registry numbers instead, and a sender holds a reference to the file for the duration of the call. It
 //! sends either bytes of the right file or nothing.
 
-use crate::io::{IoError, IoResult};
+use crate::io::{lock, IoError, IoResult};
 use std::collections::HashMap;
 use std::fs::File;
 use std::os::fd::{AsRawFd, RawFd};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Mutex, Weak};
 
 static LAST: AtomicU64 = AtomicU64::new(0);
 static OPEN: LazyLock<Mutex<HashMap<u64, Arc<File>>>> = LazyLock::new(Mutex::default);
-
-fn open_files() -> MutexGuard<'static, HashMap<u64, Arc<File>>> {
-    // Nothing that can panic runs while the lock is held.
-    OPEN.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// A registered file, owned by the code that opened it. Once it is dropped, no new send can start from it.
 pub struct SharedFile {
@@ -32,7 +27,7 @@ impl SharedFile {
     pub fn open(path: &Path) -> IoResult<Self> {
         let file = Arc::new(File::open(path)?);
         let number = LAST.fetch_add(1, Ordering::Relaxed) + 1;
-        open_files().insert(number, Arc::clone(&file));
+        lock(&OPEN).insert(number, Arc::clone(&file));
         Ok(Self { number, file })
     }
 
@@ -40,18 +35,6 @@ impl SharedFile {
     #[must_use]
     pub fn close(self) -> Weak<File> {
         Arc::downgrade(&self.file)
-    }
-
-    /// Creates an unlinked file for a test. Tests run in parallel, so each file gets a unique path until it is open.
-    #[cfg(test)]
-    pub fn unlinked(bytes: &[u8]) -> Self {
-        static CREATED: AtomicU64 = AtomicU64::new(0);
-        let name = format!("millrace-shared-{}-{}", std::process::id(), CREATED.fetch_add(1, Ordering::Relaxed));
-        let path = std::env::temp_dir().join(name);
-        std::fs::write(&path, bytes).expect("written");
-        let file = Self::open(&path).expect("opens");
-        std::fs::remove_file(path).expect("remove the test file");
-        file
     }
 
     /// The registry number. It would take centuries to exceed 2^53.
@@ -71,18 +54,11 @@ impl SharedFile {
     pub fn is_mostly_evicted(&self, position: u64, size: usize) -> bool {
         resident_pages(self.file.as_raw_fd(), position, size).is_some_and(|count| count * page_size() < size as u64 / 2)
     }
-
-    /// Evicts the clean pages of a range, as memory pressure would. A `size` of 0 means up to the end of the file.
-    #[cfg(test)]
-    pub fn evict_pages(&self, position: i64, size: i64) {
-        // SAFETY: affects only the page cache of this file.
-        unsafe { libc::posix_fadvise(self.file.as_raw_fd(), position, size, libc::POSIX_FADV_DONTNEED) };
-    }
 }
 
 impl Drop for SharedFile {
     fn drop(&mut self) {
-        open_files().remove(&self.number);
+        lock(&OPEN).remove(&self.number);
     }
 }
 
@@ -102,7 +78,7 @@ impl FileSpan {
 
     /// A reference to the file for one call. `None` if its owner has closed it.
     pub(crate) fn file(self) -> Option<Arc<File>> {
-        open_files().get(&self.file).map(Arc::clone)
+        lock(&OPEN).get(&self.file).map(Arc::clone)
     }
 
     /// Reads the range into memory, for simulated sockets. Blocks. `None` if the owner has closed the file or
@@ -223,6 +199,25 @@ mod tests {
     use super::*;
     use std::io::{Read, Write};
     use std::net::{TcpListener, TcpStream};
+
+    impl SharedFile {
+        /// Creates an unlinked file for a test. Tests run in parallel, so each file gets a unique path until it is open.
+        pub fn unlinked(bytes: &[u8]) -> Self {
+            static CREATED: AtomicU64 = AtomicU64::new(0);
+            let name = format!("millrace-shared-{}-{}", std::process::id(), CREATED.fetch_add(1, Ordering::Relaxed));
+            let path = std::env::temp_dir().join(name);
+            std::fs::write(&path, bytes).expect("written");
+            let file = Self::open(&path).expect("opens");
+            std::fs::remove_file(path).expect("remove the test file");
+            file
+        }
+
+        /// Evicts the clean pages of a range, as memory pressure would. A `size` of 0 means up to the end of the file.
+        pub fn evict_pages(&self, position: i64, size: i64) {
+            // SAFETY: affects only the page cache of this file.
+            unsafe { libc::posix_fadvise(self.file.as_raw_fd(), position, size, libc::POSIX_FADV_DONTNEED) };
+        }
+    }
 
     fn pair() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");

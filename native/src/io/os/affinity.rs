@@ -1,3 +1,4 @@
+use crate::io::error::checked;
 use crate::io::{IoError, IoResult};
 use std::mem;
 
@@ -15,11 +16,7 @@ pub fn pin_thread_to_core(core: usize) -> IoResult<()> {
         libc::CPU_SET(core, &mut set);
         libc::sched_setaffinity(0, mem::size_of::<libc::cpu_set_t>(), &raw const set)
     };
-    if status == 0 {
-        Ok(())
-    } else {
-        Err(IoError::last())
-    }
+    checked(status).map(drop)
 }
 
 /// Resets the calling thread's affinity to that of the process. Otherwise a thread spawned by a pinned thread would compete

@@ -1,3 +1,5 @@
+use crate::io::error::{checked, IoResult};
+
 /// The maximum number of files and sockets that this process may have open (RLIMIT_NOFILE).
 #[must_use]
 pub fn descriptors_max() -> usize {
@@ -8,11 +10,7 @@ pub fn descriptors_max() -> usize {
 }
 
 /// Returns a new descriptor for the same open file or socket, which stays open when the original is closed.
-pub fn duplicate_descriptor(descriptor: i32) -> std::io::Result<i32> {
+pub fn duplicate_descriptor(descriptor: i32) -> IoResult<i32> {
     // SAFETY: fcntl touches no memory, and fails with EBADF if the descriptor is not open.
-    let duplicate = unsafe { libc::fcntl(descriptor, libc::F_DUPFD_CLOEXEC, 0) };
-    if duplicate < 0 {
-        return Err(std::io::Error::last_os_error());
-    }
-    Ok(duplicate)
+    checked(unsafe { libc::fcntl(descriptor, libc::F_DUPFD_CLOEXEC, 0) })
 }

@@ -1,4 +1,5 @@
-use crate::io::{IoError, IoResult};
+use crate::io::error::checked;
+use crate::io::{duplicate_descriptor, IoError, IoResult};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,23 +21,15 @@ pub struct EventFd(OwnedFd);
 impl EventFd {
     pub fn new() -> IoResult<Self> {
         // SAFETY: no memory is passed.
-        let fd = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) };
-        if fd < 0 {
-            return Err(std::io::Error::last_os_error().into());
-        }
+        let fd = checked(unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) })?;
         // SAFETY: the descriptor was just created and has no other owner.
         Ok(Self(unsafe { OwnedFd::from_raw_fd(fd) }))
     }
 
     /// Duplicates an eventfd that is owned elsewhere, so that either descriptor may be closed first.
     pub fn duplicate(fd: RawFd) -> IoResult<Self> {
-        // SAFETY: no memory is passed, and an invalid descriptor only causes an error.
-        let copy = unsafe { libc::fcntl(fd, libc::F_DUPFD_CLOEXEC, 0) };
-        if copy < 0 {
-            return Err(std::io::Error::last_os_error().into());
-        }
         // SAFETY: the descriptor was just created and has no other owner.
-        Ok(Self(unsafe { OwnedFd::from_raw_fd(copy) }))
+        Ok(Self(unsafe { OwnedFd::from_raw_fd(duplicate_descriptor(fd)?) }))
     }
 
     pub fn signal(&self) {
@@ -44,10 +37,7 @@ impl EventFd {
         // SAFETY: the buffer has eight readable bytes.
         let count = unsafe { libc::write(self.0.as_raw_fd(), one.as_ptr().cast(), one.len()) };
         // EAGAIN means that the counter is full, so the descriptor is already readable.
-        assert!(
-            count == 8 || IoError::from(std::io::Error::last_os_error()) == IoError::WOULD_BLOCK,
-            "failed to signal an eventfd"
-        );
+        assert!(count == 8 || IoError::last() == IoError::WOULD_BLOCK, "failed to signal an eventfd");
     }
 
     /// Blocks until signalled or until `timeout_ms` has passed, and returns whether it was signalled. For threads without an

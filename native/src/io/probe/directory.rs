@@ -1,3 +1,4 @@
+use crate::io::error::checked;
 use crate::io::{AlignedBuffer, IoError, IoResult, SharedFile, BLOCK_SIZE};
 use std::ffi::CString;
 use std::fs::{self, File, OpenOptions};
@@ -75,9 +76,7 @@ pub fn space(directory: &Path) -> IoResult<(u64, u64)> {
     // SAFETY: statvfs contains only integers, so all zeroes is a valid value.
     let mut stats: libc::statvfs = unsafe { std::mem::zeroed() };
     // SAFETY: the NUL-terminated path and the statvfs struct both outlive the call.
-    if unsafe { libc::statvfs(path.as_ptr(), &raw mut stats) } != 0 {
-        return Err(std::io::Error::last_os_error().into());
-    }
+    checked(unsafe { libc::statvfs(path.as_ptr(), &raw mut stats) })?;
     Ok((stats.f_bavail * stats.f_frsize, stats.f_blocks * stats.f_frsize))
 }
 
@@ -88,9 +87,7 @@ pub fn space(directory: &Path) -> IoResult<(u64, u64)> {
 pub fn hold_space(path: &Path, size: i64) -> IoResult<()> {
     let file = OpenOptions::new().append(true).create(true).open(path)?;
     // SAFETY: the descriptor is open, and the call takes no pointers.
-    if unsafe { libc::fallocate(file.as_raw_fd(), libc::FALLOC_FL_KEEP_SIZE, 0, size) } != 0 {
-        return Err(std::io::Error::last_os_error().into());
-    }
+    checked(unsafe { libc::fallocate(file.as_raw_fd(), libc::FALLOC_FL_KEEP_SIZE, 0, size) })?;
     Ok(())
 }
 

@@ -16,8 +16,6 @@ pub enum DiskWorkload {
     SequentialWrite,
     /// Sequential preallocation of a new file, without writes.
     Preallocate,
-    /// Random direct reads from a pre-written file.
-    RandomRead,
 }
 
 /// Parameters of a measurement. It stops at the time budget or the count, whichever comes first, so a slow disk yields fewer
@@ -25,7 +23,7 @@ pub enum DiskWorkload {
 #[derive(Clone, Copy, Debug)]
 pub struct DiskBenchmark {
     pub work: DiskWorkload,
-    /// Size of each write or read, in bytes. A multiple of the block size.
+    /// Size of each write, in bytes. A multiple of the block size.
     pub size: usize,
     /// Queue depth: the number of operations in flight.
     pub depth: usize,
@@ -43,12 +41,6 @@ pub struct DiskMeasurement {
 
 /// Minimum size, in blocks, of the file that is written cyclically.
 const BLOCK_COUNT: usize = 64;
-
-/// Size of the file that is read. Larger than a device's read-ahead buffer.
-const READ_FILE_SIZE: usize = 64 << 20;
-/// Distance between consecutive reads, in units of the read size. The number of positions is a power of two, so this odd
-/// stride visits all of them.
-const STRIDE: usize = 7919;
 
 /// Space preallocated for the segment file, as for real segments. No measurement writes much more.
 const RESERVED_SIZE: u64 = 192 << 20;
@@ -90,8 +82,7 @@ fn open_scratch(io: &mut Blocking<'_>, directory: &Path, mode: OpenMode) -> IoRe
 }
 
 fn run_workload(io: &mut Blocking<'_>, file: FileId, segment: Option<FileId>, spec: &DiskBenchmark) -> IoResult<DiskMeasurement> {
-    // Writes can share one buffer, but each read needs its own.
-    let memory = AlignedBuffer::new(if spec.work == DiskWorkload::RandomRead { spec.size * spec.depth } else { spec.size });
+    let memory = AlignedBuffer::new(spec.size);
     let cycle_length = cycle_length_of(spec);
     if !is_sequential(spec.work) {
         prepare(io, file, cycle_length * spec.size)?;
@@ -109,8 +100,7 @@ fn run_workload(io: &mut Blocking<'_>, file: FileId, segment: Option<FileId>, sp
 
 /// Size of the pre-written file, in units of the operation size.
 fn cycle_length_of(spec: &DiskBenchmark) -> usize {
-    let least = if spec.work == DiskWorkload::RandomRead { READ_FILE_SIZE } else { BLOCK_COUNT * BLOCK_SIZE };
-    (spec.depth * 2).max(least.div_ceil(spec.size))
+    (spec.depth * 2).max((BLOCK_COUNT * BLOCK_SIZE).div_ceil(spec.size))
 }
 
 /// Pre-writes the file. A first write also allocates blocks, which the journal does in advance.
@@ -181,29 +171,26 @@ impl<'ask> TimedIo<'ask> {
     fn begin(&mut self, io: &mut dyn Io) {
         let slot = self.free.pop().expect("a slot is free");
         let size = self.spec.size;
-        let slice = |number: usize| self.memory.io_slice(number * size, size);
+        let slice = || self.memory.io_slice(0, size);
         let at = |number: usize| (number * size) as u64;
         let file = self.file;
         let op = match self.spec.work {
             DiskWorkload::Synced => {
-                Op::Write { file, position: at(self.next % self.cycle_length), slices: vec![slice(0)], is_durable: true }
+                Op::Write { file, position: at(self.next % self.cycle_length), slices: vec![slice()], is_durable: true }
             }
             DiskWorkload::DirectAppend => {
                 let note = vec![self.memory.io_slice(0, BLOCK_SIZE)];
                 Op::Write { file, position: at(self.next % self.cycle_length), slices: note, is_durable: true }
             }
-            DiskWorkload::SequentialWrite => Op::DirectWrite { file, position: at(self.next), slices: vec![slice(0)] },
+            DiskWorkload::SequentialWrite => Op::DirectWrite { file, position: at(self.next), slices: vec![slice()] },
             DiskWorkload::Preallocate => Op::Allocate { file, position: at(self.next), size: size as u64 },
-            DiskWorkload::RandomRead => {
-                Op::Read { file, position: at(self.next * STRIDE % self.cycle_length), target: slice(slot) }
-            }
         };
         self.started_at[slot] = Instant::now();
         self.in_flight[slot] = 1;
         io.submit(slot as u64, op);
         if let (DiskWorkload::DirectAppend, Some(file)) = (self.spec.work, self.segment) {
             self.in_flight[slot] = 3;
-            io.submit((self.spec.depth + slot) as u64, Op::DirectWrite { file, position: at(self.next), slices: vec![slice(0)] });
+            io.submit((self.spec.depth + slot) as u64, Op::DirectWrite { file, position: at(self.next), slices: vec![slice()] });
         }
         self.next += 1;
     }
@@ -249,8 +236,7 @@ mod tests {
         std::fs::create_dir_all(&directory).unwrap();
         let mut io = FallbackIo::new().unwrap();
         let synced = [DiskWorkload::Synced, DiskWorkload::DirectAppend];
-        for work in synced.into_iter().chain([DiskWorkload::SequentialWrite, DiskWorkload::Preallocate, DiskWorkload::RandomRead])
-        {
+        for work in synced.into_iter().chain([DiskWorkload::SequentialWrite, DiskWorkload::Preallocate]) {
             let spec = DiskBenchmark { work, size: 2 * BLOCK_SIZE, depth: 3, budget: Duration::from_secs(60), count_max: 10 };
             assert_eq!(measure_disk(&mut io, &directory, &spec).unwrap().samples.len(), 10);
             let no_budget = DiskBenchmark { budget: Duration::ZERO, count_max: usize::MAX, ..spec };

@@ -3,13 +3,11 @@
 
 mod directory;
 mod disk_benchmark;
-mod loopback;
 mod spinners;
 mod uring;
 
 pub use directory::{hold_space, probe_directory, space, DirectoryProbe};
 pub use disk_benchmark::{measure_disk, DiskBenchmark, DiskMeasurement, DiskWorkload};
-pub use loopback::{measure_round_trip, RoundTrip};
 pub use spinners::Spinners;
 pub use uring::{probe_uring, UringProbe};
 

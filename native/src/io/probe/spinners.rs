@@ -19,11 +19,6 @@ impl Spinners {
         let threads = (0..count).filter_map(|core| spawn_spinner(core, Arc::clone(&stop)).ok()).collect();
         Self { stop, threads }
     }
-
-    #[must_use]
-    pub fn count(&self) -> usize {
-        self.threads.len()
-    }
 }
 
 impl Drop for Spinners {
@@ -62,7 +57,7 @@ mod tests {
     #[test]
     fn starts_one_thread_per_core_and_stops_all_on_drop() {
         let spinners = Spinners::start();
-        assert_eq!(spinners.count(), thread::available_parallelism().unwrap().get());
+        assert_eq!(spinners.threads.len(), thread::available_parallelism().unwrap().get());
         let stop = Arc::clone(&spinners.stop);
         drop(spinners);
         // Every thread held a clone of the flag; only ours is left.

@@ -1,5 +1,5 @@
 use crate::io::IoResult;
-use io_uring::{cqueue, squeue, Builder, IoUring};
+use io_uring::IoUring;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UringProbe {
@@ -14,14 +14,11 @@ const ENTRIES: u32 = 8;
 /// Probes io_uring by creating rings. The error is the kernel's: EPERM from sysctl or seccomp, ENOSYS from seccomp or an old
 /// kernel.
 pub fn probe_uring() -> IoResult<UringProbe> {
+    let builder = <IoUring>::builder;
     builder().build(ENTRIES)?;
     let has_single_issuer = builder().setup_single_issuer().build(ENTRIES).is_ok();
     let has_defer_taskrun = builder().setup_single_issuer().setup_defer_taskrun().build(ENTRIES).is_ok();
     Ok(UringProbe { has_single_issuer, has_defer_taskrun })
-}
-
-fn builder() -> Builder<squeue::Entry, cqueue::Entry> {
-    IoUring::builder()
 }
 
 #[cfg(test)]

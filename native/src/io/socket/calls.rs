@@ -1,6 +1,7 @@
 //! System calls shared by the epoll and io_uring implementations.
 
 use super::{congestion, BufferSizes, SocketId};
+use crate::io::error::checked;
 use crate::io::{IoError, IoResult};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -8,14 +9,6 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 /// The listen backlog. The kernel caps it at its own limit.
 const BACKLOG: libc::c_int = 4096;
 const ADDRESS_SIZE: usize = size_of::<libc::sockaddr_storage>();
-
-pub(super) fn checked(result: libc::c_int) -> IoResult<libc::c_int> {
-    if result < 0 {
-        Err(IoError::last())
-    } else {
-        Ok(result)
-    }
-}
 
 /// Creates a listening socket. Accepted sockets inherit its options, which saves system calls per connection.
 pub(super) fn listen(address: SocketAddr, shares_port: bool) -> IoResult<(SocketId, SocketAddr)> {

@@ -4,8 +4,8 @@
 //! default. The reverse would leave local connections paced, because once BBR has enabled pacing on a socket, the kernel
 //! keeps it after the algorithm changes.
 
-use super::calls::{checked, local_address};
-use crate::io::IoResult;
+use super::calls::local_address;
+use crate::io::error::{checked, IoResult};
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::LazyLock;

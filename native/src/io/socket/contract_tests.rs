@@ -3,7 +3,7 @@
 use super::sim::{SimPeer, SimSockets};
 use super::tls::test_client::{server_session, TlsClient};
 use super::tls::TlsSockets;
-use super::{is_address_in_use, is_reset, EpollSockets, Readiness, Receive, Send, SendSpan, SocketId, Sockets, UringSockets};
+use super::{is_address_in_use, is_reset, EpollSockets, Readiness, Receive, Send, SendSpan, SocketId, Sockets};
 use crate::io::{AlignedBuffer, FileSpan, IoError, IoResult, SharedFile};
 use std::collections::HashMap;
 use std::io::{ErrorKind, Read, Write};
@@ -65,7 +65,7 @@ impl Fixture {
 
     /// Panics if io_uring is forbidden, so its tests can pass only by really running.
     pub fn uring() -> Self {
-        Self::over(Box::new(UringSockets::new().expect("this machine allows io_uring")), None)
+        Self::over(Box::new(EpollSockets::with_uring().expect("this machine allows io_uring")), None)
     }
 
     pub fn sim(seed: u64) -> Self {

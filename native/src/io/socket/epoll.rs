@@ -1,9 +1,11 @@
 //! Sockets on edge-triggered epoll. Each socket is registered once for both directions, so there is one system call per
 //! transfer and none to change the interest set. The epoll descriptor itself is the wake-up descriptor.
 
+use super::uring::UringTransfers;
 use super::{calls, BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
 use crate::io::disk::calls::iovec;
 use crate::io::disk::shared_file::send_span;
+use crate::io::error::{checked, retry_on_eintr};
 use crate::io::{IoError, IoResult, SharedSlice};
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -15,35 +17,30 @@ pub struct EpollSockets {
     epoll: OwnedFd,
     events: Vec<libc::epoll_event>,
     iovecs: Vec<libc::iovec>,
+    /// If present, it takes the calls that have several transfers.
+    uring: Option<UringTransfers>,
     system_calls: u64,
 }
 
 impl EpollSockets {
     pub fn new() -> IoResult<Self> {
         // SAFETY: no memory is passed.
-        let fd = unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) };
-        if fd < 0 {
-            return Err(IoError::last());
-        }
+        let fd = checked(unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) })?;
         // SAFETY: the descriptor was just created and has no other owner.
         let epoll = unsafe { OwnedFd::from_raw_fd(fd) };
         let events = vec![libc::epoll_event { events: 0, u64: 0 }; EVENTS_MAX];
-        Ok(Self { epoll, events, iovecs: Vec::new(), system_calls: 1 })
+        Ok(Self { epoll, events, iovecs: Vec::new(), uring: None, system_calls: 1 })
+    }
+
+    /// Returns why io_uring is unavailable on this machine, if it is. Only the calling thread may use the sockets.
+    pub fn with_uring() -> Result<Self, String> {
+        let uring = Some(UringTransfers::new()?);
+        Ok(Self { uring, ..Self::new().map_err(|error| format!("epoll: {error}"))? })
     }
 
     /// Runs a system call, retrying on EINTR.
     fn retry_on_eintr(&mut self, call: impl Fn() -> libc::ssize_t) -> IoResult<usize> {
-        loop {
-            self.system_calls += 1;
-            let result = call();
-            match usize::try_from(result) {
-                Ok(count) => return Ok(count),
-                Err(_) => match IoError::last() {
-                    IoError(libc::EINTR) => {}
-                    error => return Err(error),
-                },
-            }
-        }
+        retry_on_eintr(&mut self.system_calls, call).map(|count| count as usize)
     }
 }
 
@@ -108,6 +105,9 @@ impl Sockets for EpollSockets {
     }
 
     fn receive(&mut self, receives: &mut [Receive]) {
+        if let Some(uring) = self.uring.as_mut().filter(|_| receives.len() > 1) {
+            return uring.receive(receives);
+        }
         for receive in receives {
             let (fd, target) = (receive.socket.0, &receive.target);
             // SAFETY: the slice keeps its memory valid, which is used only during the call.
@@ -117,6 +117,9 @@ impl Sockets for EpollSockets {
     }
 
     fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]) {
+        if let Some(uring) = self.uring.as_mut().filter(|_| sends.len() > 1) {
+            return uring.send(slices, sends);
+        }
         let mut iovecs = std::mem::take(&mut self.iovecs);
         for send in sends {
             iovecs.clear();
@@ -167,11 +170,11 @@ impl Sockets for EpollSockets {
     }
 
     fn name(&self) -> &'static str {
-        "epoll"
+        self.uring.as_ref().map_or("epoll", |_| "uring")
     }
 
     fn system_calls(&self) -> u64 {
-        self.system_calls
+        self.system_calls + self.uring.as_ref().map_or(0, |uring| uring.system_calls)
     }
 }
 

@@ -1,5 +1,6 @@
-//! The socket interface used by the broker's listeners. The [`Sockets`] trait has three implementations: `epoll`, `uring`
-//! and `sim` (seeded, without a kernel). A fourth, `tls`, wraps any of them and encrypts the connections that ask for it.
+//! The socket interface used by the broker's listeners. The [`Sockets`] trait has two implementations: `epoll`, which may
+//! transfer through `uring`, and `sim` (seeded, without a kernel). A third, `tls`, wraps either and encrypts the
+//! connections that ask for it.
 //!
 //! Readiness is edge-triggered. Bytes are then transferred without blocking, for many sockets in one call. Nothing is in
 //! flight between calls: the caller gets its memory back when a receive or send returns. That is why ring memory and
@@ -27,7 +28,6 @@ mod uring;
 
 pub use disconnect::disconnect_clients;
 pub use epoll::EpollSockets;
-pub use uring::UringSockets;
 
 use super::{FileSpan, IoError, IoResult, SharedSlice};
 use std::net::SocketAddr;
@@ -153,9 +153,8 @@ pub enum SocketsChoice {
 /// `receive` and `send` must not keep a slice after they return, and `send` must not write to one.
 pub unsafe trait BorrowingSockets: Sockets {}
 
-// SAFETY: both pass the memory only to system calls, which have completed when the method returns.
+// SAFETY: the memory is passed only to system calls, which have completed when the method returns.
 unsafe impl BorrowingSockets for EpollSockets {}
-unsafe impl BorrowingSockets for UringSockets {}
 
 pub struct OpenedSockets {
     pub sockets: Box<dyn BorrowingSockets>,
@@ -165,7 +164,7 @@ pub struct OpenedSockets {
 
 /// Opens a `Sockets` for the calling thread, or returns an error message.
 pub fn open_sockets(choice: SocketsChoice) -> Result<OpenedSockets, String> {
-    open_sockets_with(choice, || Ok(Box::new(UringSockets::new()?)))
+    open_sockets_with(choice, || Ok(Box::new(EpollSockets::with_uring()?)))
 }
 
 fn open_sockets_with(
@@ -187,89 +186,6 @@ fn epoll() -> Result<Box<dyn BorrowingSockets>, String> {
     match EpollSockets::new() {
         Ok(sockets) => Ok(Box::new(sockets)),
         Err(error) => Err(format!("epoll_create: {error}")),
-    }
-}
-
-/// Lets an implementation chosen at run time be used where a concrete type is expected.
-impl<T: Sockets + ?Sized> Sockets for Box<T> {
-    fn listen(&mut self, address: SocketAddr, shares_port: bool, number: SocketNumber) -> IoResult<(SocketId, SocketAddr)> {
-        (**self).listen(address, shares_port, number)
-    }
-
-    fn set_buffers(&mut self, listener: SocketId, sizes: BufferSizes) -> IoResult<()> {
-        (**self).set_buffers(listener, sizes)
-    }
-
-    fn is_blocked_by_reader(&mut self, socket: SocketId) -> bool {
-        (**self).is_blocked_by_reader(socket)
-    }
-
-    fn accept(&mut self, listener: SocketId) -> IoResult<(SocketId, SocketAddr)> {
-        (**self).accept(listener)
-    }
-
-    fn adopt(&mut self, descriptor: OwnedFd) -> IoResult<SocketId> {
-        (**self).adopt(descriptor)
-    }
-
-    fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()> {
-        (**self).watch(socket, number)
-    }
-
-    fn limit_unsent(&mut self, socket: SocketId, size: u32) {
-        (**self).limit_unsent(socket, size);
-    }
-
-    fn poll(&mut self, ready: &mut Vec<Readiness>) {
-        (**self).poll(ready);
-    }
-
-    fn has_pending_events(&self) -> bool {
-        (**self).has_pending_events()
-    }
-
-    fn receive(&mut self, receives: &mut [Receive]) {
-        (**self).receive(receives);
-    }
-
-    fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]) {
-        (**self).send(slices, sends);
-    }
-
-    fn send_spans(&mut self, sends: &mut [SendSpan]) {
-        (**self).send_spans(sends);
-    }
-
-    fn shutdown_write(&mut self, socket: SocketId) {
-        (**self).shutdown_write(socket);
-    }
-
-    fn close(&mut self, socket: SocketId) {
-        (**self).close(socket);
-    }
-
-    fn detach(&mut self, socket: SocketId) -> Option<OwnedFd> {
-        (**self).detach(socket)
-    }
-
-    fn wakeup_fd(&self) -> Option<RawFd> {
-        (**self).wakeup_fd()
-    }
-
-    fn wait(&mut self, timeout_ms: i32) {
-        (**self).wait(timeout_ms);
-    }
-
-    fn name(&self) -> &'static str {
-        (**self).name()
-    }
-
-    fn system_calls(&self) -> u64 {
-        (**self).system_calls()
-    }
-
-    fn tls(&mut self) -> Option<&mut tls::TlsSockets> {
-        (**self).tls()
     }
 }
 

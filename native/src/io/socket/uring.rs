@@ -1,31 +1,28 @@
-//! Sockets that use epoll for readiness and io_uring for transfers. The receives or sends of one call are submitted together
+//! Transfers through io_uring, for sockets that epoll watches. The receives or sends of one call are submitted together
 //! with MSG_DONTWAIT, so they complete within the same system call. The ring carries nothing else and is never used for
 //! wake-ups, because with deferred completions, kernels signal socket readiness on the ring's eventfd many milliseconds late
 //! (decision 0015).
 
 use super::epoll::{bytes_accepted, message_of, send_flags};
-use super::{BufferSizes, EpollSockets, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
+use super::{Receive, Send};
 use crate::io::disk::calls::iovec;
 use crate::io::disk::uring::setup;
 use crate::io::{IoError, IoResult, SharedSlice};
 use io_uring::squeue::Entry;
 use io_uring::{opcode, types, IoUring, Probe};
-use std::net::SocketAddr;
-use std::os::fd::{OwnedFd, RawFd};
 
 const GETEVENTS: u32 = 1;
 
 /// Must be used on the thread that created it, which the kernel registers as the ring's single issuer.
-pub struct UringSockets {
-    polled: EpollSockets,
+pub(super) struct UringTransfers {
     ring: IoUring,
     results: Vec<i32>,
     iovecs: Vec<libc::iovec>,
     messages: Vec<libc::msghdr>,
-    system_calls: u64,
+    pub system_calls: u64,
 }
 
-impl UringSockets {
+impl UringTransfers {
     /// Creates the ring, or returns why io_uring is unavailable on this machine.
     pub fn new() -> Result<Self, String> {
         let ring = setup::create()?.ring;
@@ -34,8 +31,38 @@ impl UringSockets {
         if ![opcode::Recv::CODE, opcode::SendMsg::CODE].iter().all(|code| probe.is_supported(*code)) {
             return Err("this kernel's io_uring does not support socket operations (Linux 5.15 or later does)".to_owned());
         }
-        let polled = EpollSockets::new().map_err(|error| format!("epoll: {error}"))?;
-        Ok(Self { polled, ring, results: Vec::new(), iovecs: Vec::new(), messages: Vec::new(), system_calls: 3 })
+
+        Ok(Self { ring, results: Vec::new(), iovecs: Vec::new(), messages: Vec::new(), system_calls: 3 })
+    }
+
+    pub fn receive(&mut self, receives: &mut [Receive]) {
+        let entry = |_: &Self, index: usize| {
+            let Receive { socket, target, .. } = &receives[index];
+            let (fd, size) = (types::Fd(socket.0), target.size() as u32);
+            opcode::Recv::new(fd, target.pointer(), size).flags(libc::MSG_DONTWAIT).build()
+        };
+        // SAFETY: `receives` holds the slices.
+        unsafe { self.transfer(receives.len(), entry) };
+        for (index, receive) in receives.iter_mut().enumerate() {
+            receive.result = self.result(index);
+        }
+    }
+
+    pub fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]) {
+        self.iovecs.clear();
+        self.iovecs.extend(slices.iter().map(iovec));
+        let iovecs = &mut self.iovecs;
+        self.messages.clear();
+        self.messages.extend(sends.iter().map(|send| message_of(&mut iovecs[send.slices.clone()])));
+        let entry = |sockets: &Self, index: usize| {
+            let (fd, flags) = (types::Fd(sends[index].socket.0), send_flags(&sends[index]) as u32);
+            opcode::SendMsg::new(fd, &raw const sockets.messages[index]).flags(flags).build()
+        };
+        // SAFETY: `self` holds the messages and their iovecs, and `slices` the memory that those point to.
+        unsafe { self.transfer(sends.len(), entry) };
+        for (index, send) in sends.iter_mut().enumerate() {
+            send.result = bytes_accepted(self.result(index));
+        }
     }
 
     fn enter(&mut self, wait: u32, flags: u32) {
@@ -91,111 +118,5 @@ impl UringSockets {
     fn result(&self, index: usize) -> IoResult<usize> {
         let result = self.results[index];
         usize::try_from(result).map_err(|_| IoError(-result))
-    }
-}
-
-impl Sockets for UringSockets {
-    fn listen(&mut self, address: SocketAddr, shares_port: bool, number: SocketNumber) -> IoResult<(SocketId, SocketAddr)> {
-        self.polled.listen(address, shares_port, number)
-    }
-
-    fn set_buffers(&mut self, listener: SocketId, sizes: BufferSizes) -> IoResult<()> {
-        self.polled.set_buffers(listener, sizes)
-    }
-
-    fn is_blocked_by_reader(&mut self, socket: SocketId) -> bool {
-        self.polled.is_blocked_by_reader(socket)
-    }
-
-    fn accept(&mut self, listener: SocketId) -> IoResult<(SocketId, SocketAddr)> {
-        self.polled.accept(listener)
-    }
-
-    fn adopt(&mut self, descriptor: OwnedFd) -> IoResult<SocketId> {
-        self.polled.adopt(descriptor)
-    }
-
-    fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()> {
-        self.polled.watch(socket, number)
-    }
-
-    fn limit_unsent(&mut self, socket: SocketId, size: u32) {
-        self.polled.limit_unsent(socket, size);
-    }
-
-    fn poll(&mut self, ready: &mut Vec<Readiness>) {
-        self.polled.poll(ready);
-    }
-
-    fn has_pending_events(&self) -> bool {
-        false
-    }
-
-    fn receive(&mut self, receives: &mut [Receive]) {
-        if receives.len() < 2 {
-            return self.polled.receive(receives);
-        }
-        let entry = |_: &Self, index: usize| {
-            let Receive { socket, target, .. } = &receives[index];
-            let (fd, size) = (types::Fd(socket.0), target.size() as u32);
-            opcode::Recv::new(fd, target.pointer(), size).flags(libc::MSG_DONTWAIT).build()
-        };
-        // SAFETY: `receives` holds the slices.
-        unsafe { self.transfer(receives.len(), entry) };
-        for (index, receive) in receives.iter_mut().enumerate() {
-            receive.result = self.result(index);
-        }
-    }
-
-    fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]) {
-        if sends.len() < 2 {
-            return self.polled.send(slices, sends);
-        }
-        self.iovecs.clear();
-        self.iovecs.extend(slices.iter().map(iovec));
-        let iovecs = &mut self.iovecs;
-        self.messages.clear();
-        self.messages.extend(sends.iter().map(|send| message_of(&mut iovecs[send.slices.clone()])));
-        let entry = |sockets: &Self, index: usize| {
-            let (fd, flags) = (types::Fd(sends[index].socket.0), send_flags(&sends[index]) as u32);
-            opcode::SendMsg::new(fd, &raw const sockets.messages[index]).flags(flags).build()
-        };
-        // SAFETY: `self` holds the messages and their iovecs, and `slices` the memory that those point to.
-        unsafe { self.transfer(sends.len(), entry) };
-        for (index, send) in sends.iter_mut().enumerate() {
-            send.result = bytes_accepted(self.result(index));
-        }
-    }
-
-    fn send_spans(&mut self, sends: &mut [SendSpan]) {
-        self.polled.send_spans(sends);
-    }
-
-    fn shutdown_write(&mut self, socket: SocketId) {
-        self.polled.shutdown_write(socket);
-    }
-
-    fn close(&mut self, socket: SocketId) {
-        self.polled.close(socket);
-    }
-
-    fn detach(&mut self, socket: SocketId) -> Option<OwnedFd> {
-        self.polled.detach(socket)
-    }
-
-    fn wakeup_fd(&self) -> Option<RawFd> {
-        self.polled.wakeup_fd()
-    }
-
-    fn wait(&mut self, bound_ms: i32) {
-        self.polled.wait(bound_ms);
-    }
-
-    fn name(&self) -> &'static str {
-        "uring"
-    }
-
-    fn system_calls(&self) -> u64 {
-        self.system_calls + self.polled.system_calls()
     }
 }

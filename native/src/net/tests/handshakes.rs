@@ -15,7 +15,7 @@ const TIMEOUT_MS: u64 = 5000;
 
 struct Fixture {
     sim: SimSockets,
-    net: Net<TlsSockets>,
+    net: Net,
     pool: AlignedBuffer,
     address: SocketAddr,
     now_ms: u64,
@@ -27,7 +27,7 @@ impl Fixture {
         let (sim, pool) = (SimSockets::seeded(1), AlignedBuffer::new(POOL_SIZE));
         let settings = NetSettings { framing, handshake_ms: TIMEOUT_MS, ..NetSettings::default() };
         let sockets = TlsSockets::over(Box::new(sim.clone()));
-        let mut net = Net::new(sockets, settings, pool.io_slice(0, POOL_SIZE), Arc::default()).unwrap();
+        let mut net = Net::new(Box::new(sockets), settings, pool.io_slice(0, POOL_SIZE), Arc::default()).unwrap();
         let tls = TlsListener { credentials: credentials(), client_auth };
         let (_, address) = net.listen_tls(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false, tls).unwrap();
         Self { sim, net, pool, address, now_ms: 0, events: Vec::new() }

@@ -19,7 +19,7 @@ const MEMORY_OFFSET: usize = 16;
 
 pub struct Harness {
     pub sim: SimSockets,
-    pub net: Net<SimSockets>,
+    pub net: Net,
     pub address: SocketAddr,
     pub now_ms: u64,
     memory: AlignedBuffer,
@@ -51,8 +51,8 @@ impl Harness {
         let sim = SimSockets::seeded(seed);
         let size = units * settings.chunk_size + CACHE_LINE_SIZE;
         let memory = AlignedBuffer::new(size);
-        let mut net =
-            Net::new(sim.clone(), settings, memory.io_slice(MEMORY_OFFSET, size - MEMORY_OFFSET), limiter).expect("settings");
+        let mut net = Net::new(Box::new(sim.clone()), settings, memory.io_slice(MEMORY_OFFSET, size - MEMORY_OFFSET), limiter)
+            .expect("settings");
         let (_, address) = net.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 9092)), false).expect("listens");
         Self {
             sim,

@@ -3,7 +3,7 @@
 use super::harness::{body, buffer_of, frame};
 use crate::io::socket::tls::test_client::{credentials, tunnel, TlsClient};
 use crate::io::socket::tls::{ClientAuth, TlsSockets};
-use crate::io::socket::{EpollSockets, Sockets, UringSockets};
+use crate::io::socket::{EpollSockets, Sockets};
 use crate::io::AlignedBuffer;
 use crate::net::{CloseReason, Net, NetEvent, NetSettings, SendChunk, TlsListener, Unfinished};
 use std::collections::HashMap;
@@ -17,13 +17,13 @@ const CHUNK: usize = 4096;
 /// All real socket implementations. The last two use TLS.
 fn real() -> [Box<dyn Sockets>; 4] {
     let epoll = || Box::new(EpollSockets::new().expect("an epoll"));
-    let uring = || Box::new(UringSockets::new().expect("this machine allows io_uring"));
+    let uring = || Box::new(EpollSockets::with_uring().expect("this machine allows io_uring"));
     let with_tls = |inner| Box::new(TlsSockets::over(inner));
     [epoll(), uring(), with_tls(epoll()), with_tls(uring())]
 }
 
 /// Listens on a free port, with TLS if the sockets have that layer.
-fn listen(net: &mut Net<Box<dyn Sockets>>) -> SocketAddr {
+fn listen(net: &mut Net) -> SocketAddr {
     let local = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let tls = TlsListener { credentials: credentials(), client_auth: ClientAuth::None };
     let listening = if net.sockets().tls().is_some() { net.listen_tls(local, false, tls) } else { net.listen(local, false) };
@@ -31,7 +31,7 @@ fn listen(net: &mut Net<Box<dyn Sockets>>) -> SocketAddr {
 }
 
 /// Echoes every frame until `closes` connections have closed.
-fn echo(net: &mut Net<Box<dyn Sockets>>, pool: &AlignedBuffer, closes: usize) {
+fn echo(net: &mut Net, pool: &AlignedBuffer, closes: usize) {
     let (mut closed, mut oversize_buffers, mut events) = (0, HashMap::new(), Vec::new());
     // Unsent bytes per connection, held until it is writable.
     let mut unsent: HashMap<u64, Vec<u8>> = HashMap::new();

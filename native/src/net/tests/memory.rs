@@ -278,5 +278,5 @@ fn frames_outlive_their_connection_until_they_are_released() {
 fn too_little_receive_memory_is_rejected() {
     let memory = crate::io::AlignedBuffer::new(UNIT * 15);
     let sim = crate::io::socket::sim::SimSockets::seeded(1);
-    assert!(crate::net::Net::new(sim, settings(), memory.io_slice(0, UNIT * 15), Arc::default()).is_err());
+    assert!(crate::net::Net::new(Box::new(sim), settings(), memory.io_slice(0, UNIT * 15), Arc::default()).is_err());
 }

@@ -1,7 +1,7 @@
 //! The views of a node, and the memory that they share.
 
 use super::view::View;
-use crate::push::hub::lock;
+use crate::io::lock;
 use crate::storage::types::TopicId;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

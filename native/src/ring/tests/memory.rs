@@ -1,6 +1,6 @@
 use super::CAPACITY;
 use crate::io::AlignedBuffer;
-use crate::ring::layout::{allocation_size, HEADER_SIZE, THREADS_MAX};
+use crate::ring::layout::{ALIGNMENT_SLACK, HEADER_SIZE, THREADS_MAX};
 use crate::ring::{OwnedRing, RingError, RingMemory};
 
 fn initialise(memory: &mut [u8], capacity: usize, leases: usize) -> Result<(), RingError> {
@@ -15,7 +15,7 @@ fn attach(memory: &mut [u8]) -> Result<u64, RingError> {
 
 #[test]
 fn over_allocated_buffer_fits_a_ring_at_any_alignment() {
-    let size = allocation_size(CAPACITY);
+    let size = HEADER_SIZE + CAPACITY + ALIGNMENT_SLACK;
     let mut buffer = AlignedBuffer::new(size + 4096);
     for start in [0, 1, 8, 4095] {
         let memory = &mut buffer.bytes_mut()[start..start + size];

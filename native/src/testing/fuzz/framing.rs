@@ -38,7 +38,7 @@ fn run_as(framing: Framing, bytes: &[u8]) {
         in_flight_max: 1 + u32::from(seed % 5),
         ..NetSettings::default()
     };
-    let mut net = Net::new(sim.clone(), settings, pool.io_slice(0, UNIT * UNITS), Arc::default()).expect("settings");
+    let mut net = Net::new(Box::new(sim.clone()), settings, pool.io_slice(0, UNIT * UNITS), Arc::default()).expect("settings");
     let (_, address) = net.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 9092)), false).expect("listens");
     let peer = sim.connect(address, Ipv4Addr::LOCALHOST);
     peer.write(stream);

@@ -13,6 +13,7 @@
 //! It is stricter than common file systems in one way: syncing a new file does not make its name durable. `trace_disk`
 //! replays a trace of a real disk's operations on a simulated disk.
 
+mod blocking;
 mod content;
 mod disk;
 mod engine;

@@ -2,7 +2,7 @@
 
 use super::fixture::{call, contents, filled, finish, open, patterned, write, Fixture};
 use super::over_all;
-use crate::io::{AlignedBuffer, Blocking, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, BLOCK_SIZE, IOV_MAX};
+use crate::io::{AlignedBuffer, Blocking, FileId, IoError, IoResult, Op, OpenMode, SharedSlice, BLOCK_SIZE, IOV_MAX};
 
 over_all!(
     vectored_writes_land_in_order,

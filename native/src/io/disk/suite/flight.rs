@@ -2,7 +2,7 @@
 
 use super::fixture::{contents, filled, finish, open, patterned, Fixture};
 use super::over_all;
-use crate::io::{AlignedBuffer, Io, IoError, Op, OpenMode, SharedSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, IoError, Op, OpenMode, SharedSlice, BLOCK_SIZE};
 use std::collections::BTreeSet;
 
 over_all!(

@@ -1,5 +1,6 @@
 use crate::io::disk::calls::{c_string, iovec, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
 use crate::io::disk::direct_io::{copy_to, take_front, BOUNCE_BUFFER_SIZE};
+use crate::io::error::{checked, retry_on_eintr};
 use crate::io::{size_of_slices, AlignedBuffer, IoError, IoResult, Op, ReadAheadOp, SharedSlice};
 use std::collections::VecDeque;
 use std::ffi::CString;
@@ -34,23 +35,20 @@ impl Call {
     /// Converts an operation. Callers build `Close` themselves, once the file has no operations in flight.
     pub fn new(op: Op, file: Option<FileTarget>) -> IoResult<Self> {
         let is_directory = file.as_ref().is_some_and(|file| file.is_directory);
-        let descriptor = file.map(|file| file.descriptor);
-        let require = |descriptor: Option<RawFd>| descriptor.ok_or(IoError::BAD_FILE);
+        let descriptor = file.map(|file| file.descriptor).ok_or(IoError::BAD_FILE);
         Ok(match op {
             Op::Open { path, mode } => Self::Open { path: c_string(&path)?, flags: open_flags(mode) | libc::O_CLOEXEC },
-            Op::Close { .. } => Self::Close { descriptor: require(descriptor)? },
-            Op::Read { position, target, .. } => Self::Read { descriptor: require(descriptor)?, position, target },
-            Op::ReadAhead { read_ahead, .. } => Self::ReadAhead { descriptor: require(descriptor)?, read_ahead },
+            Op::Close { .. } => Self::Close { descriptor: descriptor? },
+            Op::Read { position, target, .. } => Self::Read { descriptor: descriptor?, position, target },
+            Op::ReadAhead { read_ahead, .. } => Self::ReadAhead { descriptor: descriptor?, read_ahead },
             Op::Write { position, slices, is_durable, .. } => {
-                Self::Write { descriptor: require(descriptor)?, position, slices, is_durable }
+                Self::Write { descriptor: descriptor?, position, slices, is_durable }
             }
-            Op::DirectWrite { position, slices, .. } => Self::DirectWrite { descriptor: require(descriptor)?, position, slices },
-            Op::Sync { .. } => Self::Sync { descriptor: require(descriptor)?, is_directory },
-            Op::StartWriteback { position, size, .. } => {
-                Self::StartWriteback { descriptor: require(descriptor)?, position, size }
-            }
-            Op::Allocate { position, size, .. } => Self::Allocate { descriptor: require(descriptor)?, position, size },
-            Op::SetSize { size, .. } => Self::SetSize { descriptor: require(descriptor)?, size },
+            Op::DirectWrite { position, slices, .. } => Self::DirectWrite { descriptor: descriptor?, position, slices },
+            Op::Sync { .. } => Self::Sync { descriptor: descriptor?, is_directory },
+            Op::StartWriteback { position, size, .. } => Self::StartWriteback { descriptor: descriptor?, position, size },
+            Op::Allocate { position, size, .. } => Self::Allocate { descriptor: descriptor?, position, size },
+            Op::SetSize { size, .. } => Self::SetSize { descriptor: descriptor?, size },
             Op::MakeDir { path } => Self::MakeDir { path: c_string(&path)? },
             Op::Rename { from, to } => Self::Rename { from: c_string(&from)?, to: c_string(&to)? },
             Op::Unlink { path } => Self::Unlink { path: c_string(&path)? },
@@ -71,7 +69,7 @@ impl Call {
             // Never retry: the descriptor is released even if close fails.
             Self::Close { descriptor } => {
                 *count += 1;
-                checked(unsafe { libc::close(*descriptor) } as libc::ssize_t)
+                checked(unsafe { libc::close(*descriptor) }).map(|_| 0)
             }
             Self::Read { descriptor, position, target } => {
                 call(&|| unsafe { libc::pread(*descriptor, target.pointer().cast(), target.size(), *position as libc::off_t) })
@@ -121,29 +119,11 @@ fn write_direct(descriptor: RawFd, position: u64, slices: &[SharedSlice], count:
         let size = unsafe { copy_to(&buffer, &take_front(&mut rest, BOUNCE_BUFFER_SIZE)) };
         let at = (position + written) as libc::off_t;
         // SAFETY: the descriptor stays open until the file's last operation completes, and the buffer has `size` bytes.
-        let part = retry_on_eintr(count, &|| unsafe { libc::pwrite(descriptor, buffer.pointer().cast(), size, at) })?;
+        let part = retry_on_eintr(count, || unsafe { libc::pwrite(descriptor, buffer.pointer().cast(), size, at) })?;
         written += part;
         if part < size as u64 {
             break;
         }
     }
     Ok(written)
-}
-
-fn checked(result: libc::ssize_t) -> IoResult<u64> {
-    if result < 0 {
-        Err(IoError::last())
-    } else {
-        Ok(result as u64)
-    }
-}
-
-fn retry_on_eintr(count: &mut u64, attempt: &dyn Fn() -> libc::ssize_t) -> IoResult<u64> {
-    loop {
-        *count += 1;
-        match checked(attempt()) {
-            Err(IoError(libc::EINTR)) => {}
-            result => return result,
-        }
-    }
 }

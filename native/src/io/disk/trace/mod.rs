@@ -14,17 +14,17 @@ use std::path::Path;
 
 /// An `Io` wrapper that records operations in a trace. The blocking cold-path calls are not recorded: they change nothing,
 /// except that `lock` creates its file if it is missing.
-pub struct TraceIo<I> {
-    inner: I,
+pub struct TraceIo {
+    inner: Box<dyn Io>,
     trace: Trace,
     number: u32,
     /// Maps each operation number, which `inner` sees as the token, to the submitter's token.
     tokens: HashMap<u64, Token>,
 }
 
-impl<I: Io> TraceIo<I> {
+impl TraceIo {
     /// `inner` must have nothing in flight.
-    pub fn new(inner: I, trace: &Trace) -> Self {
+    pub fn new(inner: Box<dyn Io>, trace: &Trace) -> Self {
         assert_eq!(inner.in_flight(), 0, "tracing must start with no operations in flight");
         Self { inner, trace: trace.clone(), number: trace.add_io(), tokens: HashMap::new() }
     }
@@ -38,7 +38,7 @@ impl<I: Io> TraceIo<I> {
     }
 }
 
-impl<I: Io> Io for TraceIo<I> {
+impl Io for TraceIo {
     fn submit(&mut self, token: Token, op: Op) {
         let operation = self.trace.submit(self.number, &op);
         self.tokens.insert(operation, token);

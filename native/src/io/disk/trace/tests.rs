@@ -31,10 +31,10 @@ impl Drop for TempFile {
     }
 }
 
-fn traced(trace: &Trace) -> TraceIo<SimIo> {
+fn traced(trace: &Trace) -> TraceIo {
     let disk = SimDisk::seeded(1);
     disk.put_dir(Path::new("/d"));
-    TraceIo::new(SimIo::new(&disk), trace)
+    TraceIo::new(Box::new(SimIo::new(&disk)), trace)
 }
 
 fn submit(io: u32, operation: u64, op: TracedOp) -> TraceRecord {

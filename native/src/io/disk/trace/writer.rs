@@ -1,5 +1,5 @@
 use super::format::{frame, header, put_complete, put_note, put_submit};
-use crate::io::{IoResult, Op};
+use crate::io::{IoError, IoResult, Op};
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
@@ -23,7 +23,7 @@ struct Shared {
     io_next: u32,
     operation_next: u64,
     /// The first write error. A trace with a gap proves nothing, so nothing is written after it.
-    failure: Option<std::io::Error>,
+    failure: Option<IoError>,
 }
 
 impl Trace {
@@ -46,14 +46,7 @@ impl Trace {
     pub fn flush(&self) -> IoResult<()> {
         let mut shared = self.lock();
         shared.flush();
-        match shared.failure.take() {
-            Some(error) => {
-                let number = error.raw_os_error();
-                shared.failure = Some(error);
-                Err(std::io::Error::from_raw_os_error(number.unwrap_or(libc::EIO)).into())
-            }
-            None => Ok(()),
-        }
+        shared.failure.map_or(Ok(()), Err)
     }
 
     /// Assigns a number that identifies an `Io` within the trace.
@@ -96,7 +89,7 @@ impl Shared {
 
     fn attempt(&mut self, write: impl FnOnce(&mut BufWriter<File>, &[u8]) -> std::io::Result<()>) {
         if self.failure.is_none() {
-            self.failure = write(&mut self.file, &self.body).err();
+            self.failure = write(&mut self.file, &self.body).err().map(IoError::from);
         }
     }
 }

@@ -17,6 +17,7 @@ use super::direct_io::DirectDescriptors;
 use super::file_table::FileTable;
 use super::inline::InlineWrites;
 use super::threads::{Call, Finished, Job, Pool};
+use crate::io::error::checked;
 use crate::io::{
     descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, IoThreads, Op, OpenMode, SharedFile, Token,
 };
@@ -86,13 +87,6 @@ impl UringIo {
     /// Creates the ring, or returns why io_uring is unavailable on this machine.
     pub fn new() -> Result<Self, String> {
         Self::over(setup::create()?)
-    }
-
-    /// Behaves as on Linux 5.15: no deferred completions and no ftruncate in the ring.
-    #[cfg(test)]
-    pub(in crate::io) fn on_an_old_kernel() -> Self {
-        let setup_result = setup::create_plain().expect("this machine allows io_uring");
-        Self::over(setup::RingSetup { can_set_size: false, ..setup_result }).expect("the ring was created")
     }
 
     fn over(setup_result: setup::RingSetup) -> Result<Self, String> {
@@ -237,13 +231,9 @@ impl UringIo {
     fn start_close(&mut self, token: Token, file: FileId) {
         let target = self.files.remove(file);
         self.direct.close(file);
-        let entry = match target {
-            Target::Slot(slot) => opcode::Close::new(types::Fixed(slot)).build(),
-            Target::Descriptor(fd) => opcode::Close::new(types::Fd(fd)).build(),
-        };
-        let slot = match target {
-            Target::Slot(slot) => Some(slot),
-            Target::Descriptor(_) => None,
+        let (entry, slot) = match target {
+            Target::Slot(slot) => (opcode::Close::new(types::Fixed(slot)).build(), Some(slot)),
+            Target::Descriptor(fd) => (opcode::Close::new(types::Fd(fd)).build(), None),
         };
         self.push(InFlight { token, file: None, stage: Stage::Closing { slot }, retained: Retained::default() }, entry);
     }
@@ -415,8 +405,7 @@ impl UringIo {
         for truncation in std::mem::take(&mut self.truncations) {
             self.cold_calls += 1;
             // SAFETY: the descriptor is open, because its Close waits for this operation.
-            let failed = unsafe { libc::ftruncate(truncation.descriptor, truncation.size as libc::off_t) } == -1;
-            let result = if failed { Err(IoError::last()) } else { Ok(0) };
+            let result = checked(unsafe { libc::ftruncate(truncation.descriptor, truncation.size as libc::off_t) }).map(|_| 0);
             self.finish(truncation.token, Some(truncation.file), result);
         }
     }

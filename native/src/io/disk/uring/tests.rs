@@ -199,3 +199,11 @@ fn direct_writes_all_start_at_once_in_the_ring_and_reuse_their_bounce_buffers() 
     let written = std::fs::read(fixture.path("f")).expect("reads");
     assert!(written.chunks(size).eq((0..count).map(|index| &buffer.bytes()[index..index + size])));
 }
+
+impl UringIo {
+    /// Behaves as on Linux 5.15: no deferred completions and no ftruncate in the ring.
+    pub(in crate::io) fn on_an_old_kernel() -> Self {
+        let setup_result = super::setup::create_plain().expect("this machine allows io_uring");
+        Self::over(super::setup::RingSetup { can_set_size: false, ..setup_result }).expect("the ring was created")
+    }
+}

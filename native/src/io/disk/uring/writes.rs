@@ -6,6 +6,7 @@ use super::in_flight::{InFlight, Retained, Stage};
 use super::{Target, UringIo};
 use crate::io::disk::calls::iovec;
 use crate::io::disk::threads::Call;
+use crate::io::error::retry_on_eintr;
 use crate::io::{size_of_slices, FileId, IoError, IoResult, SharedSlice, Token, BLOCK_SIZE};
 use io_uring::opcode;
 use io_uring::squeue::Flags;
@@ -96,12 +97,6 @@ impl UringIo {
 /// The descriptor must be open, and the iovecs must point to readable memory.
 unsafe fn write_now(write: &InlineWrite) -> IoResult<u64> {
     let (vectors, count) = (write.iovecs.as_ptr(), write.iovecs.len() as libc::c_int);
-    loop {
-        // SAFETY: guaranteed by the caller.
-        match unsafe { libc::pwritev(write.descriptor, vectors, count, write.position as libc::off_t) } {
-            written @ 0.. => return Ok(written as u64),
-            _ if IoError::last() == IoError(libc::EINTR) => {}
-            _ => return Err(IoError::last()),
-        }
-    }
+    // SAFETY: guaranteed by the caller.
+    retry_on_eintr(&mut 0, || unsafe { libc::pwritev(write.descriptor, vectors, count, write.position as libc::off_t) })
 }

@@ -6,6 +6,7 @@
 
 use super::key_exchange::{NotingResolver, GROUPS};
 use super::session::TlsSession;
+use crate::io::lock;
 use rustls::client::Resumption;
 use rustls::crypto::{ring, CryptoProvider};
 use rustls::pki_types::pem::{self, PemObject};
@@ -15,7 +16,7 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, ClientConnection, Error, RootCertStore, ServerConfig, ServerConnection, SupportedProtocolVersion};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// Whether a server asks its clients for a certificate, like Kafka's `ssl.client.auth`.
@@ -56,7 +57,7 @@ struct CertificateClock(Mutex<Option<(Duration, Instant)>>);
 
 impl TimeProvider for CertificateClock {
     fn current_time(&self) -> Option<UnixTime> {
-        let set = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let set = *lock(&self.0);
         Some(set.map_or_else(UnixTime::now, |(since_epoch, at)| UnixTime::since_unix_epoch(since_epoch + at.elapsed())))
     }
 }
@@ -84,19 +85,19 @@ impl TlsCredentials {
 
     /// Makes later handshakes check certificates against this time instead of the system clock, which may be wrong.
     pub fn set_time(&self, since_epoch: Duration) {
-        *self.clock.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((since_epoch, Instant::now()));
+        *lock(&self.clock.0) = Some((since_epoch, Instant::now()));
     }
 
     /// Replaces the credentials. After an error, the previous ones stay in use.
     pub fn reload(&self, files: PemFiles<'_>) -> Result<(), String> {
         let configs = Configs::new(files, self.versions, &self.clock)?;
-        *self.lock() = configs;
+        *lock(&self.current) = configs;
         Ok(())
     }
 
     /// Creates the server side of a connection. Fails if it must verify clients and there are no authorities.
     pub fn server_session(&self, client_auth: ClientAuth) -> Result<TlsSession, String> {
-        let config = match (client_auth, &*self.lock()) {
+        let config = match (client_auth, &*lock(&self.current)) {
             (ClientAuth::None, Configs { server, .. }) => Arc::clone(server),
             (ClientAuth::Requested, Configs { verifying: Some(configs), .. }) => Arc::clone(&configs.requesting_server),
             (ClientAuth::Required, Configs { verifying: Some(configs), .. }) => Arc::clone(&configs.requiring_server),
@@ -109,12 +110,8 @@ impl TlsCredentials {
     /// certificate leads to the authorities and lists `server_name`, which is a host name or an IP address.
     pub fn client_session(&self, server_name: &str) -> Result<TlsSession, String> {
         let name = ServerName::try_from(server_name.to_owned()).map_err(|_| format!("{server_name} is not a valid host name"))?;
-        let config = Arc::clone(&self.lock().verifying.as_ref().ok_or(NO_AUTHORITIES)?.client);
+        let config = Arc::clone(&lock(&self.current).verifying.as_ref().ok_or(NO_AUTHORITIES)?.client);
         Ok(TlsSession::new(ClientConnection::new(config, name).map_err(|error| error.to_string())?.into()))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Configs> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,5 +1,7 @@
+use super::layout::{is_valid_capacity, HEADER_SIZE};
 use super::memory::RingMemory;
 use super::{LeaseHolder, RingError, RingReader, RingWriter};
+use crate::io::AlignedBuffer;
 
 /// A newly allocated ring that has not yet been split into its producer and consumer.
 pub struct OwnedRing {
@@ -41,5 +43,23 @@ impl RingReader {
     pub fn lease_holder(&self, index: usize) -> LeaseHolder {
         // SAFETY: the tests that call this run on one thread.
         unsafe { LeaseHolder::new(self.memory().clone(), index).expect("the index is below the lease count") }
+    }
+}
+
+impl RingMemory {
+    /// Allocates a new ring. Its memory is freed when the last handle and the last slice are dropped.
+    pub fn allocate(capacity: usize, lease_count: usize, start: u64) -> Result<Self, RingError> {
+        if !is_valid_capacity(capacity) {
+            return Err(RingError::BadCapacity);
+        }
+        let buffer = AlignedBuffer::new(HEADER_SIZE + capacity);
+        let (memory, size) = (buffer.io_slice(0, buffer.size()).pointer(), buffer.size());
+        // SAFETY: the buffer is not shared yet, and the result keeps it alive.
+        let mut attached = unsafe {
+            Self::initialise(memory, size, capacity, lease_count, start)?;
+            Self::attach(memory, size)?
+        };
+        attached.data = buffer.io_slice(HEADER_SIZE, capacity);
+        Ok(attached)
     }
 }
