@@ -82,8 +82,6 @@ export interface Addon {
   inspectLog(options: BindingInspectOptions): BindingInspection
   /** Blocks for at most the time budget, or for one write if that takes longer. */
   measureDisk(path: string, workload: BindingDiskWorkload): BindingDiskTimings
-  /** Measures the loopback round-trip time between two threads that are asleep before each message. */
-  measureRoundTrip(budgetMs: number): BindingRoundTrip
   /** The last sequence of a data directory's copy of the metadata log, or 0 if it has none. The newest copy has the highest. */
   metadataSequence(data: string): number | Failure
   /** Sends a message of systemd's readiness protocol. Returns an error message on failure. */
@@ -357,9 +355,8 @@ export interface BindingDiskWorkload {
    * - "direct": segment writes with direct I/O.
    * - "direct-append": direct appends to a segment, bypassing the journal.
    * - "preallocate": preallocation of segment space.
-   * - "read": reads that bypass the page cache.
    */
-  readonly method: 'synced' | 'direct' | 'direct-append' | 'preallocate' | 'read'
+  readonly method: 'synced' | 'direct' | 'direct-append' | 'preallocate'
   /** Whether to keep every core busy meanwhile, so that no wake-up from an idle state is measured. */
   readonly areCoresAwake: boolean
   readonly size: number
@@ -703,12 +700,6 @@ export interface BindingRingWriter {
   /** Claims a slot and aborts it, leaving a hole. Returns false if the claim fails. */
   leaveHole(size: number): boolean
   end(): void
-}
-
-export interface BindingRoundTrip {
-  readonly error: string
-  readonly p50Us: number
-  readonly p99Us: number
 }
 
 export interface BindingScan {
