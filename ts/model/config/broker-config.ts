@@ -231,7 +231,7 @@ export const brokerSettings = {
   },
   origins: {
     kind: 'origins',
-    help: 'Other web origins to allow, such as https://shop-*.vercel.app or http://localhost:*.',
+    help: 'Other web origins, such as https://shop-*.vercel.app or http://localhost:*.',
   },
   'auto.create.topics.enable': {
     kind: 'flag',
