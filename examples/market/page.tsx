@@ -61,7 +61,7 @@ function Market() {
   const place = (order: Omit<NewOrder, 'id' | 'placedAt'>) =>
     ask({ type: 'place', order: { ...order, id: crypto.randomUUID(), placedAt: Math.round(client?.clusterTimeMs ?? 0) } });
 
-  const mine = account.value ?? (account.status === 'live' ? newAccount() : undefined);
+  const mine = account.value ?? (account.status === 'loading' ? undefined : newAccount());
   return (
     <main>
       <Header visitor={visitor} online={online.data} nodes={nodes.data} connection={useConnectionStatus()} />

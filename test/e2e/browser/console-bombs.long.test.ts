@@ -4,7 +4,7 @@ import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
-import { batchAround, encodedRecord, headersBomb, zerosBomb } from '../../support/hostile-batches.js';
+import { batchAround, codecIds, encodedRecord, headersBomb, sealed, zerosBomb } from '../../support/hostile-batches.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { batchOf } from '../../support/store.js';
 import { launch } from './chromium.js';
@@ -55,9 +55,16 @@ test('the console shows a notice or a truncated record for a decompression bomb,
 test('sdk.js reads gzip data with many members, which the browser itself rejects', async () => {
   const node = await startNode(await newDirectory(), ['--shards', '1']);
   const { page } = await openConsole(browser, node.url);
-  const bytes = `Uint8Array.from(Array(70_000).fill([${gzipSync('a').join()}]).flat())`;
-  const size = await page.evaluate(
-    `import('/sdk-gzip.js').then(async ({ gzip }) => (await gzip.decompress(${bytes}, 1e6)).length)`,
-  );
-  expect(size).toBe(70_000);
+  const admin = await connect(node.gateway);
+  await admin.admin.createTopic('members');
+  await admin.close();
+  const members = [...encodedRecord({ valueSize: 20_000 })].map((byte) => gzipSync(Uint8Array.of(byte)));
+  const batch = batchAround(Buffer.concat(members));
+  batch.writeInt16BE(codecIds.gzip, 21);
+  await (await Client.open(Number(new URL(node.url).port))).produce('members', sealed(batch));
+  const size = await page.evaluate(`import('/sdk.js').then(async ({ connect }) => {
+    const client = await connect(location.host);
+    for await (const { value } of client.read({ topic: 'members', partition: 0 })) return value.length;
+  })`);
+  expect(size).toBe(20_000);
 });

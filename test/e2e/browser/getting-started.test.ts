@@ -63,6 +63,13 @@ test('the page and the service of Getting started work, keep visitors apart, and
   await openTerminal(project, block('A service behind it'), 'serving orders');
   await ann.click('#buy');
   await shows(ann, '#result', /^Done$/);
+  // A longer history arrives compressed.
+  const client = await connect(
+    [9080, 9081, 9082].map((port) => `${host}:${port}`),
+    { auth: { username: 'dev', password: 'development' } },
+  );
+  const producer = client.producer();
+  await Promise.all(Array.from({ length: 300 }, () => producer.send({ topic: 'prices', key: 'ACME', value: '100' })));
   const ben = await browser.newPage();
   await ben.goto(`http://${host}:8000/?ben`);
   await shows(ben, '#price', /ACME \d+/);
@@ -84,7 +91,6 @@ test('the page and the service of Getting started work, keep visitors apart, and
 
   await ann.waitForFunction(`seen.length > ${await ann.evaluate('seen.length')}`);
   const [seen, stored] = [await ann.evaluate('seen.join()'), [] as string[]];
-  const client = await connect(`${host}:9080`, { auth: { username: 'dev', password: 'development' } });
   for await (const { value } of client.read({
     topic: 'prices',
     partition: 0,

@@ -10,7 +10,7 @@ import {
   periodAround,
 } from '@millrace/protocol/admin/history';
 import { useMemo } from 'preact/hooks';
-import { count, short, size } from '../format/numbers.js';
+import { counted, short, size } from '../format/numbers.js';
 import { dayAndTime, duration } from '../format/times.js';
 import { poll } from '../live/http.js';
 import { Bar, LoadStatus } from '../parts/basics.js';
@@ -132,7 +132,7 @@ function Charts(props: { readonly history: ClusterHistory; readonly onSelect: (f
         <p>
           The group with the most lag in this period was{' '}
           <a href={hashOf({ view: 'group', groupId: worstGroup.groupId })}>{worstGroup.groupId}</a>, with{' '}
-          {count(worstGroup.lagRecords)} records.
+          {counted(worstGroup.lagRecords, 'record')}.
         </p>
       )}
     </>
