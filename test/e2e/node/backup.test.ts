@@ -83,6 +83,29 @@ test('a restore schedules the jobs that were pending or being sent, and not thos
   expect((await client.history('blocked')).records[0]?.headers).toMatchObject([{ name: 'of' }]);
 });
 
+test('jobs that are sent right after the cut are not lost, and a restore sends them in the order of their times', async () => {
+  await client.admin.ensureTopic('late', { partitions: 1 });
+  const listOffsets = cluster.listOffsets.bind(cluster);
+  const counts = new Map<string, number>();
+  const atMs = Date.now() + 3000;
+  for (const delayMs of [2, 1, 0]) await client.schedule({ topic: 'late', value: `${delayMs}` }, { at: atMs + delayMs });
+  const allSent = () => vi.waitFor(async () => expect(await valuesOf('late')).toEqual(['0:0', '1:1', '2:2']), patience);
+  // The third read of the ends comes after those that decide where the backup ends.
+  cluster.listOffsets = async (topic, ...rest) => {
+    if (counts.set(topic, (counts.get(topic) ?? 0) + 1).get(topic) === 3) await allSent();
+    return listOffsets(topic, ...rest);
+  };
+  await backUp();
+  await deleteAndRestore();
+  await allSent();
+});
+
+test('a job that a restore could not schedule again is refused', async () => {
+  await client.admin.ensureTopic('large');
+  const jobs = [{ id: 'large', record: { value: 'x'.repeat(770 << 10) }, delayMs: 60_000 }];
+  expect((await client.admin.changeSchedule({ topic: 'large', jobs })).jobs[0]?.error?.message).toContain('700 KiB');
+});
+
 describe('transactions', () => {
   let teller: Teller;
   const transfers = async () => (await readLedger(client, 0)).map(({ value }) => value);

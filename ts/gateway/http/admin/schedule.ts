@@ -18,6 +18,9 @@ type RequestedJob = NonNullable<AdminRequest<'changeSchedule'>['jobs']>[number];
 const idsMax = 1000;
 /** In UTF-16 code units. The schema counts code points, and would let the key of a row exceed its limit. */
 const idLengthMax = 256;
+/** In base64. A restore must be able to schedule the job again, in a request of 1 MiB. */
+const storedSizeMax = 1000 << 10;
+const tooLarge: Failure = { error: 'batch-too-large', message: 'a scheduled job may have at most 700 KiB' };
 /** A job that repeats would outlast the visitor's limits and its revocation, and a topic's IDs are not separated by subject. */
 const notForVisitors: Failure = {
   error: 'topic-authorization-failed',
@@ -43,7 +46,8 @@ async function checkJob({ operations }: AdminContext, topic: TopicRoute, job: Re
   const failure = await operations.produce.check(topic, home, batchOf([record]));
   if (failure !== undefined) return failed(failure);
   const pairs = headers.map((header) => [bufferOf(header.name).toString(), base64(header.value)] as const);
-  return ok({ ...job, record: { key: base64(key), value: base64(value), headers: pairs, partition } });
+  const stored = { key: base64(key), value: base64(value), headers: pairs, partition };
+  return Buffer.byteLength(JSON.stringify(stored)) > storedSizeMax ? failed(tooLarge) : ok({ ...job, record: stored });
 }
 
 export const scheduleHandlers = {

@@ -10,6 +10,7 @@ import { errorForName } from '@millrace/client/internal/core/errors';
 import { sleep, unlessAborted } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { S3Error } from '@millrace/common/s3/errors';
+import { scheduleTopic } from '@millrace/protocol/internal-topics';
 import { isReadOnlyTopic } from '../../../model/read-only.js';
 import { type ChunkIndex, type Manifest, type PartitionBackup, storedPartOf, type TopicBackup } from '../bucket/manifest.js';
 import { type ClusterClient, isTransient } from '../cluster-client.js';
@@ -210,22 +211,25 @@ export class ClusterCopy {
     const states = this.#statesOf(topicId);
     const state = states[partition] ?? this.#inherited.get(topicId)?.[partition] ?? { chunks: [] };
     states[partition] = state;
-    // This cluster's transactions cannot write to a read-only topic, so the cut does not apply to it.
-    const isReadOnly = isReadOnlyTopic(topic);
-    const ownCut = isReadOnly ? undefined : cut;
+    const ownCut = isCut(topic) ? cut : undefined;
     const endOffset = ownCut?.offsetOf(source, 'horizon') ?? highWatermark;
     const tieredUntil = this.#ports.tiered.endOf(source);
     const copiedUntil = state.position?.nextOffset ?? state.chunks.at(-1)?.endOffset ?? 0;
     this.#ports.job.progress.totalCount += Math.max(0, endOffset - Math.max(copiedUntil, logStartOffset, tieredUntil));
     const request = { log: { logStartOffset, highWatermark, size }, isCompacted, deleteRetentionMs, endOffset, tieredUntil };
-    return { source, state, request: { ...request, allowsGaps: isReadOnly }, markersFrom: ownCut?.offsetOf(source, 'start') };
+    return {
+      source,
+      state,
+      request: { ...request, allowsGaps: isReadOnlyTopic(topic) },
+      markersFrom: ownCut?.offsetOf(source, 'start'),
+    };
   }
 
   #backupOf(topic: SourceTopic, cut: Cut): TopicBackup {
     const { name, topicId, replicationFactor, configs, logs } = topic;
     const partitions = logs.map(({ partition, logStartOffset }) => {
       const state = this.#statesOf(topicId)[partition] as CopyState;
-      const endOffset = isReadOnlyTopic(topic) ? (state.position?.nextOffset ?? 0) : cut.offsetOf({ topicId, partition }, 'end');
+      const endOffset = isCut(topic) ? cut.offsetOf({ topicId, partition }, 'end') : (state.position?.nextOffset ?? 0);
       return { ...storedPartOf(state), logStartOffset: Math.min(logStartOffset, endOffset), endOffset };
     });
     return { name, topicId, replicationFactor, configs, partitions };
@@ -267,3 +271,6 @@ async function inTime<T>(call: Promise<T>): Promise<T> {
   );
   return unlessAborted(call, timeout.signal).finally(cancel);
 }
+
+/** Transactions cannot write to a read-only topic. But a job that was sent after the cut must still count as scheduled. */
+const isCut = (topic: SourceTopic) => !isReadOnlyTopic(topic) || topic.name === scheduleTopic;

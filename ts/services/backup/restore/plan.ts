@@ -125,7 +125,7 @@ export function planRestore(manifest: Manifest, options: RestoreOptions, targetD
     throw new BackupError(`${unplaced.name} was not a state topic, so its keys may be in any partition`);
   const groupOffsets = newName === undefined ? findTopic(manifest, offsetsTopic) : undefined;
   const scheduledJobs = newName === undefined ? findTopic(manifest, scheduleTopic) : undefined;
-  for (const source of [...topics.map((topic) => topic.source), groupOffsets, scheduledJobs]) checkPointInTime(source, options);
+  for (const source of [...topics.map((topic) => topic.source), groupOffsets]) checkPointInTime(source, options);
   return { topics, schemas: schemas?.source, groupOffsets, scheduledJobs, isWholeCluster };
 }
 

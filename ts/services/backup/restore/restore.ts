@@ -153,8 +153,15 @@ async function findEarlierAttempt(cluster: ClusterClient, id: string): Promise<R
   return topics.some(({ topicId }) => restore.topicIds.includes(topicId)) ? restore : undefined;
 }
 
-function notifyOfDifferences(job: Job, { timeMs }: Manifest, { topics }: RestorePlan, { untilMs = 0 }: RestoreOptions): void {
+function notifyOfDifferences(
+  job: Job,
+  { timeMs }: Manifest,
+  { topics, scheduledJobs }: RestorePlan,
+  { untilMs = 0 }: RestoreOptions,
+): void {
   if (untilMs > timeMs) job.notify(`the backup ends at ${new Date(timeMs).toISOString()}, before the requested time`);
+  if (untilMs > 0 && scheduledJobs?.partitions.some(({ compactedUntilMs = 0 }) => untilMs < compactedUntilMs))
+    job.notify('scheduled jobs that were sent or cancelled after that time may be missing, because their log was compacted');
   for (const { name, source, configs } of topics) {
     if (source.configs['remote.storage.enable'] !== 'true' || configs['remote.storage.enable'] !== undefined) continue;
     job.notify(`${name} was tiered, and is restored to local disks, because this cluster has no --remote-storage`);

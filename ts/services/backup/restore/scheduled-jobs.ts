@@ -17,6 +17,7 @@ import type { PlannedTopic } from './plan.js';
 type PendingJob = NonNullable<AdminRequest<'changeSchedule'>['jobs']>[number];
 
 const request = { countMax: 1000, sizeMax: 1000 << 10 };
+const overdueSizeMax = 64 << 20;
 
 const textOf = (bytes: Uint8Array | null | undefined, encoding?: 'base64') => (bytes ? bufferOf(bytes).toString(encoding) : null);
 const requested = ({ headers, ...rest }: JobRecord) => ({ ...rest, encoding: 'base64', headers: Object.fromEntries(headers) });
@@ -37,7 +38,7 @@ export async function restoreScheduledJobs(
     for (const [index, { error }] of results.entries())
       if (error !== undefined) job.notify(`the scheduled job ${jobs[index]?.id} of ${topic} was not restored: ${error.message}`);
   };
-  for await (const [topicId, pending] of pendingJobs(reader, log)) {
+  for await (const [topicId, pending] of overdueLast(pendingJobs(reader, log))) {
     const waiting = unsent.get(topicId);
     if (waiting === undefined) continue;
     const size = Buffer.byteLength(JSON.stringify(pending));
@@ -46,6 +47,22 @@ export async function restoreScheduledJobs(
     waiting.size += size;
   }
   for (const waiting of unsent.values()) await send(waiting);
+}
+
+/** Overdue jobs are sent in the order in which they are scheduled, so they are sorted, as many at a time as fit in memory. */
+async function* overdueLast(jobs: AsyncIterable<[string, PendingJob]>): AsyncGenerator<[string, PendingJob]> {
+  const overdue: [string, PendingJob][] = [];
+  const takeOverdue = () => overdue.splice(0).sort(([, a], [, b]) => (a.atMs ?? 0) - (b.atMs ?? 0));
+  let size = 0;
+  for await (const each of jobs) {
+    if ((each[1].atMs ?? 0) > Date.now()) yield each;
+    else {
+      overdue.push(each);
+      size = (overdue.length === 1 ? 0 : size) + JSON.stringify(each).length;
+      if (size > overdueSizeMax) yield* takeOverdue();
+    }
+  }
+  yield* takeOverdue();
 }
 
 /** Yields each job with its topic's ID. The log is read twice, so that only one number per job is held in memory. */
