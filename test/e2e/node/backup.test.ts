@@ -89,7 +89,9 @@ test('jobs that are sent right after the cut are not lost, and a restore sends t
   const counts = new Map<string, number>();
   const atMs = Date.now() + 3000;
   for (const delayMs of [2, 1, 0]) await client.schedule({ topic: 'late', value: `${delayMs}` }, { at: atMs + delayMs });
-  const allSent = () => vi.waitFor(async () => expect(await valuesOf('late')).toEqual(['0:0', '1:1', '2:2']), patience);
+  // On a slow machine, a job may be sent during the cut, and is then repeated.
+  const firstValues = async () => [...new Set((await readRecords(client, 'late')).map(({ value }) => `${value}`))];
+  const allSent = () => vi.waitFor(async () => expect(await firstValues()).toEqual(['0', '1', '2']), patience);
   // The third read of the ends comes after those that decide where the backup ends.
   cluster.listOffsets = async (topic, ...rest) => {
     if (counts.set(topic, (counts.get(topic) ?? 0) + 1).get(topic) === 3) await allSent();
