@@ -117,7 +117,7 @@ test('money is conserved and each order closes once, while two exchanges are kil
   const groups = ['exchange', 'expiries'];
   // The topics are named, because an exchange may have been killed before its first commit.
   for (const [group, topic] of Object.entries({ exchange: topics.requests.name, expiries: topics.expiries.name }))
-    await vi.waitFor(() => admin.admin.resetGroupOffsets(group, { to: 'earliest', topics: [topic] }), patiently);
+    await vi.waitFor(() => admin.admin.resetGroupOffsets(group, { to: 'earliest', topics: [{ topic }] }), patiently);
   await startExchange();
   for (const group of groups)
     await expect.poll(async () => (await admin.admin.describeGroup(group)).partitions, patiently).toMatchObject([{ lag: 0 }]);
