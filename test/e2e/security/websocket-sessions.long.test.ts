@@ -39,7 +39,7 @@ async function runSession(seed: number, gateways: readonly string[], admin: Sdk,
   const client = await logIn(random.pick(gateways), { token });
   const messages = new RandomMessages(random, token);
   const pending = new Map<number, { name: string; subscriptionId?: number }>();
-  const [subscribed, history, problems] = [new Set<number>(), [] as unknown[], [] as string[]];
+  const [subscribed, history, problems] = [new Map<number, number>(), [] as unknown[], [] as string[]];
   let isMutated = false;
 
   client.socket.removeAllListeners('message').on('message', (bytes: Buffer) => {
@@ -57,8 +57,9 @@ async function runSession(seed: number, gateways: readonly string[], admin: Sdk,
     const pushedId =
       message.body === 'push' ? message.push.subscriptionId : message.body === 'rows' ? message.rows.subscriptionId : 0;
     if (pushedId !== 0 && !subscribed.has(pushedId) && !isMutated) problems.push(`data for the closed subscription ${pushedId}`);
-    const isReopening = [...pending.values()].some(({ subscriptionId }) => subscriptionId === request?.subscriptionId);
-    if (body === 'unsubscribe' && !isReopening) subscribed.delete(request?.subscriptionId ?? 0);
+    // A later request may have opened the same ID again, and may even have been answered first.
+    const closedId = body === 'unsubscribe' ? (request?.subscriptionId ?? 0) : undefined;
+    if (closedId !== undefined && (subscribed.get(closedId) ?? 0) < requestId) subscribed.delete(closedId);
     if (message.body !== 'error' && message.body !== 'metadata') messages.learn(message);
   });
 
@@ -66,7 +67,7 @@ async function runSession(seed: number, gateways: readonly string[], admin: Sdk,
     const message = messages.next();
     const [name = '', { subscriptionId } = {}] = Object.entries(message)[0] as [string, { subscriptionId?: number }];
     if (name !== 'credit') pending.set(requestId, { name, ...(subscriptionId !== undefined && { subscriptionId }) });
-    if (name === 'subscribe' || name === 'openTable') subscribed.add(subscriptionId ?? 0);
+    if (name === 'subscribe' || name === 'openTable') subscribed.set(subscriptionId ?? 0, requestId);
     const bytes = Buffer.from(encodeClientMessage({ ...message, requestId: name === 'credit' ? 0 : requestId }));
     history.push({ requestId, ...message });
     if (random.chance(0.002)) {
