@@ -156,7 +156,10 @@ function drivesIn({ partitions }: Facts, states: readonly string[]): readonly Fi
 
 export const syncTimes = (readings: Readings) => readings.latencies('shard_journal_write_duration_seconds', 'drive', 0.1);
 
-/** Warns if a group has `lag.max.ms` or has committed past the gap. Others may be abandoned, and share one notice for an hour. */
+/**
+ * Reports records that were deleted before a group committed them. That is a warning if the group has `lag.max.ms`, or has since
+ * committed a later offset. Any other group may be abandoned, so all of those share one notice, which is shown for an hour.
+ */
 function lostRecords({ groups, view, wallMs }: Facts): readonly Finding[] {
   const findingOf = ({ group, topic, lost }: GroupLag): Finding => ({
     summary: `${counted(lost?.count ?? 0, 'uncommitted record')} deleted`,

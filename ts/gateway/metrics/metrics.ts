@@ -44,7 +44,7 @@ const reasonOf: ReadonlyMap<number, string> = new Map([
 
 type BoundGatewayMetrics = BoundMetrics<typeof gatewayMetricDefinitions>;
 
-/** Adds to the series for a label value. The amount defaults to 1. */
+/** Increments a counter that has one label. `value` is the label's value, and `amount` defaults to 1. */
 type Count<Value> = (value: Value, amount?: number) => void;
 
 /** Records this gateway's metrics in its shared-memory buffer. `gatewayMetricDefinitions` defines the metrics. */

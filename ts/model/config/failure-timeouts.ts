@@ -52,9 +52,9 @@ export function failureTimeoutsOf(config: Partial<Config>) {
     diskStallMs: setting('disk.stall.timeout.ms'),
     /** For connecting to a node. Short, because the kernel's own retries of a lost SYN back off for minutes. */
     dialMs: Math.round((2 * sessionMs) / 3),
-    /** For an accepted connection's handshake, and for silence on a proxy connection. */
+    /** How long another node may take for its handshake, or stay silent on a connection that forwards requests. */
     peerMs: Math.round((5 * sessionMs) / 3),
-    /** For a request that waits for a controller. It outlasts any election. */
+    /** How long a request waits for a controller. This is longer than any election. */
     controllerWaitMs: 2 * electionMs + 2000,
   };
 }

@@ -168,7 +168,7 @@ export interface TokenOptions {
   readonly rules?: string;
   /** Values for the placeholders of the rules, such as `{ teams: ['red'] }`. */
   readonly claims?: Readonly<Record<string, unknown>>;
-  /** Limits the token to reading these topics, or some of their keys, and to whatever the other options add. */
+  /** The topics, or keys of topics, that the token may read. With this option, it may do only what the options list. */
   readonly readTopics?: readonly TopicLimit<Topic>[];
   /** Like `readTopics`, for writing. */
   readonly writeTopics?: readonly TopicLimit<Topic>[];

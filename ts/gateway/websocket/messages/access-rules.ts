@@ -94,7 +94,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   leaveQueue: ({ groupId }) => [actions.joinGroup(groupId)],
 };
 
-/** Taken from the rules, so that the cluster thread can allocate the request counters without loading the handlers. */
+/** The names of all request types. They are listed here so that code which sizes the metrics need not import the handlers. */
 export const requestNames = Object.keys(accessRules) as readonly RequestName[];
 
 /**
