@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { bufferOf } from '@millrace/common/bytes';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
+import { jobTooLarge, scheduleLimits } from '@millrace/protocol/admin/schedule';
 import type { Failure } from '@millrace/protocol/errors';
 import { isInternalTopic, scheduleTopic } from '@millrace/protocol/internal-topics';
 import { batchOf } from '@millrace/protocol/records/build';
@@ -15,12 +16,8 @@ import { type AdminContext, type AdminHandlers, invalid, mapped } from './handle
 
 type RequestedJob = NonNullable<AdminRequest<'changeSchedule'>['jobs']>[number];
 
-const idsMax = 1000;
-/** In UTF-16 code units. The schema counts code points, and would let the key of a row exceed its limit. */
-const idLengthMax = 256;
-/** In base64. A restore must be able to schedule the job again, in a request of 1 MiB. */
-const storedSizeMax = 1000 << 10;
-const tooLarge: Failure = { error: 'batch-too-large', message: 'a scheduled job may have at most 700 KiB' };
+const { idsMax, idLengthMax, sizeMax } = scheduleLimits;
+const tooLarge: Failure = { error: 'batch-too-large', message: jobTooLarge };
 /** A job that repeats would outlast the visitor's limits and its revocation, and a topic's IDs are not separated by subject. */
 const notForVisitors: Failure = {
   error: 'topic-authorization-failed',
@@ -47,7 +44,8 @@ async function checkJob({ operations }: AdminContext, topic: TopicRoute, job: Re
   if (failure !== undefined) return failed(failure);
   const pairs = headers.map((header) => [bufferOf(header.name).toString(), base64(header.value)] as const);
   const stored = { key: base64(key), value: base64(value), headers: pairs, partition };
-  return Buffer.byteLength(JSON.stringify(stored)) > storedSizeMax ? failed(tooLarge) : ok({ ...job, record: stored });
+  // A restore must be able to schedule the job again.
+  return Buffer.byteLength(JSON.stringify(stored)) > sizeMax ? failed(tooLarge) : ok({ ...job, record: stored });
 }
 
 export const scheduleHandlers = {

@@ -3,6 +3,7 @@
 
 import { bufferOf } from '@millrace/common/bytes';
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
+import { scheduleLimits } from '@millrace/protocol/admin/schedule';
 import type { JobRecord } from '../../../model/schedule.js';
 import type { JobRow } from '../../scheduler/rows.js';
 import { recordsIn } from '../../scheduler/sender.js';
@@ -16,7 +17,6 @@ import type { PlannedTopic } from './plan.js';
 
 type PendingJob = NonNullable<AdminRequest<'changeSchedule'>['jobs']>[number];
 
-const request = { countMax: 1000, sizeMax: 1000 << 10 };
 const overdueSizeMax = 64 << 20;
 
 const textOf = (bytes: Uint8Array | null | undefined, encoding?: 'base64') => (bytes ? bufferOf(bytes).toString(encoding) : null);
@@ -42,7 +42,7 @@ export async function restoreScheduledJobs(
     const waiting = unsent.get(topicId);
     if (waiting === undefined) continue;
     const size = Buffer.byteLength(JSON.stringify(pending));
-    if (waiting.jobs.length === request.countMax || waiting.size + size > request.sizeMax) await send(waiting);
+    if (waiting.jobs.length === scheduleLimits.idsMax || waiting.size + size > scheduleLimits.sizeMax) await send(waiting);
     waiting.jobs.push(pending);
     waiting.size += size;
   }

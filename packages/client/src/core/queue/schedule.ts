@@ -1,5 +1,6 @@
 import { latin1Of } from '@millrace/common/bytes';
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
+import { jobTooLarge, scheduleLimits } from '@millrace/protocol/admin/schedule';
 import { errorOf, namingTopic } from '../../admin/errors.js';
 import type { Admin } from '../../admin/methods.js';
 import { aCount, aFunction, checkArgument, checkOptions, checkTopicName, rule, type Shape } from '../arguments.js';
@@ -55,13 +56,15 @@ interface Call {
   reject(error: unknown): void;
 }
 
+const { idsMax, idLengthMax, sizeMax } = scheduleLimits;
+
 const between = (min: number, max: number) =>
   rule(`a number from ${min} to ${max}`, (value) => typeof value === 'number' && value >= min && value <= max);
 /** A smaller number is most likely in seconds. */
 const aTime = between(1e11, 9_999_999_999_999);
 const anId = rule(
-  'a string of 1 to 256 characters',
-  (value) => typeof value === 'string' && /^\P{Surrogate}{1,256}$/u.test(value) && value.length <= 256,
+  `a string of 1 to ${idLengthMax} characters`,
+  (value) => typeof value === 'string' && /^\P{Surrogate}+$/u.test(value) && value.length <= idLengthMax,
 );
 const scheduleShape: Shape<ScheduleOptions<never>> = {
   id: anId,
@@ -72,9 +75,6 @@ const scheduleShape: Shape<ScheduleOptions<never>> = {
   everyMs: between(10, 3e12),
   valueSerializer: aFunction,
 };
-
-/** An admin request may have 1 MiB. */
-const request = { countMax: 1000, sizeMax: 1000 << 10 };
 
 const base64 = (bytes: Uint8Array | null) => bytes && btoa(latin1Of(bytes));
 const rounded = (time: Date | number | undefined) => (time === undefined ? undefined : Math.ceil(Number(time)));
@@ -111,11 +111,7 @@ export class Schedules {
     const encoded = { encoding: 'base64', key: base64(key), value: base64(value), headers, partition };
     const job = { id, record: encoded, atMs: rounded(at), delayMs: rounded(delayMs), everyMs: rounded(everyMs) };
     const size = JSON.stringify(job).length + 2 * id.length;
-    if (size > request.sizeMax)
-      throw errorForName(
-        'batch-too-large',
-        'a scheduled job may have at most 700 KiB; store its data elsewhere, and name it in the job',
-      );
+    if (size > sizeMax) throw errorForName('batch-too-large', jobTooLarge);
     return new Promise((resolve, reject) => this.#enqueue(topic, name, { id, job, size, resolve, reject }));
   }
 
@@ -143,7 +139,7 @@ export class Schedules {
       let size = 0;
       for (const call of calls) {
         size += call.size;
-        if (ids.has(call.id) || ids.size === request.countMax || size > request.sizeMax) break;
+        if (ids.has(call.id) || ids.size === idsMax || size > sizeMax) break;
         ids.add(call.id);
       }
       const sent = calls.splice(0, ids.size);
