@@ -13,8 +13,8 @@ import {
 } from '@millrace/client';
 import { deferred } from '@millrace/common/async';
 import { afterAll, beforeAll, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll } from '../../support/node-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll, startNode } from '../../support/node-process.mjs';
 import { password, startSecuredNode } from '../../support/security/secured-node.js';
 
 let gateway: string;
@@ -323,6 +323,22 @@ test('a batch that the server cannot decode is skipped, and without onError that
   await own.serve({ topic: 'bomb', group: 'bomb', ...asText }, upperCase).ready();
   expect(await call('bomb', 'a')).toBe('A');
   expect(logged.mock.calls[0]?.join(' ')).toContain('corrupt batch in bomb-0 at offset 0');
+});
+
+test('a server without onError logs nothing when its node restarts', async () => {
+  const logged = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
+  onTestFinished(() => logged.mockRestore());
+  const directory = await newDirectory();
+  let node = await startNode(directory);
+  const own = await connect(node.gateway);
+  onTestFinished(() => own.destroy());
+  await own.serve({ topic: 'quiet', group: 'quiet', ...asText }, upperCase).ready();
+  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+    await node.kill(signal);
+    node = await startNode(directory, ['--gateway', node.gateway]);
+    expect(await call('quiet', signal.toLowerCase(), undefined, own)).toBe(signal);
+  }
+  expect(logged.mock.calls).toEqual([]);
 });
 
 test("a visitor can call, but can neither read another's replies nor make the server forge one", async () => {

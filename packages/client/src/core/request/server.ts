@@ -6,6 +6,7 @@ import type { Context } from '../context.js';
 import { repliesOf, resolveTopics } from '../declaration.js';
 import { type CloseOptions, Drain } from '../drain.js';
 import {
+  ConnectionError,
   handlerFailed,
   LimitExceededError,
   type MillraceError,
@@ -266,10 +267,14 @@ export class RequestServer {
     return sendWithRetries(this.#context, this.#producer, reply, remainingMs, isWanted);
   }
 
-  /** Without `onError`, logs one error a second and counts the others, because callers decide how many there are. */
+  /**
+   * Without `onError`, logs one error a second and counts the others, because callers decide how many there are. A lost connection
+   * is not logged: the client reconnects, as it does whenever a node restarts.
+   */
   readonly #report = (error: unknown): void => {
     this.#context.tracing?.fail(error);
     if (this.#onError !== undefined) invokeCallback(this.#onError, toMillraceError(error));
+    else if (error instanceof ConnectionError) return;
     else if (this.#isLogPaused) this.#unloggedCount++;
     else {
       warn(toMillraceError(error));
