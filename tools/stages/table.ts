@@ -143,6 +143,11 @@ const unshared = (kind: 'mount' | 'net', stage: Stage): Stage => ({
   command: ['unshare', `--${kind}`, ...stage.command],
 });
 
+const afterScript = (script: string, stage: Stage): Stage => ({
+  ...stage,
+  command: ['sh', '-c', `"$0" ${script} && exec "$@"`, process.execPath, ...stage.command],
+});
+
 function shortStage(name: string, project: string, paths: RegExp): Stage {
   return vitestStage(
     name,
@@ -155,6 +160,8 @@ function fileStage(file: string): Stage {
   const stageIn = (project: string) => vitestStage(nameOf(file), project, [file]);
   // A stalled disk holds up every `sync` on the machine.
   if (file.startsWith('test/fault/disk/')) return { ...unshared('mount', stageIn('disk-long')), lane: 'disks' };
+  if (file.startsWith('test/fault/network/linearizability'))
+    return afterScript('test/fault/network/download.mjs', unshared('net', stageIn('long')));
   if (file.startsWith('test/fault/network/')) return unshared('net', stageIn('long'));
   // With a fraction of a core for their 96 data threads, the nodes miss their own timeouts and cannot reach each other.
   if (file.endsWith('/many-threads.long.test.ts')) return { ...stageIn('long'), runsAlone: true };

@@ -183,8 +183,8 @@ public final class KafkaClient {
       switch (from) {
         case "beginning" -> consumer.seekToBeginning(List.of(partition));
         case "end" -> consumer.seekToEnd(List.of(partition));
-        // Seeking with a leader epoch makes the consumer first ask where that epoch ended.
-        case "epoch" -> consumer.seek(partition, new OffsetAndMetadata(at, Optional.of(1), ""));
+        // Seeking with the first leader epoch makes the consumer first ask where that epoch ended.
+        case "epoch" -> consumer.seek(partition, new OffsetAndMetadata(at, Optional.of(0), ""));
         case "time" -> consumer.seek(partition, consumer.offsetsForTimes(Map.of(partition, at)).get(partition).offset());
         default -> consumer.seek(partition, at);
       }

@@ -86,10 +86,11 @@ class Load {
 }
 
 /** Returns each dead letter's value, and the PARTITION/OFFSET that its headers name. */
-async function readDeadLetters(client: Client) {
+async function readDeadLetters(client: Client, range: { readonly endOffset?: number } = {}) {
   const letters = [];
   for (const { partition } of (await client.admin.describeTopic('dlq.jobs')).partitions) {
-    for await (const { value, headers } of client.read({ topic: 'dlq.jobs', partition, valueDeserializer: text.deserialize })) {
+    const records = client.read({ topic: 'dlq.jobs', partition, valueDeserializer: text.deserialize, ...range });
+    for await (const { value, headers } of records) {
       const header = (name: string) =>
         Buffer.from(headers.find((each) => each.name === `__dlq.errors.${name}`)?.value ?? []).toString();
       letters.push({ value: String(value), position: `${header('partition')}/${header('offset')}` });
@@ -163,7 +164,9 @@ test(`across ${killsCount} leader kills and an outage of the dead-letter topic, 
     const rejectedBefore = new Set(workers.rejected);
     await untilMoreAreRejected();
     await untilMoreAreRejected();
-    const written = new Set((await vi.waitFor(() => readDeadLetters(client), patience)).map(({ value }) => value));
+    // A new leader with too few replicas in sync cannot commit its predecessor's last records, so it does not know the end.
+    const visible = await vi.waitFor(() => readDeadLetters(client, { endOffset: Number.MAX_SAFE_INTEGER }), patience);
+    const written = new Set(visible.map(({ value }) => value));
     expect([...workers.rejected].filter((job) => !rejectedBefore.has(job) && !written.has(job)).length).toBeGreaterThan(30);
     const leaderId = await leaderOf('jobs', 0);
     await kill(leaderId);
