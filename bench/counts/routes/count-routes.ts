@@ -131,12 +131,15 @@ async function countAll(): Promise<string[][]> {
     const chosen = routes.filter((route) => nameOf(route).includes(values.only) && (isSecured || !route.needsSecurity));
     if (chosen.length === 0) continue;
     const target = await startTarget(isSecured);
-    for (const route of chosen) {
-      console.error(`counting ${nameOf(route)}`);
-      const { all, aboveIdle, sdkCalls } = await countRoute(target, route);
-      rows.push([nameOf(route), all.toFixed(1), aboveIdle.toFixed(1), sdkCalls.toFixed(0), verdictOf(route, all)]);
+    try {
+      for (const route of chosen) {
+        console.error(`counting ${nameOf(route)}`);
+        const { all, aboveIdle, sdkCalls } = await countRoute(target, route);
+        rows.push([nameOf(route), all.toFixed(1), aboveIdle.toFixed(1), sdkCalls.toFixed(0), verdictOf(route, all)]);
+      }
+    } finally {
+      await target.cluster.kill();
     }
-    await target.cluster.kill();
   }
   return rows;
 }

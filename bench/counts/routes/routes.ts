@@ -49,7 +49,7 @@ async function withKeyLimit(context: RouteContext): Promise<RouteContext> {
   const topics = [{ topic: context.topic, keyPrefixes: ['ann/'] }];
   const { token } = await context.admin.issueToken({
     subject: 'ann',
-    limits: { producerByteRate: 1 << 30, consumerByteRate: 1 << 30 },
+    limits: { producerByteRate: 1 << 30, producerRecordRate: 100_000, consumerByteRate: 1 << 30 },
     readTopics: topics,
     writeTopics: topics,
   });
