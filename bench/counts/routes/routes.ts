@@ -138,7 +138,7 @@ export const routes: readonly Route[] = [
   { name: 'push, table', isCompacted: true, start: pushToTable },
   { name: 'push through a follower', entry: 'follower', start: pushToConsumer },
   { name: 'push through another node', entry: 'node without a replica', start: pushToConsumer },
-  { name: 'push, three subscriptions on one connection', start: pushOnOneConnection },
+  { name: 'push, two consumers and a table on one connection', isCompacted: true, start: pushOnOneConnection },
   {
     name: 'push through another node, filter, gzip, 8 partitions, synced',
     entry: 'node without a replica',
