@@ -11,11 +11,11 @@ use crate::storage::cleaning::{CleaningPlan, CleaningResult, CompactionConfig};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{Generation, Offset, RequestId};
-use crate::storage::{PartitionOp, ReadError, TryRead};
+use crate::storage::{PartitionOp, ReadError, StoreConfig, TryRead};
 use crate::testing::cleaner::decode;
 use crate::testing::compacted::{run_cleaner, with_keyed_records, EAGER};
 use crate::testing::sim::compaction::{run_seed, Scenario};
-use crate::testing::sim::harness::small_log;
+use crate::testing::sim::harness::{small_config, small_log};
 use crate::testing::sim::transactions::prepare;
 use std::rc::Rc;
 
@@ -37,7 +37,11 @@ fn survivors() -> Vec<i64> {
 
 /// A log of `COUNT` batches in closed, checkpointed segments of six batches each.
 fn dirty(seed: u64, config: LogConfig) -> Fixture {
-    let mut fixture = Fixture::with_partition(seed, LogConfig { segment_size_max: 3000, ..config });
+    with_dirty_partition(Fixture::seeded(seed), config)
+}
+
+fn with_dirty_partition(mut fixture: Fixture, config: LogConfig) -> Fixture {
+    fixture.create(id(1), LogConfig { segment_size_max: 3000, ..config });
     for offset in 0..COUNT {
         fixture.append(id(1), &keyed(offset, 400));
     }
@@ -244,7 +248,9 @@ fn a_plan_that_a_truncation_or_retention_has_made_stale_is_discarded_with_its_fi
 
 #[test]
 fn aborted_transactions_that_a_swap_removed_stay_forgotten_after_a_restart() {
-    let mut fixture = dirty(13, small_log());
+    // Spilling the idle producer would encode the producer state anew.
+    let config = StoreConfig { producer_spill_min: 2, ..small_config() };
+    let mut fixture = with_dirty_partition(Fixture::with_config(13, config), small_log());
     let records = with_keyed_records(BatchBuilder::new().producer(7, 0, 0).attributes(Attributes::TRANSACTIONAL), 1, 1, 10);
     for batch in [records.finish(), Marker { is_commit: false, coordinator_epoch: 0 }.encode(7, 0, 0)] {
         let (origin, _) = prepare(fixture.store(), 0, &batch);
