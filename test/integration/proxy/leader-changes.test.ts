@@ -1,9 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import { BatchHeader } from '@millrace/protocol/records/header';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { leaderWaitMs } from '../../../ts/gateway/partitions/leader-waits.js';
 import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/leader-link.js';
+import { ConnectionSubscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { noNode } from '../../../ts/model/cluster.js';
 import { adminMessage, adminResponseOf } from '../../support/gateway/admin-message.js';
 import type { Client } from '../../support/gateway/client.js';
@@ -40,6 +41,42 @@ async function untilAskedAgain(nodeId: number): Promise<void> {
   };
   await poll(() => count).toBeGreaterThanOrEqual(2);
 }
+
+describe('while a table waits for the node to learn of its topic', () => {
+  const openTable = { subscriptionId: 1, topic: 't', credit: 0 };
+  const catchUp = () => nodes.node(1).catchUp();
+
+  async function startOpening() {
+    const client = await start([1]);
+    await write(client, 'a');
+    const { cluster, backlog } = nodes.node(1);
+    const topic = cluster.topics.get('t') ?? expect.unreachable();
+    cluster.topics.delete('t');
+    backlog.push(() => cluster.topics.set('t', topic));
+    return { client, opened: client.request({ openTable }) };
+  }
+
+  test('its id is taken, and unsubscribing keeps it from opening', async () => {
+    const { client, opened } = await startOpening();
+    const repeated = client.request({ openTable });
+    await client.request({ unsubscribe: { subscriptionId: 1 } });
+    catchUp();
+    expect((await opened).body).toBe('openTable');
+    expect((await client.request({ openTable })).body).toBe('openTable');
+    expect(await repeated).toMatchObject({ error: { text: 'subscription 1 already exists' } });
+  });
+
+  test('credit for it is added once it is open', async () => {
+    const { client, opened } = await startOpening();
+    client.send({ credit: { subscriptionId: 1, size: 1000 } });
+    await client.request({ ping: {} });
+    const addCredit = vi.spyOn(ConnectionSubscriptions.prototype, 'addCredit');
+    onTestFinished(() => addCredit.mockRestore());
+    catchUp();
+    await opened;
+    expect(addCredit.mock.calls).toEqual([[1, 1000]]);
+  });
+});
 
 test('a subscription continues without a gap, a repeat or an event through every kind of leader change', async () => {
   const client = await start([1]);

@@ -229,6 +229,8 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   readonly #subscriber: Subscriber;
   // An array is enough, because there is usually one subscription, and an idle connection should be small.
   #subscriptions = none;
+  /** The ids of tables that have yet to open, with the credit that each has received since its request. */
+  #reserved: Map<number, { credit: number }> | undefined;
   #outlet: Outlet | undefined;
 
   constructor(all: Subscriptions, flow: Flow, subscriber: Subscriber) {
@@ -283,6 +285,17 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     this.#subscriptions = [...this.#subscriptions, subscription];
   }
 
+  /**
+   * Holds an id that has passed `checkId`. The returned function frees it, and returns the credit that it has received, or
+   * `undefined` if the client has unsubscribed or left meanwhile.
+   */
+  reserveId(id: number): () => number | undefined {
+    const reservation = { credit: 0 };
+    this.#reserved ??= new Map();
+    this.#reserved.set(id, reservation);
+    return () => (this.#reserved?.get(id) === reservation && this.#reserved.delete(id) ? reservation.credit : undefined);
+  }
+
   /** Sends an encoded ServerMessage. */
   send(message: Uint8Array): void {
     this.#all.sendBudget.send(this.flow, frameOf(message));
@@ -296,7 +309,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   /** Returns false if there is no subscription with this id. */
   unsubscribe(id: number): boolean {
     const subscription = this.find(id);
-    if (subscription === undefined) return false;
+    if (subscription === undefined) return this.#reserved?.delete(id) ?? false;
     subscription.close();
     this.#forget(subscription);
     return true;
@@ -317,6 +330,8 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   addCredit(id: number, size: number): void {
     const subscription = this.find(id);
     if (subscription !== undefined) this.#all.cursors.change().addCredit(subscription.nativeId, size);
+    const reservation = this.#reserved?.get(id);
+    if (reservation !== undefined) reservation.credit += size;
   }
 
   flush(id: number): void {
@@ -336,6 +351,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
       subscription.close();
       this.#forget(subscription);
     }
+    this.#reserved = undefined;
     this.#outlet?.close();
     this.#outlet = undefined;
   }
@@ -353,7 +369,8 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   checkId(id: number): Failure | undefined {
     const subscriptionsMax = Math.min(this.#all.limits.subscriptionsMax, this.#subscriber.subscriptionsMax ?? Infinity);
     if (id === 0) return { error: 'invalid-request', message: 'the subscription id must be greater than 0' };
-    if (this.find(id) !== undefined) return { error: 'invalid-request', message: `subscription ${id} already exists` };
+    if (this.find(id) !== undefined || this.#reserved?.has(id))
+      return { error: 'invalid-request', message: `subscription ${id} already exists` };
     if (this.#subscriptions.length < subscriptionsMax) return undefined;
     return {
       error: 'limit-exceeded',

@@ -97,10 +97,21 @@ export const openTable: MessageHandler<'openTable'> = (context, requestId, body,
       : context.fail(requestId, failure);
   const failure = open();
   if (failure?.error !== 'unknown-topic') return respond(failure);
+  const rejection = subscriptions.checkId(id);
+  if (rejection !== undefined) return respond(rejection);
   // A table that gets this error ends for good, so the node first makes sure that its metadata is current.
+  const releaseId = subscriptions.reserveId(id);
   operations.leaders.readCurrent(
-    () => respond(subscriptions.flow.isClosed ? failure : open()),
-    (synced) => respond(synced.ok ? undefined : synced.error),
+    () => {
+      const addedCredit = releaseId();
+      if (addedCredit === undefined) return respond(operations.routing.topic(body.topic) === undefined ? failure : undefined);
+      respond(open());
+      if (addedCredit !== 0) subscriptions.addCredit(id, addedCredit);
+    },
+    (synced) => {
+      releaseId();
+      respond(synced.ok ? undefined : synced.error);
+    },
     checkpoint.length + (requested.ok ? filterSize(requested.value) : 0),
   );
 };
