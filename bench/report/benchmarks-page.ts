@@ -74,17 +74,16 @@ function valuesOf({ measurements }: Baseline, [, name, metric, peer]: SummaryRow
 }
 
 function summaryOf(baseline: Baseline): string {
+  const cellsOf = (row: SummaryRow) => {
+    const [label, , metric, peer] = row;
+    const [ours, theirs] = valuesOf(baseline, row);
+    if (ours === undefined || theirs === undefined) return [];
+    const isBetter = ours > theirs === metric.endsWith('_per_s');
+    const factor = `${Number(Math.max(ours / theirs, theirs / ours).toPrecision(2))}× ${isBetter ? 'better' : '**worse**'}`;
+    return [[label, formatNumber(ours), `${formatNumber(theirs)} (${peerNames[peer]})`, factor]];
+  };
   const rows = Object.entries(summaryRows).flatMap(([user, ofUser]) =>
-    ofUser.flatMap((row, index) => {
-      const [label, , metric, peer] = row;
-      const [ours, theirs] = valuesOf(baseline, row);
-      if (ours === undefined || theirs === undefined) return [];
-      const isBetter = ours > theirs === metric.endsWith('_per_s');
-      const factor = `${Number(Math.max(ours / theirs, theirs / ours).toPrecision(2))}× ${isBetter ? 'better' : '**worse**'}`;
-      return [
-        [index === 0 ? `**${user}**` : '', label, formatNumber(ours), `${formatNumber(theirs)} (${peerNames[peer]})`, factor],
-      ];
-    }),
+    ofUser.flatMap(cellsOf).map((cells, index) => [index === 0 ? `**${user}**` : '', ...cells]),
   );
   const { cores, processor } = baseline.hardware;
   const machine = `Medians, side by side on a virtual machine with ${cores} ${processor} cores. The tables below have the spreads, and every other result.`;
