@@ -23,7 +23,7 @@ async function startMarket() {
   const { username, password } = broker.adminAuth ?? {};
   const env = { GATEWAY: broker.gateway, MILLRACE_USER: username, MILLRACE_PASSWORD: password };
 
-  /** Starts one of the market's programs. Once it has printed a line, resolves with a function that kills it. */
+  /** Runs a script of the market example, and waits for its first line of output. Returns a function that kills it. */
   async function start(file: string, ...args: string[]) {
     const child = spawn(process.execPath, [join(examples, 'market', file), ...args], {
       env,

@@ -229,7 +229,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   readonly #subscriber: Subscriber;
   // An array is enough, because there is usually one subscription, and an idle connection should be small.
   #subscriptions = none;
-  /** The ids of tables that have yet to open, with the credit that each has received since its request. */
+  /** The subscription ids of tables that wait for a metadata sync, with the credit that the client has sent meanwhile. */
   #reserved: Map<number, { credit: number }> | undefined;
   #outlet: Outlet | undefined;
 

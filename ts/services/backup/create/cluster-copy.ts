@@ -272,5 +272,8 @@ async function inTime<T>(call: Promise<T>): Promise<T> {
   return unlessAborted(call, timeout.signal).finally(cancel);
 }
 
-/** Transactions cannot write to a read-only topic. But a job that was sent after the cut must still count as scheduled. */
+/**
+ * Whether a topic's backup must end at the cut, the consistent set of end offsets. Read-only topics need not, because they have no
+ * transactions. The topic of scheduled jobs must, or a job that was delivered after the cut would be missing from both topics.
+ */
 const isCut = (topic: SourceTopic) => !isReadOnlyTopic(topic) || topic.name === scheduleTopic;
