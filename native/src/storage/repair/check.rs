@@ -93,7 +93,9 @@ impl<'a> DirectReader<'a> {
             return Ok(&[]);
         }
         let start = position.0 / BLOCK_SIZE as u64 * BLOCK_SIZE as u64;
-        let target = self.buffer.io_slice(0, self.buffer.size());
+        // The blocks after the segment's known end may have a direct write in flight.
+        let size = ((self.segment.size - start) as usize).next_multiple_of(BLOCK_SIZE).min(self.buffer.size());
+        let target = self.buffer.io_slice(0, size);
         let count = match self.files.call(Op::Read { file: self.file, position: start, target }).await {
             Err(error) if error.is_unreadable() => 0,
             count => count?.min(self.segment.size - start),

@@ -8,7 +8,8 @@ use crate::ring::OwnedRing;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::segment::SegmentName;
-use crate::storage::types::Offset;
+use crate::storage::repair::{Checked, RepairOutcome, ScrubCursor};
+use crate::storage::types::{Offset, RequestId};
 use crate::storage::{BacklogConfig, StoreConfig};
 use crate::testing::sim::scale::Scale;
 
@@ -277,5 +278,30 @@ fn outpace_the_disk(seed: u64) {
         small.publish(claim, handle, 0, request_id);
         // This is the doorbell's tick. All other ticks come from I/O completions.
         fixture.tick();
+    }
+}
+
+/// The simulated disk panics if a direct write overlaps a read.
+#[test]
+fn the_scrub_does_not_read_the_blocks_that_are_being_appended() {
+    let outcome = |fixture: &mut Fixture| {
+        fixture.run_until_idle();
+        match fixture.store().take_repair_notices().outcomes.pop() {
+            Some((_, RepairOutcome::Checked(Checked { damage: None, next, .. }))) => next,
+            other => panic!("unexpected outcome of a check: {other:?}"),
+        }
+    };
+    for seed in 0..10 {
+        let mut fixture = without_direct_appends(seed);
+        fill(&mut fixture, 8);
+        fixture.store().check_segment(0, RequestId(0), ScrubCursor::default(), 6 * BATCH);
+        let next = outcome(&mut fixture).expect("two batches are left");
+
+        fixture.disk.set_faults(FaultPlan::new().chance(OpKind::Read, ".log", 0.99, Fault::Late));
+        fixture.store().check_segment(0, RequestId(0), next, 6 * BATCH);
+        for content in 8..12 {
+            fixture.append(id(1), &whole_blocks(content));
+        }
+        assert_eq!((outcome(&mut fixture), fixture.disk.direct_writes()), (None, 3), "seed {seed}");
     }
 }
