@@ -320,9 +320,15 @@ test('a batch that the server cannot decode is skipped, and without onError that
   for (const _ of [1, 2, 3]) await producer.send({ topic: 'bomb', value: 'x'.repeat(100_000) });
   const own = await connect(gateway, { auth: admin, maxDecompressedBytes: 10_000 });
   onTestFinished(() => own.destroy());
-  await own.serve({ topic: 'bomb', group: 'bomb', ...asText }, upperCase).ready();
+  const server = own.serve({ topic: 'bomb', group: 'bomb', ...asText }, upperCase);
+  await server.ready();
   expect(await call('bomb', 'a')).toBe('A');
-  expect(logged.mock.calls[0]?.join(' ')).toContain('corrupt batch in bomb-0 at offset 0');
+  await server.close();
+  // The errors that were only counted are logged before `close` resolves, and not a second later.
+  expect(logged.mock.calls.map((line) => line.join(' '))).toEqual([
+    expect.stringContaining('corrupt batch in bomb-0 at offset 0'),
+    expect.stringContaining('2 more errors'),
+  ]);
 });
 
 test('a server without onError logs nothing when its node restarts', async () => {

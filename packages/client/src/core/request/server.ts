@@ -70,7 +70,8 @@ export class RequestServer {
   readonly #drain: Drain;
   #dispatcher: Dispatcher | undefined;
   #unloggedCount = 0;
-  #isLogPaused = false;
+  /** Set while errors are only counted. It cancels the timer that ends this. */
+  #cancelLogPause: (() => void) | undefined;
 
   /** Internal. Use `Client.serve`. */
   constructor(
@@ -112,6 +113,7 @@ export class RequestServer {
       .finally(() => {
         signal?.removeEventListener('abort', close);
         this.#producer.destroy();
+        this.#endLogPause();
         onClosed();
       });
     this.closed.catch((error: unknown) => {
@@ -275,18 +277,20 @@ export class RequestServer {
     this.#context.tracing?.fail(error);
     if (this.#onError !== undefined) invokeCallback(this.#onError, toMillraceError(error));
     else if (error instanceof ConnectionError) return;
-    else if (this.#isLogPaused) this.#unloggedCount++;
+    else if (this.#cancelLogPause !== undefined) this.#unloggedCount++;
     else {
       warn(toMillraceError(error));
-      this.#isLogPaused = true;
-      this.#context.clock.after(logIntervalMs, () => {
-        if (this.#unloggedCount > 0)
-          warn(new Error(`${this.#unloggedCount} more errors in the last second; set onError to receive each one`));
-        this.#isLogPaused = false;
-        this.#unloggedCount = 0;
-      });
+      this.#cancelLogPause = this.#context.clock.after(logIntervalMs, () => this.#endLogPause());
     }
   };
+
+  #endLogPause(): void {
+    if (this.#unloggedCount > 0)
+      warn(new Error(`${this.#unloggedCount} more errors in the last second; set onError to receive each one`));
+    this.#cancelLogPause?.();
+    this.#cancelLogPause = undefined;
+    this.#unloggedCount = 0;
+  }
 }
 
 /** A deserializer's error already names the request. */
