@@ -6,6 +6,7 @@ import * as fs from 'node:fs';
 import * as fsPromises from 'node:fs/promises';
 import * as http from 'node:http';
 import { isIP, isIPv4, isIPv6 } from 'node:net';
+import * as os from 'node:os';
 import * as v8 from 'node:v8';
 import type { Addon, BindingNet } from '../../../ts/native/generated/addon.js';
 import { filePromises, files, holdDiskSpace } from './files.js';
@@ -15,6 +16,8 @@ import { ProcessExit, type ScheduledEvent, scheduler } from './scheduler.js';
 import { MessageChannel, MessagePort, Piscina, Worker } from './threads.js';
 
 const diskSize = 2 ** 30;
+/** Nodes send these sizes to each other in their health reports, so the real ones would change the trace. */
+const memory = { machineSize: 2 ** 34, heapSizeMax: 2 ** 32, heapSize: 2 ** 25, residentSize: 2 ** 28 };
 
 class Timer {
   #event: ScheduledEvent;
@@ -148,13 +151,18 @@ export const modules = {
     },
   },
   net: { isIP, isIPv4, isIPv6, connect, createConnection: connect, createServer, Socket },
+  os: { ...os, availableParallelism: () => 2, totalmem: () => memory.machineSize, freemem: () => memory.machineSize / 2 },
   piscina: { Piscina },
   timers,
   'timers/promises': {
     setTimeout: (delayMs: number) => new Promise((resolve) => timers.setTimeout(resolve, delayMs)),
     setImmediate: () => new Promise((resolve) => timers.setImmediate(resolve)),
   },
-  v8: { ...v8, setFlagsFromString: () => undefined },
+  v8: {
+    ...v8,
+    setFlagsFromString: () => undefined,
+    getHeapStatistics: () => ({ heap_size_limit: memory.heapSizeMax, total_physical_size: memory.heapSize }),
+  },
   worker_threads: { isMainThread: true, workerData: { httpServer: 'node' }, MessageChannel, MessagePort, Worker },
 };
 
@@ -168,6 +176,7 @@ const onProcessEvent = (event: string, handler: () => void) => {
 
 Object.assign(globalThis, timers);
 Object.assign(process, { on: onProcessEvent });
+Object.assign(process.memoryUsage, { rss: () => memory.residentSize });
 Object.assign(Math, { random: () => scheduler.running.random.next() });
 Object.assign(Date, { now: () => scheduler.running.wallMs });
 Object.assign(globalThis.crypto, { getRandomValues: fillRandomly, randomUUID: randomness.randomUUID });
