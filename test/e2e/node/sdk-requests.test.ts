@@ -331,6 +331,17 @@ test('a batch that the server cannot decode is skipped, and without onError that
   ]);
 });
 
+test('a client that calls a dozen services causes no warning about listeners', async () => {
+  const warned = vi.spyOn(process, 'emitWarning');
+  onTestFinished(() => warned.mockRestore());
+  const own = await connect(gateway, { auth: admin });
+  onTestFinished(() => own.destroy());
+  const topics = Array.from({ length: 12 }, (_, index) => `dozen-${index}`);
+  await Promise.all(topics.map((topic) => own.serve({ topic, group: topic, ...asText }, upperCase).ready()));
+  for (const topic of topics) expect(await call(topic, 'a', undefined, own)).toBe('A');
+  expect(warned.mock.calls).toEqual([]);
+});
+
 test('a server without onError logs nothing when its node restarts', async () => {
   const logged = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
   onTestFinished(() => logged.mockRestore());

@@ -52,6 +52,13 @@ interface Call {
   fail(error: unknown): void;
 }
 
+interface ReplySubscription {
+  /** Resolves once the subscription has its start offsets. */
+  readonly subscribed: Promise<void>;
+  /** One for each subscription, because Node warns about a signal with more than ten listeners. */
+  readonly closing: AbortController;
+}
+
 const callsMax = 10_000;
 
 /**
@@ -70,9 +77,8 @@ export class Caller {
   readonly #isServedHere: (topic: string) => boolean;
   /** By correlation id. */
   readonly #calls = new Map<string, Call>();
-  /** By reply topic. Each resolves once the subscription has its start offsets. */
-  readonly #subscriptions = new Map<string, Promise<void>>();
-  readonly #closing = new AbortController();
+  /** By reply topic. */
+  readonly #subscriptions = new Map<string, ReplySubscription>();
 
   constructor(context: Context, isServedHere: (topic: string) => boolean) {
     this.#isServedHere = isServedHere;
@@ -115,7 +121,7 @@ export class Caller {
   /** Rejects the calls that are waiting. */
   async close(): Promise<void> {
     for (const call of this.#calls.values()) call.fail(closedError('the client'));
-    this.#closing.abort();
+    for (const { closing } of this.#subscriptions.values()) closing.abort();
     this.#producer.destroy();
   }
 
@@ -169,22 +175,23 @@ export class Caller {
 
   #subscription(topic: string): Promise<void> {
     const known = this.#subscriptions.get(topic);
-    if (known !== undefined) return known;
+    if (known !== undefined) return known.subscribed;
+    const closing = new AbortController();
     const subscribed = new Promise<void>((resolve, reject) => {
-      this.#readReplies(topic, resolve).catch((error: unknown) => {
+      this.#readReplies(topic, closing.signal, resolve).catch((error: unknown) => {
         // The next request subscribes again.
         this.#subscriptions.delete(topic);
         for (const call of this.#calls.values()) if (call.replyTopic === topic) call.fail(error);
         reject(error);
       });
     });
-    this.#subscriptions.set(topic, subscribed);
+    this.#subscriptions.set(topic, { subscribed, closing });
     return subscribed;
   }
 
   /** Hands the replies to their calls, and rejects when the subscription ends. */
-  async #readReplies(topic: string, onSubscribed: () => void): Promise<never> {
-    const consumer = await withRetries(this.#context, timerMsMax, () => this.#subscribe(topic));
+  async #readReplies(topic: string, signal: AbortSignal, onSubscribed: () => void): Promise<never> {
+    const consumer = await withRetries(this.#context, timerMsMax, () => this.#subscribe(topic, signal));
     onSubscribed();
     try {
       for (;;) {
@@ -202,11 +209,11 @@ export class Caller {
     }
   }
 
-  async #subscribe(topic: string): Promise<Consumer> {
+  async #subscribe(topic: string, signal: AbortSignal): Promise<Consumer> {
     // This creates the topic if the node allows it.
     await this.#producer.partitionCount(topic);
     const filter = { headers: [{ name: bytesOf(headerNames.correlationId), value: bytesOf(this.#id), isFirstSegment: true }] };
-    const consumer = new Consumer(this.#context, { topics: [topic], signal: this.#closing.signal }, { filter });
+    const consumer = new Consumer(this.#context, { topics: [topic], signal }, { filter });
     await consumer.ready().catch((error: unknown) => {
       void consumer.close();
       throw error;
