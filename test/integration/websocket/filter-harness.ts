@@ -291,18 +291,21 @@ export class FilterHarness {
     storeMarker(this.shard, this.#handle, producerId, isCommit);
   }
 
-  /** Removes every batch, apart from the last stable one, that has only replaced records and tombstones without older records. */
-  compact(): void {
+  /**
+   * Removes every batch, apart from the last stable one, that has only replaced records and tombstones without older records.
+   * Records from `end` on stay, and replace none.
+   */
+  compact(end = Number.POSITIVE_INFINITY): void {
     const { partition } = this;
     const stable = [...this.records.values()].filter(
-      ({ offset, outcome }) => offset < partition.lastStable && outcome === 'committed',
+      ({ offset, outcome }) => offset < Math.min(end, partition.lastStable) && outcome === 'committed',
     );
     const hasOther = ({ key, offset }: ModelRecord, side: number) =>
       stable.some((other) => other.key === key && !other.isRemoved && Math.sign(other.offset - offset) === side);
     partition.batches = partition.batches.filter(({ base, next, transaction }) => {
       const records = stable.filter(({ offset }) => offset >= base && offset < next);
       const isObsolete = (record: ModelRecord) => hasOther(record, 1) || (record.isTombstone === true && !hasOther(record, -1));
-      if (transaction !== undefined || next >= partition.lastStable || !records.every(isObsolete)) return true;
+      if (transaction !== undefined || next >= partition.lastStable || next > end || !records.every(isObsolete)) return true;
       for (const { isTombstone, offset } of records) if (isTombstone) this.#purgedBelow = Math.max(this.#purgedBelow, offset + 1);
       for (const record of records) record.isRemoved = true;
       // A shard's tail has the batches as they were appended.
