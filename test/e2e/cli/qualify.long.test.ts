@@ -12,13 +12,16 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 vi.setConfig({ testTimeout: 300_000 });
 removeDirectoriesAfterwards();
 
-/** Starts after tune's idle second. It then keeps a core busy, and syncs up to 80 MB/s. */
+/**
+ * Starts after tune's idle second. It then keeps a core busy, and writes without pauses: on a fast drive, a fixed rate can be within
+ * the share of its own writes that tune allows for the filesystem.
+ */
 const otherProgram = `setTimeout(() => {
-  const file = fs.openSync('other', 'w');
+  new worker_threads.Worker('for (;;);', { eval: true });
+  const [file, bytes] = [fs.openSync('other', 'w'), Buffer.alloc(16 << 20)];
   for (;;) {
-    fs.writeSync(file, Buffer.alloc(4 << 20), { position: 0 });
+    fs.writeSync(file, bytes, { position: 0 });
     fs.fdatasyncSync(file);
-    for (const until = Date.now() + 50; Date.now() < until; );
   }
 }, 3000)`;
 
