@@ -18,7 +18,7 @@ const partitionOf = (key: string, partitions: number) => partitionForKey(Buffer.
 const allKeys = Array.from({ length: 5000 }, (_, index) => `key-${String(index).padStart(4, '0')}`);
 /** These are in partition 0 of either topic. */
 const keys = allKeys.filter((key) => partitionOf(key, 96) === 0);
-const [presentKeys, absentKeys] = [keys.slice(0, 6), keys.slice(6, 12)];
+const [presentKeys, absentKeys] = [keys.slice(0, 20), keys.slice(20, 40)];
 
 const metrics = {
   'requests of the client': 'millrace_gateway_websocket_requests_total',
@@ -50,7 +50,7 @@ async function readMetrics(): Promise<readonly number[]> {
 }
 
 /**
- * The least of each count among 6 calls, through a node that does not lead the key's partition. The others include the work of
+ * The least of each count among 20 calls, through a node that does not lead the key's partition. The others include the work of
  * some timer. That partition has the same records in both topics.
  */
 async function costsWith(partitions: number) {
