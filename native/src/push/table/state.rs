@@ -146,7 +146,7 @@ pub struct Table {
     may_skip: bool,
     state: State,
     position: Mark,
-    /// The table must reach this change before it has loaded, or is synced.
+    /// The table must reach this change before it has loaded, is synced, or becomes live.
     goal: Sequence,
     /// The client may have rows of this change, which is later than `position` after a scan.
     newest_sent: Sequence,
@@ -203,6 +203,11 @@ impl Table {
         self.sync = Sync::AwaitsBarrier;
     }
 
+    /// A view that was stale may have just applied changes of any age, so their age in the view says nothing.
+    pub fn raise_goal(&mut self, sequence: Sequence) {
+        self.goal = self.goal.max(sequence);
+    }
+
     pub fn awaits_barrier(&self) -> bool {
         self.sync == Sync::AwaitsBarrier || matches!(self.state, State::Opening(_))
     }
@@ -246,7 +251,7 @@ impl Table {
         }
         if self.sync == Sync::AwaitsBarrier && !self.is_provisional && barriers.confirmed().number >= self.barrier {
             self.sync = Sync::AwaitsRows;
-            self.goal = self.goal.max(barriers.confirmed().sequence);
+            self.raise_goal(barriers.confirmed().sequence);
         }
         if self.held.is_none() && self.is_settled(due) {
             return Need::Nothing;
@@ -504,11 +509,6 @@ impl Table {
             floor: has_loaded.then_some(self.floor),
             ..self.status(is_live, freshness)
         })
-    }
-
-    /// Whether the client takes the table for live.
-    pub fn was_live(&self) -> bool {
-        self.was_live
     }
 
     /// Returns a message for a table that is stale, but whose client takes it for live.

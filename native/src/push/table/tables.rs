@@ -74,6 +74,9 @@ struct Member {
     waiting: BTreeSet<CursorId>,
     reached_number: u64,
     is_fresh: bool,
+    /// When the last barrier that `advance` has seen becomes too old. Tables must catch up with a view that was stale before they
+    /// are live, so a newer barrier counts only once `advance` has seen it.
+    fresh_until_ms: u64,
     has_timer: bool,
     /// All tables are woken when one of these changes: `is_fresh`, the view's version, or whether a partition is unavailable.
     conditions: (bool, u64, bool),
@@ -81,9 +84,8 @@ struct Member {
 
 impl Member {
     fn freshness(&self, view: &View, now_ms: u64) -> Freshness {
-        let lag_ms = view.barriers.lag_ms(now_ms);
-        let is_fresh = lag_ms.is_some_and(|lag_ms| lag_ms < if self.is_fresh { STALE_ABOVE_MS } else { LIVE_BELOW_MS });
-        Freshness { is_fresh, lag_ms: lag_ms.unwrap_or(0), now_ms }
+        let is_fresh = self.is_fresh && now_ms < self.fresh_until_ms;
+        Freshness { is_fresh, lag_ms: view.barriers.lag_ms(now_ms).unwrap_or(0), now_ms }
     }
 }
 
@@ -140,10 +142,12 @@ impl Tables {
             view.members.add(member, Arc::clone(inbox), Source::View(id), false);
             view.members.is_first(member)
         });
-        let (hub, (audiences, waiting, reached_number, is_fresh, has_timer, conditions)) =
+        let (hub, (audiences, waiting, reached_number, is_fresh, fresh_until_ms, has_timer, conditions)) =
             (is_host.then(|| Arc::clone(&env.hub)), Default::default());
-        self.members
-            .insert(id, Member { view, id: member, hub, audiences, waiting, reached_number, is_fresh, has_timer, conditions });
+        self.members.insert(
+            id,
+            Member { view, id: member, hub, audiences, waiting, reached_number, is_fresh, fresh_until_ms, has_timer, conditions },
+        );
         is_host
     }
 
@@ -337,7 +341,7 @@ impl Tables {
     fn advance(&mut self, id: ViewId, pass: &mut Pass<impl Host>, env: &mut Environment) {
         let (Some(member), now_ms) = (self.members.get_mut(&id), pass.now.monotonic_ms) else { return };
         let mut woken = BTreeSet::new();
-        let (due, is_changed) = Arc::clone(&member.view).with(|view| {
+        let (due, is_changed, confirmed) = Arc::clone(&member.view).with(|view| {
             if view.is_closed {
                 env.events.push(Event::ViewClosed(id));
             } else if member.hub.is_some() {
@@ -346,15 +350,19 @@ impl Tables {
                     self.queue.push_back(Work::Advance(id));
                 }
             }
-            member.is_fresh = member.freshness(view, now_ms).is_fresh;
+            let lag_ms_max = if member.is_fresh { STALE_ABOVE_MS } else { LIVE_BELOW_MS };
+            member.is_fresh = view.barriers.lag_ms(now_ms).is_some_and(|lag_ms| lag_ms < lag_ms_max);
+            let has_lapsed = member.is_fresh && now_ms >= member.fresh_until_ms;
+            member.fresh_until_ms = view.barriers.confirmed().started_ms + STALE_ABOVE_MS;
             if member.is_fresh && !std::mem::replace(&mut member.has_timer, true) {
-                self.timers.insert((view.barriers.confirmed().started_ms + STALE_ABOVE_MS, Work::Expire(id)));
+                self.timers.insert((member.fresh_until_ms, Work::Expire(id)));
             }
             if std::mem::replace(&mut member.reached_number, view.barriers.reached().number) != member.reached_number {
                 woken = std::mem::take(&mut member.waiting);
             }
             let conditions = (member.is_fresh, view.version(), !view.barriers.unavailable().is_empty());
-            (view.members.take_news(member.id), std::mem::replace(&mut member.conditions, conditions) != conditions)
+            let is_changed = std::mem::replace(&mut member.conditions, conditions) != conditions || has_lapsed;
+            (view.members.take_news(member.id), is_changed, view.barriers.confirmed().sequence)
         });
         if is_changed {
             woken.extend(member.audiences.values().flat_map(|audience| &audience.tables));
@@ -370,7 +378,11 @@ impl Tables {
             }
         }
         for table in woken {
-            wake(&mut self.queue, table, self.entries.get_mut(&table).expect("a closed table has left its view"));
+            let entry = self.entries.get_mut(&table).expect("a closed table has left its view");
+            if is_changed {
+                entry.table.raise_goal(confirmed);
+            }
+            wake(&mut self.queue, table, entry);
         }
     }
 
@@ -455,10 +467,6 @@ impl Tables {
         pass.spend(1);
         if let Some(head) = entry.table.become_stale(freshness) {
             send_rows(id, RowsHead { subscription: entry.number, ..head }, None, outlet, pass, env);
-        }
-        // A table may have seen its view stale for so short a time that `advance` has not.
-        if freshness.is_fresh && !entry.table.was_live() {
-            wake(&mut self.queue, id, entry);
         }
     }
 

@@ -1,6 +1,7 @@
 //! Runs the tables of several threads over one topic, in any order, and compares what their clients hold with the logs.
 //! test/integration/websocket/tables.test.ts adds the gateway, transactions and compaction.
 
+use super::state::{LIVE_BELOW_MS, STALE_ABOVE_MS};
 use super::PartitionEnds;
 use crate::net::ConnectionNumber;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
@@ -35,6 +36,8 @@ struct Log {
     records: Vec<(Vec<u8>, Option<usize>)>,
     start: u64,
     is_offline: bool,
+    /// When each record was written.
+    written_ms: Vec<u64>,
 }
 
 #[derive(Default)]
@@ -139,13 +142,13 @@ impl Client {
         }
     }
 
-    fn receive(&mut self, logs: &Logs, message: &[u8]) {
+    fn receive(&mut self, logs: &Logs, message: &[u8], now_ms: u64) {
         let Some((_, bytes)) = field(&fields(message), 29) else { return };
         let rows = fields(bytes);
         let has = |number| field(&rows, number).is_some();
         self.messages_count += 1;
         self.received_size += message.len();
-        self.is_live = has(8);
+        let was_live = std::mem::replace(&mut self.is_live, has(8));
         if has(2) {
             self.staged.clear();
         }
@@ -166,6 +169,11 @@ impl Client {
         if has(7) {
             let awaited = self.awaited.take().expect("a sync was asked for");
             (0..).zip(awaited).for_each(|(partition, ends)| self.assert_synced(logs, partition, ends));
+        }
+        for (partition, log) in (0..).zip(&logs.0).filter(|_| self.is_live && !was_live) {
+            let old_count = log.written_ms.partition_point(|written_ms| written_ms + STALE_ABOVE_MS + LIVE_BELOW_MS < now_ms);
+            let ends = Ends { log_start: Offset(0), last_stable: Offset(old_count as u64), ..logs.ends(partition) };
+            self.assert_synced(logs, partition, ends);
         }
     }
 
@@ -232,6 +240,7 @@ impl Node {
 
     fn write(&mut self, partition: u32, key: &[u8], size: Option<usize>) {
         self.logs.0[partition as usize].records.push((key.to_vec(), size));
+        self.logs.0[partition as usize].written_ms.push(self.now_ms);
         self.threads[0].cursors.wake_feed(FeedId(partition.into()));
     }
 
@@ -305,7 +314,7 @@ impl Node {
         let has_more = cursors.run(&mut self.logs, Now { monotonic_ms: self.now_ms, wall_ms: 0 }, usize::MAX, &mut Vec::new());
         for event in cursors.take_events() {
             match event {
-                Event::Message { table, bytes } => clients.get_mut(&table).unwrap().receive(&self.logs, &bytes),
+                Event::Message { table, bytes } => clients.get_mut(&table).unwrap().receive(&self.logs, &bytes, self.now_ms),
                 event => events.push_back(event),
             }
         }
@@ -458,6 +467,33 @@ fn a_table_is_stale_two_seconds_after_the_last_barrier_began_and_live_after_the_
     node.pass_time(500);
     assert!(node.client(1, id).is_live);
     assert_eq!(node.client(1, id).messages_count, 3);
+}
+
+/// The client checks its rows when it becomes live.
+#[test]
+fn a_stale_table_is_not_live_before_it_has_what_its_view_has_caught_up_with() {
+    for (memory_size, interval_ms) in [(1 << 24, 300), (0, 0)] {
+        let mut node = Node::new(memory_size, 8);
+        node.write(0, b"first", Some(1));
+        let id = node.open(1, Client { interval_ms, ..Client::default() }, 1 << 20);
+        node.settle();
+        // The view does not learn of these records.
+        let log = &mut node.logs.0[0];
+        log.records.extend((0..20).map(|key| (vec![key], Some(1))));
+        log.written_ms.resize(log.records.len(), node.now_ms);
+        node.now_ms += 10_000;
+        node.settle();
+        assert!(!node.client(1, id).is_live);
+
+        node.write(1, b"last", Some(1));
+        node.run(0);
+        node.run(1);
+        node.threads[0].cursors.wake_feed(FeedId(0));
+        (0..2).for_each(|_| node.step_barrier());
+        while node.run(0) | node.handle_event(0) {}
+        node.settle();
+        assert!(node.client(1, id).is_live);
+    }
 }
 
 #[test]
