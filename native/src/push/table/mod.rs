@@ -19,7 +19,7 @@
 //! 1. A client has every selected change up to its table's position, or a later row of the same key.
 //! 2. The view has every selected change after `Rows::forgotten`. A table that is further behind reloads or backfills.
 //! 3. A table is live only while a barrier that began at most 2 s ago has been reached, and the table keeps up with the view.
-//!    After the view was stale, the table must first reach the barrier that has ended this.
+//!    After the view was stale, or the table's thread has stalled, the table must first reach the newest barrier.
 //! 4. Encoded rows are shared only within an audience. Key limits are part of its selection.
 //! 5. For a table with `last`, the first invariant covers the rows at or above its floor, and all changes after its ranking began.
 

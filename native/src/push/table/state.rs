@@ -146,8 +146,10 @@ pub struct Table {
     may_skip: bool,
     state: State,
     position: Mark,
-    /// The table must reach this change before it has loaded, is synced, or becomes live.
+    /// The table must reach this change before it has loaded, or is synced.
     goal: Sequence,
+    /// The table is not live before this change. The earlier ones may be of any age, because the view was stale or this thread stalled.
+    live_from: Sequence,
     /// The client may have rows of this change, which is later than `position` after a scan.
     newest_sent: Sequence,
     /// The number of the barrier that the table needs.
@@ -182,6 +184,7 @@ impl Table {
             state: State::Opening(checkpoint.into()),
             position: Mark::default(),
             goal: Sequence::default(),
+            live_from: Sequence::default(),
             newest_sent: Sequence::default(),
             barrier: u64::MAX,
             sync: Sync::NotAsked,
@@ -203,9 +206,12 @@ impl Table {
         self.sync = Sync::AwaitsBarrier;
     }
 
-    /// A view that was stale may have just applied changes of any age, so their age in the view says nothing.
-    pub fn raise_goal(&mut self, sequence: Sequence) {
-        self.goal = self.goal.max(sequence);
+    pub fn catch_up_with(&mut self, sequence: Sequence) {
+        self.live_from = sequence;
+    }
+
+    pub fn must_catch_up(&self) -> bool {
+        self.position.sequence < self.live_from
     }
 
     pub fn awaits_barrier(&self) -> bool {
@@ -223,10 +229,14 @@ impl Table {
 
     /// Whether the table has every selected change up to `due`, and is not in the middle of anything.
     pub fn is_settled(&self, due: Sequence) -> bool {
-        matches!(self.state, State::Following { is_chasing: false }) && self.position.sequence >= due.max(self.goal)
+        self.has_reached_goal() && self.position.sequence >= due.max(self.live_from)
     }
 
-    /// Called for a settled table, when nothing that it has selected has changed up to `mark`.
+    fn has_reached_goal(&self) -> bool {
+        matches!(self.state, State::Following { is_chasing: false }) && self.position.sequence >= self.goal
+    }
+
+    /// Called for an idle table, when nothing that it has selected has changed up to `mark`.
     pub fn skip_to(&mut self, mark: &Mark) {
         if mark.sequence >= self.position.sequence {
             self.position = mark.clone();
@@ -251,7 +261,7 @@ impl Table {
         }
         if self.sync == Sync::AwaitsBarrier && !self.is_provisional && barriers.confirmed().number >= self.barrier {
             self.sync = Sync::AwaitsRows;
-            self.raise_goal(barriers.confirmed().sequence);
+            self.goal = self.goal.max(barriers.confirmed().sequence);
         }
         if self.held.is_none() && self.is_settled(due) {
             return Need::Nothing;
@@ -466,9 +476,8 @@ impl Table {
 
     fn is_live(&self, Freshness { is_fresh, now_ms, .. }: Freshness) -> bool {
         let lag_ms = self.lag_ms(now_ms);
-        let keeps_up =
-            if self.was_live { lag_ms <= BLOCKED_MS_MAX } else { lag_ms < LIVE_BELOW_MS && self.is_settled(self.goal) };
-        is_fresh && keeps_up && !self.is_loading && !self.is_provisional
+        let keeps_up = if self.was_live { lag_ms <= BLOCKED_MS_MAX } else { lag_ms < LIVE_BELOW_MS && self.has_reached_goal() };
+        is_fresh && keeps_up && !self.must_catch_up() && !self.is_loading && !self.is_provisional
     }
 
     fn fingerprint(&self, view: &View) -> u64 {
@@ -477,7 +486,7 @@ impl Table {
 
     /// Returns the head of the message for a body, or `None` if there is no body and nothing to tell.
     pub fn head(&mut self, view: &View, has_body: bool, freshness: Freshness) -> Option<RowsHead> {
-        let is_settled = self.is_settled(self.goal);
+        let is_settled = self.has_reached_goal();
         let has_loaded = is_settled && std::mem::take(&mut self.is_loading);
         let is_partial = self.is_loading || matches!(self.state, State::Backfilling(_));
         let is_synced = is_settled && self.sync == Sync::AwaitsRows && !self.is_provisional;

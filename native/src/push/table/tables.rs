@@ -364,6 +364,7 @@ impl Tables {
             let is_changed = std::mem::replace(&mut member.conditions, conditions) != conditions || has_lapsed;
             (view.members.take_news(member.id), is_changed, view.barriers.confirmed().sequence)
         });
+        let must_catch_up = is_changed && member.is_fresh;
         if is_changed {
             woken.extend(member.audiences.values().flat_map(|audience| &audience.tables));
             self.queue.extend(woken.iter().filter(|_| !member.is_fresh).copied().map(Work::Check));
@@ -379,8 +380,8 @@ impl Tables {
         }
         for table in woken {
             let entry = self.entries.get_mut(&table).expect("a closed table has left its view");
-            if is_changed {
-                entry.table.raise_goal(confirmed);
+            if must_catch_up {
+                entry.table.catch_up_with(confirmed);
             }
             wake(&mut self.queue, table, entry);
         }
@@ -463,7 +464,13 @@ impl Tables {
     fn check(&mut self, id: CursorId, outlet: &Outlet, pass: &mut Pass<impl Host>, env: &mut Environment) {
         let entry = self.entries.get_mut(&id).expect("the table is open");
         let member = &self.members[&entry.view];
-        let freshness = member.view.with(|view| member.freshness(view, pass.now.monotonic_ms));
+        let selection = entry.table.selection.id;
+        let freshness = member.view.with(|view| {
+            if entry.table.must_catch_up() && member.audiences[&selection].idle.contains(&id) {
+                entry.table.skip_to(view.unchanged_until(selection));
+            }
+            member.freshness(view, pass.now.monotonic_ms)
+        });
         pass.spend(1);
         if let Some(head) = entry.table.become_stale(freshness) {
             send_rows(id, RowsHead { subscription: entry.number, ..head }, None, outlet, pass, env);

@@ -1,7 +1,6 @@
 //! Runs the tables of several threads over one topic, in any order, and compares what their clients hold with the logs.
 //! test/integration/websocket/tables.test.ts adds the gateway, transactions and compaction.
 
-use super::state::{LIVE_BELOW_MS, STALE_ABOVE_MS};
 use super::PartitionEnds;
 use crate::net::ConnectionNumber;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
@@ -19,6 +18,8 @@ use std::sync::Arc;
 const PARTITIONS_COUNT: u32 = 3;
 /// The number of newest records of a partition that are in memory.
 const HOT_COUNT: usize = 3;
+/// A live table has all records of this age: the sum of its view's lag, its own, and its interval.
+const LIVE_LAG_MS_MAX: u64 = 3800;
 const VIEW: ViewId = ViewId(0);
 const TOPIC: TopicId = TopicId([1; 16]);
 
@@ -143,12 +144,12 @@ impl Client {
     }
 
     fn receive(&mut self, logs: &Logs, message: &[u8], now_ms: u64) {
-        let Some((_, bytes)) = field(&fields(message), 29) else { return };
+        let Some((_, bytes)) = field(&fields(message), 29) else { return self.assert_current(logs, now_ms) };
         let rows = fields(bytes);
         let has = |number| field(&rows, number).is_some();
         self.messages_count += 1;
         self.received_size += message.len();
-        let was_live = std::mem::replace(&mut self.is_live, has(8));
+        self.is_live = has(8);
         if has(2) {
             self.staged.clear();
         }
@@ -170,8 +171,13 @@ impl Client {
             let awaited = self.awaited.take().expect("a sync was asked for");
             (0..).zip(awaited).for_each(|(partition, ends)| self.assert_synced(logs, partition, ends));
         }
-        for (partition, log) in (0..).zip(&logs.0).filter(|_| self.is_live && !was_live) {
-            let old_count = log.written_ms.partition_point(|written_ms| written_ms + STALE_ABOVE_MS + LIVE_BELOW_MS < now_ms);
+        self.assert_current(logs, now_ms);
+    }
+
+    /// Each message vouches for a live table, and so does a heartbeat.
+    fn assert_current(&self, logs: &Logs, now_ms: u64) {
+        for (partition, log) in (0..).zip(&logs.0).filter(|_| self.is_live) {
+            let old_count = log.written_ms.partition_point(|written_ms| written_ms + LIVE_LAG_MS_MAX < now_ms);
             let ends = Ends { log_start: Offset(0), last_stable: Offset(old_count as u64), ..logs.ends(partition) };
             self.assert_synced(logs, partition, ends);
         }
@@ -261,6 +267,7 @@ impl Node {
         cursors.open_table(CursorId(id), SubscriptionId(id), VIEW, &client.checkpoint);
         client.staged.clone_from(&client.shown);
         client.awaited = None;
+        client.is_live = false;
         clients.insert(CursorId(id), client);
         self.sync(thread, CursorId(id));
         CursorId(id)
@@ -494,6 +501,21 @@ fn a_stale_table_is_not_live_before_it_has_what_its_view_has_caught_up_with() {
         node.settle();
         assert!(node.client(1, id).is_live);
     }
+}
+
+#[test]
+fn after_its_thread_has_stalled_a_table_is_stale_only_if_it_has_changes() {
+    let mut node = node_with_rows(3, 10);
+    let ids = [b"a", b"b"].map(|prefix| node.open(1, Client { prefix: prefix.to_vec(), ..Client::default() }, 1 << 20));
+    node.settle();
+    node.write(0, b"a", Some(1));
+    for _ in 0..20 {
+        node.now_ms += 500;
+        (0..2).for_each(|_| node.step_barrier());
+        while node.run(0) | node.handle_event(0) {}
+    }
+    node.settle();
+    assert_eq!(ids.map(|id| (node.client(1, id).is_live, node.client(1, id).messages_count)), [(true, 3), (true, 1)]);
 }
 
 #[test]
