@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import type { Baseline, Summary } from './baseline.js';
 import { clusterTables, driveTables, tables } from './benchmark-tables.js';
 import { benchmarksPage, committedBaselines, scenarioByName } from './benchmarks-page.js';
+import { summaryRows } from './summary-rows.js';
 
 const summaryOf = (name: string, cpuRatio: number): Summary => ({
   ...{ name, date: '2026-01-02T00:00:00.000Z', commit: 'aaaaaaaa', software: 'Linux 6, Node 22', otherLoad: 0 },
@@ -40,6 +41,12 @@ test('every saved result is on the page', () => {
     const [page = ''] = benchmarksPage([baseline], '').split('### Goals not met');
     expect(baseline.measurements.map(({ name }) => name).filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
   }
+});
+
+test('the first screen has every row for every kind of user', () => {
+  const [firstScreen = ''] = benchmarksPage().split('## How to read');
+  const labels = Object.values(summaryRows).flatMap((rows) => rows.map(([label]) => label));
+  expect(labels.filter((label) => !firstScreen.includes(`| ${label} |`))).toEqual([]);
 });
 
 test('every baseline entry belongs to an existing case', () => {
