@@ -16,7 +16,7 @@ import { ProcessExit, type ScheduledEvent, scheduler } from './scheduler.js';
 import { MessageChannel, MessagePort, Piscina, Worker } from './threads.js';
 
 const diskSize = 2 ** 30;
-/** Nodes send these sizes to each other in their health reports, so the real ones would change the trace. */
+/** Fixed memory statistics. Health reports include them, so real values would make runs nondeterministic. */
 const memory = { machineSize: 2 ** 34, heapSizeMax: 2 ** 32, heapSize: 2 ** 25, residentSize: 2 ** 28 };
 
 class Timer {

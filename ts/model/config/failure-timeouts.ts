@@ -52,7 +52,7 @@ export function failureTimeoutsOf(config: Partial<Config>) {
     diskStallMs: setting('disk.stall.timeout.ms'),
     /** For connecting to a node. Short, because the kernel's own retries of a lost SYN back off for minutes. */
     dialMs: Math.round((2 * sessionMs) / 3),
-    /** The handshake timeout between nodes, and the idle timeout of a connection that proxies requests to another node. */
+    /** Used for two timeouts between nodes: for the handshake, and for an idle connection that proxies client requests. */
     peerMs: Math.round((5 * sessionMs) / 3),
     /** How long a request waits for a controller to be elected before it fails: two election timeouts and a margin. */
     controllerWaitMs: 2 * electionMs + 2000,

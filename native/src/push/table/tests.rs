@@ -18,7 +18,7 @@ use std::sync::Arc;
 const PARTITIONS_COUNT: u32 = 3;
 /// The number of newest records of a partition that are in memory.
 const HOT_COUNT: usize = 3;
-/// A live table has all records of this age: the sum of its view's lag, its own, and its interval.
+/// A live table must have every record older than this: 2,000 ms of view lag, 1,500 ms of table lag and a 300 ms interval.
 const LIVE_LAG_MS_MAX: u64 = 3800;
 const VIEW: ViewId = ViewId(0);
 const TOPIC: TopicId = TopicId([1; 16]);

@@ -5,9 +5,9 @@ export const scheduleLimits = {
   idsMax: 1000,
   /** The maximum length of a job's ID, in UTF-16 code units. The ID becomes part of a record key, whose size is limited. */
   idLengthMax: 256,
-  /** The maximum size in bytes of a request's jobs as JSON, and so also of one job. An admin request may have 1 MiB. */
+  /** The maximum JSON size of all jobs in one request, in bytes. It must stay below the 1 MiB limit of an admin request. */
   sizeMax: 1000 << 10,
 } as const;
 
-/** The error for a job above `sizeMax`. It gives the record's size before base64, which adds a third. */
+/** The error message for a job larger than `sizeMax`. It says 700 KiB because base64 makes a record a third larger. */
 export const jobTooLarge = 'a scheduled job may have at most 700 KiB; store its data elsewhere, and name it in the job';
