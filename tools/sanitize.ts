@@ -25,7 +25,7 @@ const sanitizerEnv = { RUSTC_BOOTSTRAP: '1', RUSTFLAGS: '-Zsanitizer=address -Cf
 async function buildAddon(): Promise<string> {
   const version = execFileSync('rustc', ['-vV'], { encoding: 'utf8' });
   const triple = /^host: (.*)$/m.exec(version)?.[1] ?? '';
-  const pathOptions = ['--target', triple, '--target-dir', target];
+  const pathOptions = ['--package', 'millrace-native', '--target', triple, '--target-dir', target];
   const command = ['cargo', 'rustc', '--release', '--locked', '--lib', '--crate-type', 'cdylib', ...pathOptions] as const;
   const built = await spawnStage(command, { name: 'compiling', secondsMax: 1_800, env: sanitizerEnv, shows: 'progress' });
   if (built.exitCode !== 0) throw new Error(built.output);
