@@ -98,6 +98,8 @@ export async function jumpTo(page: Page, kind: 'Newest (live)' | 'Beginning' | '
   await form.getByLabel('Jump to').selectOption(kind);
   if (text !== undefined) await form.getByRole('textbox', { name: kind }).fill(text);
   await form.getByRole('button', { name: 'Go' }).click();
+  // The old rows and their status stay until the page has handled the new URL and drawn the next frame.
+  await page.evaluate('new Promise((done) => setTimeout(() => requestAnimationFrame(() => requestAnimationFrame(done))))');
 }
 
 /** Parses the counts from a label such as "Showing 12 of 3,400 received". */
