@@ -169,10 +169,8 @@ test.for([
   onTestFinished(() => load.stop());
   const progress = async (phase: string, lastingMs = 0) => {
     const sinceMs = performance.now() + lastingMs;
-    // A Kafka client may take its metadata from the isolated node, which then disconnects it only after up to 40 s.
-    const waiting = { ...patience, timeout: 100_000, message: `stalled ${phase}` };
     try {
-      await expect.poll(() => load.stalledSince(sinceMs), waiting).toEqual([]);
+      await expect.poll(() => load.stalledSince(sinceMs), { ...patience, message: `stalled ${phase}` }).toEqual([]);
     } finally {
       await annotate(`longest pauses ${phase}: ${load.takeReport()}`);
     }

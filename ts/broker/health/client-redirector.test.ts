@@ -11,14 +11,15 @@ test('clients are disconnected repeatedly, and only while the node is isolated',
   let disconnectsCount = 0;
   const redirector = new ClientRedirector({ after }, () => disconnectsCount++);
   redirector.setIsolated(true);
-  for (const delayMsMin of [500, 1000, 2000]) {
+  for (const delayMsMin of [500, 1000, 2000, 4000, 5000, 5000, 5000]) {
     const [timer] = timers;
     expect(timer?.delayMs).toBeGreaterThanOrEqual(delayMsMin);
+    expect(timer?.delayMs).toBeLessThanOrEqual(10_000);
     timers.clear();
     timer?.callback();
   }
   redirector.setIsolated(false);
-  expect([disconnectsCount, timers.size]).toEqual([3, 0]);
+  expect([disconnectsCount, timers.size]).toEqual([7, 0]);
 });
 
 test('clients are redirected if any partition can get another leader, whichever node leads it', () => {

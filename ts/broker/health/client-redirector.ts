@@ -5,7 +5,7 @@ import type { Image } from '../../cluster/metadata/image.js';
 /**
  * A node counts as isolated only after the others have had the time to elect new leaders, so the first disconnect need not wait.
  */
-const backoff = { initialMs: 1000, maxMs: 40_000 };
+const backoff = { initialMs: 1000, maxMs: 10_000 };
 
 /** Whether any partition can get a leader that this node does not learn of. If not, a disconnect would only harm its clients. */
 export function hasReplicatedPartition({ topics }: Pick<Image, 'topics'>): boolean {
@@ -18,7 +18,7 @@ export function hasReplicatedPartition({ topics }: Pick<Image, 'topics'>): boole
  * An isolated node does not learn of new leaders. It keeps naming the old ones in Metadata responses, and its fetches
  * stay empty without an error. A disconnect is the one signal that makes every Kafka client request metadata from another broker.
  * The node still accepts connections, because the whole cluster may be without a controller. A client may therefore come back,
- * so the disconnect is repeated, at intervals that grow to 40 s.
+ * so the disconnect is repeated, at intervals that grow to 10 s.
  */
 export class ClientRedirector {
   readonly #clock: Pick<Clock, 'after'>;
