@@ -22,9 +22,10 @@ import type { ServerContext } from './servers.js';
 /**
  * A stopping thread lets `movingMax` clients move at once, so a crowd leaves as fast as the other nodes admit it. However slow
  * they are, the goodbyes take at most `msPerClient` each and `spreadMsMax` in all. The thread then serves the remaining clients
- * until none has left for `quietMs`, or longer in a crowd, but for at most `msMax` from the start.
+ * until none has left for `quietMs`, or longer in a crowd, but for at most `msMax` from the start. `quietMs` leaves time
+ * for a lost SYN, or for a proxy that gives up on one node after a second.
  */
-const handover = { movingMax: 64, msPerClient: 4, spreadMsMax: 8_000, quietMs: 1_000, msMax: 11_000, pollMs: 10 };
+const handover = { movingMax: 64, msPerClient: 4, spreadMsMax: 8_000, quietMs: 2_000, msMax: 11_000, pollMs: 10 };
 
 /** Serves the WebSocket and HTTP clients of one gateway, which share its listeners. Owns the open WebSocket connections. */
 export class WebClients {
