@@ -35,6 +35,6 @@ test('20,000 visitors have the right rows after a rolling restart and a kill -9'
 
 test('400 visitors outlast hostile tokens, anonymous floods and the restart of a node', { timeout: 300_000 }, async () => {
   const [measurement] = await run('visitors-attack', '--case', '5000 visitors', '--quick');
-  // Each visitor has chosen its node at random, so about 130 were on the one that restarts.
-  expect(measurement.ours_reconnections[0]).toBeGreaterThan(50);
+  // Each visitor has chosen its node at random, so 133 were on the one that restarts, with a standard deviation of 9.
+  expect(measurement.ours_reconnections[0]).toBeGreaterThan(90);
 });
