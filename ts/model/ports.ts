@@ -163,6 +163,8 @@ export interface ReadResult extends PartitionOffsets {
   readonly aborted?: readonly AbortedTransaction[] | undefined;
   /** Compaction may have removed tombstones below this offset from the replica that was read. Absent or 0 if it has not. */
   readonly purgedBelow?: number | undefined;
+  /** The batches may lack a record because one below this offset has replaced it. Absent or 0 if compaction has not run. */
+  readonly replacedBelow?: number | undefined;
 }
 
 /** Which records a read of the key index wants. The result may have others too, so the caller filters it again. */
@@ -184,8 +186,9 @@ export interface KeyQuery {
 export interface KeyRead {
   /** Every wanted record below their `next`, in memory that stays valid. If absent, the caller must read the log at `from`. */
   readonly batches?: Batches | undefined;
-  /** See `ReadResult.purgedBelow`. */
+  /** See `ReadResult` for these two. */
   readonly purgedBelow: number;
+  readonly replacedBelow: number;
   /** Without batches: the record at `from` is wanted, and no other near it. */
   readonly isIsolated: boolean;
   /** Without batches: the read has taken one step of a long pass over the index, and the same query takes the next. */

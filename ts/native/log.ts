@@ -148,6 +148,7 @@ export interface ReadResult<Outcome> {
   readonly highWatermark: number;
   readonly lastStable: number;
   readonly purgedBelow: number;
+  readonly replacedBelow: number;
   readonly found: Outcome;
 }
 
@@ -162,6 +163,8 @@ export interface Extent {
   readonly lastStable: number;
   /** Compaction may have removed tombstones below this offset. */
   readonly purgedBelow: number;
+  /** Compaction has used the records below this offset to remove older ones. */
+  readonly replacedBelow: number;
   /** False on a follower, and on a new leader until its high watermark has reached the start of its epoch. */
   readonly isHighWatermarkKnown: boolean;
   /** The highest position that a consumer can have reached. With a single replica, this is the high watermark. */
@@ -175,13 +178,20 @@ const fileRegionResult = -100;
 
 /** Numbers per producer: id, epoch, last sequence, timestamp, coordinator epoch, and first offset of its open transaction. */
 const producerWords = 6;
-/** Numbers that precede the result of a read: log start offset, high watermark, last stable offset and `purgedBelow`. */
-const readHeadWords = 4;
+/** Numbers that precede the result of a read: log start offset, high watermark, last stable offset, `purgedBelow`, `replacedBelow`. */
+const readHeadWords = 5;
 const eventsPerCall = 512;
 const slicesMax = 256;
 
 function readResultOf<Outcome>(words: Float64Array, found: Outcome): ReadResult<Outcome> {
-  return { logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, lastStable: words[2] ?? 0, purgedBelow: words[3] ?? 0, found };
+  return {
+    logStart: words[0] ?? 0,
+    highWatermark: words[1] ?? 0,
+    lastStable: words[2] ?? 0,
+    purgedBelow: words[3] ?? 0,
+    replacedBelow: words[4] ?? 0,
+    found,
+  };
 }
 
 /**
@@ -255,7 +265,7 @@ export class LogStore {
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;
     if (!this.binding.extent(handle, words)) return undefined;
-    const followersCount = words[8] ?? -1;
+    const followersCount = words[9] ?? -1;
     return {
       logStart: words[0] ?? 0,
       size: words[1] ?? 0,
@@ -265,7 +275,8 @@ export class LogStore {
       logEnd: words[5] ?? 0,
       lastStable: words[6] ?? 0,
       purgedBelow: words[7] ?? 0,
-      followers: followersCount < 0 ? undefined : Array.from(words.subarray(9, 9 + 2 * followersCount)),
+      replacedBelow: words[8] ?? 0,
+      followers: followersCount < 0 ? undefined : Array.from(words.subarray(10, 10 + 2 * followersCount)),
     };
   }
 
@@ -452,7 +463,8 @@ export class LogStore {
 
   #decodeRead(result: number): Result<ReadResult<ReadOutcome>, StoreFailure> {
     const words = this.#readWords;
-    if (result < -1) return failed(storeFailureOf(-1 - result, words[4] ?? 0, words[5] ?? 0, words[6] ?? 0));
+    const at = readHeadWords;
+    if (result < -1) return failed(storeFailureOf(-1 - result, words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0));
     return ok(readResultOf(words, this.#found(result)));
   }
 

@@ -48,6 +48,7 @@ class Harness {
         highWatermark: this.highWatermark,
         lastStable: 0,
         purgedBelow: 0,
+        replacedBelow: 0,
         found: 'pending' as const,
       });
     },
@@ -61,6 +62,7 @@ class Harness {
         logStart,
         highWatermark,
         purgedBelow: 0,
+        replacedBelow: 0,
         lastStable: 0,
         logEnd,
         isHighWatermarkKnown: true,

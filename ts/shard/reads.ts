@@ -42,7 +42,7 @@ interface Read {
   readonly generation: number;
 }
 
-type Offsets = Pick<Extent, 'logStart' | 'highWatermark' | 'lastStable'> & Pick<ReadHead, 'purgedBelow'>;
+type Offsets = Pick<Extent, 'logStart' | 'highWatermark' | 'lastStable'> & Pick<ReadHead, 'purgedBelow' | 'replacedBelow'>;
 
 interface Search {
   readonly gateway: ShardEnd;
@@ -195,13 +195,17 @@ export class Reads {
     const aborted = range.isCommitted && batches.aborted.length > 0 ? batches.aborted : undefined;
     gateway.bytes(partition.handle, requestId, { size: bytes.length, reservedSize, allowPooledBuffer, aborted }, (target) => {
       copy(target, 0, bytes);
-      const { logStart, highWatermark, lastStable, purgedBelow } = this.#offsetsAfter(partition, next);
-      return { logStart, highWatermark, lastStable, purgedBelow, next, generation, ...endsOfBatches(bytes) };
+      const { logStart, highWatermark, lastStable, purgedBelow, replacedBelow } = this.#offsetsAfter(partition, next);
+      return { logStart, highWatermark, lastStable, purgedBelow, replacedBelow, next, generation, ...endsOfBatches(bytes) };
     });
     freeBuffer(bytes);
   }
 
-  #replyWithFileRegion(read: Read, { logStart, highWatermark, lastStable, purgedBelow }: Offsets, slice: FileRegion): void {
+  #replyWithFileRegion(
+    read: Read,
+    { logStart, highWatermark, lastStable, purgedBelow, replacedBelow }: Offsets,
+    slice: FileRegion,
+  ): void {
     const { gateway, partition, requestId } = read;
     const { base, next, leaderEpoch } = slice;
     // A reply with aborted transactions goes by message port, where the recall of its lease could overtake it.
@@ -214,7 +218,17 @@ export class Reads {
     gateway.fileRegion(
       partition.handle,
       requestId,
-      { logStart, highWatermark, lastStable, purgedBelow, base, next, leaderEpoch, generation: partition.generation },
+      {
+        logStart,
+        highWatermark,
+        lastStable,
+        purgedBelow,
+        replacedBelow,
+        base,
+        next,
+        leaderEpoch,
+        generation: partition.generation,
+      },
       slice,
     );
   }
@@ -275,8 +289,8 @@ export class Reads {
     const aborted = size > 0 ? abortedBelow(allowed, next) : undefined;
     gateway.bytes(handle, requestId, { size, reservedSize, allowPooledBuffer, aborted }, (target) => {
       assert(this.#store.takeRead(handle, storeRequestId, target), 'the bytes of a completed read can be taken once');
-      const { logStart, highWatermark, lastStable, purgedBelow } = this.#offsetsAfter(partition, next);
-      return { logStart, highWatermark, lastStable, purgedBelow, next, generation, ...endsOfBatches(target) };
+      const { logStart, highWatermark, lastStable, purgedBelow, replacedBelow } = this.#offsetsAfter(partition, next);
+      return { logStart, highWatermark, lastStable, purgedBelow, replacedBelow, next, generation, ...endsOfBatches(target) };
     });
   }
 
@@ -365,7 +379,7 @@ function bytesOf({ ring, offset, size }: HotSlice, rings: readonly Uint8Array[])
 
 /** Builds the header of a reply with slices. The leader epoch is read from the last batch itself. */
 export function headOf(
-  { logStart, highWatermark, lastStable, purgedBelow }: Offsets,
+  { logStart, highWatermark, lastStable, purgedBelow, replacedBelow }: Offsets,
   { leaderEpoch, generation }: Partition,
   slices: readonly HotSlice[],
   rings: readonly Uint8Array[],
@@ -373,13 +387,25 @@ export function headOf(
   const first = slices[0];
   const last = slices.at(-1);
   if (first === undefined || last === undefined)
-    return { logStart, highWatermark, lastStable, purgedBelow, isCommitted: false, generation, base: 0, next: 0, leaderEpoch };
+    return {
+      logStart,
+      highWatermark,
+      lastStable,
+      purgedBelow,
+      replacedBelow,
+      isCommitted: false,
+      generation,
+      base: 0,
+      next: 0,
+      leaderEpoch,
+    };
   const ends = endsOfBatches(bytesOf(last, rings));
   return {
     logStart,
     highWatermark,
     lastStable,
     purgedBelow,
+    replacedBelow,
     isCommitted: false,
     generation,
     base: first.base,

@@ -476,12 +476,13 @@ impl BindingScan {
     }
 
     #[napi]
-    pub fn on_read(&mut self, from: i64, range: BindingBatchRange, purged_below: i64) {
+    pub fn on_read(&mut self, from: i64, range: BindingBatchRange, purged_below: i64, replaced_below: i64) {
         let chunk = Chunk {
             base: at(range.base),
             next: at(range.next),
             leader_epoch: range.leader_epoch,
             purged_below: at(purged_below),
+            replaced_below: at(replaced_below),
         };
         self.with(|scan| scan.on_read(at(from), chunk));
     }

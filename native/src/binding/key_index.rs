@@ -156,6 +156,7 @@ pub struct BindingKeyRead {
     pub range: Option<BindingBatchRange>,
     pub bytes: Option<Uint8Array>,
     pub purged_below: i64,
+    pub replaced_below: i64,
     pub is_isolated: bool,
     pub is_unfinished: bool,
     pub index_start: i64,
@@ -164,9 +165,10 @@ pub struct BindingKeyRead {
 }
 
 impl BindingKeyRead {
-    fn of(Selected { found, indexed, purged_below }: Selected, base: i64, duration: Duration) -> Self {
+    fn of(Selected { found, indexed, purged_below, replaced_below }: Selected, base: i64, duration: Duration) -> Self {
         let (index_start, index_end, duration_ms) = (indexed.start.signed(), indexed.end.signed(), duration.as_secs_f64() * 1e3);
-        let read = Self { index_start, index_end, duration_ms, purged_below: purged_below.signed(), ..Self::default() };
+        let (purged_below, replaced_below) = (purged_below.signed(), replaced_below.signed());
+        let read = Self { index_start, index_end, duration_ms, purged_below, replaced_below, ..Self::default() };
         match found {
             Found::Nothing { is_isolated } => Self { is_isolated, ..read },
             Found::Unfinished => Self { is_unfinished: true, ..read },

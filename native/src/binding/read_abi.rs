@@ -16,13 +16,14 @@ const TAIL_WORDS: usize = 5;
 
 /// Fills `words` and returns the result of `BindingStore::read`, which describes both.
 pub fn encode_read(store: &Store, partition: u32, outcome: ReadOutcome, words: &mut [f64]) -> i32 {
-    let (head, rest) = words.split_at_mut(4);
+    let (head, rest) = words.split_at_mut(5);
     let offsets = store.partition(partition).map(|state| {
         [
             state.positions().earliest_offset(),
             state.high_watermark(),
             state.last_stable(),
             state.compaction().progress.purged_below,
+            state.replaced_below(),
         ]
     });
     head.copy_from_slice(&offsets.unwrap_or_default().map(|offset: Offset| exact(offset.0)));
@@ -51,10 +52,10 @@ pub fn failed_read(code: &'static str) -> i32 {
 }
 
 /// Encodes the log start, size, segment count, high watermark, 1 if that is known, the highest position of a consumer, the
-/// last stable offset, the offset below which tombstones may be missing, and the number of followers that have reported (-1 if
-/// there are no other replicas), followed by the node id and end of each.
+/// last stable offset, `purged_below`, `replaced_below`, and the number of followers that have reported (-1 if there are no other
+/// replicas), followed by the node id and end of each.
 pub fn put_extent(state: &Partition, words: &mut [f64]) {
-    let (head, rest) = words.split_at_mut(9);
+    let (head, rest) = words.split_at_mut(10);
     let reported = state.replica().followers().filter_map(|(node, end)| Some([f64::from(node), exact(end?.0)]));
     let count = reported.zip(rest.as_chunks_mut::<2>().0).map(|(follower, target)| *target = follower).count();
     head.copy_from_slice(&[
@@ -66,6 +67,7 @@ pub fn put_extent(state: &Partition, words: &mut [f64]) {
         exact(state.position_max().0),
         exact(state.last_stable().0),
         exact(state.compaction().progress.purged_below.0),
+        exact(state.replaced_below().0),
         if state.replica().is_replicated() { count as f64 } else { -1.0 },
     ]);
 }

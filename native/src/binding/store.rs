@@ -421,7 +421,7 @@ impl BindingStore {
     }
 
     /// Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark, the
-    /// last stable offset and `purged_below`, followed by the result. The return value is:
+    /// last stable offset, `purged_below` and `replaced_below`, followed by the result. The return value is:
     ///
     /// - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
     /// - 0: no records yet

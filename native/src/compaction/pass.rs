@@ -80,7 +80,7 @@ async fn run(
         _ => deletions.next_removal,
     };
     let cleaned_to = stopped_at.unwrap_or(surveyed_to).max(plan.first_dirty);
-    Ok(CleaningResult { cleaned_to, replacements, removed_below: deletions.removed_below, next_removal })
+    Ok(CleaningResult { cleaned_to, surveyed_to, replacements, removed_below: deletions.removed_below, next_removal })
 }
 
 struct Rewrite<'a> {

@@ -26,6 +26,7 @@ pub struct LogView {
     epochs: LeaderEpochs,
     pub(super) aborted: AbortedLookup,
     pub(super) compaction: CompactionProgress,
+    pub(super) replaced_below: Offset,
     pub(super) truncation_count: u32,
     pub(super) is_disk_full: bool,
 }
@@ -54,6 +55,7 @@ impl LogView {
             log_end: log.end(),
             epochs: log.epochs().clone(),
             compaction: log.compaction().progress,
+            replaced_below: log.replaced_below(),
             truncation_count: log.recovery().truncation_count(),
             is_disk_full: store.is_disk_full(),
         })

@@ -239,8 +239,8 @@ impl KeyIndex {
     /// The result of a select from this offset, if the index is known not to have it. Does no I/O.
     pub fn miss(&self, from: Offset) -> Option<Selected> {
         let state = self.loading.is_completed().then(|| lock(&self.state))?;
-        let (indexed, purged_below) = (run::range_of(state.valid_runs()), state.log.compaction.purged_below);
-        (!indexed.contains(&from)).then_some(Selected { found: Found::Nothing { is_isolated: false }, indexed, purged_below })
+        let indexed = run::range_of(state.valid_runs());
+        (!indexed.contains(&from)).then(|| Selected::new(Found::Nothing { is_isolated: false }, indexed, &state.log))
     }
 
     /// The bytes of the index's files, and of the log after its end.

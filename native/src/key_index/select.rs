@@ -29,6 +29,14 @@ pub struct Selected {
     pub indexed: Range<Offset>,
     /// Compaction may have removed tombstones below this offset.
     pub purged_below: Offset,
+    /// See `Partition::replaced_below`.
+    pub replaced_below: Offset,
+}
+
+impl Selected {
+    pub(super) fn new(found: Found, indexed: Range<Offset>, log: &LogView) -> Self {
+        Self { found, indexed, purged_below: log.compaction.purged_below, replaced_below: log.replaced_below }
+    }
 }
 
 pub enum Found {
@@ -59,7 +67,7 @@ impl Source<'_> {
         let query = Query { sampling: query.sampling.filter(|_| !self.is_outdated()), ..query.clone() };
         let found = is_covered.then(|| self.find(disk, query, from..until, size_max)).flatten();
         let found = found.unwrap_or(Found::Nothing { is_isolated: false });
-        Selected { found, indexed, purged_below: self.log.compaction.purged_below }
+        Selected::new(found, indexed, self.log)
     }
 
     fn is_outdated(&self) -> bool {

@@ -31,6 +31,8 @@ pub struct Chunk {
     pub leader_epoch: i32,
     /// Compaction has removed tombstones below this offset.
     pub purged_below: Offset,
+    /// See `Partition::replaced_below`.
+    pub replaced_below: Offset,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -128,11 +130,14 @@ pub struct Latest {
     by_key: HashMap<Box<[u8]>, Selected>,
     size: usize,
     size_max: usize,
+    /// The highest `Chunk::replaced_below` of its reads.
+    pub(super) replaced_below: Offset,
 }
 
 impl Latest {
     pub(super) fn new(selection: Arc<Selection>, range: Range<Offset>, size_max: usize) -> Self {
-        Self { selection, start: range.start, reach: Reach::new(range), by_key: HashMap::new(), size: 0, size_max }
+        let (start, replaced_below) = (range.start, Offset(0));
+        Self { selection, start, reach: Reach::new(range), by_key: HashMap::new(), size: 0, size_max, replaced_below }
     }
 
     fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, hub: &Hub) -> Step {
@@ -271,13 +276,14 @@ impl Scan {
                 reach.leader_epoch = chunk.leader_epoch;
                 Walk::new(from..chunk.next)
             }
-            Purpose::Latest(Latest { reach, .. }) => {
+            Purpose::Latest(Latest { reach, replaced_below, .. }) => {
                 reach.leader_epoch = chunk.leader_epoch;
+                *replaced_below = chunk.replaced_below.max(*replaced_below);
                 Walk::new(from..chunk.next.min(reach.range.end))
             }
             Purpose::History(history) => history.start_walk(from, chunk),
             Purpose::Follow { follower, until } => {
-                follower.on_scanned(*until, chunk.purged_below);
+                follower.on_scanned(chunk.replaced_below.max(*until), chunk.purged_below);
                 Walk::new(from..chunk.next)
             }
         });

@@ -148,7 +148,16 @@ impl Thread {
             ScanStep::Read(std::ops::Range { start: from, .. }) if from < log.ends().last_stable => {
                 let read = log.batch_at(from);
                 batches = read.to_vec();
-                scan.on_read(from, Chunk { base: read.base, next: read.next, leader_epoch: 1, purged_below: Offset(0) });
+                scan.on_read(
+                    from,
+                    Chunk {
+                        base: read.base,
+                        next: read.next,
+                        leader_epoch: 1,
+                        purged_below: Offset(0),
+                        replaced_below: Offset(0),
+                    },
+                );
             }
             end => {
                 self.finish(log, reader, scan, end != ScanStep::Done);

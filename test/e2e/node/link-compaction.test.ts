@@ -86,13 +86,15 @@ test('a response cannot be read again once the files that it began with are dele
   await expect.poll(async () => (await reread(before))?.length, { timeout: 10_000, interval: 10 }).toBeUndefined();
 });
 
-test('every read says below which offset compaction has removed tombstones, also if it finds no batches', async () => {
+test('every read says how far compaction has replaced records and removed tombstones, also if it finds no batches', async () => {
   const { compact, untilDue, read, readInPlace } = await dirtyLog(0, 4);
-  const purged = async () =>
-    [await read(0), await readInPlace(0), await read(count)].map((result) => result.ok && result.value.purgedBelow);
+  const all = async (field: 'replacedBelow' | 'purgedBelow') =>
+    [await read(0), await readInPlace(0), await read(count)].map((result) => result.ok && result.value[field]);
+  expect(await all('replacedBelow')).toEqual([0, 0, 0]);
   compact();
-  expect(await purged()).toEqual([0, 0, 0]);
+  expect(await all('replacedBelow')).toEqual(Array(3).fill(count));
+  expect(await all('purgedBelow')).toEqual([0, 0, 0]);
   await untilDue();
   compact();
-  expect(await purged()).toEqual([5, 5, 5]);
+  expect(await all('purgedBelow')).toEqual([5, 5, 5]);
 });

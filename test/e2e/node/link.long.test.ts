@@ -59,7 +59,7 @@ test('a batch is appended, acknowledged with its offsets and durability, and rea
   expect(bytes.subarray(21)).toEqual(Buffer.from(batch.subarray(21)));
   expect((await read(port, handles[1], 0)).result).toEqual({
     ok: true,
-    value: { logStart: 0, highWatermark: 0, lastStable: 0, purgedBelow: 0 },
+    value: { logStart: 0, highWatermark: 0, lastStable: 0, purgedBelow: 0, replacedBelow: 0 },
   });
 });
 
@@ -433,7 +433,9 @@ test.each([1, 7 << 20])('a batch of %i bytes is delivered only once it is commit
   const describe = () => request((done) => port.describe(handle, done));
   await expect.poll(describe).toMatchObject({ value: { highWatermark: 0, replication: { logEnd: 2, followers: [] } } });
   for (const from of [0, 2])
-    expect((await read(port, handle, from)).result).toEqual(ok({ logStart: 0, highWatermark: 0, lastStable: 0, purgedBelow: 0 }));
+    expect((await read(port, handle, from)).result).toEqual(
+      ok({ logStart: 0, highWatermark: 0, lastStable: 0, purgedBelow: 0, replacedBelow: 0 }),
+    );
   expect(tails).toEqual([]);
   setRole({ ...replicated, partitionEpoch: 2, isr: [1], minInSyncReplicas: 1 });
   expect(await held).toMatchObject({ ok: true, value: { base: 1 } });

@@ -6,6 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import { connect, text } from '@millrace/client';
 import { afterAll, expect, test } from 'vitest';
 import { residentKibOf } from '../../../bench/harness/meters/processes.js';
+import { eagerCleaner, eagerCompaction } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { logIn } from '../../support/security/web-clients.js';
@@ -143,3 +144,33 @@ test('tables whose clients do not read take bounded memory, and hold up no other
   for (const { socket } of stalled) socket.terminate();
   await client.close();
 });
+
+test.each([
+  ['in memory', []],
+  ['from the log', ['--latest-values-memory', '1024']],
+])(
+  'a table that loads %s has every key, while they are replaced and compacted all the time',
+  async (_, memory) => {
+    const node = await startNode(await newDirectory(), [...smallInternalTopics, ...eagerCleaner, ...memory]);
+    const client = await connect(node.gateway);
+    const producer = client.producer();
+    const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`);
+    for (let round = 0; round < 10; round++) {
+      const topic = `busy-${round}`;
+      const write = () => Promise.all(keys.map((key) => producer.send({ topic, key, value: randomBytes(1000).toString('hex') })));
+      await client.admin.createTopic(topic, { partitions: 4, configs: { ...eagerCompaction, 'segment.ms': '5' } });
+      await write();
+      const rewriting = (async () => {
+        for (let count = 0; count < 30; count++) await write();
+      })();
+      await setTimeout(10 * round);
+      const table = client.table(topic, asText);
+      await table.ready();
+      expect(table.size).toBe(keys.length);
+      await Promise.all([rewriting, table.close()]);
+    }
+    await client.destroy();
+    await node.kill('SIGTERM');
+  },
+  120_000,
+);

@@ -190,7 +190,7 @@ export class FilterHarness {
   readonly #fastPath: ManualFastPath;
   readonly #handle: number;
   readonly tables: Tables;
-  #purgedBelow = 0;
+  readonly #compaction = { purgedBelow: 0, replacedBelow: 0 };
   /** The end of the stand-in for the key index. */
   #indexEnd = 0;
   #scannedSize = 0;
@@ -211,8 +211,7 @@ export class FilterHarness {
     this.#handle = cluster.topics.get('t')?.partitions[0]?.handle ?? -1;
     const read = shard.read.bind(shard);
     shard.read = (...[handle, offset, sizeMax, done, ...rest]: Parameters<ShardPort['read']>) => {
-      const withPurge: typeof done = (result) =>
-        done(result.ok ? ok({ ...result.value, purgedBelow: this.#purgedBelow }) : result);
+      const withPurge: typeof done = (result) => done(result.ok ? ok({ ...result.value, ...this.#compaction }) : result);
       return read(handle, offset, Math.min(sizeMax, readSizeMax), withPurge, ...rest);
     };
     shard.select = (handle, query, done) => shard.describe(handle, () => done(ok(this.#select(query))));
@@ -291,22 +290,22 @@ export class FilterHarness {
     storeMarker(this.shard, this.#handle, producerId, isCommit);
   }
 
-  /**
-   * Removes every batch, apart from the last stable one, that has only replaced records and tombstones without older records.
-   * Records from `end` on stay, and replace none.
-   */
-  compact(end = Number.POSITIVE_INFINITY): void {
+  /** Removes every batch, apart from the last stable one, that has only replaced records and tombstones without older records. */
+  compact(): void {
     const { partition } = this;
+    const compaction = this.#compaction;
+    compaction.replacedBelow = partition.lastStable;
     const stable = [...this.records.values()].filter(
-      ({ offset, outcome }) => offset < Math.min(end, partition.lastStable) && outcome === 'committed',
+      ({ offset, outcome }) => offset < partition.lastStable && outcome === 'committed',
     );
     const hasOther = ({ key, offset }: ModelRecord, side: number) =>
       stable.some((other) => other.key === key && !other.isRemoved && Math.sign(other.offset - offset) === side);
     partition.batches = partition.batches.filter(({ base, next, transaction }) => {
       const records = stable.filter(({ offset }) => offset >= base && offset < next);
       const isObsolete = (record: ModelRecord) => hasOther(record, 1) || (record.isTombstone === true && !hasOther(record, -1));
-      if (transaction !== undefined || next >= partition.lastStable || next > end || !records.every(isObsolete)) return true;
-      for (const { isTombstone, offset } of records) if (isTombstone) this.#purgedBelow = Math.max(this.#purgedBelow, offset + 1);
+      if (transaction !== undefined || next >= partition.lastStable || !records.every(isObsolete)) return true;
+      for (const { isTombstone, offset } of records)
+        if (isTombstone) compaction.purgedBelow = Math.max(compaction.purgedBelow, offset + 1);
       for (const record of records) record.isRemoved = true;
       // A shard's tail has the batches as they were appended.
       partition.tailHasBatches &&= next <= partition.notifiedEnd;
@@ -333,7 +332,7 @@ export class FilterHarness {
 
   /** Returns as little as the key index may. native/src/key_index/tests.rs checks the real one. */
   #select({ keys, isLatest, isolation, from, until, sizeMax }: KeyQuery): KeyRead {
-    const read = { purgedBelow: this.#purgedBelow, isIsolated: false, indexStart: 0, indexEnd: this.#indexEnd, durationMs: 0 };
+    const read = { ...this.#compaction, isIsolated: false, indexStart: 0, indexEnd: this.#indexEnd, durationMs: 0 };
     const end = Math.min(until, this.#indexEnd);
     if (from >= end) return read;
     const stored = this.partition.batches.flatMap(({ bytes }) => {

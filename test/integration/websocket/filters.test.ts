@@ -83,8 +83,7 @@ async function take(harness: FilterHarness, tables: TableClient[], step: Step): 
   else if ('respond' in step) harness.shard.runOne(step.respond);
   else if ('passMs' in step) harness.clock.advance(step.passMs);
   else if (step.action === 'turn') harness.takeTurn();
-  // A record that compaction uses within moments of its write is a known limit (docs/internals/tables.md).
-  else if (step.action === 'compact') harness.compact(Math.min(...tables.map(({ awaitedEnd }) => awaitedEnd)));
+  else if (step.action === 'compact') harness.compact();
   else if (step.action === 'index') harness.extendIndex();
   else await harness.settle();
 }

@@ -32,7 +32,17 @@ function newNode() {
   const select: ShardPort['select'] = (_, { sender = '', isLatest }, done) => {
     inFlight.push(() => {
       steps.push(sender.split('\n').at(-1) ?? '');
-      done(ok({ isUnfinished: isLatest, isIsolated: false, purgedBelow: 0, indexStart: 0, indexEnd: 1, durationMs: stepMs }));
+      done(
+        ok({
+          isUnfinished: isLatest,
+          isIsolated: false,
+          purgedBelow: 0,
+          replacedBelow: 0,
+          indexStart: 0,
+          indexEnd: 1,
+          durationMs: stepMs,
+        }),
+      );
     });
     return 'accepted';
   };

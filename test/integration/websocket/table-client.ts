@@ -54,10 +54,6 @@ export class TableClient implements SocketWriter {
     );
   }
 
-  get awaitedEnd(): number {
-    return this.#awaitedEnd ?? Number.POSITIVE_INFINITY;
-  }
-
   addCredit(size: number): void {
     this.subscriptions.addCredit(7, size);
   }

@@ -99,17 +99,25 @@ test.each(memorySizes)(
   },
 );
 
-test.each(memorySizes)(
-  'a table is not ready without a key that is replaced and compacted away during its load (%i)',
-  async (size) => {
+test.each(memorySizes.flatMap((size) => [0, 600].map((readMs) => [size, readMs] as const)))(
+  'a table is not ready without a key that is replaced and compacted away during its load (%i, a read takes %i ms)',
+  async (size, readMs) => {
     const harness = new FilterHarness({ readSizeMax: 1, latestValuesSizeMax: size });
     for (const key of ['a', 'b', 'k', 'c']) harness.write([{ key }]);
     let continueRead: () => void = expect.unreachable;
-    harness.replaceBeforeRead(2, 'k', () => new Promise((resolve) => (continueRead = resolve)));
+    // Only a barrier can tell the view about the new records before the read returns.
+    let notifications: typeof harness.shard.pending = [];
+    harness.replaceBeforeRead(2, 'k', () => {
+      notifications = harness.shard.pending.splice(0);
+      return new Promise((resolve) => (continueRead = resolve));
+    });
     const table = new TableClient(harness);
-    await passTime(harness, 600);
+    await harness.settle();
+    await passTime(harness, readMs);
     continueRead();
-    await passTime(harness, 600);
+    await harness.settle();
+    harness.shard.pending.push(...notifications);
+    await passTime(harness, 1200);
     table.expectComplete();
   },
 );

@@ -89,6 +89,7 @@ const readHeader = typed<ReadHeader>({
   aborted: optional(array(typed({ producerId: count, firstOffset: offset }))),
   isCommitted: optional(boolean),
   purgedBelow: optional(count),
+  replacedBelow: optional(count),
 });
 const description = typed<PartitionDescription>({
   ...offsets,
@@ -125,6 +126,7 @@ const keyQuery = typed<KeyQuery>({
 const keyReadHeader = object({
   batches: batchRange,
   purgedBelow: count,
+  replacedBelow: count,
   isIsolated: boolean,
   isUnfinished: optional(boolean),
   indexStart: count,

@@ -339,7 +339,8 @@ function batchesOf({ batches }: Pick<ReadHeader, 'batches'>, bytes: Uint8Array):
 
 function withBatches(header: ReadHeader, bytes: Uint8Array): ReadResult {
   const batches = batchesOf(header, bytes);
-  return { ...offsetsOf(header), batches, aborted: batches && header.aborted, purgedBelow: header.purgedBelow };
+  const { purgedBelow, replacedBelow } = header;
+  return { ...offsetsOf(header), batches, aborted: batches && header.aborted, purgedBelow, replacedBelow };
 }
 
 function tailOf(header: ReadHeader, bytes: Uint8Array): Tail {

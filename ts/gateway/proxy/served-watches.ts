@@ -109,7 +109,8 @@ export class ServedWatches {
 export function readHeaderOf(read: ReadResult & Pick<Tail, 'isCommitted'>): ReadHeader {
   const { batches, aborted, isCommitted } = read;
   const purgedBelow = read.purgedBelow || undefined;
-  if (batches === undefined) return { ...offsetsOf(read), purgedBelow };
+  const replacedBelow = read.replacedBelow || undefined;
+  if (batches === undefined) return { ...offsetsOf(read), purgedBelow, replacedBelow };
   const { base, next, leaderEpoch } = batches;
-  return { ...offsetsOf(read), batches: { base, next, leaderEpoch }, aborted, isCommitted, purgedBelow };
+  return { ...offsetsOf(read), batches: { base, next, leaderEpoch }, aborted, isCommitted, purgedBelow, replacedBelow };
 }

@@ -125,8 +125,8 @@ export class Scanner {
 
   /** Copies batches out of the shard's memory. Returns `undefined` if too many copies exist. */
   #tryCopy(read: ReadResult): Result<ChunkRead, Failure> | undefined {
-    const { batches, logStart, highWatermark, lastStable, purgedBelow } = read;
-    if (batches === undefined) return ok({ logStart, highWatermark, lastStable, purgedBelow, chunk: undefined });
+    const { batches, logStart, highWatermark, lastStable, purgedBelow, replacedBelow } = read;
+    if (batches === undefined) return ok({ logStart, highWatermark, lastStable, purgedBelow, replacedBelow, chunk: undefined });
     const stored = Buffer.concat(batches.parts);
     const visible = withoutAborted({ ...read, batches: { ...batches, parts: [stored] } });
     if (!visible.ok) return visible;
@@ -139,7 +139,7 @@ export class Scanner {
       bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
       release: () => this.#chunks.release(batches.size),
     };
-    return ok({ logStart, highWatermark, lastStable, purgedBelow, chunk });
+    return ok({ logStart, highWatermark, lastStable, purgedBelow, replacedBelow, chunk });
   }
 
   /** Makes the reads that a native scan asks for, and runs its steps, while `isWanted`. */
@@ -161,10 +161,10 @@ export class Scanner {
     if (!selected.ok) return { kind: 'failed', failure: selected.error };
     if (selected.value?.isUnfinished === true) return { kind: 'unfinished' };
     if (!isWanted()) return { kind: 'cancelled' };
-    const { batches, purgedBelow = 0, isIsolated, indexEnd = 0 } = selected.value ?? {};
+    const { batches, purgedBelow = 0, replacedBelow = 0, isIsolated, indexEnd = 0 } = selected.value ?? {};
     if (batches === undefined) return yield* this.#runOnLog(scan, step.from, isIsolated ? 1 : readSize, source, isWanted);
     if (source.accepts?.(step.from, purgedBelow) === false) return { kind: 'rejected' };
-    scan.onRead(step.from, batches, purgedBelow);
+    scan.onRead(step.from, batches, purgedBelow, replacedBelow);
     const next = yield* this.#runOn(scan, { base: batches.base, bytes: batches.parts[0] ?? noBytes }, isWanted);
     if (next.kind !== 'read') return next;
     if (next.from >= indexEnd) return yield* this.#runOnLog(scan, next.from, readSize, source, isWanted);
@@ -181,12 +181,12 @@ export class Scanner {
   ): Steps<ScanEnd | ReadStep> {
     const read = yield* this.read(source.routed, from, sizeMax, source.isolation);
     if (!read.ok) return { kind: 'failed', failure: read.error };
-    const { chunk, purgedBelow = 0, ...offsets } = read.value;
+    const { chunk, purgedBelow = 0, replacedBelow = 0, ...offsets } = read.value;
     try {
       if (!isWanted()) return { kind: 'cancelled' };
       if (offsets.logStart <= from && source.accepts?.(from, purgedBelow) === false) return { kind: 'rejected' };
       if (chunk === undefined || offsets.logStart > from) return { kind: 'no-batches', from, offsets };
-      scan.onRead(from, chunk, purgedBelow);
+      scan.onRead(from, chunk, purgedBelow, replacedBelow);
       return yield* this.#runOn(scan, chunk, isWanted);
     } finally {
       chunk?.release();

@@ -705,7 +705,7 @@ export interface BindingRingWriter {
 export interface BindingScan {
   /** Returns `None` for a pause. `decompressed` matters only after the step that asked for it. */
   step(batches: Uint8Array, decompressed: Uint8Array): ScanStep | null
-  onRead(from: number, range: BatchRange, purgedBelow: number): void
+  onRead(from: number, range: BatchRange, purgedBelow: number, replacedBelow: number): void
   finish(): CaughtUp
   /** Frees the scan's memory without waiting for the garbage collector. */
   close(): void
@@ -852,7 +852,7 @@ export interface BindingStore {
   takeEvents(words: BorrowedArray): void
   /**
    * Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark, the
-   * last stable offset and `purged_below`, followed by the result. The return value is:
+   * last stable offset, `purged_below` and `replaced_below`, followed by the result. The return value is:
    *
    * - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
    * - 0: no records yet
@@ -1332,6 +1332,7 @@ export interface KeyRead {
   readonly range?: BatchRange
   readonly bytes?: Uint8Array
   readonly purgedBelow: number
+  readonly replacedBelow: number
   readonly isIsolated: boolean
   readonly isUnfinished: boolean
   readonly indexStart: number

@@ -53,10 +53,15 @@ impl Barriers {
         (self.confirmed.number > 0).then(|| now_ms.saturating_sub(self.confirmed.started_ms))
     }
 
-    /// Returns the number of the next barrier. One that has begun could miss a write.
+    /// The number of the next barrier. One that has begun could miss a write.
+    pub fn next_number(&self) -> u64 {
+        self.started.number + 1
+    }
+
+    /// Asks for the next barrier now, and returns its number.
     pub fn want(&mut self) -> u64 {
         self.is_wanted = true;
-        self.started.number + 1
+        self.next_number()
     }
 
     pub fn take_wanted(&mut self) -> bool {

@@ -103,8 +103,8 @@ struct Backfill {
     unread: Unread,
     until: Mark,
     started_ms: u64,
-    /// Whether this is the first pass of a load.
-    is_load: bool,
+    /// Compaction has used records after `until`, so the reads may have missed the keys of those.
+    is_overtaken: bool,
     /// The client knows the log starts up to this change.
     trimmed_at: Sequence,
     /// What TypeScript has read for the next page.
@@ -148,6 +148,8 @@ pub struct Table {
     position: Mark,
     /// The table must reach this change before it has loaded, or is synced.
     goal: Sequence,
+    /// Set after compaction has overtaken a backfill: this barrier has the missing records, and will be the goal.
+    goal_barrier: Option<u64>,
     /// The table is not live before this change. The earlier ones may be of any age, because the view was stale or this thread stalled.
     live_from: Sequence,
     /// The client may have rows of this change, which is later than `position` after a scan.
@@ -184,6 +186,7 @@ impl Table {
             state: State::Opening(checkpoint.into()),
             position: Mark::default(),
             goal: Sequence::default(),
+            goal_barrier: None,
             live_from: Sequence::default(),
             newest_sent: Sequence::default(),
             barrier: u64::MAX,
@@ -215,7 +218,7 @@ impl Table {
     }
 
     pub fn awaits_barrier(&self) -> bool {
-        self.sync == Sync::AwaitsBarrier || matches!(self.state, State::Opening(_))
+        self.sync == Sync::AwaitsBarrier || self.goal_barrier.is_some() || matches!(self.state, State::Opening(_))
     }
 
     pub fn is_loading(&self) -> bool {
@@ -233,7 +236,9 @@ impl Table {
     }
 
     fn has_reached_goal(&self) -> bool {
-        matches!(self.state, State::Following { is_chasing: false }) && self.position.sequence >= self.goal
+        matches!(self.state, State::Following { is_chasing: false })
+            && self.position.sequence >= self.goal
+            && self.goal_barrier.is_none()
     }
 
     /// Called for an idle table, when nothing that it has selected has changed up to `mark`.
@@ -263,6 +268,13 @@ impl Table {
             self.sync = Sync::AwaitsRows;
             self.goal = self.goal.max(barriers.confirmed().sequence);
         }
+        if let Some(number) = self.goal_barrier.filter(|_| self.held.is_none()) {
+            if barriers.reached().number < number {
+                return Need::Barrier;
+            }
+            self.is_provisional |= barriers.confirmed().number < number;
+            (self.goal, self.goal_barrier) = (barriers.reached().sequence, None);
+        }
         if self.held.is_none() && self.is_settled(due) {
             return Need::Nothing;
         }
@@ -270,10 +282,11 @@ impl Table {
             self.behind_since_ms.get_or_insert(now_ms);
             self.choose_source(view, now_ms);
         }
-        if let State::Backfilling(backfill) = &self.state {
+        if let State::Backfilling(backfill) = &mut self.state {
             if backfill.unread.is_empty() {
-                // Compaction may have removed an unread record in favor of one that was written during the load.
-                self.goal = if backfill.is_load { view.head().sequence } else { self.goal };
+                if std::mem::take(&mut backfill.is_overtaken) {
+                    self.goal_barrier = Some(barriers.next_number());
+                }
                 self.end_read();
             }
         }
@@ -308,7 +321,7 @@ impl Table {
         if since < forgotten && view.is_complete() {
             self.load(view, None, now_ms);
         } else if since < forgotten {
-            self.backfill(view, Some(Arc::clone(&self.position.offsets)), view.exact_head(), false, now_ms);
+            self.backfill(view, Some(Arc::clone(&self.position.offsets)), view.exact_head(), now_ms);
         } else if has_chased_long || changes_count > self.extent.count as u64 {
             self.scan(Wanted::ChangedAfter(since), since);
         }
@@ -318,7 +331,7 @@ impl Table {
     fn load(&mut self, view: &View, from: Option<Offsets>, now_ms: u64) {
         let from = from.filter(|offsets| self.selection.last == 0 && (!view.is_complete() || view.has_changes_from(offsets)));
         self.version = view.version();
-        self.goal = view.barriers.reached().sequence;
+        (self.goal, self.goal_barrier) = (view.barriers.reached().sequence, None);
         self.is_loading = true;
         self.held = None;
         self.ranked = None;
@@ -329,7 +342,7 @@ impl Table {
         self.extent = Extent { count: 0, size: if from.is_some() { CHECKPOINT_SIZE_MIN } else { 0 } };
         match from {
             _ if self.selection.last > 0 => self.state = State::Ranking(None),
-            _ if !view.is_complete() => self.backfill(view, from, view.exact_head(), true, now_ms),
+            _ if !view.is_complete() => self.backfill(view, from, view.exact_head(), now_ms),
             Some(offsets) => self.scan(Wanted::WrittenFrom(offsets), view.rows().forgotten()),
             None => self.scan(Wanted::Values, Sequence(u64::MAX)),
         }
@@ -355,7 +368,7 @@ impl Table {
                 Scan { wanted: Wanted::Values, place: Place::default(), forgotten_max: Sequence(u64::MAX), oldest, visited };
             self.state = State::Scanning(Box::new(scan));
         } else {
-            self.backfill(view, None, ranking.mark.clone(), true, now_ms);
+            self.backfill(view, None, ranking.mark.clone(), now_ms);
         }
         Some(cost)
     }
@@ -365,14 +378,14 @@ impl Table {
         self.state = State::Scanning(Box::new(scan));
     }
 
-    fn backfill(&mut self, view: &View, from: Option<Offsets>, until: Mark, is_load: bool, started_ms: u64) {
+    fn backfill(&mut self, view: &View, from: Option<Offsets>, until: Mark, started_ms: u64) {
         let mut body = Vec::new();
         if from.is_some() {
             view.write_log_starts((!self.is_loading).then_some(self.position.sequence), &mut body);
         }
         let unread = Unread::new(view, &from.unwrap_or_default(), &until.offsets);
-        self.state =
-            State::Backfilling(Box::new(Backfill { unread, trimmed_at: until.sequence, until, started_ms, is_load, body }));
+        let backfill = Backfill { unread, trimmed_at: until.sequence, until, started_ms, is_overtaken: false, body };
+        self.state = State::Backfilling(Box::new(backfill));
     }
 
     // TypeScript reads for a backfill, and its result becomes the next page.
@@ -397,6 +410,7 @@ impl Table {
             ranking.borrow_mut().add_records(partition, latest);
         }
         let State::Backfilling(backfill) = &mut self.state else { return 0 };
+        backfill.is_overtaken |= latest.replaced_below > offset_in(&backfill.until.offsets, partition);
         let old_size = backfill.body.len();
         latest.records().for_each(|(key, record)| backfill.body.extend_from_slice(&row_of(partition, key, &record)));
         let size = backfill.body.len() - old_size;

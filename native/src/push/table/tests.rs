@@ -392,7 +392,16 @@ fn run_scan(scan: &mut Scan, logs: &Logs, partition: u32) -> Option<Offset> {
             ScanStep::Read(range) => {
                 let read = logs.batch_at(partition, range.start);
                 batches = read.to_vec();
-                scan.on_read(range.start, Chunk { base: read.base, next: read.next, leader_epoch: 1, purged_below: Offset(0) });
+                scan.on_read(
+                    range.start,
+                    Chunk {
+                        base: read.base,
+                        next: read.next,
+                        leader_epoch: 1,
+                        purged_below: Offset(0),
+                        replaced_below: Offset(0),
+                    },
+                );
             }
             end => return (end == ScanStep::Done).then_some(skipped_to).expect("the scan ends well"),
         }

@@ -33,7 +33,7 @@ const INLINE_DROP_SIZE_MAX: usize = 1 << 20;
 struct Partition {
     /// The view has applied every record below this offset.
     next: Offset,
-    /// The key index leaves out a record that is replaced below this offset, so a key may be missing until `next` gets there.
+    /// The key index and compaction leave out a record that is replaced below this offset. Its key may be missing until then.
     scanned_until: Offset,
     /// Set if the view ignores the partition's history. The next barrier then sets `next`.
     skips_to_end: bool,
@@ -344,9 +344,6 @@ impl View {
             if std::mem::take(&mut state.skips_to_end) {
                 state.next = state.next.max(last_stable);
                 state.scanned_until = state.next;
-            } else if state.next < state.scanned_until && self.barriers.reached().number == 0 {
-                // During a long load, compaction may remove an unread record in favor of one that was written meanwhile.
-                state.scanned_until = state.scanned_until.max(last_stable);
             }
             unreached.extend((state.settled() < Some(last_stable)).then_some((partition, last_stable)));
         }

@@ -46,6 +46,8 @@ pub struct Replacement {
 pub struct CleaningResult {
     /// The first dirty offset of the next pass. No aborted record remains below it.
     pub cleaned_to: Offset,
+    /// The pass has used the records below this offset to remove older ones. It is above `cleaned_to` if the pass ended early.
+    pub surveyed_to: Offset,
     /// In ascending order. Segments that did not change are left out.
     pub replacements: Vec<Replacement>,
     /// The offset after the last tombstone or marker that this pass removed, or 0.
@@ -75,6 +77,8 @@ pub struct Compaction {
     pub replaced: Vec<ReplacedSegment>,
     /// Files of older generations have been deleted.
     pub(super) oldest_whole: Generation,
+    /// The highest `CleaningResult::surveyed_to` since the log was opened.
+    pub(super) surveyed_to: Offset,
 }
 
 impl Compaction {

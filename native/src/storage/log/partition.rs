@@ -181,6 +181,12 @@ impl Partition {
         self.producers().transactions.last_stable(self.high_watermark()).max(self.log_start())
     }
 
+    /// Compaction may have removed a record because one below this offset replaces it.
+    #[must_use]
+    pub fn replaced_below(&self) -> Offset {
+        self.compaction().surveyed_to.max(self.compaction().progress.cleaned_to).min(self.last_stable())
+    }
+
     /// Whether a committed reader may take the batches in this range without a list of aborted transactions.
     #[must_use]
     pub fn is_committed(&self, from: Offset, until: Offset) -> bool {

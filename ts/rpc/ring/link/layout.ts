@@ -108,9 +108,9 @@ export const appendedFlag = { buffered: 1, duplicate: 2 } as const;
 
 /**
  * The read header: log start offset, high watermark, last stable offset, base offset, next offset, leader epoch, 1 if a
- * notification's batches are committed, the log's generation, `purgedBelow`, and slice count or byte count.
+ * notification's batches are committed, the log's generation, `purgedBelow`, `replacedBelow`, and slice count or byte count.
  */
-export const readWords = 10;
+export const readWords = 11;
 /** Ring, high half of the position, low half, byte offset in the ring's data area, size. */
 export const sliceWords = 5;
 /** Lease, file, position. */

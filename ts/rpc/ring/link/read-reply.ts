@@ -29,7 +29,8 @@ const baseWord = 3;
 const isCommittedWord = 6;
 const generationWord = 7;
 const purgedBelowWord = 8;
-const countWord = 9;
+const replacedBelowWord = 9;
+const countWord = 10;
 
 /** Decodes the three words with which a read header, a description and the reply to a watch begin. */
 export function offsetsAt({ word }: ReplySlot, words: Float64Array): PartitionOffsets {
@@ -95,8 +96,18 @@ export function decodeHeldRead(slot: ReplySlot, words: Float64Array, release: ()
   const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
   const { bytes, aborted } = slot;
   const purgedBelow = words[slot.word + purgedBelowWord];
-  if (bytes === undefined || bytes.length === 0) return { logStart, highWatermark, lastStable, purgedBelow, batches: undefined };
-  return { logStart, highWatermark, lastStable, purgedBelow, batches: { ...batchesOf(slot, words, [bytes]), release }, aborted };
+  const replacedBelow = words[slot.word + replacedBelowWord];
+  if (bytes === undefined || bytes.length === 0)
+    return { logStart, highWatermark, lastStable, purgedBelow, replacedBelow, batches: undefined };
+  return {
+    logStart,
+    highWatermark,
+    lastStable,
+    purgedBelow,
+    replacedBelow,
+    batches: { ...batchesOf(slot, words, [bytes]), release },
+    aborted,
+  };
 }
 
 /** Decodes a read reply that holds a file region. */
@@ -107,6 +118,7 @@ export function decodeFileRegionReply({ word }: ReplySlot, words: Float64Array) 
     highWatermark: offsetOf(at(1)),
     lastStable: offsetOf(at(2)),
     purgedBelow: at(purgedBelowWord),
+    replacedBelow: at(replacedBelowWord),
     batches: {
       base: offsetOf(at(baseWord)),
       next: offsetOf(at(baseWord + 1)),
@@ -129,14 +141,15 @@ export function completeRead(
 ): boolean {
   const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
   const purgedBelow = words[slot.word + purgedBelowWord];
+  const replacedBelow = words[slot.word + replacedBelowWord];
   if (countOf(slot, words) === 0) {
-    done(ok({ logStart, highWatermark, lastStable, purgedBelow, batches: undefined }));
+    done(ok({ logStart, highWatermark, lastStable, purgedBelow, replacedBelow, batches: undefined }));
     return true;
   }
   const batches =
     slot.kind === replyKind.bytes ? batchesOf(slot, words, [bytesOf(slot, words, data)]) : hotBatches(hot, slot, words);
   if (batches === undefined) return false;
-  done(ok({ logStart, highWatermark, lastStable, purgedBelow, batches, aborted: slot.aborted }));
+  done(ok({ logStart, highWatermark, lastStable, purgedBelow, replacedBelow, batches, aborted: slot.aborted }));
   freeBuffer(slot.bytes);
   return true;
 }

@@ -46,8 +46,9 @@ export interface ReadHead {
   readonly isCommitted?: boolean;
   /** See `Batches.generation`. */
   readonly generation?: number;
-  /** See `ReadResult.purgedBelow`. */
+  /** See `ReadResult` for these two. */
   readonly purgedBelow?: number | undefined;
+  readonly replacedBelow?: number | undefined;
 }
 
 export interface AppendedReply {
@@ -340,7 +341,8 @@ function putHead(words: Float64Array, at: number, head: ReadHead, count: number)
   words[at + 6] = head.isCommitted === true ? 1 : 0;
   words[at + 7] = head.generation ?? 0;
   words[at + 8] = head.purgedBelow ?? 0;
-  words[at + 9] = count;
+  words[at + 9] = head.replacedBelow ?? 0;
+  words[at + 10] = count;
 }
 
 /** The reply's size in words. */

@@ -537,6 +537,7 @@ impl LocalLog {
         self.hot.retain_within(rewritten_to, Offset::MAX);
         self.recovery.forget_boundary_below(rewritten_to);
         self.producers.transactions.aborted.forget_below(result.cleaned_to);
+        self.compaction.surveyed_to = self.compaction.surveyed_to.max(result.surveyed_to);
         let progress = &mut self.compaction.progress;
         progress.generation = generation;
         progress.cleaned_to = progress.cleaned_to.max(result.cleaned_to);
