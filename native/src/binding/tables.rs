@@ -33,6 +33,8 @@ pub struct BindingBackfillRange {
 pub struct BindingLatestProgress {
     pub next: i64,
     pub scanned_size: i64,
+    /// See `ReadResult` in ts/model/ports.ts.
+    pub replaced_below: i64,
 }
 
 #[napi(object, js_name = "LatestRecord")]
@@ -185,6 +187,7 @@ impl BindingScan {
         self.with(|scan| BindingLatestProgress {
             next: scan.latest().next().signed(),
             scanned_size: scan.latest().scanned_size() as i64,
+            replaced_below: scan.latest().replaced_below.signed(),
         })
     }
 

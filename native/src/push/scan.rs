@@ -131,7 +131,7 @@ pub struct Latest {
     size: usize,
     size_max: usize,
     /// The highest `Chunk::replaced_below` of its reads.
-    pub(super) replaced_below: Offset,
+    pub replaced_below: Offset,
 }
 
 impl Latest {

@@ -149,7 +149,7 @@ test.each([
   ['in memory', []],
   ['from the log', ['--latest-values-memory', '1024']],
 ])(
-  'a table that loads %s has every key, while they are replaced and compacted all the time',
+  'a table that loads %s and `get` find every key, while the keys are replaced and compacted all the time',
   async (_, memory) => {
     const node = await startNode(await newDirectory(), [...smallInternalTopics, ...eagerCleaner, ...memory]);
     const client = await connect(node.gateway);
@@ -160,13 +160,18 @@ test.each([
       const write = () => Promise.all(keys.map((key) => producer.send({ topic, key, value: randomBytes(1000).toString('hex') })));
       await client.admin.createTopic(topic, { partitions: 4, configs: { ...eagerCompaction, 'segment.ms': '5' } });
       await write();
+      let isRewriting = true;
       const rewriting = (async () => {
         for (let count = 0; count < 30; count++) await write();
+        isRewriting = false;
       })();
       await setTimeout(10 * round);
       const table = client.table(topic, asText);
       await table.ready();
       expect(table.size).toBe(keys.length);
+      expect(await client.get(topic, 'absent')).toBeUndefined();
+      while (isRewriting)
+        expect(await Promise.all(keys.slice(0, 50).map((key) => client.get(topic, key)))).not.toContain(undefined);
       await Promise.all([rewriting, table.close()]);
     }
     await client.destroy();

@@ -36,6 +36,15 @@ test('a lookup finds a key whose record is replaced and compacted away while it 
   expect(await found).toMatchObject({ value: { record: { partition: 0 } } });
 });
 
+test('a lookup does not return an old record, if the latest one is replaced and compacted away while it runs', async () => {
+  const harness = new FilterHarness({ readSizeMax: 1, isCompacted: true });
+  for (const key of ['k', 'k', 'b']) harness.write([{ key }]);
+  harness.replaceBeforeRead(1, 'k', async () => undefined);
+  const found = lookUp(harness);
+  await harness.settle();
+  expect(await found).toMatchObject({ value: { record: { offset: 3 } } });
+});
+
 /** Writes a large value, and then as many other batches as one catch-up reads. */
 function writeOnePush(harness: FilterHarness): void {
   harness.write([{ key: 'k', size: 5000 }]);

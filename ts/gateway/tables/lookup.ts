@@ -16,7 +16,7 @@ import { Flow, type SocketWriter } from '../subscriptions/backpressure.js';
 import { nativeSelection, newSelection, type Selection } from '../subscriptions/selection.js';
 import type { Steps } from '../subscriptions/steps.js';
 import { isTemporary, type LatestEnd, type LatestReads, PartitionPass } from './latest-reads.js';
-import { TopicRead, type TopicRequest, timedOut, timeoutMs } from './topic-read.js';
+import { TopicRead, type TopicRequest, timedOut } from './topic-read.js';
 
 interface PartitionRecord extends LatestRecord {
   readonly partition: number;
@@ -61,11 +61,6 @@ export function lookUpKey(reads: LatestReads, request: LookupRequest, done: Done
   TopicRead.start(reads, request, checkReadable(access, topic, key, writeId), (read) => new Lookup(read, request).run(), done);
 }
 
-/** Whether compaction may remove a key's record, during a lookup, in favor of one that was written after the ends were found. */
-function mayCompactSoon({ compactionLagMs = Number.POSITIVE_INFINITY, isLogAppendTime, rules }: TopicRoute): boolean {
-  return rules.needsKeys && !(isLogAppendTime && compactionLagMs > 2 * timeoutMs);
-}
-
 const nothing = () => undefined;
 const noSocket: SocketWriter = {
   canSendFile: false,
@@ -96,6 +91,8 @@ class Lookup {
   /** The newest record of the partitions that have been read, and the last one so far of the partition that is being read. */
   #newest: PartitionRecord | undefined;
   #last: PartitionRecord | undefined;
+  /** Whether compaction has used records beyond the ends, and so may have removed the key's latest one before that was read. */
+  #isOvertaken = false;
   #pass = new PartitionPass(-1, 0);
   #next = 0;
   #from: number;
@@ -110,7 +107,9 @@ class Lookup {
   *run(): Steps<Result<KeyState, Failure>> {
     const { flow, skipsValue } = this.#request;
     let ends = yield* this.#readToEnds(undefined);
-    if (ends.ok && this.#newest === undefined && mayCompactSoon(ends.value.topic)) ends = yield* this.#readToEnds(ends.value);
+    // A record beyond the first ends was written during the lookup, so it is new enough.
+    const first = this.#newest;
+    while (ends.ok && this.#isOvertaken && this.#newest === first) ends = yield* this.#readToEnds(ends.value);
     if (!ends.ok) return ends;
     const { topic, offsets } = ends.value;
     const record = this.#newest;
@@ -130,6 +129,7 @@ class Lookup {
   *#readToEnds(earlier: TopicEnds | undefined): Steps<Result<TopicEnds, Failure>> {
     const partitionOf = ({ rules, partitions }: TopicRoute) =>
       rules.isStateTopic ? partitionOfKey(this.#request.key, partitions.length) : undefined;
+    this.#isOvertaken = false;
     const ends = yield* this.#read.findEnds({ partitionOf });
     if (!ends.ok) return ends;
     const { topic, first, offsets } = ends.value;
@@ -154,7 +154,7 @@ class Lookup {
   /** Returns false if the log must be read. A conditional write always reads it, because a view forgets tombstones. */
   #readView(ends: TopicEnds): boolean {
     const { key, skipsValue } = this.#request;
-    if (!ends.topic.rules.isStateTopic || mayCompactSoon(ends.topic) || skipsValue === true) return false;
+    if (!ends.topic.rules.isStateTopic || skipsValue === true) return false;
     const row = this.#read.reads.rowAt(ends, key);
     if (!row || row.isTooLarge) return row === null;
     const { partition, offset, value, headers } = row;
@@ -172,8 +172,8 @@ class Lookup {
       const end = this.#next < until ? yield* this.#scan(until) : 'done';
       if (end !== 'done' || this.#next < until) return end;
       // Adding partitions moves keys, and only timestamps can compare the records of different partitions.
-      if (this.#last !== undefined && this.#last.timestamp >= (this.#newest?.timestamp ?? Number.NEGATIVE_INFINITY))
-        this.#newest = this.#last;
+      const [last, newest] = [this.#last, this.#newest];
+      if (last && (!newest || last.partition === newest.partition || last.timestamp >= newest.timestamp)) this.#newest = last;
       if (2 * (index + 1) === offsets.length) return 'all-read';
       startPass(index + 1);
     }
@@ -188,7 +188,8 @@ class Lookup {
       const { keys, headers } = this.#selection.filter;
       const query = { topic, keys, needsHistory: headers.length > 0, pass, sizeMax: readSize, isWanted: this.#read.isWanted };
       const end = yield* this.#read.reads.run(scan, query);
-      const { next, scannedSize } = scan.progress();
+      const { next, scannedSize, replacedBelow } = scan.progress();
+      this.#isOvertaken ||= replacedBelow > until;
       const found = scan.found();
       flow.quota?.chargeSent(0, scannedSize);
       this.#next = end === 'missed-tombstones' ? pass.logStart : next;

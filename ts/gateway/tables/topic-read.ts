@@ -32,7 +32,7 @@ interface EndsWanted {
 }
 
 /** Below the 30 s after which the SDK gives up. The key index is built meanwhile, so a retry has less to scan. */
-export const timeoutMs = 25_000;
+const timeoutMs = 25_000;
 /** Fewer bytes are not counted against the memory for results. */
 const countedSizeMin = 4096;
 export const timedOut: Failure = {

@@ -1344,6 +1344,8 @@ export interface KeyRead {
 export interface LatestProgress {
   readonly next: number
   readonly scannedSize: number
+  /** See `ReadResult` in ts/model/ports.ts. */
+  readonly replacedBelow: number
 }
 
 export interface LatestRecord {

@@ -502,7 +502,8 @@ impl Table {
     pub fn head(&mut self, view: &View, has_body: bool, freshness: Freshness) -> Option<RowsHead> {
         let is_settled = self.has_reached_goal();
         let has_loaded = is_settled && std::mem::take(&mut self.is_loading);
-        let is_partial = self.is_loading || matches!(self.state, State::Backfilling(_));
+        let lacks_rows = self.goal_barrier.is_some() || (self.was_partial && self.position.sequence < self.goal);
+        let is_partial = self.is_loading || lacks_rows || matches!(self.state, State::Backfilling(_));
         let is_synced = is_settled && self.sync == Sync::AwaitsRows && !self.is_provisional;
         let is_live = self.is_live(freshness);
         if !(has_body || has_loaded || is_synced || is_live != self.was_live || (self.was_partial && !is_partial)) {

@@ -76,7 +76,11 @@ pub fn check_pass(
                     || (!is_control && (row.key.is_none() || is_aborted(header, aborted) || is_replaced))
             };
             let is_deleted = has_expired && if is_control { !has_records(before, header, before) } else { row.value.is_none() };
-            assert!(rows.contains(row) || is_obsolete(result.surveyed_to.0 as i64) || is_deleted, "record {} survives", row.offset);
+            assert!(
+                rows.contains(row) || is_obsolete(result.surveyed_to.0 as i64) || is_deleted,
+                "record {} survives",
+                row.offset
+            );
             if row.offset >= end || !(is_obsolete(end) || is_deleted) {
                 expected.push(row.clone());
             } else if !is_obsolete(end) {
