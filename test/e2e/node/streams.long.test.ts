@@ -1,11 +1,13 @@
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Application, ProcessingError, serdes, Topology, tumbling } from '@millrace/streams';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { runCommand } from '../../support/cli/command.js';
+import { eagerCompaction } from '../../support/compacted-topic.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { password } from '../../support/security/secured-node.js';
 import { patience, StreamsFixture, wordCount } from '../../support/streams.js';
@@ -176,6 +178,38 @@ test('joins see their inputs in timestamp order, and a global table is loaded fi
       { key: 'true new', value: 1 },
       { key: 'true old', value: count },
     ]);
+});
+
+test('a global table is not loaded without a key that is replaced and compacted away during its load', long, async () => {
+  const fixture = await StreamsFixture.create({ orders: 1, names: 1 });
+  const { client } = fixture;
+  await client.admin.alterTopicConfigs('names', eagerCompaction);
+  for (const key of ['k', 'other']) await fixture.send('names', [[key, '"old"']]);
+  await fixture.send('orders', [['k', '1']]);
+  const prototype = Object.getPrototypeOf(client) as typeof client;
+  const { fetch } = prototype;
+  const spy = vi.spyOn(prototype, 'fetch').mockImplementation(async function (this: typeof client, request) {
+    if (request.topic !== 'names') return fetch.call(this, request);
+    spy.mockRestore();
+    // The new record is too far away for one fetch.
+    for (const key of numbers(20)) await fixture.send('names', [[`large-${key}`, `"${randomBytes(300_000).toString('hex')}"`]]);
+    await fixture.send('names', [['k', '"new"']]);
+    const firstOffset = async () => {
+      await fixture.send('names', [['last', '""']]);
+      return [...(await client.fetch({ topic: 'names', partition: 0, offset: 0 })).records][0]?.offset;
+    };
+    await expect.poll(firstOffset, patience).toBe(1);
+    return fetch.call(this, request);
+  });
+  const topology = new Topology();
+  topology
+    .stream('orders')
+    .leftJoin(topology.globalTable('names'), (_, name) => `${name}`, { foreignKey: () => 'k' })
+    .groupBy((name) => name)
+    .count({ name: 'results' });
+  const application = await fixture.start(topology);
+  await expect.poll(() => sumOf(application, 'results'), patience).toBe(1);
+  expect(await application.query('results')).toMatchObject([{ key: 'new' }]);
 });
 
 test('a foreign-key join of topics with different partition counts follows changes on both sides', long, async () => {

@@ -61,7 +61,9 @@ export class Restorer {
   async catchUp(awaitsTransactions: boolean): Promise<void> {
     while (!this.#signal.aborted) {
       try {
-        this.isComplete = await this.#attempt(awaitsTransactions);
+        // During a long load, compaction may remove an unread record in favor of a new one. A second pass reads that.
+        const needsSecondPass = !this.isComplete && !awaitsTransactions;
+        this.isComplete = (await this.#attempt(awaitsTransactions)) && (!needsSecondPass || (await this.#attempt(false)));
         if (this.isComplete) return;
       } catch (error) {
         if (this.#signal.aborted) return;
