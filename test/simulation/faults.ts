@@ -157,7 +157,7 @@ async function cutPower({ drive, clients, random, forMs, say }: Target, nodes: r
 // Damage. Each begins soon after the cluster was healthy, and ends once the node has been repaired.
 
 /** Cuts the power of the victim or of all nodes, damages the victim's disk, and later does what the runbook tells an operator. */
-function damage(target: Target, apply: () => void, { needsScrub = false } = {}): Heal {
+function damage(target: Target, apply: () => void, { needsScrub = false, drives = [target.drive] } = {}): Heal {
   const { victim, others, random, forMs, say } = target;
   const cutsAll = random.chance(0.6);
   const restore = victim.cutPower();
@@ -165,13 +165,13 @@ function damage(target: Target, apply: () => void, { needsScrub = false } = {}):
   if (cutsAll) say('all nodes lose power');
   onDisk(victim.disk, apply);
   return async () => {
-    await staggered([() => repair(target, restore), ...restoreOthers], random.pick([0, forMs]), random)();
+    await staggered([() => repair(target, drives, restore), ...restoreOthers], random.pick([0, forMs]), random)();
     if (needsScrub) await scrub(target);
   };
 }
 
 /** Follows "A node that does not start" in docs/operating/repair.md. A node with several drives refuses only the damaged one. */
-async function repair({ victim, drive, admin, say, waitFor }: Target, restore: Heal): Promise<void> {
+async function repair({ victim, admin, say, waitFor }: Target, drives: readonly string[], restore: Heal): Promise<void> {
   let release = restore;
   const startsWith = async (options: SimulatedNode['nextOptions']) => {
     let isRefused = false;
@@ -195,7 +195,7 @@ async function repair({ victim, drive, admin, say, waitFor }: Target, restore: H
       : `${counts.offline} partitions are offline`;
   });
   say(`node ${victim.id} still refuses, and is given an empty directory`);
-  onDisk(victim.disk, () => rmSync(drive, { recursive: true }));
+  onDisk(victim.disk, () => drives.forEach((path) => void rmSync(path, { recursive: true, force: true })));
   release();
 }
 
@@ -410,7 +410,8 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
     const wiped = random.chance(0.5) ? [drive] : victim.directories;
     say(`${wiped} is emptied`);
     const wipe = () => wiped.forEach((path) => void rmSync(path, { recursive: true }));
-    return damage(target, wipe);
+    // A power cut can partly undo this, on any of the drives.
+    return damage(target, wipe, { drives: [...wiped] });
   },
   'flip-journal': (target) =>
     damage(target, () => {
