@@ -131,10 +131,9 @@ export class AssignmentHandler {
   }
 
   /** Called when a partition has arrived from another shard. */
-  adopted(handle: number, hosted: HostedPartition): HostResult {
+  adopted(state: PartitionState, hosted: HostedPartition): HostResult {
     const { topicId, partition, compaction } = hosted;
-    const state = this.#ports.store.partition(handle);
-    assert(state !== undefined, `partition ${handle} was just adopted`);
+    const { handle } = state;
     this.#ports.store.configureCompaction(handle, compaction);
     this.#add(state);
     this.#configure(hosted);

@@ -90,12 +90,14 @@ export class Handovers {
       if (adopted.ok) handle = adopted.value;
       return adopted.ok ? undefined : adopted.error;
     });
-    if (failure !== undefined) {
+    // When the node stops, the store finishes the adoption and is closed before this line runs.
+    const state = failure === undefined ? store.partition(handle) : undefined;
+    if (state === undefined) {
       this.#pending.delete(key);
-      return resultOf(failure);
+      return resultOf(failure ?? wentOffline);
     }
     this.#checkpoints.set(key, checkpoint);
-    return ok(assignments.adopted(handle, hosted));
+    return ok(assignments.adopted(state, hosted));
   }
 
   #request(start: (requestId: number) => StepFailure | undefined): Promise<StepFailure | undefined> {
