@@ -1,5 +1,6 @@
 // Tables on node 1 of five, while a partition that it has no replica of is offline, loses records or expires.
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, text } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
@@ -74,6 +75,8 @@ describe.each([
     const first = open();
     await first.table.ready();
     expect(first.table.size).toBe(100);
+    // A new record in the segment of the old ones would keep them from expiring.
+    await sleep(200);
     await client.admin.alterTopicConfigs('t', { 'retention.ms': '3600000' });
     await expect.poll(() => write(1, 'k', 'new').then(first.state), patience).toEqual({ status: 'live', rows: { k: 'new' } });
     await expect.poll(open().state, patience).toEqual(first.state());

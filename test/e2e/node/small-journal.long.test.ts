@@ -57,10 +57,14 @@ test('a journal grows to its configured size, rounded down to whole blocks', asy
   await client.admin.createTopic('large', { partitions: 1 });
   const producer = client.producer();
   const value = 'x'.repeat(900_000);
-  await Promise.all(Array.from({ length: 24 }, () => producer.send({ topic: 'large', value })));
+  // Only the journal of the partition's shard grows, and only while its checkpoints lag.
+  const sizeAfterBurst = async () => {
+    await Promise.all(Array.from({ length: 24 }, () => producer.send({ topic: 'large', value })));
+    return Math.max(...readdirSync(join(data, 'journal')).map((name) => statSync(join(data, 'journal', name)).size));
+  };
+  const configured = Math.floor(3_000_000 / 4096) * 4096;
+  await expect.poll(sizeAfterBurst, { timeout: 20_000 }).toBe(configured);
+  expect(await sizeAfterBurst()).toBe(configured);
   await client.close();
-  // Only the journal of the partition's shard grows.
-  const sizes = readdirSync(join(data, 'journal')).map((name) => statSync(join(data, 'journal', name)).size);
-  expect(Math.max(...sizes)).toBe(Math.floor(3_000_000 / 4096) * 4096);
   expect(await node.kill('SIGTERM')).toBe(0);
 });
