@@ -5,7 +5,7 @@
 //! a change after `mark`. The tables of an audience take turns to advance the same ranking.
 //!
 //! Fewer than `last` keys may turn out to have a value, because a tombstone can replace or hide one after lower ranks were dropped.
-//! The client then asks for more.
+//! Long keys also leave room for fewer. The client then asks for more.
 
 use super::pages::{visit_keys, Place, VISITS_MAX};
 use super::rows::{rank_of, Key};
@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 /// A table that uses an older ranking, or that wakes up further behind, would have too many changes to read.
 pub const CHANGES_MAX: u64 = 1024;
-/// A ranking whose keys are longer than this on average gives up, and its tables load the whole selection.
+/// Bounds a ranking's memory. If its keys are longer than this on average, it keeps fewer than `last`.
 const AVERAGE_KEY_SIZE_MAX: usize = 384;
 
 pub struct Ranking {
@@ -113,21 +113,17 @@ impl Ranking {
     }
 
     fn add(&mut self, key: &Key, rank: Rank) {
-        if rank < self.floor || self.found.is_some() {
+        if rank < self.floor {
             return;
         }
         self.remove(key, rank.partition);
         self.keys.insert(rank, Arc::clone(key));
         self.ranks.insert((Arc::clone(key), rank.partition), rank);
         self.keys_size += key.len();
-        if self.keys.len() > self.selection.last {
-            let (lowest, key) = self.keys.pop_first().expect("a key has just been added");
-            self.remove(&key, lowest.partition);
+        while self.keys.len() > self.selection.last || self.keys_size > self.selection.last * AVERAGE_KEY_SIZE_MAX {
+            let (&lowest, key) = self.keys.first_key_value().expect("an empty ranking is within its limits");
+            self.remove(&Arc::clone(key), lowest.partition);
             self.floor = Rank { offset: lowest.offset + 1, ..lowest };
-        }
-        if self.keys_size > self.selection.last * AVERAGE_KEY_SIZE_MAX {
-            (self.keys, self.ranks, self.floor) = Default::default();
-            self.found = Some(Arc::clone(&self.selection));
         }
     }
 
