@@ -9,7 +9,6 @@ import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
-import { KeyTurns } from '../../../ts/gateway/operations/key-turns.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import { RequestServers } from '../../../ts/gateway/operations/request-servers.js';
 import { Shares } from '../../../ts/gateway/operations/shares.js';
@@ -27,7 +26,7 @@ import { Connection, type Socket } from '../../../ts/gateway/websocket/connectio
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
 import { noServices } from '../../../ts/model/services.js';
 import { adminMessage } from '../../support/gateway/admin-message.js';
-import { quietAuthorization } from '../../support/gateway/authorization.js';
+import { quietAuthorization, quietTurns } from '../../support/gateway/authorization.js';
 import { keyReads } from '../../support/gateway/key-reads.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { quietLoginOperations } from '../../support/gateway/login.js';
@@ -154,7 +153,7 @@ class Harness implements Socket {
         nodeCommands,
         missing,
         produce,
-        turns: new KeyTurns(leaders, [], 0),
+        turns: quietTurns(leaders),
         fetch: this.fetch,
         groups,
         groupRouting,

@@ -28,7 +28,6 @@ import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
-import { KeyTurns } from '../../../ts/gateway/operations/key-turns.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { RequestServers } from '../../../ts/gateway/operations/request-servers.js';
@@ -50,7 +49,7 @@ import { noServices } from '../../../ts/model/services.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { watchDoorbell } from '../../../ts/native/wakeup.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
-import { quietAuthorization } from '../gateway/authorization.js';
+import { quietAuthorization, quietTurns } from '../gateway/authorization.js';
 import { keyReads } from '../gateway/key-reads.js';
 import { localLeaders, quietFollowerReads } from '../gateway/local-leaders.js';
 import { quietLoginOperations } from '../gateway/login.js';
@@ -209,7 +208,7 @@ export class KafkaHarness implements Peer {
       },
       ...quietLoginOperations(watch, commands, clock),
       missing,
-      turns: new KeyTurns(leaders, [], 0),
+      turns: quietTurns(leaders),
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
       groups,
       groupRouting,

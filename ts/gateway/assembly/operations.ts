@@ -68,13 +68,14 @@ export function createOperations(
   }
   const audit = auditWriter ?? ports.audit ?? noAuditLog;
   const { security } = cluster.view;
+  const quotaEnforcer = new QuotaEnforcer(
+    { ...settings.quotas, hasVisitors: settings.authorization !== undefined },
+    { security, clock, count: metrics.quotas },
+  );
   const operations: Operations = {
     ...createAuthorization(settings.authorization, { security, commands, audit, log, countDenied: metrics.denied }),
     quotas: new Quotas(security, commands, settings.quotas.defaults),
-    quotaEnforcer: new QuotaEnforcer(
-      { ...settings.quotas, hasVisitors: settings.authorization !== undefined },
-      { security, clock, count: metrics.quotas },
-    ),
+    quotaEnforcer,
     routing,
     leaders,
     followerReads,
@@ -84,7 +85,7 @@ export function createOperations(
     services,
     missing,
     produce,
-    turns: new KeyTurns(leaders, ports.shardHosts, gateway),
+    turns: new KeyTurns({ leaders, hosts: ports.shardHosts, gateway, quotaEnforcer, log }),
     fetch,
     groups,
     groupRouting,

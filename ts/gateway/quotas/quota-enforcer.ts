@@ -59,6 +59,8 @@ const visitorQuotas = [
   ['max_connections', 'maxConnections'],
 ] as const;
 const spareTimeShape = { perSecond: 250, burstMs: 10_000, debtMsMax: 0 };
+/** Milliseconds for which a visitor holds turns to update keys: 2 s at once, and a tenth of the time in the long run. */
+const turnTimeShape = { perSecond: 100, burstMs: 20_000, debtMsMax: 60_000 };
 /** Undelayed messages per second, for each percent of a visitor's `request_percentage`. */
 const messagesPerPercent = 100;
 /** A debt of one second, as Kafka allows, would be only 10 ms of a visitor's work. */
@@ -144,6 +146,12 @@ export class QuotaEnforcer {
     const perSecond = principal.visitor?.producerRecordRate ?? defaultVisitorLimits.producerRecordRate;
     const shape = { perSecond, burstMs: recordBurstMs, debtMsMax: recordBurstMs };
     return new TokenBucket(this.#buckets, `records of ${principal.name}\n${visitorNameOf(principal)}`, shape, this.#ports.clock);
+  }
+
+  /** Counts the time for which a visitor makes the other updates of a key wait. */
+  turnTimeOf(principal: Principal): TokenBucket {
+    const name = `turns of ${principal.name}\n${visitorNameOf(principal)}`;
+    return new TokenBucket(this.#buckets, name, turnTimeShape, this.#ports.clock);
   }
 
   /** A quota that an administrator has set is never exceeded. */

@@ -1,6 +1,5 @@
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { durabilityNameOf } from '@millrace/protocol/proto/enums';
-import { turnMsMax } from '../../operations/key-turns.js';
 import { type RequestQueue, runningQueue } from '../../requests/queue.js';
 import { findUpdatable, writeIfUnchanged } from '../../tables/conditional-write.js';
 import { lookUpKey } from '../../tables/lookup.js';
@@ -18,8 +17,7 @@ export const getRecord: MessageHandler<'getRecord'> = (context, requestId, body,
   const connection = runningQueue() as RequestQueue;
   const updated = turnMs === 0 ? undefined : findUpdatable(operations, access, topic, key);
   if (updated?.ok === false) return context.fail(requestId, updated.error);
-  const awaitTurn =
-    updated && ((start: () => void) => operations.turns.take(updated.value, key, connection, Math.min(turnMs, turnMsMax), start));
+  const awaitTurn = updated && ((start: () => void) => operations.turns.take(updated.value, key, connection, turnMs, start));
   lookUpKey(tables.reads, { topic, key, access, flow: subscriptions.flow, awaitTurn }, (result) => {
     const { partition, batch } = (result.ok && result.value.record?.isTombstone === false && result.value.record) || {};
     if (!result.ok || !context.canSend(batch?.length ?? 0)) {
