@@ -257,11 +257,17 @@ export interface VisitorRules extends Partial<KeySet> {
   readonly batchSizeMax: number;
   readonly recordSizeMax: number;
   readonly headersMax: number;
+  readonly authorHeaders: readonly (readonly [string, string])[];
+}
+
+export interface InvalidKey {
+  readonly index: number;
+  readonly violation: 'key-size' | 'partition';
 }
 
 /** Why a visitor's batch is not stored. */
 export interface VisitorRefusal {
-  readonly reason: 'compressed' | 'corrupt' | 'malformed' | 'too-large' | 'key' | 'headers' | 'partition';
+  readonly reason: 'compressed' | 'corrupt' | 'malformed' | 'too-large' | 'key' | 'key-size' | 'headers' | 'partition';
   readonly detail?: string;
   /** The record that breaks a rule, if it is not the batch as a whole. */
   readonly index?: number;
@@ -288,8 +294,8 @@ export interface RecordProcessor {
   ): Result<Uint8Array, VisitorRefusal>;
   /** Lists the records that break a rule. This search and those for schema IDs stop once they have more than `countMax` results. */
   findInvalid(batch: Uint8Array, rules: ProduceRules, nowMs: number, countMax: number): FoundRecords<InvalidRecord>;
-  /** Returns the index of the first record whose key belongs to another partition. */
-  findMisplaced(batch: Uint8Array, partition: number, partitionsCount: number): number | null;
+  /** Finds the first key that is too long for a state topic, or belongs to another partition. */
+  findInvalidKey(batch: Uint8Array, partition: number, partitionsCount: number): InvalidKey | null;
   /** Lists the first use of each schema ID, skipping null keys and values. */
   findSchemaUses(batch: Uint8Array, rule: SchemaIdRule, countMax: number): FoundRecords<SchemaUse>;
   /** Lists each record that has the same schema ID as one of `wanted`, once. */

@@ -19,7 +19,7 @@ export const recordWork: RecordProcessor = {
     return 'reason' in result ? failed(result) : ok(result);
   },
   findInvalid: (batch, rules, nowMs, countMax) => resultOf(loadAddon().findInvalidRecords(batch, rules, nowMs, countMax)),
-  findMisplaced: (...args) => loadAddon().findMisplacedRecord(...args),
+  findInvalidKey: (...args) => loadAddon().findInvalidKey(...args),
   findSchemaUses: (batch, { ofKeys, ofValues }, countMax) =>
     resultOf(loadAddon().findSchemaUses(batch, ofKeys, ofValues, countMax)),
   findWithSchemaIds: (batch, wanted, countMax) => resultOf(loadAddon().findRecordsWithSchemaIds(batch, wanted, countMax)),

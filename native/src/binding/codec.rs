@@ -137,7 +137,7 @@ pub struct InvalidRecord {
 #[napi(object, js_name = "VisitorRefusal")]
 #[derive(Default)]
 pub struct BindingRefusal {
-    #[napi(ts_type = "'compressed' | 'corrupt' | 'malformed' | 'too-large' | 'key' | 'headers' | 'partition'")]
+    #[napi(ts_type = "'compressed' | 'corrupt' | 'malformed' | 'too-large' | 'key' | 'key-size' | 'headers' | 'partition'")]
     pub reason: String,
     /// What is wrong with a corrupt or malformed batch.
     pub detail: Option<String>,
@@ -171,6 +171,7 @@ fn name_of(violation: Violation) -> &'static str {
         Violation::MissingKey => "missing-key",
         Violation::TimestampOutOfRange => "timestamp",
         Violation::KeyNotAllowed => "key",
+        Violation::KeyTooLarge => "key-size",
         Violation::RecordTooLarge => "too-large",
         Violation::InvalidHeaders => "headers",
         Violation::WrongPartition => "partition",
@@ -206,6 +207,8 @@ pub struct BindingVisitorRules {
     pub batch_size_max: f64,
     pub record_size_max: u32,
     pub headers_max: u32,
+    #[napi(ts_type = "Array<readonly [string, string]>")]
+    pub author_headers: Vec<(String, String)>,
 }
 
 impl From<BindingVisitorRules> for VisitorRules {
@@ -215,6 +218,7 @@ impl From<BindingVisitorRules> for VisitorRules {
             batch_size_max: rules.batch_size_max as u32,
             record_size_max: rules.record_size_max as usize,
             headers_max: rules.headers_max as usize,
+            author_headers: rules.author_headers,
         }
     }
 }
@@ -257,10 +261,19 @@ pub fn find_invalid_records(
     })
 }
 
-/// Returns the index of the first record whose key belongs to another partition. The batch must be known to be readable.
+/// A record whose key a state topic does not accept.
+#[napi(object)]
+pub struct InvalidKey {
+    pub index: i32,
+    #[napi(ts_type = "'key-size' | 'partition'")]
+    pub violation: String,
+}
+
+/// Finds the first key that is too long or belongs to another partition. The batch must be known to be readable.
 #[napi]
-pub fn find_misplaced_record(batch: &[u8], partition: u32, partitions_count: u32) -> Option<i32> {
-    guarded(|| Placement { partition, partitions_count }.find_misplaced(batch, DECOMPRESSED_SIZE_MAX).ok()?)
+pub fn find_invalid_key(batch: &[u8], partition: u32, partitions_count: u32) -> Option<InvalidKey> {
+    let found = guarded(|| Placement { partition, partitions_count }.find_invalid_key(batch, DECOMPRESSED_SIZE_MAX).ok()?);
+    found.map(|(index, violation)| InvalidKey { index, violation: name_of(violation).to_owned() })
 }
 
 /// Returns the batch to store in place of a visitor's.

@@ -114,14 +114,14 @@ impl Forwarder {
         true
     }
 
-    pub(super) fn route(&self, partition: PartitionId, batch_size: usize) -> Option<RemoteRoute> {
-        self.routes.get(&partition).copied().filter(|route| batch_size <= self.leaders[&route.link].batch_size_max)
+    pub(super) fn route(&self, partition: PartitionId) -> Option<RemoteRoute> {
+        self.routes.get(&partition).copied()
     }
 
-    /// Whether the fast path may send so many batches with this total size.
-    pub(super) fn has_space(&self, link: LinkId, count: usize, size: usize) -> bool {
+    /// Whether the fast path may send a batch of `batch_size` bytes, as the last of so many with this total size.
+    pub(super) fn has_space(&self, link: LinkId, batch_size: usize, count: usize, total_size: usize) -> bool {
         let leader = &self.leaders[&link];
-        !leader.has_waiter && leader.has_space(count, size)
+        !leader.has_waiter && batch_size <= leader.batch_size_max && leader.has_space(count, total_size)
     }
 
     pub(super) fn send(&mut self, frames: &mut ForwardedFrames, link: LinkId, request_id: u64, append: Append) {

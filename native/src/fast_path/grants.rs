@@ -63,7 +63,8 @@ impl Grant {
             Self::WholeTopic => 1,
             Self::Visitor(grant) => {
                 let keys_size = grant.rules.keys.as_ref().map_or(0, KeySet::memory_size);
-                1 + (size_of::<(VisitorGrant, [i64; PRODUCERS_MAX])>() + keys_size) / GRANT_SIZE
+                let author_size: usize = grant.rules.author_headers.iter().map(|(name, value)| name.len() + value.len()).sum();
+                1 + (size_of::<(VisitorGrant, [i64; PRODUCERS_MAX])>() + keys_size + author_size) / GRANT_SIZE
             }
         }
     }

@@ -420,7 +420,7 @@ impl Messages {
                 Some(route) => env.routing.accepts_writes.then_some(route)?.into(),
                 None => {
                     let partition = PartitionId { topic: policy.id, index: entry.partition };
-                    Destination::Remote(env.forwarder.route(partition, entry.batch.len())?)
+                    Destination::Remote(env.forwarder.route(partition)?)
                 }
             };
             let grant = self.permissions.grants.get(connection, policy.id, Access::Write)?;

@@ -96,7 +96,8 @@ impl Entry {
             .ok()
             .filter(|header| !header.has_producer() || grant.producer_ids.contains(&header.producer_id))?;
         let records_left = Some(grant.records_left.get() - i64::from(header.records_count)).filter(|left| *left >= 0)?;
-        grant.rules.rebuild(batch, self.placement(), now.wall_ms).ok().inspect(|_| grant.records_left.set(records_left))
+        let rebuilt = grant.rules.rebuild(batch, self.placement(), now.wall_ms).ok();
+        rebuilt.filter(|rebuilt| rebuilt.len() <= self.policy.batch_size_max).inspect(|_| grant.records_left.set(records_left))
     }
 
     fn placement(&self) -> Placement {
@@ -206,7 +207,7 @@ impl Environment {
         sizes.all(|(entry, size)| {
             let Destination::Remote(route) = entry.destination else { return true };
             (count, total_size) = (count + 1, total_size + size);
-            self.forwarder.has_space(route.link, count, total_size)
+            self.forwarder.has_space(route.link, size, count, total_size)
         })
     }
 

@@ -38,6 +38,6 @@ impl RecordChecks {
         if compression != Compression::None {
             self.cost += batch.len() + scanner.cost();
         }
-        invalid == Ok(None) && (!rules.is_state_topic || placement.find_misplaced(batch, INLINE_SIZE_MAX) == Ok(None))
+        invalid == Ok(None) && (!rules.is_state_topic || placement.find_invalid_key(batch, INLINE_SIZE_MAX) == Ok(None))
     }
 }

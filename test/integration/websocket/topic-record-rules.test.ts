@@ -126,7 +126,7 @@ test('does not read records for topics that need no validation', () => {
     checkHeader: recordWork.checkHeader,
     scanCost: mustNotBeCalled,
     rebuildForVisitor: mustNotBeCalled,
-    findMisplaced: mustNotBeCalled,
+    findInvalidKey: mustNotBeCalled,
     findInvalid: mustNotBeCalled,
     findWithSchemaIds: mustNotBeCalled,
     findSchemaUses: mustNotBeCalled,

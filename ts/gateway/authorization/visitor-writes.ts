@@ -1,5 +1,5 @@
 // Checks the writes of a visitor. The rules about records are in native/src/protocol/records/visitor.rs. This code sets their
-// limits, words the errors, and verifies producer IDs.
+// limits, names the author, words the errors, and verifies producer IDs.
 //
 // A batch with another client's producer ID could fence that producer, or use up its sequence numbers so that its next batches
 // are dropped as duplicates. A visitor therefore gets producer IDs that only it can use:
@@ -16,6 +16,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { type ByteString, byteString, filterLimits, hasKey } from '@millrace/protocol/record-filter';
 import { BatchHeader } from '@millrace/protocol/records/header';
+import { authorHeadersOf } from '@millrace/protocol/security/author';
 import type { Principal } from '@millrace/protocol/security/principal';
 import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
@@ -65,16 +66,8 @@ export const kafkaOwnerOf = (principal: Principal): Principal => ({ ...principal
 /** Allocates the ID of an idempotent producer without a transactional ID. */
 export async function allocateProducerFor(ports: Ports, principal: Principal): ReturnType<ClusterCommands['allocateProducer']> {
   const allocated = await ports.commands.allocateProducer();
-  return allocated.ok ? signProducer(ports, principal, allocated.value) : allocated;
-}
-
-/** Makes a producer's ID the visitor's own. A request server tells visitors apart by it, so REST does this too. */
-export async function signProducer<T extends { readonly producerId: number }>(
-  ports: Ports,
-  principal: Principal,
-  producer: T,
-): Promise<Result<T, Failure>> {
-  if (principal.visitor === undefined) return ok(producer);
+  if (!allocated.ok || principal.visitor === undefined) return allocated;
+  const producer = allocated.value;
   const created = secretOf(ports) === undefined ? await ports.commands.createTokenKey(false) : undefined;
   if (created?.ok === false) return created;
   const secret = secretOf(ports);
@@ -95,8 +88,9 @@ export function visitorCheckOf(ports: Ports, access: Access, source: ConnectionG
   if (principal.visitor === undefined) return undefined;
   const { recordWork, clock } = ports.produce;
   const batchSizeMax = principal.visitor.maxBatchSize ?? defaultVisitorLimits.maxBatchSize;
+  const authorHeaders = authorHeadersOf(principal);
   return (batch, topic, partition) => {
-    const rules = { ...access.writableKeys(topic.name), batchSizeMax, recordSizeMax, headersMax };
+    const rules = { ...access.writableKeys(topic.name), batchSizeMax, recordSizeMax, headersMax, authorHeaders };
     const rebuilt = recordWork.rebuildForVisitor(batch, rules, partition, topic.partitions.length, clock.rawWallMs());
     if (!rebuilt.ok) {
       const { index } = rebuilt.error;
@@ -162,6 +156,8 @@ function failureOf(
     }
     case 'key':
       return access.denyKey('write', topic.name, (key ?? null) as ByteString | null);
+    case 'key-size':
+      return { error: 'invalid-batch', message: `a visitor's key may have at most ${filterLimits.keySizeMax} bytes` };
     case 'headers':
       return {
         error: 'invalid-batch',

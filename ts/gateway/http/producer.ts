@@ -5,7 +5,7 @@ import { attributeBits } from '@millrace/protocol/records/header';
 import type { StoredBatch } from '../../model/ports.js';
 import type { TransactionalProducer } from '../../model/transactions.js';
 import type { Access } from '../authorization/access.js';
-import { signProducer, visitorCheckOf } from '../authorization/visitor-writes.js';
+import { visitorCheckOf } from '../authorization/visitor-writes.js';
 import type { Operations } from '../operations/operations.js';
 import type { Acks, ProduceEntry, ProduceResult } from '../operations/produce.js';
 import { leaderWaitMs } from '../partitions/leader-waits.js';
@@ -54,8 +54,7 @@ export class RestProducer {
     const { routing, clock } = this.#operations;
     const isReplicated = (routing.topic(topic)?.partitions[0]?.replicas.length ?? 1) > 1;
     const borrowed = isReplicated && acks !== 'none' && transaction === undefined ? await this.#ids.acquire() : undefined;
-    const signed = borrowed && (await signProducer(this.#operations, write.access.requester.principal, borrowed));
-    const identity = transaction ?? (signed?.ok ? signed.value : undefined);
+    const identity = transaction ?? borrowed;
     const options = identity && {
       producerId: BigInt(identity.producerId),
       producerEpoch: identity.producerEpoch,

@@ -384,7 +384,10 @@ class PendingProduce implements Deadline {
     if (rejection !== undefined) return failed(rejection);
     const stored = visitorCheck?.(batch, routed.topic, routed.route.partition) ?? ok(batch);
     if (!stored.ok || asImport !== undefined) return stored;
-    const invalid = validateRecords(stored.value, routed, this.#ports, this.#expansion, this.#recordErrors);
+    // The headers that name its author have made a visitor's batch larger.
+    const invalid =
+      this.#checkSize(routed, stored.value) ??
+      validateRecords(stored.value, routed, this.#ports, this.#expansion, this.#recordErrors);
     return invalid === undefined ? stored : failed(invalid);
   }
 

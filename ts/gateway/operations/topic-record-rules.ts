@@ -2,6 +2,7 @@ import type { Failure, RecordError } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import type { ProduceRules } from '@millrace/protocol/produce-rules';
+import { filterLimits } from '@millrace/protocol/record-filter';
 import { compressionIdOf } from '@millrace/protocol/records/header';
 import type { DebugLog, InvalidRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
@@ -102,8 +103,8 @@ interface ValidationPorts {
 }
 
 /**
- * Returns an error if a record has no key on a compacted topic or is misplaced on a state topic, if a timestamp is out of range, or
- * if the batch is too expensive for a rule that has to read it.
+ * Returns an error if a record has no key on a compacted topic or an invalid one on a state topic, if a timestamp is out of range,
+ * or if the batch is too expensive for a rule that has to read it.
  */
 export function validateRecords(
   batch: Uint8Array,
@@ -128,11 +129,15 @@ export function validateRecords(
   if (tooExpensive !== undefined || !searches) return headerFailure ?? tooExpensive;
   const failure = searchRecords(batch, rules, nowMs, recordWork, recordErrors) ?? headerFailure;
   if (failure !== undefined || !rules.isStateTopic || !isIntact(batch)) return failure;
-  const recordIndex = recordWork.findMisplaced(batch, route.partition, topic.partitions.length);
-  if (recordIndex === null) return undefined;
-  const message = `the key of record ${recordIndex} does not belong in partition ${route.partition} of state topic '${topic.name}'; name no partition, and use the default partitioner of Java clients (in librdkafka and kcat: partitioner=murmur2_random)`;
+  const invalid = recordWork.findInvalidKey(batch, route.partition, topic.partitions.length);
+  if (invalid === null) return undefined;
+  const { index: recordIndex, violation } = invalid;
+  const message =
+    violation === 'key-size'
+      ? `the key of record ${recordIndex} is too long for state topic '${topic.name}', whose keys may have at most ${filterLimits.keySizeMax} bytes`
+      : `the key of record ${recordIndex} does not belong in partition ${route.partition} of state topic '${topic.name}'; name no partition, and use the default partitioner of Java clients (in librdkafka and kcat: partitioner=murmur2_random)`;
   // Many clients show only the error's code.
-  log.info({ topic: topic.name }, `a batch was rejected: ${message}`, `misplaced keys of ${topic.name}`);
+  log.info({ topic: topic.name }, `a batch was rejected: ${message}`, `invalid ${violation} in ${topic.name}`);
   return { error: 'invalid-batch', message, recordIndex };
 }
 

@@ -1,5 +1,6 @@
 // Dead-letter topics of share groups. The rules for the topic and the format of a dead letter are those of Kafka 4.4 (KIP-1191).
-// The dead letter of an SDK worker also has the worker's error and the record's own headers.
+// The dead letter of an SDK worker also has the worker's error and the record's own headers. Every copy of a visitor's record keeps
+// the headers that name its author, because it would otherwise look like a trusted client's.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import { Semaphore } from '@millrace/common/semaphore';
@@ -8,6 +9,7 @@ import type { Offset } from '@millrace/protocol/offset';
 import { BatchPlan, batchOf, type NewRecord } from '@millrace/protocol/records/build';
 import { layout } from '@millrace/protocol/records/header';
 import { type RecordHeader, recordAt } from '@millrace/protocol/records/iterate';
+import { authorHeaderNames } from '@millrace/protocol/security/author';
 import { effectiveConfig } from '@millrace/protocol/topic-config';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { GroupConfig } from '../../model/config/group-config.js';
@@ -214,6 +216,9 @@ const letterCost = 50;
 const copiedHeadersMax = 1_000;
 const headerPrefix = '__dlq.errors.';
 
+const authorHeaders = Object.values(authorHeaderNames).map((name) => Buffer.from(name));
+const namesAuthor = ({ name }: RecordHeader) => authorHeaders.some((each) => each.equals(name));
+
 function* pause(): Steps {
   yield;
 }
@@ -260,15 +265,15 @@ class DeadLetterBatch {
   add(key: Uint8Array | null, value: Uint8Array | null, headers: readonly RecordHeader[] = []): undefined {
     const { ranges } = this.#request;
     const range = ranges[this.#index] as ArchivingRange;
-    const copied = (range.error === undefined ? [] : headers)
+    const copied = (range.error === undefined ? headers.filter(namesAuthor) : headers)
       .map((header) => ({ name: Buffer.from(header.name), value: header.value && Buffer.from(header.value) }))
       // A producer must not be able to forge the dead letter's own headers.
       .filter(({ name }) => name.toString('latin1', 0, headerPrefix.length) !== headerPrefix);
     const letter = { timestamp: this.#timestamp, key, value, headers: [...this.#headersOf(range), ...copied] };
     const sizeAlone = new BatchPlan([letter]).size;
-    if (copied.length > 0 && (sizeAlone > this.#sizeMax || headers.length > copiedHeadersMax)) {
+    if (!copied.every(namesAuthor) && (sizeAlone > this.#sizeMax || headers.length > copiedHeadersMax)) {
       const offset = this.#offset;
-      this.add(key, value);
+      this.add(key, value, headers.filter(namesAuthor));
       if (!this.#isFull) this.notCopied ??= { offset, reason: 'its headers are too many or too large' };
       return;
     }

@@ -1,6 +1,7 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { Identity, Credentials as WireCredentials } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { authorOf } from '@millrace/protocol/security/author';
 import { anonymous, hasSameLimits } from '@millrace/protocol/security/principal';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import {
@@ -60,6 +61,7 @@ export class ConnectionIdentity {
       principal: name,
       expiresInMs: expiresInMs && Math.min(expiresInMs, Number.MAX_SAFE_INTEGER),
       isVisitor: visitor !== undefined,
+      author: visitor && authorOf(this.caller.principal).author,
     };
   }
 

@@ -63,10 +63,10 @@ export interface Addon {
   duplicateDescriptor(descriptor: number): number | null
   /** Exits immediately, without flushing or waiting for threads. Acknowledged data is safe at any moment. */
   endProcess(code: number): void
+  /** Finds the first key that is too long or belongs to another partition. The batch must be known to be readable. */
+  findInvalidKey(batch: Uint8Array, partition: number, partitionsCount: number): InvalidKey | null
   /** Lists the records that break a rule of the topic. Stops once it has more than `count_max`. */
   findInvalidRecords(batch: Uint8Array, rules: TopicRules, nowMs: number, countMax: number): ReadonlyArray<InvalidRecord> | Failure
-  /** Returns the index of the first record whose key belongs to another partition. The batch must be known to be readable. */
-  findMisplacedRecord(batch: Uint8Array, partition: number, partitionsCount: number): number | null
   /** Lists each record that has the same schema ID as one of `wanted`, once. Stops once it has more than `count_max`. */
   findRecordsWithSchemaIds(batch: Uint8Array, wanted: ReadonlyArray<SchemaUse>, countMax: number): ReadonlyArray<SchemaUse> | Failure
   /** Lists the distinct schema IDs in a batch. Stops once it has more than `count_max`. */
@@ -1292,6 +1292,12 @@ export interface HistorySpec {
   readonly sizeMax: number
 }
 
+/** A record whose key a state topic does not accept. */
+export interface InvalidKey {
+  readonly index: number
+  readonly violation: 'key-size' | 'partition'
+}
+
 /** A record that breaks a rule of its topic. */
 export interface InvalidRecord {
   readonly index: number
@@ -1861,7 +1867,7 @@ export interface ViewStatus {
 
 /** Why a visitor's batch is not stored. */
 export interface VisitorRefusal {
-  readonly reason: 'compressed' | 'corrupt' | 'malformed' | 'too-large' | 'key' | 'headers' | 'partition'
+  readonly reason: 'compressed' | 'corrupt' | 'malformed' | 'too-large' | 'key' | 'key-size' | 'headers' | 'partition'
   /** What is wrong with a corrupt or malformed batch. */
   readonly detail?: string
   /** The record that breaks a rule, if it is not the batch as a whole. */
@@ -1877,4 +1883,5 @@ export interface VisitorRules {
   readonly batchSizeMax: number
   readonly recordSizeMax: number
   readonly headersMax: number
+  readonly authorHeaders: ReadonlyArray<readonly [string, string]>
 }

@@ -23,7 +23,13 @@ fn with_value(size: usize) -> BatchBuilder {
 
 pub fn visitor_rules() -> VisitorRules {
     let keys = Some(KeySet::new(vec![b"ann"[..].into(), [].into()], vec![b"ann/"[..].into()]));
-    VisitorRules { keys, batch_size_max: 2000, record_size_max: 1000, headers_max: 1 }
+    VisitorRules {
+        keys,
+        batch_size_max: 2000,
+        record_size_max: 1000,
+        headers_max: 1,
+        author_headers: vec![("by".into(), "ann".into())],
+    }
 }
 
 fn with_rules(rules: TopicRules) -> (WebSocketFixture, WebSocketClient) {
@@ -119,4 +125,18 @@ fn visitor_grant_covers_only_plain_batches_with_its_keys_and_producers_at_any_ti
     assert!(!Compression::ALL[1..].iter().any(|compression| stores(own().compression(*compression))));
     server.fixture.fast_path.revoke_grants(Protocol::WebSocket, client.number);
     assert!(!is_stored(&mut server, &client, own().finish()));
+}
+
+#[test]
+fn batch_that_its_author_headers_make_too_large_for_its_topic_goes_to_javascript() {
+    let mut server = WebSocketFixture::seeded(1);
+    server.fixture.set_policy(|policy| {
+        let produce = policy.produce.as_mut().unwrap();
+        (produce.partitions_count, produce.batch_size_max) = (1, with_value(500).finish().len());
+    });
+    server.fixture.fast_path.require_grants();
+    let client = server.connect();
+    server.fixture.fast_path.grant_visitor(Protocol::WebSocket, client.number, TOPIC, visitor_rules(), None, 1000);
+    assert!(is_stored(&mut server, &client, with_value(493).finish()));
+    assert!(!is_stored(&mut server, &client, with_value(494).finish()));
 }

@@ -1,6 +1,9 @@
-//! The partition of a key, by Kafka's default partitioner. State topics and visitors' writes must follow it.
+//! The rules for the keys of state topics and of visitors: a key is short enough to be looked up, and is in the partition that
+//! Kafka's default partitioner chooses.
 
 use super::decode::{RecordError, Records};
+use super::key_set::KEY_SIZE_MAX;
+use super::rules::Violation;
 
 /// The partition that a batch was sent to, and how many its topic has.
 #[derive(Clone, Copy, Debug)]
@@ -12,19 +15,24 @@ pub struct Placement {
 impl Placement {
     /// A record without a key may be in any partition.
     #[must_use]
-    pub fn allows(self, key: Option<&[u8]>) -> bool {
-        key.is_none_or(|key| (murmur2(key) & 0x7fff_ffff).checked_rem(self.partitions_count) == Some(self.partition))
+    pub fn check(self, key: Option<&[u8]>) -> Option<Violation> {
+        let key = key?;
+        if key.len() > KEY_SIZE_MAX {
+            return Some(Violation::KeyTooLarge);
+        }
+        let partition = (murmur2(key) & 0x7fff_ffff).checked_rem(self.partitions_count);
+        (partition != Some(self.partition)).then_some(Violation::WrongPartition)
     }
 
-    /// Returns the index of the first record whose key belongs to another partition. The caller must have bounded the work by
+    /// Returns the index of the first record whose key breaks a rule, and that rule. The caller must have bounded the work by
     /// scanning the batch.
     ///
     /// # Errors
     /// The records cannot be decoded.
-    pub fn find_misplaced(self, batch: &[u8], size_max: usize) -> Result<Option<i32>, RecordError> {
+    pub fn find_invalid_key(self, batch: &[u8], size_max: usize) -> Result<Option<(i32, Violation)>, RecordError> {
         for (index, record) in (0..).zip(&Records::open(batch, size_max)?) {
-            if !self.allows(record?.key) {
-                return Ok(Some(index));
+            if let Some(violation) = self.check(record?.key) {
+                return Ok(Some((index, violation)));
             }
         }
         Ok(None)

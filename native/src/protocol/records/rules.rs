@@ -11,6 +11,7 @@ pub enum Violation {
     MissingKey,
     TimestampOutOfRange,
     KeyNotAllowed,
+    KeyTooLarge,
     RecordTooLarge,
     InvalidHeaders,
     WrongPartition,
@@ -20,7 +21,7 @@ pub enum Violation {
 pub struct TopicRules {
     /// The topic is compacted.
     pub needs_keys: bool,
-    /// Each key must be in its own partition. Such a topic also needs keys.
+    /// Each key must meet the rules in `placement.rs`. Such a topic also needs keys.
     pub is_state_topic: bool,
     /// `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`. `i64::MAX` means no limit.
     pub timestamp_before_max_ms: i64,

@@ -1,8 +1,9 @@
 //! Checks a visitor's batch, and builds the batch that is stored in its place.
 //!
 //! Only the keys, values, headers and producer fields are copied. Consumers therefore never parse an encoding that an untrusted
-//! client chose, and every record gets the node's time. The result is an ordinary producer's batch, so a leader on another node
-//! needs to know nothing about visitors. The log recognizes a retry by its sequence numbers, whatever its timestamp.
+//! client chose. Every record gets the node's time, and headers that name its author. The result is an ordinary producer's batch,
+//! so a leader on another node needs to know nothing about visitors. The log recognizes a retry by its sequence numbers, whatever
+//! its timestamp.
 
 use super::batch::{validate, Attributes, BatchRules};
 use super::build::{BatchBuilder, NewRecord};
@@ -18,8 +19,10 @@ pub struct VisitorRules {
     pub keys: Option<KeySet>,
     pub batch_size_max: u32,
     pub record_size_max: usize,
-    /// Applies to each record.
+    /// Applies to each record, and does not count `author_headers`.
     pub headers_max: usize,
+    /// Names and values. They end each record's headers, and replace any of these names that the visitor has sent.
+    pub author_headers: Vec<(String, String)>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -35,7 +38,7 @@ pub enum Refusal {
 }
 
 impl VisitorRules {
-    /// Returns the batch to store, which is never larger than the original.
+    /// Returns the batch to store. It is larger than the original, so the caller must check its size against the topic's limit.
     ///
     /// # Errors
     /// The first rule that the batch breaks.
@@ -49,6 +52,7 @@ impl VisitorRules {
         if header.has_producer() {
             builder = builder.producer(header.producer_id, header.producer_epoch, header.base_sequence);
         }
+        let author_headers = self.author_headers.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
         for record in &Records::open(batch, 0).map_err(Refusal::Unreadable)? {
             let record = record.map_err(Refusal::Unreadable)?;
             let (index, start) = (builder.records_count(), builder.records_size());
@@ -56,7 +60,9 @@ impl VisitorRules {
             if let Some(violation) = self.check(&record, placement) {
                 return Err(refusal(violation));
             }
-            let headers: Vec<_> = record.headers.iter().map(|header| (header.name, header.value)).collect();
+            let sent = record.headers.iter().map(|header| (header.name, header.value));
+            let own = sent.filter(|(name, _)| author_headers.clone().all(|(reserved, _)| reserved != *name));
+            let headers: Vec<_> = own.chain(author_headers.clone()).collect();
             builder.push(&NewRecord { timestamp: now_ms, key: record.key, value: record.value, headers: &headers });
             if builder.records_size() - start > self.record_size_max {
                 return Err(refusal(Violation::RecordTooLarge));
@@ -73,13 +79,27 @@ impl VisitorRules {
         if headers.len() > self.headers_max || headers.iter().any(|header| std::str::from_utf8(header.name).is_err()) {
             return Some(Violation::InvalidHeaders);
         }
-        (!placement.allows(*key)).then_some(Violation::WrongPartition)
+        placement.check(*key)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const PLACEMENT: Placement = Placement { partition: 0, partitions_count: 1 };
+
+    fn rules() -> VisitorRules {
+        VisitorRules { keys: None, batch_size_max: 1000, record_size_max: 100, headers_max: 3, author_headers: Vec::new() }
+    }
+
+    #[test]
+    fn author_headers_replace_those_that_the_visitor_has_sent() {
+        let batch = |headers| BatchBuilder::new().record(&NewRecord { headers, ..NewRecord::default() }).finish();
+        let rules = VisitorRules { author_headers: vec![("by".into(), "eve".into())], ..rules() };
+        let forged = batch(&[(b"by", Some(b"ann")), (b"h", None), (b"by", None)]);
+        assert_eq!(rules.rebuild(&forged, PLACEMENT, 0), Ok(batch(&[(b"h", None), (b"by", Some(b"eve"))])));
+    }
 
     #[test]
     fn rebuilt_batch_keeps_its_content_and_producer_but_no_timestamp_or_unknown_attribute() {
@@ -89,8 +109,7 @@ mod tests {
             let builder = BatchBuilder::new().producer(7, 1, 5).attributes(Attributes::TRANSACTIONAL | attributes);
             records.iter().fold(builder, BatchBuilder::record).finish()
         };
-        let rules = VisitorRules { keys: None, batch_size_max: 1000, record_size_max: 100, headers_max: 1 };
-        let rebuilt = rules.rebuild(&batch([-9, 1 << 60], 1 << 9), Placement { partition: 0, partitions_count: 1 }, 42);
+        let rebuilt = rules().rebuild(&batch([-9, 1 << 60], 1 << 9), PLACEMENT, 42);
         assert_eq!(rebuilt, Ok(batch([42, 42], 0)));
     }
 }

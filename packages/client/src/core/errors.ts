@@ -2,6 +2,7 @@ import { messageOf } from '@millrace/common/result';
 import type { ErrorName, errors, Retry } from '@millrace/protocol/errors';
 import { retryNameOf } from '@millrace/protocol/proto/enums';
 import type { Error as WireError } from '@millrace/protocol/proto/generated/messages';
+import type { Authorship } from '@millrace/protocol/security/author';
 
 /** Codes of errors that are raised by the client rather than returned by a node. */
 type LocalCode =
@@ -162,7 +163,8 @@ export interface ConsumerHeader {
 }
 
 /** A record as it is stored in the log, before any deserializer has run. */
-export type RawRecord = Pick<RecordError, 'topic' | 'partition' | 'offset' | 'timestamp' | 'key' | 'value' | 'headers'>;
+export type RawRecord = Pick<RecordError, 'topic' | 'partition' | 'offset' | 'timestamp' | 'key' | 'value' | 'headers'> &
+  Authorship;
 
 /**
  * An error about one record, with the record's position and bytes. The code is `corrupt-data` if a deserializer threw and
@@ -177,11 +179,18 @@ export class RecordError extends MillraceError {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers: readonly ConsumerHeader[];
+  /** The visitor that wrote the record, and the issuer of its token, as in a `ConsumerRecord`. */
+  readonly author: string | undefined;
+  readonly authorIssuer: string | undefined;
 
-  /** The message reads "orders-0 at offset 7: `problem`", followed by the message of `cause`. */
+  /** The message reads "orders-0 at offset 7: `problem`", names the record's author if it has one, and is followed by the message of `cause`. */
   constructor(code: ErrorCode, record: RawRecord, problem: string, { cause, retriable, hint }: RecordErrorOptions = {}) {
     const details = cause === undefined ? '' : `: ${reasonOf(cause)}`;
-    super(code, `${record.topic}-${record.partition} at offset ${record.offset}: ${problem}${details}`, retriable, hint);
+    const { author, authorIssuer } = record;
+    const by = author === undefined ? '' : `, written by visitor ${JSON.stringify(author)}`;
+    super(code, `${record.topic}-${record.partition} at offset ${record.offset}${by}: ${problem}${details}`, retriable, hint);
+    this.author = author;
+    this.authorIssuer = authorIssuer;
     this.topic = record.topic;
     this.partition = record.partition;
     this.offset = record.offset;

@@ -21,6 +21,7 @@ export { headersAt as readHeaders } from '@millrace/protocol/records/iterate';
 export { partitionOfKey as partitionForKey } from '@millrace/protocol/records/murmur2';
 export { absent as nullLength, type RecordScan } from '@millrace/protocol/records/scan';
 export type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '@millrace/protocol/security/acl';
+export type { Authorship } from '@millrace/protocol/security/author';
 export type { UserDescription } from '@millrace/protocol/security/credentials';
 export type { ScopeEntry } from '@millrace/protocol/security/principal';
 export type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';

@@ -24,7 +24,7 @@ export interface GroupHooks {
   /** Awaited before a batch is returned, whole or record by record. If it removes the partition, the batch is dropped. */
   admit(batch: DecodedBatch): Promise<void>;
   /** Called just before the partition's position moves past a returned record, or past a batch. */
-  onDelivery(partition: PartitionReader, content: BatchRecord | StoredRecords, producerId?: number): void;
+  onDelivery(partition: PartitionReader, content: BatchRecord | StoredRecords): void;
   /** Called when the consumer has had to wait for the node, which has let the event loop run. */
   onWaited(): void;
   /** Receives the retriable errors that would otherwise be thrown from the loop. */

@@ -2,6 +2,7 @@ import { unlessAborted } from '@millrace/common/async';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { type BatchRecord, type RecordHeader, recordAt } from '@millrace/protocol/records/iterate';
 import { RecordScan } from '@millrace/protocol/records/scan';
+import { type Authorship, authorHeaderNames } from '@millrace/protocol/security/author';
 import type { Context } from '../context.js';
 import { CorruptDataError, type RawRecord } from '../errors.js';
 import {
@@ -13,7 +14,7 @@ import {
   headerDecoder,
 } from '../serde.js';
 
-export interface ConsumerRecord<Key = Uint8Array | null, Value = Uint8Array | null> {
+export interface ConsumerRecord<Key = Uint8Array | null, Value = Uint8Array | null> extends Authorship {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
@@ -127,11 +128,6 @@ export class StoredRecords {
     this.#topicPartition = topicPartition;
   }
 
-  /** -1 if the batch has none. */
-  get producerId(): number {
-    return Number(this.#header.producerId);
-  }
-
   get isEmpty(): boolean {
     return this.scan()() === undefined;
   }
@@ -210,15 +206,26 @@ export function deserializeRecord(
 }
 
 export function deserializeRaw(record: ConsumerRecord, deserializers: Deserializers): ConsumerRecord<unknown, unknown> {
-  const { topic, partition, offset, timestamp, headers } = record;
+  const { topic, partition, offset, timestamp, headers, author, authorIssuer = '' } = record;
   const key = deserializePart(record, 'key', deserializers.key);
   const value = deserializePart(record, 'value', deserializers.value);
-  return { topic, partition, offset, timestamp, key, value, headers };
+  const deserialized = { topic, partition, offset, timestamp, key, value, headers };
+  return author === undefined ? deserialized : { ...deserialized, author, authorIssuer };
 }
 
 export function rawRecord(stored: BatchRecord, { topic, partition }: TopicPartition): RawRecord {
   const { offset, timestamp, key, value } = stored;
-  return { topic, partition, offset, timestamp, key, value, headers: decodeHeaders(stored) };
+  return withAuthor({ topic, partition, offset, timestamp, key, value, headers: decodeHeaders(stored) });
+}
+
+/** Adds the author that a node has named in the record's headers, if it has. */
+export function withAuthor<T extends RawRecord>(record: T): T {
+  const fields: { author?: string; authorIssuer?: string } = record;
+  for (const { name, value } of record.headers) {
+    if (name === authorHeaderNames.author && value !== null) fields.author = headerDecoder.decode(value);
+    if (name === authorHeaderNames.authorIssuer && value !== null) fields.authorIssuer = headerDecoder.decode(value);
+  }
+  return record;
 }
 
 export function decodeHeaders({ headers }: BatchRecord): readonly ConsumerHeader[] {

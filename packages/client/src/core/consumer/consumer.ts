@@ -320,7 +320,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       if (partition.generation === generation) partition.delivered = end;
       return undefined;
     }
-    this.#owner.group?.onDelivery(partition, record, this.#current?.records.producerId);
+    this.#owner.group?.onDelivery(partition, record);
     partition.delivered = { topicId: end.topicId, offset: record.offset + 1, leaderEpoch: end.leaderEpoch };
     return deserializeRecord(record, partition, this.#settings) as ConsumerRecord<Key, Value>;
   }

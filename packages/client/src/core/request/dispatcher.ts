@@ -73,14 +73,14 @@ export class Dispatcher {
   readonly #waiting = new Set<RunningRequest>();
   #hasVisitors = false;
   #refusalsCount = 0;
-  /** Whether a trusted request waits for room, and whether the last place went to a visitor. The two kinds alternate. */
-  #isTrustedWaiting = false;
+  /** How many trusted requests wait for room, and whether the last place went to a visitor. The two kinds alternate. */
+  #trustedWaitingCount = 0;
   #wasVisitorLast = false;
   #runningSize = 0;
   /** Resolved when a request ends, if anything waits for that. */
   #ended: ReturnType<typeof deferred<void>> | undefined;
   /** The request that the consumer is returning. It is registered before the position moves, so no commit can pass it. */
-  #delivered: readonly [PartitionProgress, RunningRequest, number | undefined] | undefined;
+  #delivered: readonly [PartitionProgress, RunningRequest] | undefined;
   #cancelTimer: () => void;
 
   constructor({ topic, concurrency, ...options }: DispatcherSettings, context: Context, host: DispatcherHost) {
@@ -108,11 +108,9 @@ export class Dispatcher {
       group: {
         topics: [topic],
         admit: (batch) => this.#admit(batch),
-        onDelivery: (reader, record, producerId = 0) => {
+        onDelivery: (reader, record) => {
           const progress = this.#progressOf(reader);
-          // With one request at a time, a partition keeps its order.
-          const visitor = concurrency === 1 ? undefined : visitorOf(producerId);
-          this.#delivered = [progress, progress.start((record as BatchRecord).offset), visitor];
+          this.#delivered = [progress, progress.start((record as BatchRecord).offset)];
         },
         onWaited: () => this.#yielder.noteYield(),
         onError: host.onError,
@@ -176,16 +174,7 @@ export class Dispatcher {
       try {
         const { done, value } = await requests.next();
         if (done || this.#delivered === undefined) return;
-        const [progress, running, visitor] = this.#delivered;
-        if (visitor !== undefined) this.#enqueue(visitor, value, progress, running);
-        else {
-          this.#isTrustedWaiting = true;
-          while (this.#isFull) await this.#nextEnd();
-          this.#isTrustedWaiting = false;
-          this.#wasVisitorLast = false;
-          void this.#run(value, progress, running);
-        }
-        this.#startVisitors();
+        await this.#start(value, ...this.#delivered);
       } catch (error) {
         if (!(error instanceof CorruptDataError)) throw error;
         this.#delivered?.[0].finish(this.#delivered[1]);
@@ -194,7 +183,22 @@ export class Dispatcher {
     }
   }
 
-  #enqueue(visitor: number, request: ConsumerRecord, progress: PartitionProgress, running: RunningRequest): void {
+  /** Resolves once a trusted client's request has started, or a visitor's has been queued. */
+  async #start(request: ConsumerRecord, progress: PartitionProgress, running: RunningRequest): Promise<void> {
+    // With one request at a time, a partition keeps its order.
+    const visitor = this.#concurrency === 1 ? undefined : visitorOf(request);
+    if (visitor !== undefined) this.#enqueue(visitor, request, progress, running);
+    else {
+      this.#trustedWaitingCount++;
+      while (this.#isFull) await this.#nextEnd();
+      this.#trustedWaitingCount--;
+      this.#wasVisitorLast = false;
+      void this.#run(request, progress, running);
+    }
+    this.#startVisitors();
+  }
+
+  #enqueue(visitor: string, request: ConsumerRecord, progress: PartitionProgress, running: RunningRequest): void {
     const run = () => {
       this.#waiting.delete(running);
       return this.#run(request, progress, running);
@@ -212,14 +216,14 @@ export class Dispatcher {
   }
 
   readonly #startVisitors = (): void => {
-    const mayStart = () => !this.#isFull && !(this.#isTrustedWaiting && this.#wasVisitorLast);
+    const mayStart = () => !this.#isFull && !(this.#trustedWaitingCount > 0 && this.#wasVisitorLast);
     while (!this.#visitors.isEmpty && mayStart() && this.#visitors.startNext(this.#startVisitors)) this.#wasVisitorLast = true;
   };
 
   /** Returns undefined if a request can be read now. A server that has met no visitor leaves its requests in the log. */
   #waitToRead(): Promise<void> | undefined {
-    if (!this.#hasVisitors) return this.#waitToStart();
-    if (this.#visitors.isFull || this.#refusalsCount >= refusalsMax) return this.#nextEnd();
+    const hasNoRoom = this.#hasVisitors ? this.#visitors.isFull || this.#refusalsCount >= refusalsMax : this.#isFull;
+    if (hasNoRoom) return this.#nextEnd();
     return this.#membership.current?.member.renewLeaseBelow(0) ?? this.#yielder.yieldIfDue();
   }
 
@@ -238,11 +242,6 @@ export class Dispatcher {
   #nextEnd(): Promise<void> {
     this.#ended ??= deferred();
     return this.#ended.promise;
-  }
-
-  /** Returns undefined if a request can start now. */
-  #waitToStart(): Promise<void> | undefined {
-    return this.#isFull ? this.#nextEnd() : (this.#membership.current?.member.renewLeaseBelow(0) ?? this.#yielder.yieldIfDue());
   }
 
   /** Call this when a handler returns. Several that block the event loop can run before any timer does. */
@@ -340,8 +339,8 @@ export class Dispatcher {
         for (const request of records) {
           isFound ||= request.offset === offset;
           if (!isWanted(request.offset)) continue;
-          for (let wait = this.#waitToStart(); wait !== undefined; wait = this.#waitToStart()) await wait;
-          if (isWanted(request.offset)) void this.#run(request, progress, progress.start(request.offset));
+          for (let wait = this.#waitToRead(); wait !== undefined; wait = this.#waitToRead()) await wait;
+          if (isWanted(request.offset)) await this.#start(request, progress, progress.start(request.offset));
         }
         if (!isFound && (event !== undefined || next.offset > offset))
           skip(

@@ -116,7 +116,9 @@ export class Updates {
         );
         if (value === null) return undefined;
         const named = headers.map((header) => ({ name: headerDecoder.decode(header.name), value: header.value }));
-        return await deserialized({ topic, partition, offset, timestamp, key, value, headers: named }, readOptions);
+        const identity = connection.welcome?.identity;
+        const by = identity?.isVisitor && { author: identity.author, authorIssuer: identity.principal };
+        return await deserialized({ topic, partition, offset, timestamp, key, value, headers: named, ...by }, readOptions);
       } catch (error) {
         if (!(error instanceof ConflictError) || remainingMs() === 1) throw error;
       }

@@ -1,6 +1,7 @@
 import { unlessAborted } from '@millrace/common/async';
 import type { OpenTableRequest, Rows } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { withAuthor } from '../consumer/batch.js';
 import { connectionLost, fromTopicError, ProtocolError, type RawRecord } from '../errors.js';
 import { type Deserializers, headerDecoder } from '../serde.js';
 import { firstRoundSize, TableCredit } from './credit.js';
@@ -130,16 +131,18 @@ export class TableSubscription {
     const { message, sentMs } = next;
     if (message.error !== null) throw fromTopicError(message.error, topic);
     const { rows, logStarts } = message.compressed.length === 0 ? message : await this.#decompress(message.compressed);
-    const records = rows.map(({ key, value, partition, offset, timestampMs, headers, isTooLarge }) => ({
-      topic,
-      partition,
-      offset,
-      timestamp: timestampMs ?? -1,
-      key,
-      value,
-      headers: headers.map(({ name, value }) => ({ name: headerDecoder.decode(name), value })),
-      isTooLarge,
-    }));
+    const records = rows.map(({ key, value, partition, offset, timestampMs, headers, isTooLarge }) =>
+      withAuthor({
+        topic,
+        partition,
+        offset,
+        timestamp: timestampMs ?? -1,
+        key,
+        value,
+        headers: headers.map(({ name, value }) => ({ name: headerDecoder.decode(name), value })),
+        isTooLarge,
+      }),
+    );
     for (const part of ['key', 'value'] as const) {
       const preparing = this.#deserializers[part].prepare?.(records, part, signal);
       if (preparing !== undefined) await unlessAborted(preparing, signal);
