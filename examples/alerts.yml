@@ -234,6 +234,13 @@ groups:
         annotations:
           summary: "A queue's dead letters cannot be written."
           runbook: docs/OPERATING.md#millracedeadlettersfailing
+      - alert: MillraceJobsPaused
+        expr: max by (job) (millrace_health_problem{problem="JobsPaused"})
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Repeating jobs are paused, because their author lacks the permission or the quota."
+          runbook: docs/OPERATING.md#millracejobspaused
       - alert: MillraceTransactionStuck
         expr: max by (job) (millrace_health_problem{problem="TransactionStuck"})
         for: 10m

@@ -15,6 +15,8 @@ import { startCredentialServer } from '../support/s3/credential-server.js';
 import { noFaults } from '../support/s3/fault-proxy.js';
 import { keysOf, startS3, type TestS3 } from '../support/s3/server.js';
 import { adminOf, initSecure, initSecureCluster, startInitialized } from '../support/security/init.js';
+import { tick, watchJobs, writeAcl } from '../support/security/jobs.js';
+import { userAuth } from '../support/security/web-clients.js';
 
 // Four secured nodes with three replicas, a backup key, tiered storage and a container role, operated through the SDK.
 
@@ -189,6 +191,39 @@ test('a backup holds tiered segments instead of copying them, and a restore copi
   expect(await valuesIn(second, 'events')).toEqual([...values, '24:next']);
   await node.kill('SIGKILL');
 }, 560_000);
+
+test('a restore into a new cluster keeps the authors of repeating jobs, so only those that ran before run again', async () => {
+  const url = s3.urlOf('jobs');
+  for (const name of ['kept', 'replaced']) {
+    await client.admin.createTopic(name, { partitions: 1 });
+    await client.admin.createAcls([writeAcl(name, name)]);
+    await client.admin.createUser(name, userAuth(name).password);
+    const author = await vi.waitFor(() => connect(cluster.gatewayOf(1), { ...cluster.login, auth: userAuth(name) }), patience);
+    await tick(author, name);
+    await author.destroy();
+  }
+  await client.admin.setUserPassword('kept', 'another long password');
+  await client.admin.deleteUser('replaced');
+  await client.admin.createUser('replaced', 'the password of a namesake');
+  await watchJobs(client, 'replaced').untilPaused('deleted');
+  await successOf(admin, admin.createBackup({ url }));
+  for (const name of ['kept', 'replaced']) await client.admin.deleteTopic(name);
+
+  const directory = join(await newDirectory(), 'node');
+  await initSecure(directory);
+  const listeners = ['--gateway', 'https://127.0.0.1:0', '--kafka', 'SASL_SSL://127.0.0.1:0', '--shards', '2'];
+  const node = await startInitialized(directory, ...listeners, ...optionsFor('jobs-tier'));
+  const { ca, name: username, secret: password } = adminOf(directory);
+  const login = { ssl: { ca }, auth: { username, password } };
+  const [second, secondAdmin] = [await connect(node.url, login), adminClient(node.url, login)];
+  onTestFinished(() => second.destroy());
+  await successOf(secondAdmin, secondAdmin.restoreBackup({ url }));
+  await watchJobs(second, 'replaced').untilPaused('deleted');
+  await watchJobs(second, 'kept').untilRunning();
+  await second.admin.deleteAcls(writeAcl('kept', 'kept'));
+  await watchJobs(second, 'kept').untilPaused('User:kept may not write');
+  await node.kill('SIGKILL');
+}, 300_000);
 
 test('a hung bucket is counted as stalled before any request has failed, and a job can be cancelled meanwhile', async () => {
   const failures = () =>

@@ -8,6 +8,7 @@ import { shardOf } from '../cluster/assignments/shard-of.js';
 import type { StaticViewInfo } from '../cluster/view.js';
 import { coordinatorMetrics } from '../coordinator/groups/metrics.js';
 import { Gateway } from '../gateway/gateway.js';
+import { permitRuns } from '../gateway/operations/job-authors.js';
 import type { Operations } from '../gateway/operations/operations.js';
 import type { ShardHost } from '../gateway/partitions/remote-calls.js';
 import type { GatewaySettings } from '../gateway/settings.js';
@@ -117,6 +118,7 @@ export class GatewaySubsystem {
       requireService: commands.requireService,
       serve: (request) => this.#gateway.web.serve(request),
       accept: (port) => this.#gateway.web.acceptInProcess(port),
+      permitRuns: (runs) => permitRuns(this.#gateway.operations, log, runs),
     });
     const largeSizeMax = settings.waitingSizeMax / largeShare;
     this.#links = openGatewayLinks(wiring, {

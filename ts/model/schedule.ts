@@ -1,4 +1,4 @@
-// What a gateway asks of the scheduler. Everything is JSON, because a call may be passed on to another node.
+// What a gateway and the scheduler ask of each other. Everything is JSON, because a call may be passed on to another node.
 
 import type { Schedule } from '@millrace/protocol/admin/generated/api';
 import type { TopicId } from '@millrace/protocol/ids';
@@ -17,6 +17,8 @@ export interface NewJob {
   readonly atMs?: number | undefined;
   readonly delayMs?: number | undefined;
   readonly everyMs?: number | undefined;
+  /** Set exactly for a job that repeats. Only a gateway reads it (ts/gateway/operations/job-authors.ts). */
+  readonly author?: string | undefined;
 }
 
 export interface JobTopic {
@@ -34,6 +36,21 @@ export interface ScheduleChange {
 export interface ScheduleChanged {
   readonly jobs: readonly { readonly atMs: number; readonly isNew: boolean }[];
   readonly cancelled: readonly boolean[];
+}
+
+/** Due jobs of one author. Without any, it asks whether the author could write. */
+export interface JobRuns {
+  readonly topic: string;
+  readonly author: string;
+  readonly runs: readonly { readonly id: string; readonly size: number; readonly isPaused: boolean }[];
+  /** Why earlier jobs of the author wait. These must then wait too, or one frequent job could keep the whole quota. */
+  readonly waitReason: string | undefined;
+}
+
+/** The first `count` runs may be sent. `reason` says why the others may not. */
+export interface RunPermit {
+  readonly count: number;
+  readonly reason?: string | undefined;
 }
 
 export interface SchedulerService {

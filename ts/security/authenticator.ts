@@ -104,8 +104,13 @@ export class NodeAuthenticator implements Authenticator {
   async inspectToken(host: string, token: string): Promise<Result<Login, string>> {
     const login = await this.#tokens.verify(host, token);
     if (!login.ok) return failed(login.error.reason);
-    const ended = this.#sessions.endReason(login.value);
-    return ended === undefined ? login : failed(sessionEndMessages[ended]);
+    const ended = this.endMessage(login.value);
+    return ended === undefined ? login : failed(ended);
+  }
+
+  endMessage(login: Login): string | undefined {
+    const ended = this.#sessions.endReason(login);
+    return ended && sessionEndMessages[ended];
   }
 
   async scram(client: LoginClient, mechanism: ScramMechanism, clientFirst: string): Promise<Result<ScramChallenge, Failure>> {

@@ -7,6 +7,7 @@ import type { Collected } from '@millrace/common/metrics/registry';
 import type { BrokerConfig } from '../model/config/broker-config.js';
 import type { DynamicSettingName } from '../model/config/node-configs.js';
 import type { ClusterView, ClusterWatch } from '../model/ports.js';
+import type { JobRuns, RunPermit } from '../model/schedule.js';
 import type { ServiceName } from '../model/services.js';
 
 export type ServiceLogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -40,6 +41,8 @@ export interface ServiceContext {
    * `MillraceError`.
    */
   serviceOn<Api>(nodeId: number, service: ServiceName): Api;
+  /** Authorizes and charges the runs of repeating jobs, as writes of their author to this node. */
+  permitRuns(runs: JobRuns): Promise<RunPermit>;
   /** Ends this thread. The node logs the reason and starts the service again. */
   restart(reason: string): void;
 }

@@ -13,13 +13,16 @@ import { wire } from '../../../ts/broker/threads/wiring.js';
 import { backupMetrics } from '../../../ts/services/backup/service/metrics.js';
 import { mirrorMetrics } from '../../../ts/services/mirror/metrics.js';
 import { registryMetrics } from '../../../ts/services/registry/metrics.js';
+import { schedulerMetrics } from '../../../ts/services/scheduler/metrics.js';
 import { tierMetrics } from '../../../ts/services/tiering/metrics.js';
 
 const stepMs = 10_000;
 const healthyNode = { isStarting: false, drives: [] } as unknown as NodeHealth;
 
 function setUp() {
-  const ofServices = [backupMetrics, mirrorMetrics, registryMetrics, tierMetrics].map((each) => createMetricsBuffer(each));
+  const ofServices = [backupMetrics, mirrorMetrics, registryMetrics, schedulerMetrics, tierMetrics].map((each) =>
+    createMetricsBuffer(each),
+  );
   const metricsBuffers = wire(1, planMemory(64 << 20, 1, 1), ofServices).threads[0]?.metricsBuffers ?? [];
   let nowMs = 0;
   const memory = { residentSize: 100, heapSize: 10, limitSize: 1000, hostFreeShare: 0.5 };
@@ -60,6 +63,8 @@ test.each<[string, string, number, string?]>([
   ['RecordsDropped', 'dropped_record_files', 1],
   ['DamagedReplicas', 'damaged_replicas', 1],
   ['DeadLettersFailing', 'gateway_dead_letter_write_failures', 1],
+  ['JobsPaused', 'scheduled_jobs_paused', 1],
+  ['JobsPaused', 'scheduled_job_pauses', 1],
   ['IsrFlapping', 'shard_isr_shrinks', 1],
   ['JournalFull', 'shard_journal_used_ratio', 0.9],
   ['Busy', 'thread_busy_ratio', 1],

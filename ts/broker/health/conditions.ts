@@ -292,6 +292,11 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
     ({ readings }) =>
       readings.increase('gateway_dead_letter_write_failures') > 0 && { summary: 'Dead letters cannot be written' },
   ),
+  // A job that is over its quota pauses and runs in turns, so the gauge alone would flap.
+  JobsPaused: warning(0, ({ readings }) => {
+    const count = readings.sum('scheduled_jobs_paused') + readings.increase('scheduled_job_pauses', 10 * second);
+    return count > 0 && { summary: 'Repeating jobs paused', details: "the node's log names their topics" };
+  }),
   IsrFlapping: warning(hour, ({ readings }) => {
     const shrinks =
       readings.increase('shard_isr_shrinks', 15 * minute) - readings.increase('shard_isr_stall_shrinks', 15 * minute);

@@ -5,6 +5,7 @@ import type { CloseInfo, Transport, TransportEvents } from '@millrace/client/int
 import type { Collected } from '@millrace/common/metrics/registry';
 import { errors, type Failure, retryOf } from '@millrace/protocol/errors';
 import { methodProxy } from '../../model/method-proxy.js';
+import type { JobRuns, RunPermit } from '../../model/schedule.js';
 import type { ServiceName } from '../../model/services.js';
 import { ThreadChannel } from '../../rpc/thread-channel.js';
 import type { GatewayForServices, ServiceThread } from './messages.js';
@@ -69,6 +70,10 @@ export class GatewayClient {
       if (result.ok) return result.value;
       throw errorOf(`node ${nodeId}`, result.error);
     });
+  }
+
+  permitRuns(runs: JobRuns): Promise<RunPermit> {
+    return this.#home.call.permitRuns(runs);
   }
 
   publishMetrics(metrics: readonly Collected[]): void {

@@ -10,6 +10,7 @@ import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
 import type { HttpResponse } from '../../gateway/http/message.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
+import type { JobRuns, RunPermit } from '../../model/schedule.js';
 import type { ServiceCall, ServiceName } from '../../model/services.js';
 import type { ServiceLogLevel } from '../../services/service.js';
 import type { SharedTime } from '../clock.js';
@@ -61,4 +62,5 @@ export interface GatewayForServices extends Pick<ClusterCommands, 'createService
   /** Serves the WebSocket protocol on the port. */
   accept(port: MessagePort): void;
   publishMetrics(collected: readonly Collected[]): void;
+  permitRuns(runs: JobRuns): RunPermit;
 }

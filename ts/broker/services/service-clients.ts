@@ -8,7 +8,7 @@ import type { ServiceCaller, ServiceName } from '../../model/services.js';
 import { ThreadChannel } from '../../rpc/thread-channel.js';
 import type { GatewayForServices, RestRequest, ServiceThread } from './messages.js';
 
-export interface ServiceClientPorts extends Pick<GatewayForServices, 'createServiceTopic' | 'callService' | 'accept'> {
+export interface ServiceClientPorts extends Omit<GatewayForServices, 'serve' | 'publishMetrics'> {
   /** Asks the cluster thread to start the service. */
   requireService(name: ServiceName): void;
   serve(request: HttpRequest): Promise<HttpResponse>;

@@ -68,6 +68,7 @@ async function startService(): Promise<object> {
     publishMetrics: (collected) => gateway.publishMetrics(collected),
     createServiceTopic: (topic) => gateway.createServiceTopic(topic),
     serviceOn: (nodeId, other) => gateway.serviceOn(nodeId, other),
+    permitRuns: (runs) => gateway.permitRuns(runs),
     restart,
   });
 }

@@ -57,9 +57,10 @@ export const jobList = defineCommand({
       await existingTopic(client, topic);
       const schedule = await client.admin.describeSchedule({ topic });
       const { count, next, problem } = schedule;
-      const rows = next.map(({ id, atMs }) => [id, timeText(atMs)]);
+      const rows = next.map(({ id, atMs, paused = '' }) => [id, timeText(atMs), paused]);
+      const titles = ['id', 'due', schedule.pausedCount === undefined ? '' : 'paused because'];
       if (options.json) terminal.out(`${JSON.stringify(schedule)}\n`);
-      else terminal.out(`${rows.length === 0 ? '' : columns(['id', 'due'], rows)}${counted(count, 'scheduled job')}\n`);
+      else terminal.out(`${rows.length === 0 ? '' : columns(titles, rows)}${counted(count, 'scheduled job')}\n`);
       if (problem !== undefined) terminal.error(`millrace: warning: jobs are overdue: ${printable(problem)}\n`);
       return 'done';
     });

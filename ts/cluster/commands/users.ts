@@ -40,7 +40,7 @@ const fresh = object({ userId: text, tokenKey: text, decoyKey: text, voucherKey:
 export type FreshValues = TypeOf<typeof fresh>;
 
 const userChange: Schema<UserChange> = union(
-  object({ name: text, kind: oneOf('create', 'replace', 'merge'), credentials: anyObject }),
+  object({ name: text, kind: oneOf('create', 'replace', 'merge'), credentials: anyObject, firstId: optional(text) }),
   object({ name: text, kind: oneOf('delete'), mechanism: optional(oneOf(...scramMechanisms)) }),
 );
 const initialUser = typed<InitialUser>({ name: text, id: text, firstId: unchecked, credentials: anyObject });
@@ -97,7 +97,7 @@ function changedUser(before: User | undefined, change: UserChange, freshId: stri
   if (change.kind === 'create' && before !== undefined) return failed({ error: 'user-exists' });
   if (change.kind === 'replace' && before === undefined) return failed({ error: 'unknown-user' });
   const kept = change.kind === 'merge' ? before?.credentials : {};
-  return ok({ ...ids, credentials: { ...kept, ...change.credentials } });
+  return ok({ ...ids, firstId: ids.firstId ?? change.firstId, credentials: { ...kept, ...change.credentials } });
 }
 
 /**

@@ -16,6 +16,8 @@ const textLengthMax = 512;
 const detailsLengthMax = 8192;
 
 export function streamOf(event: AuditEvent): AuditStream {
+  // Any writer of a topic may schedule thousands of jobs a second.
+  if (event.type === 'change' && event.change.endsWith('-jobs')) return 'jobs';
   // Every user may issue tokens, so those events need the limits of logins.
   if (event.type === 'change') return event.change === 'issue-token' ? 'logins' : 'changes';
   return event.type === 'login' && event.failure === undefined ? 'logins' : 'rejections';

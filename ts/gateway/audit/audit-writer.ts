@@ -29,6 +29,7 @@ export const auditLimits: Readonly<Record<AuditStream, AuditLimits>> = {
   changes: { queuedSizeMax: 8 << 20, perSecondMax: unlimited, perSourceMax: unlimited },
   logins: { queuedSizeMax: 2 << 20, perSecondMax: 2000, perSourceMax: 200 },
   rejections: { queuedSizeMax: 1 << 20, perSecondMax: 200, perSourceMax: 20 },
+  jobs: { queuedSizeMax: 4 << 20, perSecondMax: unlimited, perSourceMax: unlimited },
 };
 
 const lingerMs = 50;

@@ -53,7 +53,7 @@ export interface Parameter {
 }
 
 /** One REST endpoint: its handler and its description in /openapi.json. */
-export interface Route extends Pick<AdminOperation, 'summary' | 'access' | 'isStatus' | 'isForApplications'> {
+export interface Route extends Pick<AdminOperation, 'summary' | 'access' | 'isStatus' | 'isForApplications' | 'isFree'> {
   readonly method: HttpMethod;
   /** `{name}` matches one path segment. */
   readonly path: string;

@@ -1,8 +1,8 @@
 import type { Principal } from '@millrace/protocol/security/principal';
-import type { ClientMeter } from '../quotas/client-meter.js';
+import type { ByteQuota, ClientMeter } from '../quotas/client-meter.js';
 import { RequestQueue, tooManyElements } from '../requests/queue.js';
 import { type RequestScheduler, smallElementsMax } from '../requests/scheduler.js';
-import { mediaTypeOf } from './body.js';
+import { jsonObjectOf, mediaTypeOf } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { failureAt, isRegistryPath } from './registry/responses.js';
 import type { Route, RouteContext } from './route.js';
@@ -76,16 +76,26 @@ export function serveInTurn(
   });
 }
 
+/** Larger bodies are not parsed before their quota has admitted them. */
+const freeSizeMax = 16 << 10;
+
+/** The byte quota of a request to a route or an admin operation. */
+export function quotaOf({ quota, isFree }: Pick<Route, 'quota' | 'isFree'>, body: Uint8Array): ByteQuota | undefined {
+  const fields = isFree !== undefined && body.length <= freeSizeMax ? jsonObjectOf(body) : undefined;
+  return fields?.ok && isFree?.(fields.value) ? undefined : quota;
+}
+
 /**
  * Serves a request within its principal's quotas, or responds with 429. A REST client has the empty client id. Health checks and
  * /metrics are exempt, so that a quota cannot make the node look down.
  */
 export async function withinQuotas(
   { operations: { quotaEnforcer }, caller }: Pick<RouteContext, 'operations' | 'caller'>,
-  { path, quota }: Route,
+  route: Route,
   request: HttpRequest,
   serve: (meter: ClientMeter | undefined) => Promise<HttpResponse>,
 ): Promise<HttpResponse> {
+  const [{ path }, quota] = [route, quotaOf(route, request.body)];
   const isMetered = (path.startsWith('/api/') || isRegistryPath(path)) && !request.transport.isInProcess;
   const meter = isMetered ? quotaEnforcer.limitsOf(caller.principal, '').meter : undefined;
   if (meter === undefined) return serve(undefined);

@@ -12,6 +12,7 @@ import {
   certificateNameLengthMax,
   findUser,
   principalNameError,
+  type User,
   type UserChange,
   userChangesMax,
 } from '../../model/security/users.js';
@@ -60,7 +61,10 @@ export class Users {
   /** For backups. The caller must allow this to super users only, and audit it. */
   exportCredentials(): readonly ExportedUser[] {
     const { tables } = this.#ports.security;
-    return Array.from(tables.users.keys(), (name) => ({ name, credentials: findUser(tables, name)?.credentials ?? {} }));
+    return Array.from(tables.users.keys(), (name) => {
+      const { id, firstId = id, credentials } = findUser(tables, name) as User;
+      return { name, firstId, credentials };
+    });
   }
 
   describe(name: string): UserDescription | undefined {

@@ -326,7 +326,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   #admit(message: Request, bytes: Uint8Array): void {
-    const byteQuota = message.body === 'admin' ? quotaOfOperation(message.admin.operation) : undefined;
+    const byteQuota = message.body === 'admin' ? quotaOfOperation(message.admin.operation, message.admin.json) : undefined;
     const verdict = this.#throttle?.admit(message.body, message.requestId, bytes, byteQuota) ?? 'start';
     if (verdict === 'start' || verdict === 'exempt') watchRequest(this.#dispatch(message));
     else if (verdict !== 'held') this.fail(message.requestId, verdict);

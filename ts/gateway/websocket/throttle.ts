@@ -89,8 +89,7 @@ export class MessageThrottle implements PushQuota {
     const mustWait = throttle !== undefined || this.#lanes.has(byteQuota);
     const release = mustWait ? this.#reserve(bytes.length + messageOverhead, throttle, byteQuota) : undefined;
     if (typeof release === 'object') return release;
-    if (request === 'produce' || request === 'writeRecord' || request === 'importBatches')
-      this.quota.charge('producer_byte_rate', bytes.length);
+    if (byteQuota === 'producer_byte_rate' || request === 'importBatches') this.quota.charge('producer_byte_rate', bytes.length);
     if (release === undefined) return 'start';
     if (throttle !== undefined) this.#ports.count.throttled(throttle.quota, throttle.delayMs);
     const lane = this.#lanes.get(byteQuota) ?? { messages: [], cancel: undefined };

@@ -61,5 +61,5 @@ export interface AuditLog {
 export const noAuditLog: AuditLog = { record: () => undefined };
 
 /** The partitions of the audit topic, in order. Retention is per partition, so a flood of rejections erases no other events. */
-export const auditStreams = ['changes', 'logins', 'rejections'] as const;
+export const auditStreams = ['changes', 'logins', 'rejections', 'jobs'] as const;
 export type AuditStream = (typeof auditStreams)[number];

@@ -85,6 +85,8 @@ export interface Authenticator {
   token(client: LoginClient, token: string): Promise<LoginResult>;
   /** Checks a token without logging in. The error is the reason that a login would give. */
   inspectToken(host: string, token: string): Promise<Result<Login, string>>;
+  /** Why the login has ended, or `undefined` while it is valid. */
+  endMessage(login: Login): string | undefined;
   certificate(client: LoginClient, certificate: ClientCertificate): LoginResult;
   /**
    * Calls `onEnd` once, with a `session-ended` failure, when the login ends. It is never called before this returns. Every

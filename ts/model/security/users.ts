@@ -40,6 +40,8 @@ export type UserChange = { readonly name: string } & (
       /** `create` needs a new user and `replace` an existing one. `merge` takes either, and keeps its other credentials. */
       readonly kind: 'create' | 'replace' | 'merge';
       readonly credentials: ScramCredentials;
+      /** Set by a restore, so that the user stays the author of its repeating jobs. */
+      readonly firstId?: string | undefined;
     }
   | {
       /** Deletes one credential, or the whole user if `mechanism` is absent. */

@@ -1,11 +1,12 @@
 // The rows of __scheduled_jobs, a compacted topic with one partition. They are read through the key index, so the scheduler's
-// memory and its start do not grow with the number of jobs.
+// memory and its start do not grow with the number of jobs. Only the paused ones are all in memory (paused.ts).
 //
 // | Key                    | Header `row` (JSON) | Value                                          |
 // | topics                 | the topics          |                                                |
 // | topic/TOPIC_ID         | `TopicRow`          |                                                |
 // | job/TOPIC_ID/ID        | `JobRow`            | the `JobRecord`, or a tombstone once it is over |
-// | due/TOPIC_ID/POSITION  | the ID and the size |                                                |
+// | due/TOPIC_ID/POSITION  | ID, size and author |                                                |
+// | paused/TOPIC_ID/…      | as in `due`         |                                                |
 // | sending/TOPIC_ID       |                     | `SendingRow`                                   |
 
 import { type Client, type KeyFilter, text } from '@millrace/client';
@@ -26,6 +27,7 @@ export interface TopicRow {
 export interface JobRow {
   readonly position: string;
   readonly everyMs?: number | undefined;
+  readonly author?: string | undefined;
   /** A hash of the record and the times as they were requested. A cancelled job has none. */
   readonly hash?: string | undefined;
   /** The latest requests that have changed the job. Any of them may arrive again. */
@@ -40,11 +42,13 @@ export interface Row<Fields> {
   readonly value?: string | undefined;
 }
 
+type TimerKind = 'due' | 'paused';
+
 export const keys = {
   topics: 'topics',
   topic: (topicId: TopicId) => `topic/${topicId}`,
   job: (topicId: TopicId, id: string) => `job/${topicId}/${id}`,
-  due: (topicId: TopicId, hex: string) => `due/${topicId}/${hex}`,
+  timer: (kind: TimerKind, topicId: TopicId, hex: string) => `${kind}/${topicId}/${hex}`,
   sending: (topicId: TopicId) => `sending/${topicId}`,
 };
 
@@ -127,15 +131,21 @@ export class Rows {
     return rows;
   }
 
-  async readTimers(topicId: TopicId, from: Position, until: Position): Promise<RangeRead> {
-    const keyPrefixes = prefixesOf(from, until).map((prefix) => keys.due(topicId, prefix));
+  async readTimers(kind: TimerKind, topicId: TopicId, from: Position, until: Position): Promise<RangeRead> {
+    const keyPrefixes = prefixesOf(from, until).map((prefix) => keys.timer(kind, topicId, prefix));
     const [timers, seen, known] = [[] as Timer[], [] as Position[], new Set<string>()];
     let before: string | undefined;
     do {
-      const page = await this.#page<[string, number]>({ keyPrefixes }, before, rangeRecordsMax - seen.length, () => false);
+      const page = await this.#page<[string, number, string | null]>(
+        { keyPrefixes },
+        before,
+        rangeRecordsMax - seen.length,
+        () => false,
+      );
       for (const [key, { fields, isDeleted }] of page.rows) {
         const position = parseHex(key.slice(key.lastIndexOf('/') + 1));
-        if (!isDeleted && !known.has(key)) timers.push({ position, id: fields[0], size: fields[1] });
+        if (!isDeleted && !known.has(key))
+          timers.push({ position, id: fields[0], size: fields[1], author: fields[2] ?? undefined });
         known.add(key);
         seen.push(position);
       }
@@ -144,8 +154,9 @@ export class Rows {
     return { timers, seen };
   }
 
-  putTimer(topicId: TopicId, position: Position, timer: Timer | undefined, timestamp: number): void {
-    this.put(keys.due(topicId, hexOf(position)), timer && [timer.id, timer.size], timer ? '' : null, timestamp);
+  putTimer(kind: TimerKind, topicId: TopicId, position: Position, timer: Timer | undefined, timestamp: number): void {
+    const fields = timer && [timer.id, timer.size, timer.author];
+    this.put(keys.timer(kind, topicId, hexOf(position)), fields, timer ? '' : null, timestamp);
   }
 
   /** The newest row is first. */

@@ -4,23 +4,26 @@
 // Invariants:
 //
 // 1. An append succeeds only if the log has not grown since the last one, so a deposed scheduler changes nothing.
-// 2. After every batch, each scheduled job has one `job` row and one `due` row, and the `topic` row counts them.
+// 2. After every batch, each scheduled job has one `job` row and one `due` or `paused` row, and the `topic` row counts them.
 // 3. The batch that ends or advances a due job also has the `sending` row with its record. That row stays until the job's topic has
 //    acknowledged it. A job is therefore either cancelled or sent, and never lost.
-// 4. Any error ends the scheduler. The next one starts from the stored rows.
+// 4. A repeating job is claimed only in a turn in which `permitRuns` has allowed and charged that run.
+// 5. Any error ends the scheduler. The next one starts from the stored rows.
 
 import { setMaxListeners } from 'node:events';
 import { MillraceError } from '@millrace/client';
-import { deferred, unlessAborted } from '@millrace/common/async';
+import { deferred, sleep, unlessAborted } from '@millrace/common/async';
+import { groupBy } from '@millrace/common/collections';
 import type { Schedule } from '@millrace/protocol/admin/generated/api';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { JobTopic, ScheduleChange, ScheduleChanged, SchedulerService } from '../../model/schedule.js';
+import type { JobTopic, RunPermit, ScheduleChange, ScheduleChanged, SchedulerService } from '../../model/schedule.js';
+import type { ServiceContext } from '../service.js';
 import { type JobRow, keys, type LogClient, Rows, type TopicRow } from './rows.js';
 import { type OutgoingBatch, routeOf, Sender, type SenderPorts } from './sender.js';
 import { type Timer, timeOf } from './timers.js';
 import { type SendingRow, TopicJobs, type Turn } from './topic-jobs.js';
 
-export type SchedulerPorts = SenderPorts & { readonly client: LogClient };
+export type SchedulerPorts = SenderPorts & Pick<ServiceContext, 'permitRuns'> & { readonly client: LogClient };
 
 interface Request {
   readonly topic: JobTopic;
@@ -36,6 +39,8 @@ const jobSize = 512;
 const waitingSizeMax = 64 << 20;
 /** The wall clock can jump, so the scheduler looks at it this often. */
 const sleepMsMax = 1000;
+/** The authors of paused jobs are checked one after another, so thousands of them only make a round longer. */
+const recheck = { betweenRoundsMs: 1000, betweenAuthorsMs: 1 };
 const listedCountMax = 100;
 
 export class Scheduler implements SchedulerService {
@@ -61,6 +66,7 @@ export class Scheduler implements SchedulerService {
     const { signal } = this.#stop;
     try {
       const rows = await this.#open();
+      this.#recheckPaused().catch((error) => this.stop(error));
       while (!signal.aborted) {
         this.#wakeUp = deferred();
         const ended = this.#turnEnded;
@@ -87,7 +93,7 @@ export class Scheduler implements SchedulerService {
       new MillraceError('timed-out', 'the scheduler has stopped; the request may or may not have been applied', true),
     );
     this.#wakeUp.resolve();
-    for (const name of ['jobs', 'overdue']) this.#ports.metrics.gauge(name).set(0);
+    for (const name of ['jobs', 'overdue', 'paused']) this.#ports.metrics.gauge(name).set(0);
   }
 
   async change(topic: JobTopic, change: ScheduleChange): Promise<ScheduleChanged> {
@@ -113,9 +119,15 @@ export class Scheduler implements SchedulerService {
     for (;;) {
       await this.#nextTurn();
       const jobs = this.#topics.get(topicId);
-      const next = jobs?.timers.loaded.slice(0, listedCountMax).map(({ id, position }) => ({ id, atMs: timeOf(position) })) ?? [];
-      if (next.length === listedCountMax || !jobs?.timers.needsLoad)
-        return { count: jobs?.count ?? 0, next, problem: jobs?.sender.problem };
+      if (jobs === undefined) return { count: 0, next: [] };
+      const { count, timers, paused, sender } = jobs;
+      if (paused.stored.needsLoad || (timers.needsLoad && timers.loaded.length < listedCountMax)) continue;
+      const next: Schedule['next'][number][] = [];
+      for (const { reason, timers: some } of [...paused.authors.values(), { reason: undefined, timers: timers.loaded }])
+        for (const { id, position } of some.values())
+          if (next.length < listedCountMax) next.push({ id, atMs: timeOf(position), paused: reason });
+      const pause = next[0]?.paused && `${paused.count} paused, the first because ${next[0].paused}`;
+      return { count, pausedCount: paused.count || undefined, next, problem: sender.problem ?? pause };
     }
   }
 
@@ -157,17 +169,22 @@ export class Scheduler implements SchedulerService {
     return jobs;
   }
 
-  /** Reads more timers of the topic that needs them soonest. Returns false if none does. */
+  /** Reads more timers of the topic that needs them soonest, or else more paused jobs. Returns false if none does. */
   async #load(rows: Rows): Promise<boolean> {
     const needy = [...this.#topics.values()].filter(({ timers }) => timers.needsLoad);
     const [jobs] = needy.sort((a, b) => Number(a.timers.until - b.timers.until));
-    await jobs?.timers.load((from, until) => rows.readTimers(jobs.topic.topicId, from, until));
-    return jobs !== undefined;
+    await jobs?.timers.load((from, until) => rows.readTimers('due', jobs.topic.topicId, from, until));
+    if (jobs !== undefined) return true;
+    const other = [...this.#topics.values()].find(({ paused }) => paused.stored.needsLoad);
+    await other?.loadPaused();
+    return other !== undefined;
   }
 
   async #turn(rows: Rows): Promise<void> {
     const requests = this.#takeRequests();
-    const due = this.#takeDue();
+    const due = await Promise.all(
+      this.#takeDue().map(async ([jobs, timers]) => [jobs, await this.#admit(jobs, timers)] as const),
+    );
     const dueKeys = new Set(due.flatMap(([{ topic }, timers]) => timers.map(({ id }) => keys.job(topic.topicId, id))));
     const requestedKeys = requests.flatMap(({ topic, change }) =>
       [...change.jobs.map(({ id }) => id), ...change.cancel].map((id) => keys.job(topic.topicId, id)),
@@ -192,6 +209,45 @@ export class Scheduler implements SchedulerService {
     await rows.store();
     for (const [jobs, batches] of claimed) if (batches.length > 0) this.#send(jobs, batches);
     for (const [index, { respond }] of requests.entries()) respond(responses[index] as ScheduleChanged);
+  }
+
+  /** Returns the due jobs that may be sent, and pauses the others. */
+  async #admit(jobs: TopicJobs, due: readonly Timer[]): Promise<readonly Timer[]> {
+    const admitting = [...groupBy(due, ({ author }) => author)].map(async ([author, timers]) => {
+      const { count, reason = '' } = await this.#permit(jobs, author, timers);
+      for (const timer of timers.slice(count))
+        if (jobs.pause(timer, reason, this.#nowMs)) this.#ports.metrics.counter('pauses').add();
+      return timers.slice(0, count);
+    });
+    const admitted = new Set((await Promise.all(admitting)).flat());
+    return due.filter((timer) => admitted.has(timer));
+  }
+
+  /** A single job was charged when it was scheduled, and the jobs of a deleted topic are only removed. */
+  async #permit({ topic, paused }: TopicJobs, author: string | undefined, timers: readonly Timer[]): Promise<RunPermit> {
+    if (author === undefined || routeOf(this.#ports, topic) === undefined) return { count: timers.length };
+    const runs = timers.map((timer) => ({ id: timer.id, size: timer.size, isPaused: paused.has(timer) }));
+    const waiting = runs.length === 0 ? undefined : paused.authors.get(author);
+    const waitReason = waiting === undefined || paused.resuming.has(waiting) ? undefined : waiting.reason;
+    return this.#ports.permitRuns({ topic: topic.name, author, runs, waitReason });
+  }
+
+  /** Authors may share a quota, so the one whose job has waited longest is first. */
+  async #recheckPaused(): Promise<void> {
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      await sleep(this.#ports.clock, recheck.betweenRoundsMs, signal);
+      const all = [...this.#topics.values()].flatMap((jobs) =>
+        Array.from(jobs.paused.authors.values(), (each) => ({ jobs, each, first: each.timers.keys().next().value ?? 0n })),
+      );
+      for (const { jobs, each } of all.sort((a, b) => Number(a.first - b.first))) {
+        if (signal.aborted) return;
+        const { reason } = await this.#permit(jobs, each.author, []);
+        jobs.paused.update(each.author, reason);
+        if (reason === undefined) this.#wakeUp.resolve();
+        await sleep(this.#ports.clock, recheck.betweenAuthorsMs, signal);
+      }
+    }
   }
 
   #takeRequests(): readonly Request[] {
@@ -265,16 +321,19 @@ export class Scheduler implements SchedulerService {
   #sleepMs(): number {
     const { metrics } = this.#ports;
     const nowMs = this.#nowMs;
-    let [count, earliestMs, nextMs] = [0, nowMs, nowMs + sleepMsMax];
+    let [count, pausedCount, earliestMs, nextMs] = [0, 0, nowMs, nowMs + sleepMsMax];
     for (const jobs of this.#topics.values()) {
       const [first] = jobs.timers.loaded;
       count += jobs.count;
+      pausedCount += jobs.paused.count;
+      if (jobs.sending === undefined && jobs.paused.resuming.size > 0) nextMs = nowMs;
       if (first === undefined) continue;
       const dueMs = routeOf(this.#ports, jobs.topic) === undefined ? nowMs : timeOf(first.position);
       earliestMs = Math.min(earliestMs, dueMs);
       if (jobs.sending === undefined) nextMs = Math.min(nextMs, dueMs);
     }
     metrics.gauge('jobs').set(count);
+    metrics.gauge('paused').set(pausedCount);
     metrics.gauge('overdue').set((nowMs - earliestMs) / 1000);
     return Math.max(0, nextMs - nowMs);
   }

@@ -10,6 +10,8 @@ export interface Timer {
   readonly id: string;
   /** An upper bound for the size of the job's record. */
   readonly size: number;
+  /** See `NewJob`. */
+  readonly author?: string | undefined;
 }
 
 /** What a read of a range found. `seen` has the position of every record, including those of deleted timers. */

@@ -1,9 +1,10 @@
 import { hash } from 'node:crypto';
 import type { TopicRoute } from '../../model/ports.js';
 import type { JobRecord, JobTopic, NewJob } from '../../model/schedule.js';
+import { PausedJobs } from './paused.js';
 import { type JobRow, keys, type Row, type Rows, type TopicRow } from './rows.js';
 import type { OutgoingBatch, Sender } from './sender.js';
-import { endPosition, hexOf, type Position, parseHex, positionOf, type Timer, Timers, timeOf } from './timers.js';
+import { endPosition, hexOf, parseHex, positionOf, type Timer, Timers, timeOf } from './timers.js';
 
 /** The rows of the jobs that one turn concerns, with that turn's changes. */
 export interface Turn {
@@ -29,6 +30,7 @@ const traceHeaders = ['traceparent', 'tracestate', 'baggage'];
 export class TopicJobs {
   readonly topic: JobTopic;
   readonly sender: Sender;
+  readonly paused: PausedJobs;
   /** Set while claimed jobs are being sent. */
   sending: Promise<void> | undefined;
   /** The IDs of the repeating jobs in the batches in flight. Cancelling one of them waits until those batches are stored. */
@@ -44,6 +46,7 @@ export class TopicJobs {
   constructor(topic: JobTopic, rows: Rows, sender: Sender, stored?: TopicRow, hasSendingRow = false) {
     this.topic = topic;
     this.sender = sender;
+    this.paused = new PausedJobs(stored !== undefined);
     this.#rows = rows;
     this.#count = stored?.count ?? 0;
     this.#timers = new Timers(stored === undefined ? endPosition : parseHex(stored.from));
@@ -62,29 +65,65 @@ export class TopicJobs {
   due(route: TopicRoute | undefined, nowMs: number): readonly Timer[] {
     const due: Timer[] = [];
     let sizeLeft = Math.min(claim.sizeMax, route?.batchSizeMax ?? claim.sizeMax) - batchHeaderSize;
-    for (const timer of this.sending === undefined ? this.#timers.loaded : []) {
-      sizeLeft -= timer.size;
-      if (route !== undefined && timeOf(timer.position) > nowMs) break;
+    for (const timer of this.sending === undefined ? this.#dueAt(route === undefined ? Infinity : nowMs) : []) {
+      sizeLeft -= timer.size + (timer.author?.length ?? 0);
       if (due.length === claim.countMax || (sizeLeft < 0 && due.length > 0)) break;
       due.push(timer);
     }
     return due;
   }
 
-  schedule(turn: Turn, { id, record, atMs, delayMs, everyMs }: NewJob, requestId: string) {
+  *#dueAt(nowMs: number): Generator<Timer> {
+    for (const { timers } of this.paused.resuming) yield* timers.values();
+    for (const timer of this.#timers.loaded) {
+      if (timeOf(timer.position) > nowMs) return;
+      yield timer;
+    }
+  }
+
+  /** Returns false if the job was paused already. */
+  pause(timer: Timer, reason: string, nowMs: number): boolean {
+    const isNew = !this.paused.has(timer);
+    this.paused.add(timer, reason);
+    if (!isNew) return false;
+    this.#timers.remove(timer.position);
+    this.#rows.putTimer('due', this.topic.topicId, timer.position, undefined, nowMs);
+    this.#rows.putTimer('paused', this.topic.topicId, timer.position, timer, nowMs);
+    if (this.#rows.isBatchFull) this.#rows.endBatch();
+    return true;
+  }
+
+  async loadPaused(): Promise<void> {
+    const { stored } = this.paused;
+    await stored.load((from, until) => this.#rows.readTimers('paused', this.topic.topicId, from, until));
+    for (const timer of [...stored.loaded]) {
+      stored.remove(timer.position);
+      this.paused.add(timer);
+    }
+  }
+
+  schedule(turn: Turn, { id, record, atMs, delayMs, everyMs, author }: NewJob, requestId: string) {
     const { nowMs } = turn;
     const headers = record.headers.filter(([name]) => !traceHeaders.includes(name));
     const digest = hash('sha256', JSON.stringify([{ ...record, headers }, atMs, delayMs, everyMs]), 'base64').slice(0, 16);
     const old = this.#find(turn, id);
     const isResent = old?.fields.requestIds.includes(requestId) === true;
-    if (old !== undefined && (isResent || old.fields.hash === digest))
-      return { atMs: timeOf(parseHex(old.fields.position)), isNew: isResent };
-    if (old?.isDeleted === false) this.#removeTimer(parseHex(old.fields.position), nowMs);
+    if (old !== undefined && (isResent || old.fields.hash === digest)) {
+      const keptMs = timeOf(parseHex(old.fields.position));
+      // Another client takes the job over, and its time stays.
+      if (!isResent && !old.isDeleted && old.fields.author !== author) {
+        this.#removeTimer(old.fields, nowMs);
+        this.#add(turn, id, { ...old.fields, author }, JSON.stringify(record), keptMs);
+      }
+      return { atMs: keptMs, isNew: isResent };
+    }
+    if (old?.isDeleted === false) this.#removeTimer(old.fields, nowMs);
     // The clock is rounded down, so a delay needs one more millisecond.
     const firstMs = atMs ?? nowMs + 1 + (delayMs ?? everyMs ?? 0);
     const repeatMs = everyMs === undefined ? nowMs : nextRepeat(firstMs, everyMs, nowMs);
     const dueMs = firstMs >= nowMs - lateMsMax ? firstMs : repeatMs;
-    this.#add(turn, id, { everyMs, hash: digest, requestIds: requestIdsAfter(old, requestId) }, JSON.stringify(record), dueMs);
+    const fields = { everyMs, author, hash: digest, requestIds: requestIdsAfter(old, requestId) };
+    this.#add(turn, id, fields, JSON.stringify(record), dueMs);
     return { atMs: dueMs, isNew: true };
   }
 
@@ -95,7 +134,7 @@ export class TopicJobs {
     if (old?.fields.requestIds.includes(requestId)) return true;
     if (old === undefined || old.isDeleted) return false;
     const { position } = old.fields;
-    this.#removeTimer(parseHex(position), turn.nowMs);
+    this.#removeTimer(old.fields, turn.nowMs);
     this.#putJob(turn, id, { position, requestIds: requestIdsAfter(old, requestId) }, undefined);
     return true;
   }
@@ -111,7 +150,7 @@ export class TopicJobs {
       if (fields?.position !== hexOf(position) || value === undefined) continue;
       records.push(JSON.parse(value));
       if (fields.everyMs !== undefined) repeatIds.push(id);
-      this.#removeTimer(position, nowMs);
+      this.#removeTimer(fields, nowMs);
       if (fields.everyMs === undefined || route === undefined) this.#putJob(turn, id, fields, undefined);
       else this.#add(turn, id, fields, value, nextRepeat(timeOf(position), fields.everyMs, nowMs));
     }
@@ -154,16 +193,21 @@ export class TopicJobs {
   }
 
   #add(turn: Turn, id: string, fields: Omit<JobRow, 'position'>, value: string, dueMs: number): void {
-    const timer = { position: positionOf(dueMs, this.#rows.nextOffset), id, size: Buffer.byteLength(value) };
+    const { author } = fields;
+    const timer = { position: positionOf(dueMs, this.#rows.nextOffset), id, size: Buffer.byteLength(value), author };
     this.#putJob(turn, id, { ...fields, position: hexOf(timer.position) }, value);
-    this.#rows.putTimer(this.topic.topicId, timer.position, timer, turn.nowMs);
+    this.#rows.putTimer('due', this.topic.topicId, timer.position, timer, turn.nowMs);
     this.#timers.add(timer);
     this.#count += 1;
     this.#isChanged = true;
   }
 
-  #removeTimer(position: Position, nowMs: number): void {
-    this.#rows.putTimer(this.topic.topicId, position, undefined, nowMs);
+  #removeTimer(job: JobRow, nowMs: number): void {
+    const position = parseHex(job.position);
+    const isPaused = this.paused.delete(position, job.author);
+    const mayBePaused = isPaused || (job.author !== undefined && this.paused.stored.needsLoad);
+    if (mayBePaused) this.#rows.putTimer('paused', this.topic.topicId, position, undefined, nowMs);
+    if (!isPaused) this.#rows.putTimer('due', this.topic.topicId, position, undefined, nowMs);
     this.#timers.remove(position);
     this.#count -= 1;
     this.#isChanged = true;

@@ -10,6 +10,7 @@ import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { TopicRoute } from '../../../model/ports.js';
 import type { NewJob, SchedulerService } from '../../../model/schedule.js';
 import { remoteService } from '../../../model/services.js';
+import { auditJobs, authorOf } from '../../operations/job-authors.js';
 import { parseRecord } from '../new-records.js';
 import { errorJson } from '../responses.js';
 import { type AdminContext, type AdminHandlers, invalid, mapped } from './handler.js';
@@ -23,6 +24,10 @@ const notForVisitors: Failure = {
   error: 'topic-authorization-failed',
   message: 'a visitor cannot use scheduled jobs; ask a backend to',
 };
+const needsLogin: Failure = {
+  error: 'topic-authorization-failed',
+  message: 'a repeating job needs a login, because it runs with the permissions of its author; log in, or schedule single jobs',
+};
 
 const isVisitor = ({ access }: AdminContext) => access.requester.principal.visitor !== undefined;
 
@@ -30,8 +35,12 @@ const scheduler = ({ operations }: AdminContext) => remoteService<SchedulerServi
 const base64 = (bytes: Uint8Array | null) => bytes && bufferOf(bytes).toString('base64');
 
 /** Applies the topic's rules now, while the caller can still learn that its record breaks one. */
-async function checkJob({ operations }: AdminContext, topic: TopicRoute, job: RequestedJob): Promise<Result<NewJob, Failure>> {
+async function checkJob(context: AdminContext, topic: TopicRoute, job: RequestedJob): Promise<Result<NewJob, Failure>> {
+  const { operations, caller, access, transport } = context;
   const { atMs, delayMs, everyMs } = job;
+  const restored = transport.isInProcess ? job.author : undefined;
+  if (everyMs !== undefined && access.isEnforced && (restored ?? caller.login) === undefined) return failed(needsLogin);
+  const author = everyMs === undefined ? undefined : (restored ?? authorOf(operations, caller, access, topic.name));
   if (atMs === undefined ? (delayMs ?? everyMs) === undefined : delayMs !== undefined)
     return invalid('a job needs a time, a delay or an interval, and cannot have both a time and a delay');
   if ('timestamp' in job.record) return invalid('a job cannot have a timestamp; it gets the time at which it is sent');
@@ -45,7 +54,7 @@ async function checkJob({ operations }: AdminContext, topic: TopicRoute, job: Re
   const pairs = headers.map((header) => [bufferOf(header.name).toString(), base64(header.value)] as const);
   const stored = { key: base64(key), value: base64(value), headers: pairs, partition };
   // A restore must be able to schedule the job again.
-  return Buffer.byteLength(JSON.stringify(stored)) > sizeMax ? failed(tooLarge) : ok({ ...job, record: stored });
+  return Buffer.byteLength(JSON.stringify(stored)) > sizeMax ? failed(tooLarge) : ok({ ...job, record: stored, author });
 }
 
 export const scheduleHandlers = {
@@ -61,7 +70,15 @@ export const scheduleHandlers = {
       return invalid(`an ID may have ${idLengthMax} UTF-16 code units, and no unpaired surrogate`);
     const checked = await Promise.all(jobs.map((job) => checkJob(context, topic, job)));
     const change = { requestId, jobs: checked.flatMap((job) => (job.ok ? [job.value] : [])), cancel };
-    return mapped(scheduler(context).change({ name, topicId: topic.topicId }, change), ({ jobs: stored, cancelled }) => {
+    const changed = await scheduler(context).change({ name, topicId: topic.topicId }, change);
+    const audit = (kind: `${string}-jobs`, some: readonly string[]) =>
+      auditJobs(context.access, kind, { topic: name }, some, changed.ok ? undefined : changed.error.error);
+    const idsOf = (repeats: boolean) =>
+      change.jobs.filter(({ author }) => repeats === (author !== undefined)).map(({ id }) => id);
+    audit('schedule-jobs', idsOf(false));
+    audit('schedule-repeating-jobs', idsOf(true));
+    audit('cancel-jobs', cancel);
+    return mapped(changed, ({ jobs: stored, cancelled }) => {
       let next = 0;
       return { jobs: checked.map((job) => (job.ok ? { ...stored[next++] } : { error: errorJson(job.error) })), cancelled };
     });

@@ -8,7 +8,7 @@ import { invalid } from '../../http/admin/handler.js';
 import { runOperation } from '../../http/admin/routes.js';
 import { findProblem } from '../../http/admin/validation.js';
 import { type Fields, jsonObjectOf } from '../../http/body.js';
-import { measureJson, tooDeep } from '../../http/scheduling.js';
+import { measureJson, quotaOf, tooDeep } from '../../http/scheduling.js';
 import { type MessageContext, type MessageHandler, tooMuchUnread } from './handler.js';
 
 const operations = new Map(
@@ -51,8 +51,8 @@ function admit(operation: Operation, json: Uint8Array, context: RouteContext): R
   return badField === undefined ? ok(request.value) : invalid(badField);
 }
 
-/** The byte quota that an operation's responses count against, if any. */
-export const quotaOfOperation = (name: string) => operations.get(name)?.quota;
+/** The byte quota that a request or its response counts against, if any. */
+export const quotaOfOperation = (name: string, json: Uint8Array) => quotaOf(operations.get(name) ?? {}, json);
 
 export const admin: MessageHandler<'admin'> = async (context, requestId, { operation: name, json }) => {
   const operation = operations.get(name);
@@ -68,9 +68,10 @@ export const admin: MessageHandler<'admin'> = async (context, requestId, { opera
   routeContext.requests.run(() => {
     const value = result.ok && operation.response !== undefined ? result.value : {};
     const response = value instanceof Uint8Array ? value : Buffer.from(JSON.stringify(value));
-    if (operation.quota !== undefined) context.chargeSent(response.length, scannedSize);
+    const isRead = operation.quota === 'consumer_byte_rate';
+    if (isRead) context.chargeSent(response.length, scannedSize);
     if (!result.ok) context.fail(requestId, result.error);
-    else if (operation.quota !== undefined && !context.canSend(response.length)) context.fail(requestId, tooMuchUnread);
+    else if (isRead && !context.canSend(response.length)) context.fail(requestId, tooMuchUnread);
     else context.respond(requestId, { admin: { json: response } });
   });
 };

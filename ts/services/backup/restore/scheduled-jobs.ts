@@ -70,15 +70,15 @@ async function* pendingJobs(reader: BackupReader, log: PartitionBackup): AsyncGe
   const offsets = new Set<number>();
   const sending = new Map<string, number>();
   for await (const { kind, topicId, name, offset, value } of rowsOf(reader, log)) {
-    if (kind === 'due') offsets[value === null ? 'delete' : 'add'](offsetOf(parseHex(name)));
+    if (kind === 'due' || kind === 'paused') offsets[value === null ? 'delete' : 'add'](offsetOf(parseHex(name)));
     else if (kind === 'sending') sending.set(topicId, offset);
   }
   for await (const { topicId, name, offset, timestamp, value, headers } of rowsOf(reader, log)) {
     if (offsets.has(offset)) {
-      const { position, everyMs }: JobRow = JSON.parse(textOf(headers[0]?.value) ?? '');
+      const { position, everyMs, author }: JobRow = JSON.parse(textOf(headers[0]?.value) ?? '');
       yield [
         topicId,
-        { id: name, record: requested(JSON.parse(textOf(value) ?? '')), atMs: timeOf(parseHex(position)), everyMs },
+        { id: name, record: requested(JSON.parse(textOf(value) ?? '')), atMs: timeOf(parseHex(position)), everyMs, author },
       ];
     } else if (sending.get(topicId) === offset && value !== null) {
       const { batches }: SendingRow = JSON.parse(textOf(value) ?? '');

@@ -32,7 +32,10 @@ export interface ScheduleOptions<Value = Bytes> {
   /** When the job is due, by the cluster's clock: a Date, or milliseconds since the Unix epoch. */
   readonly at?: Date | number | undefined;
   readonly delayMs?: number | undefined;
-  /** Repeats the job until it is cancelled. Without `at` or `delayMs`, it is first due after one interval. */
+  /**
+   * Repeats the job until it is cancelled. Without `at` or `delayMs`, it is first due after one interval. Each run needs the
+   * permission and the producer quota of the client that scheduled it last, and the job pauses without them.
+   */
   readonly everyMs?: number | undefined;
   readonly valueSerializer?: Serializer<Value>;
 }
@@ -41,7 +44,7 @@ export interface ScheduledJob {
   readonly id: string;
   /** When the job is due, or was, in milliseconds since the Unix epoch. */
   readonly at: number;
-  /** False if the same job was scheduled before, and this call changed nothing. */
+  /** False if the same job was scheduled before, and keeps its time. */
   readonly isNew: boolean;
 }
 

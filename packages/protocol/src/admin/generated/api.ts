@@ -791,10 +791,14 @@ export interface TopicVolume {
 
 export interface Schedule {
   readonly count: number;
-  /** Up to 100 jobs, the earliest first. */
+  /** How many of them are paused, if any. */
+  readonly pausedCount?: number | undefined;
+  /** Up to 100 jobs: the paused ones, and then the others, the earliest first. */
   readonly next: ReadonlyArray<{
     readonly id: string;
     readonly atMs: number;
+    /** Why the job is paused. */
+    readonly paused?: string | undefined;
   }>;
   /** Why due jobs cannot be appended to the topic. */
   readonly problem?: string | undefined;
@@ -1260,6 +1264,7 @@ export interface BackupList {
 
 export interface ExportedUser {
   readonly name: string;
+  readonly firstId?: string | undefined;
   /** SCRAM keys by mechanism. */
   readonly credentials: Readonly<Partial<Record<'SCRAM-SHA-256' | 'SCRAM-SHA-512', {
     readonly salt: string;
@@ -1800,6 +1805,8 @@ export interface AdminCalls<Topic = string> {
       readonly delayMs?: number | undefined;
       /** Repeats the job at this interval, which is also the default delay. */
       readonly everyMs?: number | undefined;
+      /** Only for the node's own restores. The author of any other job is the caller. */
+      readonly author?: string | undefined;
     }> | undefined;
     readonly cancel?: ReadonlyArray<string> | undefined;
     /** A request that is sent again with this ID gets the same response. */

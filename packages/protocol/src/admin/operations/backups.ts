@@ -104,7 +104,11 @@ const running = is.named('RunningBackup', {
 const scramKeys = is.object({ salt: is.string(), iterations: is.integer(), storedKey: is.string(), serverKey: is.string() });
 const credentials = is.map(scramKeys, 'SCRAM keys by mechanism', scramMechanisms);
 const users = is.array(
-  is.named('ExportedUser', { name: shortText(), credentials: is.checkedByHandler(credentials, is.anyObject) }),
+  is.named('ExportedUser', {
+    name: shortText(),
+    firstId: is.optional(shortText()),
+    credentials: is.checkedByHandler(credentials, is.anyObject),
+  }),
 );
 const retentionDefaults = is.map(is.string(), 'The defaults of the topic configs that delete records');
 

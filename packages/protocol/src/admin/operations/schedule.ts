@@ -14,6 +14,7 @@ const job = is.object({
   atMs: is.optional(is.between(0, timeMax, 'When the job is due, in milliseconds since the Unix epoch')),
   delayMs: is.optional(is.between(0, delayMax, 'In place of atMs: how long after the request the job is due')),
   everyMs: is.optional(is.between(10, delayMax, 'Repeats the job at this interval, which is also the default delay')),
+  author: is.optional(is.string("Only for the node's own restores. The author of any other job is the caller")),
 });
 
 export const scheduleOperations: is.AdminOperations = {
@@ -24,6 +25,9 @@ export const scheduleOperations: is.AdminOperations = {
     access: ({ topic = '' }) => [actions.produce(topic)],
     isForApplications: true,
     isRepeatable: true,
+    quota: 'producer_byte_rate',
+    // A client must be able to cancel the job that uses up its quota.
+    isFree: ({ jobs = [] }) => Array.isArray(jobs) && jobs.length === 0,
     body: is.object({
       jobs: is.optional(is.array(job, 'A request may name 1,000 IDs, each of them once')),
       cancel: is.optional(is.array(jobId)),
@@ -50,7 +54,11 @@ export const scheduleOperations: is.AdminOperations = {
     isForApplications: true,
     response: is.named('Schedule', {
       count: is.integer(),
-      next: is.array(is.object({ id: is.string(), atMs: is.integer() }), 'Up to 100 jobs, the earliest first'),
+      pausedCount: is.optional(is.integer('How many of them are paused, if any')),
+      next: is.array(
+        is.object({ id: is.string(), atMs: is.integer(), paused: is.optional(is.string('Why the job is paused')) }),
+        'Up to 100 jobs: the paused ones, and then the others, the earliest first',
+      ),
       problem: is.optional(is.string('Why due jobs cannot be appended to the topic')),
     }),
   },

@@ -40,8 +40,10 @@ export interface AdminOperation {
   readonly errors?: Readonly<Record<number, string>>;
   /** Whether a client may send the request again if the outcome is unknown. A GET always is repeatable. */
   readonly isRepeatable?: true;
-  /** The quota that the response counts against, or the bytes of the log that were scanned for it if they are more. */
-  readonly quota?: 'consumer_byte_rate';
+  /** A producer quota counts the request. A consumer quota counts the response, or the scanned bytes if they are more. */
+  readonly quota?: 'consumer_byte_rate' | 'producer_byte_rate';
+  /** Exempts a small request from `quota`. The body has not been validated. */
+  readonly isFree?: (body: Readonly<Record<string, unknown>>) => boolean;
   /** How long a client waits for a response, by default 10 seconds. */
   readonly timeoutMs?: number;
   /** Served, like a public route, also while the node serves no clients. It must change nothing and show no records. */

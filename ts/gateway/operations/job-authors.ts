@@ -1,0 +1,74 @@
+// A repeating job writes in the name of the client that scheduled it, its author. The scheduler stores the author as opaque text,
+// and asks a gateway of its node before each run. So a run passes the same authorizer and quota buckets as any other write.
+//
+// An author is a login that does not expire and outlasts a new password, because both are routine. It ends like any other login
+// when its user is deleted or its token is revoked.
+
+import { slicesOf } from '@millrace/common/collections';
+import { actions } from '@millrace/protocol/security/actions';
+import type { DebugLog } from '../../model/ports.js';
+import type { JobRuns, RunPermit } from '../../model/schedule.js';
+import type { Requester } from '../../model/security/audit.js';
+import type { Login } from '../../model/security/login.js';
+import { findUser } from '../../model/security/users.js';
+import { Access } from '../authorization/access.js';
+import type { Caller } from '../authorization/caller.js';
+import { isInScope } from '../authorization/evaluate.js';
+import type { Operations } from './operations.js';
+
+interface Author extends Pick<Requester, 'principal' | 'protocol' | 'clientId'> {
+  readonly login: Omit<Login, 'principal'> | undefined;
+}
+
+/** About what a produce request adds to a single record. */
+const runOverhead = 64;
+/** This many of the longest IDs fit in the details of an audit event. */
+const auditedIdsMax = 25;
+
+/** The caller must not be a visitor. */
+export function authorOf({ routing }: Operations, { login }: Caller, { requester }: Access, topic: string): string {
+  const { principal, protocol, clientId } = requester;
+  const scope = principal.scope?.filter((entry) => isInScope([entry], actions.produce(topic))).slice(0, 1);
+  const { user, mechanism, tokenKeyId, issuedAfterMs } = login ?? {};
+  const stored = user && findUser(routing.view.security.tables, user.name);
+  const userFirstId = (stored?.id === user?.id ? stored?.firstId : undefined) ?? user?.id;
+  return JSON.stringify({
+    principal: { name: principal.name, host: principal.host, scope },
+    protocol,
+    clientId,
+    login: mechanism && { mechanism, user, userFirstId, tokenKeyId, issuedAfterMs },
+  } satisfies Author);
+}
+
+/** Permits the runs in order, and charges them, until the author is over its quota. Reports the jobs that this pauses. */
+export function permitRuns(operations: Operations, log: DebugLog, { topic, author, runs, waitReason }: JobRuns): RunPermit {
+  const { login, ...requester }: Author = JSON.parse(author);
+  const { principal, clientId } = requester;
+  const access = new Access(operations, { ...requester, request: 'scheduler' });
+  const bucket = operations.quotaEnforcer.limitsOf(principal, clientId ?? '').meter?.buckets.producer_byte_rate;
+  const denial = waitReason ?? (access.isEnforced ? denialOf(operations, access, login, topic) : undefined);
+  const findReason = () => denial ?? (bucket?.debtMs ? `${principal.name} is over its producer_byte_rate quota` : undefined);
+  let [count, reason] = [0, findReason()];
+  for (const { size } of runs) {
+    if (reason !== undefined) break;
+    bucket?.charge(size + runOverhead);
+    if (++count < runs.length) reason = findReason();
+  }
+  const ids = runs.slice(count).flatMap(({ id, isPaused }) => (isPaused ? [] : [id]));
+  auditJobs(access, 'pause-jobs', { topic, reason }, ids);
+  if (ids.length > 0) log.info({ topic, reason }, 'repeating jobs are paused; see millrace job list', `jobs ${topic} ${reason}`);
+  return { count, reason };
+}
+
+function denialOf({ node, authenticator }: Operations, access: Access, login: Author['login'], topic: string) {
+  const { principal } = access.requester;
+  if (node.clientRejection() !== undefined) return "the node's users and ACLs may be out of date";
+  if (login === undefined) return 'it was scheduled without a login';
+  const ended = authenticator.endMessage({ ...login, principal });
+  if (ended !== undefined) return `the login of ${principal.name} has ended: ${ended}`;
+  return access.allows(actions.produce(topic)) ? undefined : `${principal.name} may not write to the topic`;
+}
+
+export function auditJobs(access: Access, change: `${string}-jobs`, details: object, ids: readonly string[], error?: string) {
+  for (const some of slicesOf(ids, auditedIdsMax)) access.recordChange(change, { ...details, ids: some }, error);
+}
