@@ -129,3 +129,18 @@ test('without OpenTelemetry or with tracing off, headers are unchanged, and exis
   expect(stored).toEqual([{}, foreign, {}, foreign, {}, continued]);
   expect(spans()).toHaveLength(1);
 });
+
+test('a trace header on which the propagator throws does not fail its record', async () => {
+  startTracing();
+  propagation.disable();
+  propagation.setGlobalPropagator({
+    fields: () => ['trace'],
+    inject: () => undefined,
+    // Jaeger's propagator decodes its header like this.
+    extract: (context, headers, getter) => context.setValue(Symbol(), decodeURIComponent(`${getter.get(headers, 'trace')}`)),
+  });
+  const [writer, client] = [await connected({ tracing: false }), await connected()];
+  await writer.producer().send({ topic: 'malformed-header', value: '1', headers: { trace: '%' } });
+  const consumer = client.consumer({ group: 'malformed-header', topics: ['malformed-header'], from: 'beginning' });
+  await expect(consumer.run({ eachMessage: () => void consumer.close() })).resolves.toBeUndefined();
+});

@@ -234,7 +234,12 @@ export class Tracing {
    * Returns the context that the headers carry. It has nothing of the active one, whose span and baggage may be another record's.
    */
   #extract(headers: HeaderPairs): otel.Context {
-    return this.#registered.propagation?.extract(emptyContext, headers, headerGetter) ?? emptyContext;
+    try {
+      return this.#registered.propagation?.extract(emptyContext, headers, headerGetter) ?? emptyContext;
+    } catch {
+      // Some propagators throw on a malformed header. W3C's rule for one is to start a new trace.
+      return emptyContext;
+    }
   }
 
   /** Returns the headers with the span's context in place of any earlier one. */
