@@ -9,6 +9,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { type FetchResult, json, LimitExceededError, MillraceError, TimeoutError, text } from '@millrace/client';
+import { rethrow } from '@millrace/client/internal/core/invalid-records';
 import { backoffMs, sleep } from '@millrace/common/async';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
@@ -177,7 +178,7 @@ export class StateTopic<Value> {
   async #follow(): Promise<void> {
     const { client, clock, log, restart } = this.#ports;
     const topic = this.#topic;
-    const options = { topic, partition, minBytes: 1, maxWaitMs: pollMs, keyDeserializer: text.deserialize };
+    const options = { topic, partition, minBytes: 1, maxWaitMs: pollMs, keyDeserializer: text.deserialize, onError: rethrow };
     let position: Parameters<typeof client.fetch>[0]['offset'] = 0;
     let lastReadMs = clock.monotonicMs();
     while (clock.monotonicMs() - lastReadMs < readOutageMsMax) {

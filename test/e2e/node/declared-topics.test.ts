@@ -77,9 +77,10 @@ test('an invalid value is not sent, and one from another producer is a RecordErr
   await expect(producer.send({ topic: counts, value: { count: Number.NaN } })).rejects.toThrow("topic 'counts': count: ");
   expect(await producer.send({ topic: 'counts', value: '{}' })).toMatchObject({ offset: 0 });
   await producer.send({ topic: counts, value: { count: 1 } });
-  const consumer = client.consumer({ topics: [counts], from: 'beginning' });
-  await expect(take(consumer, 1)).rejects.toThrow(RecordError);
+  const onError = vi.fn();
+  const consumer = client.consumer({ topics: [counts], from: 'beginning', onError });
   expect(await take(consumer, 1)).toMatchObject([{ key: null, value: { count: 1 } }]);
+  expect(onError.mock.calls).toEqual([[expect.any(RecordError)]]);
 });
 
 test('a consumer decodes each topic as it is declared, also after assign', async () => {

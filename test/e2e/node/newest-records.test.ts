@@ -7,6 +7,7 @@ import {
   RecordError,
   type RecordFilter,
 } from '@millrace/client';
+import { rethrow } from '@millrace/client/internal/core/invalid-records';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, linesOf } from '../../support/cli/command.js';
@@ -205,12 +206,12 @@ test('--from -N counts the records that match, in the whole topic', async () => 
   ]);
 });
 
-test('a value that cannot be deserialized fails its page, or goes to onError, and a conditional write replaces it', async () => {
+test('a value that cannot be deserialized goes to onError, which can fail its page, and a conditional write replaces it', async () => {
   const topic = defineTopic<number>('with-invalid', { kind: 'state', partitions: 1 });
   await client.admin.ensureTopic(topic);
   const producer = client.producer();
   for (const [key, value] of Object.entries({ a: '1', b: '{', c: '3' })) await producer.send({ topic: topic.name, key, value });
-  await expect(client.history(topic)).rejects.toThrow(RecordError);
+  await expect(client.history(topic, { onError: rethrow })).rejects.toThrow(RecordError);
   const errors: RecordError[] = [];
   const { records } = await client.history(topic, { onError: (error) => errors.push(error) });
   expect([records.map(({ value }) => value), errors.map(({ offset }) => offset)]).toEqual([[1, 3], [1]]);

@@ -60,13 +60,13 @@ test('an unknown ID fails only its own record, and is looked up again for a late
   await client.admin.createTopic(topic, { partitions: 1 });
   const nextId = (await registry.register('unknown-value', countersSchema('before'))) + 1;
   await client.producer().send({ topic, value: Uint8Array.of(0, 0, 0, 0, nextId, 0) });
-  const records = client
-    .consumer({ topics: [topic], from: 'beginning', valueDeserializer: registry.deserializer() })
-    [Symbol.asyncIterator]();
-  await expect(records.next()).rejects.toThrow(`schema ${nextId} is not in the registry`);
+  const onError = vi.fn();
+  const consumer = client.consumer({ topics: [topic], from: 'beginning', valueDeserializer: registry.deserializer(), onError });
+  const next = consumer[Symbol.asyncIterator]().next();
+  await expect.poll(() => String(onError.mock.calls), { timeout: 60_000 }).toContain(`schema ${nextId} is not in the registry`);
   await send(topic, { after: 1 });
   expect((await registry.getVersion('unknown-value')).id).toBe(nextId);
-  expect((await records.next()).value).toMatchObject({ value: { after: 1 } });
+  expect((await next).value).toMatchObject({ value: { after: 1 } });
 });
 
 test('a batch with thousands of unknown IDs costs a bounded number of lookups, and its valid record is read', async () => {

@@ -5,6 +5,7 @@ import type { ConsumerEvent } from '@millrace/client/internal/core/consumer/even
 import type { ConsumerOptions } from '@millrace/client/internal/core/consumer/options';
 import type { Position, StartPosition } from '@millrace/client/internal/core/consumer/positions';
 import type { RecordError } from '@millrace/client/internal/core/errors';
+import { rethrow } from '@millrace/client/internal/core/invalid-records';
 import { json, text } from '@millrace/client/internal/core/serde';
 import { systemClock } from '@millrace/common/clock';
 import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
@@ -487,6 +488,7 @@ test.each(['key', 'value'] as const)('a %s that cannot be deserialized gives an 
     [`${part}Deserializer`]: () => {
       throw cause;
     },
+    onError: rethrow,
   };
   const bytes = (value: string) => new TextEncoder().encode(value);
   const expectRecordError = async (read: () => Promise<unknown>) => {
@@ -509,13 +511,17 @@ test.each(['key', 'value'] as const)('a %s that cannot be deserialized gives an 
   );
 });
 
-test('skips only the record that cannot be deserialized', async () => {
+test('stays at an invalid record while onError throws, and then skips only that record', async () => {
   const { client, produce } = await setUp();
   await produce(['1', 'x', '3']);
-  const consumer = client.consumer({ topics: ['t'], from: 'beginning', valueDeserializer: json.deserialize });
+  let isStrict = true;
+  const onError = (error: RecordError) => isStrict && rethrow(error);
+  const consumer = client.consumer({ topics: ['t'], from: 'beginning', valueDeserializer: json.deserialize, onError });
   const records = consumer[Symbol.asyncIterator]();
   expect((await records.next()).value).toMatchObject({ value: 1 });
-  await expect(records.next()).rejects.toMatchObject({ code: 'corrupt-data' });
+  for (const _ of [1, 2]) await expect(records.next()).rejects.toMatchObject({ code: 'corrupt-data', offset: 1 });
+  expect(consumer.position('t', 0)?.offset).toBe(1);
+  isStrict = false;
   expect((await records.next()).value).toMatchObject({ value: 3, offset: 2 });
 });
 

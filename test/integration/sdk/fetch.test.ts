@@ -1,6 +1,7 @@
 import type { ConsumerEvent } from '@millrace/client/internal/core/consumer/events';
 import type { FetchResult } from '@millrace/client/internal/core/consumer/fetch';
 import type { Position } from '@millrace/client/internal/core/consumer/positions';
+import { rethrow } from '@millrace/client/internal/core/invalid-records';
 import { json, text } from '@millrace/client/internal/core/serde';
 import type { CompressionName } from '@millrace/protocol/records/header';
 import { expect, test } from 'vitest';
@@ -143,7 +144,7 @@ test('reads a range up to the initial end of the log or to a given offset', asyn
   });
 });
 
-test('an abort ends a range read without an error, and a deserializer failure throws', async () => {
+test('an abort ends a range read without an error, and an onError that throws fails it', async () => {
   const { client } = await setUp(10);
   const stop = new AbortController();
   const values: (string | null)[] = [];
@@ -154,6 +155,12 @@ test('an abort ends a range read without an error, and a deserializer failure th
   expect(values).toEqual(numbers(3));
   expect(await all(client.read({ ...asText, signal: stop.signal }))).toEqual([]);
   await client.producer().send({ topic: 't', partition: 0, value: '{' });
-  const reading = client.read({ topic: 't', partition: 0, from: { offset: 10 }, valueDeserializer: json.deserialize });
+  const reading = client.read({
+    topic: 't',
+    partition: 0,
+    from: { offset: 10 },
+    valueDeserializer: json.deserialize,
+    onError: rethrow,
+  });
   await expect(reading.next()).rejects.toMatchObject({ code: 'corrupt-data' });
 });

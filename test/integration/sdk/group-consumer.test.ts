@@ -32,17 +32,6 @@ describe('commit points (anomaly 30)', () => {
     expect(group.log).toEqual(['commit 0@1', 'leave 1']);
   });
 
-  test('a record whose deserializer throws is not committed', async () => {
-    const valueDeserializer = (bytes: Uint8Array | null) => (bytes?.[0] === 98 ? JSON.parse('') : '');
-    const { group, consumer, append, next } = await joinModelGroup({ valueDeserializer }, { closeTimeoutMs: 3_600_000 });
-    await append(0, 'abc');
-    group.assign(0);
-    await next();
-    await expect(next()).rejects.toMatchObject({ name: 'RecordError', offset: 1, cause: expect.any(SyntaxError) });
-    await consumer.close();
-    expect(group.committed.get(0)).toBe(1);
-  });
-
   test('without autoCommit only commit() stores offsets, and it includes the current record', async () => {
     const { group, consumer, append, next } = await joinModelGroup({ autoCommit: false, autoCommitIntervalMs: 1 });
     await append(0, 'abc');
@@ -614,5 +603,73 @@ describe('transactions', () => {
     const { client, consumer } = await joinModelGroup();
     const transaction = client.producer({ transactionalId: 'id' }).transaction((tx) => tx.sendOffsets({ consumer }));
     await expect(transaction).rejects.toThrow('the consumer needs autoCommit: false');
+  });
+});
+
+describe('a record that a deserializer rejects', () => {
+  const valueDeserializer = (bytes: Uint8Array | null) => (bytes?.[0] === 98 ? JSON.parse('') : '');
+  const onError = (error: unknown) => {
+    throw error;
+  };
+  type Member = Awaited<ReturnType<typeof joinModelGroup>>['consumer'];
+  const ways = {
+    async loop(consumer: Member) {
+      for await (const _ of consumer);
+    },
+    async batches(consumer: Member) {
+      for await (const { records } of consumer.batches()) Array.from(records);
+    },
+    run: (consumer: Member) => consumer.run({ eachMessage: () => undefined }),
+    concurrently: (consumer: Member) => consumer.run({ eachMessage: () => undefined, concurrency: 4 }),
+  };
+
+  test.for(Object.entries(ways))('is committed even if it is the last one: %s', async ([, read]) => {
+    const { group, consumer, append, errors } = await joinModelGroup({ valueDeserializer, autoCommitIntervalMs: 1 });
+    await append(0, 'abcb');
+    group.assign(0);
+    const reading = read(consumer);
+    await Promise.race([reading, until(() => group.committed.get(0) === 4)]);
+    expect(errors).toEqual(['corrupt-data', 'corrupt-data']);
+  });
+
+  test.for(Object.entries(ways))('is not committed if onError throws, which closes the consumer: %s', async ([, read]) => {
+    const { group, consumer, append } = await joinModelGroup({ valueDeserializer, onError }, { closeTimeoutMs: 3_600_000 });
+    await append(0, 'a');
+    await append(0, 'bc');
+    group.assign(0);
+    const error = { name: 'RecordError', offset: 1, cause: expect.any(SyntaxError) };
+    await expect(read(consumer)).rejects.toMatchObject(error);
+    await expect(consumer.ready()).rejects.toMatchObject(error);
+    await consumer.close();
+    expect(group.committed.get(0)).toBe(1);
+  });
+
+  test('is not committed if the loop catches what onError has thrown in its batch', async () => {
+    const { group, consumer, append } = await joinModelGroup({ valueDeserializer, onError }, { closeTimeoutMs: 3_600_000 });
+    await append(0, 'a');
+    await append(0, 'bc');
+    group.assign(0);
+    const batches = consumer.batches();
+    await batches.next();
+    const { value: batch } = await batches.next();
+    expect(() => [...batch.records]).toThrow('at offset 1');
+    await expect(batches.next()).rejects.toThrow('at offset 1');
+    expect(group.committed.get(0)).toBe(1);
+  });
+
+  test('is committed by the next transaction, and does not abort it if its partition has moved', async () => {
+    const skips: number[] = [];
+    const onSkip = ({ nextOffset }: { nextOffset: number }) => skips.push(nextOffset);
+    const { group, client, consumer, append, next } = await joinModelGroup({ valueDeserializer, autoCommit: false, onSkip });
+    await Promise.all([append(0, 'b'), append(2, 'b')]);
+    group.assign(0, 1, 2);
+    const first = next();
+    await Promise.race([first, until(() => skips.length === 2)]);
+    group.assign(0, 1);
+    await group.acknowledged();
+    await append(1, 'a');
+    expect([await first, skips]).toEqual(['1@0', [1, 1]]);
+    await client.producer({ transactionalId: 'id' }).transaction((tx) => tx.sendOffsets({ consumer }));
+    expect(Object.fromEntries(group.committed)).toEqual({ 0: 1, 1: 1 });
   });
 });

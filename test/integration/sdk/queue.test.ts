@@ -1,4 +1,5 @@
 import type { QueueOptions } from '@millrace/client/internal/core/index';
+import { rethrow } from '@millrace/client/internal/core/invalid-records';
 import { systemClock } from '@millrace/common/clock';
 import type { AcquiredPartition } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
@@ -52,18 +53,24 @@ async function setUp(options: Partial<QueueOptions<unknown, unknown>> = {}) {
   return { client, queue: client.queue({ group: 'q', topics: ['t'], ...options }), log, offer, joins, skipped };
 }
 
+test('without onError, the error of a handler rejects run after the record is postponed and the queue has left', async () => {
+  const { queue, log, offer } = await setUp();
+  offer(1);
+  const error = { code: 'handler-failed', offset: 0, cause: failure };
+  await expect(queue.run({ concurrency: 2, eachMessage: fail })).rejects.toMatchObject(error);
+  expect(log).toEqual(['release 5000', 'leave']);
+});
+
 test.each([
-  ['a handler', {}, fail, { code: 'handler-failed', offset: 0, cause: failure }],
-  ['a deserializer', { valueDeserializer: fail }, (): unknown => undefined, { offset: 0, cause: failure }],
-])(
-  'without onError, the error of %s rejects run after the record is postponed and the queue has left',
-  async (_, options, eachMessage, error) => {
-    const { queue, log, offer } = await setUp(options);
-    offer(1);
-    await expect(queue.run({ concurrency: 2, eachMessage })).rejects.toMatchObject(error);
-    expect(log).toEqual(['release 5000', 'leave']);
-  },
-);
+  ['a handler', {}],
+  ['a deserializer', { valueDeserializer: fail }],
+])('if onError throws the error of %s, the queue closes, postpones the record and rejects run', async (_, options) => {
+  const { queue, log, offer } = await setUp({ ...options, onError: rethrow });
+  offer(1);
+  await expect(queue.run({ concurrency: 2, eachMessage: fail })).rejects.toMatchObject({ offset: 0, cause: failure });
+  // A closing queue leaves its group first, and keeps its locks until they are settled.
+  expect(log).toEqual(['leave', 'release 5000']);
+});
 
 test.each([
   ['a corrupt batch', { batches: new Uint8Array(70) }, 'corrupt-data'],

@@ -6,7 +6,6 @@ import { type CodecName, Codecs } from '@millrace/client/internal/core/compressi
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import { xxh32 } from '@millrace/client/internal/core/compression/xxh32';
 import { parseBatchHeader, StoredRecords } from '@millrace/client/internal/core/consumer/batch';
-import { deserializersOf } from '@millrace/client/internal/core/serde';
 import { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { recordsOf } from '@millrace/protocol/records/header';
 import type { RecordHeader } from '@millrace/protocol/records/iterate';
@@ -42,9 +41,7 @@ function read(headers: readonly RecordHeader[], recordBytes?: Uint8Array) {
   writer.append(1, null, null, headers);
   const [batch, source] = [writer.finish(), { topic: 't', partition: 0 }];
   const header = parseBatchHeader(batch, source);
-  const [record] = new StoredRecords(header, recordBytes ?? recordsOf(batch, header), 0, 1, source).deserialized(
-    deserializersOf({}),
-  );
+  const [record] = new StoredRecords(header, recordBytes ?? recordsOf(batch, header), 0, 1, source).raw();
   return record ?? expect.fail();
 }
 

@@ -24,7 +24,8 @@ export const command = defineCommand({
     return withClient(options, terminal, async (client) => {
       await existingTopic(client, topic);
       const filter = parseKeyFilter(options);
-      const table = client.table<string>(topic, { keyDeserializer, filter, last: options.last });
+      const onError = ({ message }: Error) => terminal.error(`millrace: ${message}\n`);
+      const table = client.table<string>(topic, { keyDeserializer, filter, last: options.last, onError });
       await table.ready();
       await table.close();
       if (table.size === 0) terminal.error(`millrace: no ${filter ? 'selected ' : ''}key of ${topic} has a value\n`);

@@ -10,6 +10,7 @@
 // | sending/TOPIC_ID       |                     | `SendingRow`                                   |
 
 import { type Client, type KeyFilter, text } from '@millrace/client';
+import { rethrow } from '@millrace/client/internal/core/invalid-records';
 import { bufferOf, concatBytes } from '@millrace/common/bytes';
 import type { TopicId } from '@millrace/protocol/ids';
 import { scheduleTopic } from '@millrace/protocol/internal-topics';
@@ -161,7 +162,8 @@ export class Rows {
 
   /** The newest row is first. */
   async #page<Fields>(filter: KeyFilter, before: string | undefined, limit: number, needsValue: (key: string) => boolean) {
-    const page = await this.#client.history(scheduleTopic, { filter, before, limit, keyDeserializer: text.deserialize });
+    const options = { filter, before, limit, keyDeserializer: text.deserialize, onError: rethrow };
+    const page = await this.#client.history(scheduleTopic, options);
     const rows = page.records.reverse().map(({ key, value, headers, timestamp }): [string, Row<Fields>] => {
       const json = headers[0]?.value;
       const fields = json && JSON.parse(bufferOf(json).toString());

@@ -1,12 +1,12 @@
 /**
- * Calls an application callback. If it throws, the error is rethrown as an uncaught exception, after the SDK has finished its
+ * Calls an application callback. By default, what it throws is rethrown as an uncaught exception, after the SDK has finished its
  * current work.
  */
-export function invokeCallback<T>(callback: ((argument: T) => void) | undefined, argument: T): void {
+export function invokeCallback<T>(callback: ((argument: T) => void) | undefined, argument: T, onThrown = throwUncaught): void {
   try {
     callback?.(argument);
   } catch (error) {
-    throwUncaught(error);
+    onThrown(error);
   }
 }
 
@@ -28,4 +28,4 @@ export function lazySignal(controller: AbortController): { readonly signal: Abor
   };
 }
 
-export const warn = ({ message }: Error) => console.warn(`millrace: ${message}`);
+export const warn = ({ message }: Pick<Error, 'message'>) => console.warn(`millrace: ${message}`);

@@ -40,6 +40,7 @@ import { resolveTopics, withDeserializers } from './declaration.js';
 import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
 import { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, isMemberOption } from './group/options.js';
+import { ErrorLog } from './invalid-records.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
 import { findOrCreate } from './producer/topics.js';
@@ -155,6 +156,8 @@ export class Client {
   readonly admin: Admin;
   /** Internal. Streams and Connect create their spans with this. Undefined without OpenTelemetry. */
   readonly tracing: Tracing | undefined;
+  /** @internal */
+  readonly errorLog: ErrorLog;
   readonly #context: Context;
   readonly #tableLink: TableLink;
   readonly #removeWakeListener: () => void;
@@ -195,6 +198,7 @@ export class Client {
     const subscriptions = new Subscriptions(connection);
     const { clock, random, observe } = runtime;
     const recentTopics = new RecentTopics(clock);
+    this.errorLog = new ErrorLog(clock);
     this.#context = {
       connection,
       subscriptions,
@@ -204,6 +208,7 @@ export class Client {
       recentTopics,
       crc32c,
       observe,
+      errorLog: this.errorLog,
       tracing,
       retryBackoff,
       requestTimeoutMs,
@@ -496,6 +501,7 @@ export class Client {
   #disconnect(): void {
     this.#isClosed = true;
     this.#removeWakeListener();
+    this.errorLog.flush();
     this.#context.connection.close();
   }
 }

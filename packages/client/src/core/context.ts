@@ -5,6 +5,7 @@ import type { Codecs } from './compression/codec.js';
 import type { Connection } from './connection/connection.js';
 import type { Subscriptions } from './consumer/subscriptions.js';
 import { MillraceError, UnavailableError } from './errors.js';
+import type { ErrorLog } from './invalid-records.js';
 import type { Observer } from './observer.js';
 import type { RecentTopics } from './recent-topics.js';
 import type { Tracing } from './tracing.js';
@@ -19,6 +20,7 @@ export interface Context {
   readonly recentTopics: RecentTopics;
   readonly crc32c: Crc32c;
   readonly observe: Observer;
+  readonly errorLog: ErrorLog;
   /** The tracing support, which exists only if the application uses OpenTelemetry. */
   readonly tracing?: Tracing | undefined;
   readonly retryBackoff: Backoff;

@@ -97,15 +97,17 @@ export function serializeDeclared(topic: DeclaredTopic, value: unknown): Uint8Ar
   return encodeUtf8(document);
 }
 
-/** Throws if writing back a value that was read would change it, as with a transform that multiplies by 100. */
-export function checkWritableAgain(topic: Topic, output: unknown): void {
-  if (!isDeclared(topic) || topic.schema === undefined) return;
+/** Whether writing back a value that was read would change it, as with a transform that multiplies by 100. */
+export function isTransformedAgain(topic: Topic, output: unknown): boolean {
+  if (!isDeclared(topic) || topic.schema === undefined) return false;
   const document = (value: unknown) => JSON.stringify(value, (_, each) => (typeof each === 'bigint' ? String(each) : each));
-  const again = topic.schema['~standard'].validate(topic.valueSerializer ? output : JSON.parse(document(output) ?? 'null'));
-  if ('value' in again && again.issues === undefined && document(again.value) !== document(output))
-    throw invalidArgument(
-      `update: the schema of topic '${topic.name}' would transform the value a second time; use one without that transform`,
-    );
+  try {
+    const again = validated(topic, topic.valueSerializer ? output : JSON.parse(document(output) ?? 'null'), false);
+    return document(again) !== document(output);
+  } catch {
+    // Such a value cannot be written back at all, and `update` must still be able to replace it.
+    return false;
+  }
 }
 
 type DeserializerOptions = Partial<Record<`${RecordPart}Deserializer`, Deserializer<unknown>>>;

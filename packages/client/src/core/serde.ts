@@ -1,3 +1,4 @@
+import { unlessAborted } from '@millrace/common/async';
 import { type ConsumerHeader, CorruptDataError, invalidArgument, type RawRecord, RecordError } from './errors.js';
 
 export type { ConsumerHeader };
@@ -76,12 +77,21 @@ export function deserializersOf(options: {
   return { key: options.keyDeserializer ?? defaultDeserializer, value: options.valueDeserializer ?? defaultDeserializer };
 }
 
+/** Lets the deserializers load what these records need. */
+export async function prepareFor(records: Iterable<SerializedRecord>, deserializers: Deserializers, signal?: AbortSignal) {
+  for (const part of ['key', 'value'] as const) {
+    const preparing = deserializers[part].prepare?.(records, part, signal);
+    if (preparing !== undefined) await unlessAborted(preparing, signal);
+  }
+}
+
+const bytesHint = "the record's bytes are in this error's key and value";
+
 /** Deserializes a record's key or value. Whatever the deserializer throws becomes the cause of a `RecordError`. */
-export function deserializePart<T>(record: RawRecord, part: RecordPart, deserialize: Deserializer<T>): T {
+export function deserializePart<T>(record: RawRecord, part: RecordPart, deserialize: Deserializer<T>, hint = bytesHint): T {
   try {
     return deserialize(record[part], record.topic, record.headers, part);
   } catch (cause) {
-    const hint = "the record's bytes are in this error's key and value";
     throw new RecordError('corrupt-data', record, `the ${part} could not be deserialized`, { cause, hint });
   }
 }

@@ -1,4 +1,6 @@
 import { checkRange } from '../core/arguments.js';
+import { invokeCallback } from '../core/callbacks.js';
+import { deserializeRaw } from '../core/consumer/batch.js';
 import { encodeFilter } from '../core/consumer/filter.js';
 import type { HistoryPosition } from '../core/consumer/history.js';
 import { consumerSettings, type Selection, selectionsOf } from '../core/consumer/options.js';
@@ -8,7 +10,8 @@ import type { StreamScan } from '../core/consumer/stream-scan.js';
 import { withDeserializers } from '../core/declaration.js';
 import { invalidArgument } from '../core/errors.js';
 import type { Client, ConsumerOptions, ConsumerRecord, TableStatus } from '../core/index.js';
-import { type Deserializers, deserializePart, deserializersOf } from '../core/serde.js';
+import { type OnErrorOption, type OnInvalid, unlessInvalid } from '../core/invalid-records.js';
+import { type Deserializers, deserializersOf } from '../core/serde.js';
 import { type KeyOf, type Topic, type ValueOf, withNames } from '../core/topic.js';
 import {
   type Source,
@@ -21,6 +24,7 @@ import {
 
 export interface StreamOptions<Key, Value>
   extends Pick<ConsumerOptions<Key, Value>, 'filter' | 'from' | 'isolation' | 'keyDeserializer' | 'valueDeserializer'>,
+    OnErrorOption,
     SubscriptionOptions {
   /** How many of the newest records to keep. Default: 100, or `from.last` if that is more, or all of them with `windowMs`. */
   readonly limit?: number | undefined;
@@ -53,7 +57,7 @@ const expiryCheckMs = 500;
 
 /**
  * The most recent records of a topic. The status is `loading` until the history has arrived, and then `live` or `stale` like a
- * table's. When an option other than a deserializer changes, the list is emptied and reading starts again.
+ * table's. When an option other than a function changes, the list is emptied and reading starts again.
  */
 export function useStream<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
   topic: T,
@@ -66,7 +70,7 @@ export function useStream<Key, Value>(
   const name = withNames(topic);
   const open = (client: Client, onChange: () => void) =>
     new StreamSource(client, name, withDeserializers(options, [topic]), onChange);
-  // JSON leaves out the deserializers.
+  // JSON leaves out the functions.
   const identity = [name, options];
   const [state] = useSubscription<StreamResult<Key, Value>, StreamSource<Key, Value>>(identity, { enabled }, loading, open);
   const records = useInitialData(identity, state.status, () => initialData);
@@ -89,6 +93,8 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   #pageSize = 0;
   /** What precedes the list: the position that `loadOlder` has reached, or else nothing, or records that the limit has removed. */
   #older: HistoryPosition | 'none' | 'trimmed' | undefined;
+  /** The first invalid record of each partition. Until the list is trimmed, older pages end before it. */
+  readonly #firstInvalid = new Map<number, Pick<ConsumerRecord, 'partition' | 'offset'>>();
   #loadingOlder: Promise<void> | undefined;
   /** The copy that `read` returned last, unless a record has arrived or expired since. */
   #copy: readonly ConsumerRecord<Key, Value>[] | undefined;
@@ -137,7 +143,8 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   async #prependOlder(): Promise<void> {
     const shown = this.#trim();
     if (!this.#hasOlder || this.#scan === undefined) return;
-    const position = typeof this.#older === 'object' ? this.#older : this.#scan.positionBefore(shown);
+    const read = this.#older === undefined ? [...shown, ...this.#firstInvalid.values()] : shown;
+    const position = typeof this.#older === 'object' ? this.#older : this.#scan.positionBefore(read);
     this.#older = position ?? 'none';
     if (position === undefined) return;
     this.#limit = Math.min(this.#limit + this.#pageSize, limitMax);
@@ -201,13 +208,16 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   }
 
   #deserialize(record: ConsumerRecord): ConsumerRecord<Key, Value> | undefined {
-    try {
-      const key = deserializePart(record, 'key', this.#deserializers.key) as Key;
-      return { ...record, key, value: deserializePart(record, 'value', this.#deserializers.value) as Value };
-    } catch (error) {
-      return void this.#report(error);
-    }
+    if (this.#status === 'closed') return undefined;
+    return unlessInvalid(() => deserializeRaw(record, this.#deserializers) as ConsumerRecord<Key, Value>, this.#leaveOut);
   }
+
+  readonly #leaveOut: OnInvalid = (error) => {
+    const { partition, offset } = error;
+    if (!this.#firstInvalid.has(partition)) this.#firstInvalid.set(partition, { partition, offset });
+    this.#report(error);
+    invokeCallback(this.#options.onError ?? this.#client.errorLog.onInvalid, error, (thrown) => this.#fail(thrown));
+  };
 
   /** Removes the records that are outside the window or beyond the limit, and returns the others in order. */
   #trim(): readonly ConsumerRecord<Key, Value>[] {
@@ -237,7 +247,7 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   }
 
   #setStatus(status: TableStatus): void {
-    if (this.#status === status) return;
+    if (this.#status === status || this.#status === 'closed') return;
     this.#status = status;
     this.#onChange();
   }

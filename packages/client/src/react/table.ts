@@ -95,7 +95,8 @@ class TableSource<Key extends TableKey, Value> implements Source<TableState<Key,
   #readLagMs = 0;
 
   constructor(client: Client, topic: Topic<Value>, options: TableOptions<Key, Value>, onChange: () => void) {
-    this.#open = (filter) => client.table(topic, { ...options, filter });
+    const { onError = client.errorLog.onInvalid } = options;
+    this.#open = (filter) => client.table(topic, { ...options, filter, onError });
     this.#onChange = onChange;
     this.#lagTimer = setInterval(() => this.#lagMs !== this.#readLagMs && onChange(), lagCheckMs);
     this.setFilter(options.filter);

@@ -2,6 +2,7 @@ import { sleep } from '@millrace/common/async';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { Context } from '../context.js';
 import type { MillraceError } from '../errors.js';
+import { prepareFor } from '../serde.js';
 import { prepareRetryMs, type StoredRecords } from './batch.js';
 import { Inbox } from './inbox.js';
 import type { ConsumerSettings, Selection } from './options.js';
@@ -25,6 +26,8 @@ export interface GroupHooks {
   admit(batch: DecodedBatch): Promise<void>;
   /** Called just before the partition's position moves past a returned record, or past a batch. */
   onDelivery(partition: PartitionReader, content: BatchRecord | StoredRecords): void;
+  /** Awaited after an invalid record has been skipped, so that a long run of them does not delay heartbeats. */
+  afterInvalid?(): Promise<void> | undefined;
   /** Called when the consumer has had to wait for the node, which has let the event loop run. */
   onWaited(): void;
   /** Receives the retriable errors that would otherwise be thrown from the loop. */
@@ -130,7 +133,7 @@ export class BatchSource {
     }
   }
 
-  readonly #prepare = (records: StoredRecords) => records.prepare(this.#settings, this.#closing.signal);
+  readonly #prepare = (records: StoredRecords) => prepareFor(records.raw(), this.#settings, this.#closing.signal);
 
   /** The push reader keeps a batch that could not be prepared. A group member tries it again by itself. */
   readonly #handleReadError = async (error: MillraceError): Promise<undefined> => {

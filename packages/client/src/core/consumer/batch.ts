@@ -1,18 +1,11 @@
-import { unlessAborted } from '@millrace/common/async';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { type BatchRecord, type RecordHeader, recordAt } from '@millrace/protocol/records/iterate';
 import { RecordScan } from '@millrace/protocol/records/scan';
 import { type Authorship, authorHeaderNames } from '@millrace/protocol/security/author';
 import type { Context } from '../context.js';
 import { CorruptDataError, type RawRecord } from '../errors.js';
-import {
-  type ConsumerHeader,
-  type Deserializers,
-  deserializePart,
-  deserializersOf,
-  encodeUtf8,
-  headerDecoder,
-} from '../serde.js';
+import { type OnInvalid, unlessInvalid } from '../invalid-records.js';
+import { type ConsumerHeader, type Deserializers, deserializePart, encodeUtf8, headerDecoder } from '../serde.js';
 
 export interface ConsumerRecord<Key = Uint8Array | null, Value = Uint8Array | null> extends Authorship {
   readonly topic: string;
@@ -36,7 +29,7 @@ export interface ConsumerBatch<Key = Uint8Array | null, Value = Uint8Array | nul
   readonly highWatermark: number;
   /**
    * The batch's records within the requested range. They are decoded lazily and not cached, and can be iterated more than
-   * once.
+   * once. Those that cannot be deserialized go to `onError` during the first iteration, which may leave none.
    */
   readonly records: Iterable<ConsumerRecord<Key, Value>>;
 }
@@ -169,46 +162,42 @@ export class StoredRecords {
     };
   }
 
-  /** Lets the deserializers load what these records need. */
-  async prepare(deserializers: Deserializers, signal: AbortSignal | undefined): Promise<void> {
-    if (deserializers.key.prepare === undefined && deserializers.value.prepare === undefined) return;
-    const records = this.deserialized(deserializersOf({})) as Iterable<ConsumerRecord>;
-    for (const part of ['key', 'value'] as const) {
-      const preparing = deserializers[part].prepare?.(records, part, signal);
-      if (preparing !== undefined) await unlessAborted(preparing, signal);
-    }
+  /** Returns the records as bytes. */
+  raw(): Iterable<ConsumerRecord> {
+    return this.#mapped((record) => record);
   }
 
-  /** Returns the records deserialized for the application. */
-  deserialized(settings: Deserializers): Iterable<ConsumerRecord<unknown, unknown>> {
-    return { [Symbol.iterator]: () => this.#iterator(settings) };
+  /** Returns the records deserialized for the application. An invalid one is reported once, however often they are iterated. */
+  deserialized(deserializers: Deserializers, onError: OnInvalid): Iterable<ConsumerRecord<unknown, unknown>> {
+    return this.#mapped((raw) => {
+      const record = unlessInvalid(() => deserializeRaw(raw, deserializers), onError);
+      if (record === undefined) this.omit(raw.offset);
+      return record;
+    });
   }
 
-  #iterator(settings: Deserializers): Iterator<ConsumerRecord<unknown, unknown>, undefined> {
-    const read = this.reader();
-    return {
-      next: () => {
-        const record = read();
-        if (record === undefined) return { done: true, value: undefined };
-        return { done: false, value: deserializeRecord(record, this.#topicPartition, settings) };
-      },
+  /** Leaves out the records for which `map` returns undefined. */
+  #mapped<T>(map: (record: ConsumerRecord) => T | undefined): Iterable<T> {
+    const next = (read: () => BatchRecord | undefined): IteratorResult<T, undefined> => {
+      for (let stored = read(); stored !== undefined; stored = read()) {
+        const value = map(rawRecord(stored, this.#topicPartition));
+        if (value !== undefined) return { done: false, value };
+      }
+      return { done: true, value: undefined };
     };
+    return { [Symbol.iterator]: () => ({ next: next.bind(undefined, this.reader()) }) };
   }
 }
 
 /** Deserializes a record for the application. Throws a `RecordError` if a deserializer throws. */
-export function deserializeRecord(
-  stored: BatchRecord,
-  topicPartition: TopicPartition,
+export function deserializeRaw(
+  record: ConsumerRecord,
   deserializers: Deserializers,
+  hint?: string,
 ): ConsumerRecord<unknown, unknown> {
-  return deserializeRaw(rawRecord(stored, topicPartition), deserializers);
-}
-
-export function deserializeRaw(record: ConsumerRecord, deserializers: Deserializers): ConsumerRecord<unknown, unknown> {
   const { topic, partition, offset, timestamp, headers, author, authorIssuer = '' } = record;
-  const key = deserializePart(record, 'key', deserializers.key);
-  const value = deserializePart(record, 'value', deserializers.value);
+  const key = deserializePart(record, 'key', deserializers.key, hint);
+  const value = deserializePart(record, 'value', deserializers.value, hint);
   const deserialized = { topic, partition, offset, timestamp, key, value, headers };
   return author === undefined ? deserialized : { ...deserialized, author, authorIssuer };
 }

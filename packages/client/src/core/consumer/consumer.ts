@@ -3,9 +3,10 @@ import { checkArgument, checkOptions, checkPartition, checkTopicName, partitionN
 import type { Context } from '../context.js';
 import { resolveTopics, topicsOf, withDeserializers } from '../declaration.js';
 import { closedError, invalidArgument } from '../errors.js';
+import { type OnInvalid, unlessInvalid } from '../invalid-records.js';
 import { deserializersOf } from '../serde.js';
 import { type Topic, withNames } from '../topic.js';
-import { type ConsumerBatch, type ConsumerRecord, deserializeRecord, RawBatch } from './batch.js';
+import { type ConsumerBatch, type ConsumerRecord, deserializeRaw, RawBatch, rawRecord } from './batch.js';
 import { BatchSource, type GroupHooks } from './batch-source.js';
 import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
 import {
@@ -51,6 +52,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #context: Context;
   readonly #options: ConsumerOptions<Key, Value, Topic>;
   readonly #settings: ConsumerSettings;
+  readonly #onError: OnInvalid;
   readonly #owner: ConsumerOwner;
   readonly #source: BatchSource;
   /** The filter of the topics that do not have their own. */
@@ -69,6 +71,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#context = context;
     this.#owner = owner;
     this.#settings = consumerSettings(options);
+    this.#onError = options.onError ?? context.errorLog.onInvalid;
     this.#filter = owner.filter ?? encodeFilter('consumer', options.filter);
     const selections = owner.group ? [] : selectionsOf(options.topics, options, this.#filter);
     const { signal } = options;
@@ -241,7 +244,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   batches(): AsyncIterableIterator<ConsumerBatch<Key, Value>> {
     return this.#batchesAs(({ partition: { topic, partition }, end, highWatermark, records: stored }) => {
       const { offset: nextOffset, leaderEpoch = -1 } = end;
-      const records = stored.deserialized(this.#settings);
+      const records = stored.deserialized(this.#settings, this.#onError);
       const batch = { topic, partition, nextOffset, leaderEpoch, highWatermark, records };
       return batch as ConsumerBatch<Key, Value>;
     });
@@ -289,40 +292,56 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #next(): Promise<IteratorResult<ConsumerRecord<Key, Value>, undefined>> {
     try {
       const record = this.#nextFromCurrentBatch();
-      return record === undefined ? this.#nextFromNewBatch() : Promise.resolve({ done: false, value: record });
+      return record === undefined ? this.#nextLater() : Promise.resolve({ done: false, value: record });
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  async #nextFromNewBatch(): Promise<IteratorResult<ConsumerRecord<Key, Value>, undefined>> {
+  /** Continues after the end of a batch, or after an invalid record. */
+  async #nextLater(): Promise<IteratorResult<ConsumerRecord<Key, Value>, undefined>> {
     for (;;) {
-      const current = await this.#source.next();
-      if (current === undefined) return { done: true, value: undefined };
-      this.#current = current;
-      this.#read = current.records.reader();
+      if (this.#current === undefined) {
+        const current = await this.#source.next();
+        if (current === undefined) return { done: true, value: undefined };
+        this.#current = current;
+        this.#read = current.records.reader();
+      } else await this.#owner.group?.afterInvalid?.();
       const record = this.#nextFromCurrentBatch();
       if (record !== undefined) return { done: false, value: record };
     }
   }
 
-  /**
-   * Returns the next record of the current batch. The position advances before deserialization, so if a deserializer
-   * throws, the next call skips that record.
-   */
+  /** Moves past the next record of the current batch, and returns it unless it is invalid. */
   #nextFromCurrentBatch(): ConsumerRecord<Key, Value> | undefined {
     const current = this.#current;
     if (current === undefined) return undefined;
-    const { partition, end, generation } = current;
-    const record = partition.generation === generation ? this.#read() : undefined;
-    if (record === undefined) {
+    const { partition, end, generation, highWatermark } = current;
+    const stored = partition.generation === generation ? this.#read() : undefined;
+    if (stored === undefined) {
       this.#current = undefined;
       if (partition.generation === generation) partition.delivered = end;
       return undefined;
     }
-    this.#owner.group?.onDelivery(partition, record);
-    partition.delivered = { topicId: end.topicId, offset: record.offset + 1, leaderEpoch: end.leaderEpoch };
-    return deserializeRecord(record, partition, this.#settings) as ConsumerRecord<Key, Value>;
+    const record = this.#deserialize(stored, current);
+    // `onError` may have moved the partition.
+    if (partition.generation !== generation) return undefined;
+    if (record !== undefined) this.#owner.group?.onDelivery(partition, stored);
+    const nextOffset = stored.offset + 1;
+    partition.delivered = { topicId: end.topicId, offset: nextOffset, leaderEpoch: end.leaderEpoch };
+    if (record === undefined)
+      this.#settings.onSkip?.({ topic: partition.topic, partition: partition.partition, nextOffset, highWatermark });
+    return record as ConsumerRecord<Key, Value> | undefined;
+  }
+
+  /** If `onError` throws, the consumer stays at the record, so the next loop meets it again. */
+  #deserialize(stored: BatchRecord, { partition, records }: DecodedBatch): ConsumerRecord<unknown, unknown> | undefined {
+    try {
+      return unlessInvalid(() => deserializeRaw(rawRecord(stored, partition), this.#settings), this.#onError);
+    } catch (error) {
+      this.#read = records.startingAt(stored.offset).reader();
+      throw error;
+    }
   }
 
   /**

@@ -16,13 +16,16 @@ import {
 } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
 import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
-import { type Deserializer, deserializersOf } from '../serde.js';
+import type { OnErrorOption } from '../invalid-records.js';
+import { type Deserializer, deserializersOf, prepareFor } from '../serde.js';
 import { type ConsumerRecord, checkCrc, decompressRecords, hasNoRecords, parseBatchHeader, StoredRecords } from './batch.js';
 import type { ConsumerEvent } from './events.js';
 import { type IsolationOption, isolationShape, wireIsolation } from './isolation.js';
 import { checkPosition, isPosition, type Position } from './positions.js';
 
-export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null, T = string> extends IsolationOption {
+export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null, T = string>
+  extends IsolationOption,
+    OnErrorOption {
   readonly topic: T;
   readonly partition: number;
   /**
@@ -64,6 +67,7 @@ export const partitionReadShape = {
   maxBytes: aNumber,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
+  onError: aFunction,
   signal: aSignal,
   ...isolationShape,
 };
@@ -127,7 +131,7 @@ async function resultOf<Key, Value>(
     return { records: [], next: { topicId, offset, leaderEpoch: epoch }, ...status };
   }
   const batches = await decodeBatches(context, options, from, reply.batches);
-  const records = { [Symbol.iterator]: () => recordsIn(batches, options) };
+  const records = { [Symbol.iterator]: () => recordsIn(context, batches, options) };
   return { records, next: { topicId, ...(batches.at(-1)?.end ?? { offset, leaderEpoch }) }, ...status };
 }
 
@@ -153,7 +157,7 @@ async function decodeBatches(context: Context, options: AnyOptions, from: number
       const recordBytes = hasNoRecords(header) ? undefined : await decompressRecords(batch, header, source, context);
       size += recordBytes?.length ?? 0;
       const records = recordBytes && new StoredRecords(header, recordBytes, from, Number.POSITIVE_INFINITY, source);
-      await records?.prepare(deserializersOf(options), options.signal);
+      if (records !== undefined) await prepareFor(records.raw(), deserializersOf(options), options.signal);
       batches.push({ end: { offset: header.lastOffset + 1, leaderEpoch: header.leaderEpoch }, records });
     }
   } catch (error) {
@@ -162,9 +166,11 @@ async function decodeBatches(context: Context, options: AnyOptions, from: number
   return batches;
 }
 
-function* recordsIn<Key, Value>(batches: readonly DecodedBatch[], options: FetchOptions<Key, Value>) {
+function* recordsIn<Key, Value>(context: Context, batches: readonly DecodedBatch[], options: FetchOptions<Key, Value>) {
+  const { onError = context.errorLog.onInvalid } = options;
   for (const { records } of batches)
-    if (records !== undefined) yield* records.deserialized(deserializersOf(options)) as Iterable<ConsumerRecord<Key, Value>>;
+    if (records !== undefined)
+      yield* records.deserialized(deserializersOf(options), onError) as Iterable<ConsumerRecord<Key, Value>>;
 }
 
 function eventOf(reply: FetchResponse, { topic, partition }: AnyOptions, topicId: Position['topicId']): FetchResult['event'] {

@@ -6,22 +6,20 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { type BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { aCount, aFunction, aSignal, aString, checkedLater, checkOptions, checkTopicName, type Shape } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
-import { invalidArgument, type MillraceError, RecordError, UnknownTopicError } from '../errors.js';
-import { type Deserializers, deserializersOf } from '../serde.js';
-import { type ConsumerRecord, checkCrc, deserializeRaw, parseBatchHeader, StoredRecords } from './batch.js';
+import { invalidArgument, type MillraceError, UnknownTopicError } from '../errors.js';
+import { type Deserializers, deserializersOf, prepareFor } from '../serde.js';
+import { type ConsumerRecord, checkCrc, parseBatchHeader, StoredRecords } from './batch.js';
 import type { FetchOptions } from './fetch.js';
 import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
 
 export interface HistoryOptions<Key, Value>
-  extends Pick<FetchOptions<Key, Value>, 'keyDeserializer' | 'valueDeserializer' | 'signal'> {
+  extends Pick<FetchOptions<Key, Value>, 'keyDeserializer' | 'valueDeserializer' | 'onError' | 'signal'> {
   /** Only the records that match are counted and returned. */
   readonly filter?: RecordFilter | undefined;
-  /** How many records to return, from all partitions together. Default: 100. */
+  /** How many records to read, from all partitions together. Invalid ones count, so a page can have fewer or none. Default: 100. */
   readonly limit?: number | undefined;
   /** The `before` of a page, to get the records that precede it. Without it, the page has the newest records. */
   readonly before?: string | undefined;
-  /** Gets each record that cannot be deserialized, which the page then leaves out. Without it, `history` rejects. */
-  readonly onError?: ((error: RecordError) => void) | undefined;
 }
 
 export interface HistoryPage<Key = Uint8Array | null, Value = Uint8Array | null> {
@@ -68,20 +66,12 @@ export async function readHistory<Key, Value>(
 ): Promise<HistoryPage<Key, Value>> {
   checkTopicName('history', topic);
   checkOptions('history', options, historyShape);
-  const { limit = 100, before: token, onError, signal } = options;
+  const { limit = 100, before: token, onError = context.errorLog.onInvalid, signal } = options;
   const filter = encodeFilter('history', options.filter);
   const deserializers = deserializersOf(options);
   const query = { topic, filter, limit, before: token === undefined ? undefined : parseToken(token) };
   const { batches, before } = await readPage(context, query, deserializers, signal);
-  const records: ConsumerRecord<Key, Value>[] = [];
-  for (const raw of batches.flatMap((batch) => [...batch.deserialized(deserializersOf({}))] as ConsumerRecord[])) {
-    try {
-      records.push(deserializeRaw(raw, deserializers) as ConsumerRecord<Key, Value>);
-    } catch (error) {
-      if (onError === undefined || !(error instanceof RecordError)) throw error;
-      onError(error);
-    }
-  }
+  const records = batches.flatMap((batch) => [...batch.deserialized(deserializers, onError)]) as ConsumerRecord<Key, Value>[];
   return { records, before: before && [before.topicId, ...before.offsets].join('.') };
 }
 
@@ -112,7 +102,7 @@ export async function readPage(context: Context, query: HistoryQuery, deserializ
     checkCrc(bytes, header, { topic, partition }, context);
     batches.push(new StoredRecords(header, recordsOf(bytes, header), 0, Number.POSITIVE_INFINITY, { topic, partition }));
   });
-  for (const batch of batches.reverse()) await batch.prepare(deserializers, signal);
+  for (const batch of batches.reverse()) await prepareFor(batch.raw(), deserializers, signal);
   return { batches, before };
 }
 

@@ -15,6 +15,7 @@ import {
   type Shape,
 } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
+import type { OnErrorOption } from '../invalid-records.js';
 import { type Deserializer, deserializersOf } from '../serde.js';
 import type { ConsumerEvent, Skip } from './events.js';
 import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
@@ -33,7 +34,7 @@ export interface TopicSelection<T = string> {
   readonly filter?: RecordFilter | undefined;
 }
 
-export interface ConsumerOptions<Key, Value, T = string> extends IsolationOption {
+export interface ConsumerOptions<Key, Value, T = string> extends IsolationOption, OnErrorOption {
   readonly topics: readonly (T | TopicSelection<T>)[];
   /** Start position for topics that do not set their own. Default: `end` (new records only). `last` counts in each topic. */
   readonly from?: ConsumerStart;
@@ -52,8 +53,8 @@ export interface ConsumerOptions<Key, Value, T = string> extends IsolationOption
   readonly maxBufferedBytes?: number;
   readonly onEvent?: (event: ConsumerEvent) => void;
   /**
-   * Called when a position moves past offsets that have no records for the application: transaction markers, aborted records, or
-   * records that compaction removed. Code that waits to reach an offset needs it, because a partition can end with such offsets.
+   * Called when a position moves past offsets that have no records for the application: transaction markers, aborted or invalid
+   * records, or records that compaction removed. Code that waits to reach an offset needs it, because a partition can end with them.
    */
   readonly onSkip?: (skip: Skip) => void;
   /** Aborting closes the consumer without an error. */
@@ -74,6 +75,7 @@ export const consumerShape: Shape<ConsumerOptions<unknown, unknown>> = {
   maxBufferedBytes: aNumber,
   onEvent: aFunction,
   onSkip: aFunction,
+  onError: aFunction,
   ...isolationShape,
   signal: aSignal,
 };

@@ -1,7 +1,7 @@
 import { unlessAborted } from '@millrace/common/async';
 import { aCount, aFunction, checkedLater, checkOptions, type Shape } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
-import { ProtocolError, UnknownTopicError } from '../errors.js';
+import { ProtocolError, type RecordError, UnknownTopicError } from '../errors.js';
 import { listOffsets } from '../lookups.js';
 import type { ConsumerRecord } from './batch.js';
 import type { ConsumerEvent } from './events.js';
@@ -27,7 +27,7 @@ const rangeShape: Shape<RangeOptions> = { ...partitionReadShape, from: checkedLa
 export function readPartition<Key, Value>(context: Context, options: RangeOptions<Key, Value>) {
   checkOptions('read', options, rangeShape);
   if (options.from !== undefined) checkPosition('read', options.from);
-  const { topic, partition, isolation, signal } = options;
+  const { topic, partition, isolation, signal, onError = context.errorLog.onInvalid } = options;
   const offsetOf = async (from: StartPosition) => {
     signal?.throwIfAborted();
     const [found] = await listOffsets(context, topic, from, [partition], { isolation });
@@ -36,11 +36,12 @@ export function readPartition<Key, Value>(context: Context, options: RangeOption
     if (found.error !== undefined) throw found.error;
     return found.offset;
   };
-  return readRange(options, {
+  const ports: RangePorts<Key, Value> = {
     fetch: (one) => fetchOnce(context, one),
     // An election can take longer than the node waits for it.
     offsetOf: (from) => withRetries(context, context.requestTimeoutMs, () => offsetOf(from)),
-  });
+  };
+  return readRange({ ...options, onError }, ports);
 }
 
 /** The client operations that `readRange` depends on. */
@@ -58,12 +59,14 @@ export async function* readRange<Key, Value>(
   const { from = 'beginning', endOffset, onEvent, ...rest } = options;
   const { signal } = rest;
   let limit = endOffset;
+  // A response can go beyond the range.
+  const onError = (error: RecordError) => error.offset < (limit as number) && options.onError?.(error);
   try {
     // A new leader's high watermark may lag behind the committed records. A fetch shows it all the same, but a lookup waits.
     const caughtUp = endOffset === undefined ? ports.offsetOf('end') : undefined;
     let [at] = await unlessAborted(Promise.all([startOf(from, ports), caughtUp]), signal);
     while (limit === undefined || offsetOf(at) < limit) {
-      const { records, next, highWatermark, event } = await ports.fetch({ ...rest, offset: at });
+      const { records, next, highWatermark, event } = await ports.fetch({ ...rest, onError, offset: at });
       limit ??= highWatermark;
       if (event?.type === 'topic-recreated') {
         const message = `topic '${event.topic}' was deleted and recreated while it was being read`;

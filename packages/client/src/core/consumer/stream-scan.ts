@@ -3,7 +3,6 @@ import { topicIdOf } from '@millrace/protocol/ids';
 import type { Context } from '../context.js';
 import { fromTopicError, MillraceError, UnknownTopicError } from '../errors.js';
 import { requestOffsets } from '../lookups.js';
-import { deserializersOf } from '../serde.js';
 import { type ConsumerRecord, rawRecord } from './batch.js';
 import { BatchSource } from './batch-source.js';
 import type { ConsumerEvent } from './events.js';
@@ -82,7 +81,7 @@ export class StreamScan {
   }
 
   /** The position before these records, which must be the last that the scan has delivered in their partitions. */
-  positionBefore(records: readonly ConsumerRecord<unknown, unknown>[]): HistoryPosition | undefined {
+  positionBefore(records: readonly Pick<ConsumerRecord, 'partition' | 'offset'>[]): HistoryPosition | undefined {
     const { partitions } = this.#reader;
     const topicId = partitions.get(0)?.delivered?.topicId;
     const offsets = Array.from({ length: partitions.size }, (_, at) => partitions.get(at)?.delivered?.offset ?? 0);
@@ -93,7 +92,7 @@ export class StreamScan {
   async readBefore(position: HistoryPosition, limit: number) {
     const query = { topic: this.#topic, filter: this.#options.filter, limit, before: position };
     const { batches, before } = await readPage(this.#context, query, this.#options, this.#closing.signal);
-    return { records: batches.flatMap((batch) => [...batch.deserialized(deserializersOf({}))]) as ConsumerRecord[], before };
+    return { records: batches.flatMap((batch) => [...batch.raw()]), before };
   }
 
   #fallBehind(): void {

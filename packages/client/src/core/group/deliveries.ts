@@ -57,6 +57,12 @@ export class Deliveries {
     this.current?.partition.settle(this.current, false);
   }
 
+  /** Like `interrupt`, but the item stays unfinished even if the loop continues. */
+  fail(): void {
+    this.interrupt();
+    this.current = undefined;
+  }
+
   /** Runs `handle` for every record until `records` ends. */
   async run<T>(
     records: AsyncIterator<T>,
@@ -83,7 +89,7 @@ export class Deliveries {
 
   async #process(work: Work, handle: (signal: AbortSignal) => unknown): Promise<boolean> {
     const { partition } = work;
-    await this.#yieldIfDue();
+    await this.yieldIfDue();
     this.#host.checkLease();
     if (!partition.start(work)) return true;
     this.#host.stuckHandlers.start(work);
@@ -103,16 +109,10 @@ export class Deliveries {
   }
 
   async #read<T>(items: AsyncIterator<T>): Promise<IteratorResult<T>> {
-    const yielded = this.#yieldIfDue();
+    const yielded = this.yieldIfDue();
     if (yielded !== undefined) await yielded;
     this.#host.checkLease();
-    try {
-      return await items.next();
-    } catch (error) {
-      // A deserializer may have failed on a record that was already registered.
-      this.interrupt();
-      throw error;
-    }
+    return await items.next();
   }
 
   #finish(): void {
@@ -122,7 +122,7 @@ export class Deliveries {
     this.current = undefined;
   }
 
-  #yieldIfDue(): Promise<void> | undefined {
+  yieldIfDue(): Promise<void> | undefined {
     return this.#host.renewLease() ?? this.yielder.yieldIfDue();
   }
 }

@@ -11,7 +11,7 @@ import { PausedPartitions } from '../consumer/pauses.js';
 import { checkPosition, isPosition, type Position, type Positions, type StartPosition } from '../consumer/positions.js';
 import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { Context } from '../context.js';
-import { closedError, commitFailed, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
+import { closedError, commitFailed, invalidArgument, type MillraceError, type RecordError, toMillraceError } from '../errors.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type Topic, withNames } from '../topic.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
@@ -75,7 +75,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   constructor(options: GroupConsumerOptions<Key, Value>, context: Context, onClosed: () => void) {
     const [settings, reading] = splitGroupOptions(options);
     const onFailed = (error: unknown) => this.#fail(error);
-    const onError = (error: unknown) => invokeCallback(settings.onError, toMillraceError(error));
+    const onError = (error: unknown) => invokeCallback(settings.onError, toMillraceError(error), onFailed);
     this.#context = context;
     this.#settings = settings;
     this.#maxBufferedBytes = consumerSettings(reading).maxBufferedBytes;
@@ -88,7 +88,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       onStuck: (error) => {
         this.#membership.suspend(error);
         // The application would otherwise notice only that its records have stopped.
-        invokeCallback(settings.onError ?? warn, error);
+        invokeCallback(settings.onError ?? warn, error, onFailed);
       },
       onUnstuck: () => this.#membership.resume(),
     });
@@ -102,11 +102,13 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       checkLease: () => this.#membership.current?.member.checkLease(),
       onFailed,
     });
-    this.#consumer = new Consumer(context, reading, {
+    const skipping = { ...reading, onError: (error: RecordError) => this.#skip(error) };
+    this.#consumer = new Consumer(context, skipping, {
       group: {
         topics: settings.pattern === '' ? settings.topics : undefined,
         admit: (batch) => this.#admit(batch),
         onDelivery: (reader, content) => this.#deliveries.add(this.#reading.get(reader) as OwnedPartition, content),
+        afterInvalid: () => this.#deliveries.yieldIfDue()?.then(() => this.#membership.current?.member.checkLease()),
         onWaited: () => this.#deliveries.yielder.noteYield(),
         onError,
       },
@@ -207,7 +209,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     if (!offsets) for (const owned of this.#abandoned.values()) if (owned.hasUncommittedRecords) throw notOwned(owned);
     const commits = offsets
       ? this.#commitsAt('sendOffsets', offsets)
-      : this.#prepareCommits(this.#owned.filter((owned) => owned.hasUncommittedRecords));
+      : this.#prepareCommits(this.#owned.filter((owned) => owned.hasUncommittedRecords || owned.hasUncommittedSkip));
     const member = this.#membership.current?.member;
     return {
       groupId: this.#settings.group,
@@ -398,6 +400,18 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#pauses.set(topic, pauses);
     pauses.set(partitions, method === 'pause');
     if ([...this.#reading.keys()].some((reader) => reader.topic === topic)) this.#consumer[method](topic, partitions);
+  }
+
+  #skip(error: RecordError): void {
+    const { onError = this.#context.errorLog.onInvalid } = this.#settings;
+    try {
+      onError(error);
+      this.#find(error.topic, error.partition)?.skip(error.offset);
+    } catch (thrown) {
+      this.#deliveries.fail();
+      this.#fail(thrown);
+      throw thrown;
+    }
   }
 
   #fail(error: unknown): void {

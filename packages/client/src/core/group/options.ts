@@ -62,13 +62,17 @@ interface GroupOptions<T = string | RegExp> {
   readonly onPartitionsRevoked?: RebalanceListener;
   /** Receives partitions that may already have another owner. It is not awaited. Default: `onPartitionsRevoked`. */
   readonly onPartitionsLost?: RebalanceListener;
-  /** Receives the errors from which the consumer recovers by itself, such as a failed automatic commit or a lost membership. */
+  /**
+   * Gets a `RecordError` for each record that a deserializer or a schema rejects, and the group goes on without that record. It
+   * also gets the errors from which the consumer recovers by itself, such as a failed automatic commit or a lost membership. If it
+   * throws, the consumer closes with that error, and does not commit the record. Without it, invalid records are logged.
+   */
   readonly onError?: (error: MillraceError) => void;
 }
 
 export interface GroupConsumerOptions<Key, Value, T = string | RegExp>
   extends GroupOptions<T>,
-    Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken' | 'filter' | 'sampleMs'> {}
+    Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken' | 'filter' | 'sampleMs' | 'onError'> {}
 
 export interface RunOptions<Key, Value> {
   /**
@@ -85,7 +89,7 @@ export const concurrencyMax = 1_000;
 export const runShape: Shape<RunOptions<unknown, unknown>> = { eachMessage: required(aFunction), concurrency: aNumber };
 
 /** The options that only a member of a group has. */
-const memberShape: Shape<Omit<GroupOptions, 'topics' | 'from'>> = {
+const memberShape: Shape<Omit<GroupOptions, 'topics' | 'from' | 'onError'>> = {
   group: required(aName),
   autoCommit: aBoolean,
   autoCommitIntervalMs: aNumber,
@@ -98,7 +102,6 @@ const memberShape: Shape<Omit<GroupOptions, 'topics' | 'from'>> = {
   onPartitionsAssigned: aFunction,
   onPartitionsRevoked: aFunction,
   onPartitionsLost: aFunction,
-  onError: aFunction,
 };
 
 const aTopic = rule('', (value) => aName.test(value) || value instanceof RegExp);

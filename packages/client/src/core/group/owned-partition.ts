@@ -53,6 +53,7 @@ export class OwnedPartition {
   readonly #pending = new Set<Work>();
   #deliveriesCount = 0;
   #lastStartedSequence = 0;
+  #lastSkippedOffset = -1;
   /** The values of `#deliveriesCount` and `finished` when the last confirmed commit was prepared. */
   #committedDeliveriesCount = 0;
   #finishedAtCommit: Position | undefined;
@@ -87,6 +88,15 @@ export class OwnedPartition {
 
   get hasUncommittedRecords(): boolean {
     return this.#deliveriesCount !== this.#committedDeliveriesCount;
+  }
+
+  /** An invalid record has no output, so a transaction commits past it, but need not abort if the partition is lost first. */
+  get hasUncommittedSkip(): boolean {
+    return this.#lastSkippedOffset >= (this.checkpoint?.offset ?? 0);
+  }
+
+  skip(offset: number): void {
+    this.#lastSkippedOffset = offset;
   }
 
   /** Starts over at `position`, which is the group's committed offset or the start position of a group that has none. */

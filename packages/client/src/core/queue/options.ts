@@ -54,8 +54,8 @@ export interface QueueOptions<Key, Value, T = string> {
   readonly valueDeserializer?: Deserializer<Value>;
   /**
    * Receives the errors of `eachMessage`, deserializers, partitions and acknowledgements, and the queue continues. An error about
-   * one record is a `RecordError`. Without `onError`, a record that cannot be read or processed makes `run` reject, or the loop
-   * throw.
+   * one record is a `RecordError`. If it throws, the queue closes with that error. Without `onError`, a record that cannot be
+   * deserialized is logged, and a failed handler or a corrupt batch makes `run` reject, or the loop throw.
    */
   readonly onError?: (error: unknown) => void;
   /** Aborting closes the queue without an error. */

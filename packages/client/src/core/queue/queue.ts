@@ -4,7 +4,7 @@ import type { AcquiredPartition } from '@millrace/protocol/proto/generated/messa
 import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
 import { checkOptions, checkRange, timerMsMax } from '../arguments.js';
 import { invokeCallback, lazySignal, warn } from '../callbacks.js';
-import { type ConsumerRecord, deserializeRecord, prepareRetryMs, rawRecord, type StoredRecords } from '../consumer/batch.js';
+import { type ConsumerRecord, deserializeRaw, prepareRetryMs, rawRecord, type StoredRecords } from '../consumer/batch.js';
 import type { Context } from '../context.js';
 import { type CloseOptions, Drain } from '../drain.js';
 import {
@@ -22,8 +22,9 @@ import {
 import { runShape } from '../group/options.js';
 import { overdueError } from '../group/stuck-handlers.js';
 import { Yielder } from '../group/yielder.js';
+import { unlessInvalid } from '../invalid-records.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
-import { deserializersOf } from '../serde.js';
+import { deserializersOf, prepareFor } from '../serde.js';
 import { Acknowledgements, type Details } from './acknowledgements.js';
 import { type AcquiredRecords, readAcquired } from './acquired.js';
 import { type Held, HeldRecords } from './held-records.js';
@@ -84,7 +85,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #stopped = new AbortController();
   #hasLeft = false;
   /** The error that closed the queue, if one did. */
-  #failure: MillraceError | undefined;
+  #failure: { readonly error: unknown } | undefined;
 
   /** Internal. Use `Client.queue`. */
   constructor(context: Context, options: QueueOptions<Key, Value> & { readonly deadLetterTopic?: string }, onClosed: () => void) {
@@ -106,10 +107,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     // The node would take the closed connection for a crash, and give the running jobs to other members.
     const onReset = () => void this.#membership.suspend(true);
     const stopListening = context.connection.listen({ onReset, onLost });
-    this.#topicCheck = expectTopics(context, topics, (error) => {
-      this.#failure = error;
-      close();
-    });
+    this.#topicCheck = expectTopics(context, topics, this.#fail);
     signal?.addEventListener('abort', close);
     this.#stopListening = () => {
       stopListening();
@@ -127,7 +125,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
    */
   async ready(): Promise<void> {
     await this.#topicCheck.done;
-    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#failure !== undefined) throw this.#failure.error;
     await this.#membership.join();
   }
 
@@ -143,7 +141,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /**
-   * Calls `eachMessage` for every record, and resolves when the queue has closed. If a record fails and there is no `onError`, or
+   * Calls `eachMessage` for every record, and resolves when the queue has closed. If a handler fails and there is no `onError`, or
    * if the queue cannot be read at all, it closes the queue and rejects with the error.
    */
   async run(options: QueueRunOptions<Key, Value>): Promise<void> {
@@ -182,7 +180,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
       if (source.isSettled) return;
       const error = new RecordError(cause.code, rawOf(source), 'its lock is lost, so it is delivered again', { cause });
       controller.abort(error);
-      if (!this.#context.connection.isClosed) invokeCallback(this.#options.onError ?? warn, error);
+      if (!this.#context.connection.isClosed) this.#report(error, warn);
       onLost();
     };
     try {
@@ -191,7 +189,9 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     } catch (error) {
       if (controller.signal.aborted) return;
       this.#retryLater(job, source, error);
-      this.#reportOrThrow(handlerFailed(rawOf(source), error));
+      const failure = handlerFailed(rawOf(source), error);
+      if (this.#options.onError === undefined) throw failure;
+      this.#report(failure);
     } finally {
       this.#held.beatIfDue();
     }
@@ -233,12 +233,12 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #endOfRecords(): Promise<never> | undefined {
-    return this.#failure && Promise.reject(this.#failure);
+    return this.#failure && Promise.reject(this.#failure.error);
   }
 
   /** A member whose handlers are all stuck leaves the group, so that its partitions move. Its next `acquire` joins again. */
   #watchForStuckHandlers(): StuckHandlers<Buffered, MillraceError> {
-    const { group, onError = warn } = this.#options;
+    const { group } = this.#options;
     const problem = `no further record was asked for within maxPollIntervalMs (${this.#maxPollIntervalMs} ms), so the queue leaves group '${group}' until one is`;
     return new StuckHandlers<Buffered, MillraceError>({
       clock: this.#context.clock,
@@ -248,7 +248,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
       onStuck: (error) => {
         this.#releaseBuffered();
         void this.#membership.suspend();
-        invokeCallback(onError, error);
+        this.#report(error, warn);
       },
       onUnstuck: () => undefined,
     });
@@ -269,13 +269,10 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     while (this.#takers.length > 0) {
       const next = this.#buffered.shift();
       if (next === undefined) return;
-      try {
-        if (this.#held.mayBeLost(next)) this.#giveBack(next);
-        const job = this.#held.all.has(next) ? this.#deliver(next, now) : undefined;
-        if (job !== undefined) this.#takers.shift()?.({ job, source: next });
-      } catch (error) {
-        this.#takers.shift()?.(Promise.reject(error));
-      }
+      if (this.#held.mayBeLost(next)) this.#giveBack(next);
+      const job = this.#held.all.has(next) ? this.#deliver(next, now) : undefined;
+      if (job === undefined) continue;
+      this.#takers.shift()?.({ job, source: next });
       if (this.#takers.length > 0) continue;
       this.#awaited = next;
       this.#stuckHandlers.start(next);
@@ -348,7 +345,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   async #prepare(records: StoredRecords): Promise<void> {
     while (this.#closing === undefined) {
       try {
-        return await records.prepare(deserializersOf(this.#options), this.#stopped.signal);
+        return await prepareFor(records.raw(), deserializersOf(this.#options), this.#stopped.signal);
       } catch (error) {
         if (this.#closing !== undefined) return;
         const isLasting = !(error as MillraceError).retriable && this.#options.onError === undefined;
@@ -360,22 +357,20 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /**
-   * If a deserializer throws, this returns undefined or throws. The record then goes to the dead-letter topic. Without one it is
+   * If a deserializer throws, this returns undefined. The record then goes to the dead-letter topic. Without one it is
    * retried, because rejecting it would lose it and another member may be able to read it.
    */
   #deliver(source: Buffered, nowMs: number): QueueRecord<Key, Value> | undefined {
-    const { record, deliveryCount, topic, lock, hasDeadLetterTopic } = source;
+    const { deliveryCount, hasDeadLetterTopic } = source;
     source.onAging = undefined;
     const methods = this.#methodsOf(source, nowMs);
-    try {
-      const fields = deserializeRecord(record, { topic, partition: lock.partition }, deserializersOf(this.#options));
-      return { ...(fields as ConsumerRecord<Key, Value>), deliveryCount, ...methods };
-    } catch (error) {
+    const onError = (error: RecordError) => {
       if (hasDeadLetterTopic) void methods.reject(error);
       else this.#retryLater(methods, source, error);
-      this.#reportOrThrow(error);
-      return undefined;
-    }
+      this.#report(error, this.#context.errorLog.onInvalid);
+    };
+    const fields = unlessInvalid(() => deserializeRaw(rawOf(source), deserializersOf(this.#options)), onError);
+    return fields && { ...(fields as ConsumerRecord<Key, Value>), deliveryCount, ...methods };
   }
 
   #methodsOf(source: Buffered, deliveredMs: number): Pick<QueueRecord, 'acknowledge' | 'release' | 'reject' | 'renew'> {
@@ -433,11 +428,6 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     void job.release({ delayMs: Math.min(delayMs, shareLimits.delayMsMax), error });
   }
 
-  #reportOrThrow(error: unknown): void {
-    if (this.#options.onError === undefined) throw error;
-    this.#report(error);
-  }
-
   #releaseBuffered(): void {
     for (const source of this.#buffered.splice(0)) this.#giveBack(source);
   }
@@ -450,9 +440,14 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
       void this.#acknowledgements.add(lock, offset, offset, 'release', { isUnprocessed: true, deliveryCount });
   }
 
-  #report(error: unknown): void {
-    invokeCallback(this.#options.onError, error);
+  #report<Reported>(error: Reported, byDefault?: (error: Reported) => void): void {
+    invokeCallback(this.#options.onError ?? byDefault, error, this.#fail);
   }
+
+  readonly #fail = (error: unknown): void => {
+    this.#failure ??= { error };
+    void this.close();
+  };
 }
 
 function errorText(error: unknown): string {

@@ -46,7 +46,7 @@ export interface ServeOptions<Key, Value, Reply, T = string> {
   readonly valueSerializer?: Serializer<Reply>;
   /**
    * Receives a `RecordError` for each request that failed or was skipped, and the group's errors. Default: `console.warn`, at
-   * most once a second, except for a `ConnectionError`, after which the client reconnects.
+   * most once a second, except for a `ConnectionError`, after which the client reconnects. If it throws, the server closes.
    */
   readonly onError?: (error: MillraceError) => void;
   /** Aborting closes the server without an error. */

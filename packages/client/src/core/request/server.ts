@@ -44,7 +44,6 @@ interface ReturnAddress {
 
 const traceHeaders = ['traceparent', 'tracestate'];
 const errorTextLengthMax = 1_000;
-const logIntervalMs = 1_000;
 
 /**
  * Answers the requests of a topic, as a member of a consumer group. A request is committed only after its reply has been
@@ -66,12 +65,10 @@ export class RequestServer {
   readonly #onError: ((error: MillraceError) => void) | undefined;
   readonly #producer: Producer;
   readonly #started = deferred();
+  readonly #failed = deferred<unknown>();
   readonly #closing = new AbortController();
   readonly #drain: Drain;
   #dispatcher: Dispatcher | undefined;
-  #unloggedCount = 0;
-  /** Set while errors are only counted. It cancels the timer that ends this. */
-  #cancelLogPause: (() => void) | undefined;
 
   /** Internal. Use `Client.serve`. */
   constructor(
@@ -113,7 +110,7 @@ export class RequestServer {
       .finally(() => {
         signal?.removeEventListener('abort', close);
         this.#producer.destroy();
-        this.#endLogPause();
+        context.errorLog.flush([topic]);
         onClosed();
       });
     this.closed.catch((error: unknown) => {
@@ -142,7 +139,6 @@ export class RequestServer {
     const onError = (error: unknown) => void (signal.aborted || this.#report(error));
     // This creates the topics if the node allows it. A caller with a limited token cannot.
     const creations = [...this.#replyTopics.values()].map((each) => this.#producer.partitionCount(each).catch(onError));
-    const failed = deferred<unknown>();
     try {
       await unlessAborted(this.#producer.partitionCount(topic), signal);
       this.#dispatcher = new Dispatcher(settings, this.#context, {
@@ -150,9 +146,9 @@ export class RequestServer {
         refuse: this.#refuse,
         onStarted: () => void Promise.all(creations).then(() => this.#started.resolve()),
         onError: this.#report,
-        onFailed: failed.resolve,
+        onFailed: this.#failed.resolve,
       });
-      throw await unlessAborted(failed.promise, signal);
+      throw await unlessAborted(this.#failed.promise, signal);
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
@@ -269,28 +265,12 @@ export class RequestServer {
     return sendWithRetries(this.#context, this.#producer, reply, remainingMs, isWanted);
   }
 
-  /**
-   * Without `onError`, logs one error a second and counts the others, because callers decide how many there are. A lost connection
-   * is not logged: the client reconnects, as it does whenever a node restarts.
-   */
+  /** A lost connection is not logged: the client reconnects, as it does whenever a node restarts. */
   readonly #report = (error: unknown): void => {
     this.#context.tracing?.fail(error);
-    if (this.#onError !== undefined) invokeCallback(this.#onError, toMillraceError(error));
-    else if (error instanceof ConnectionError) return;
-    else if (this.#cancelLogPause !== undefined) this.#unloggedCount++;
-    else {
-      warn(toMillraceError(error));
-      this.#cancelLogPause = this.#context.clock.after(logIntervalMs, () => this.#endLogPause());
-    }
+    if (this.#onError !== undefined) invokeCallback(this.#onError, toMillraceError(error), this.#failed.resolve);
+    else if (!(error instanceof ConnectionError)) this.#context.errorLog.add(this.topic, toMillraceError(error).message);
   };
-
-  #endLogPause(): void {
-    if (this.#unloggedCount > 0)
-      warn(new Error(`${this.#unloggedCount} more errors in the last second; set onError to receive each one`));
-    this.#cancelLogPause?.();
-    this.#cancelLogPause = undefined;
-    this.#unloggedCount = 0;
-  }
 }
 
 /** A deserializer's error already names the request. */

@@ -1,17 +1,30 @@
 import { unlessAborted } from '@millrace/common/async';
 import type { GetRecordResponse } from '@millrace/protocol/proto/generated/messages';
 import { aFunction, aSignal, checkArgument, checkOptions, checkTopicName, type Shape } from '../arguments.js';
-import { type ConsumerRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from '../consumer/batch.js';
+import {
+  type ConsumerRecord,
+  checkCrc,
+  decompressRecords,
+  deserializeRaw,
+  parseBatchHeader,
+  StoredRecords,
+} from '../consumer/batch.js';
 import type { FetchOptions } from '../consumer/fetch.js';
 import { aKey, bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
-import { deserializersOf } from '../serde.js';
+import { type OnInvalid, rethrow, unlessInvalid } from '../invalid-records.js';
+import { deserializersOf, prepareFor } from '../serde.js';
 
-export type GetOptions<Key, Value> = Pick<FetchOptions<Key, Value>, 'keyDeserializer' | 'valueDeserializer' | 'signal'>;
+export interface GetOptions<Key, Value>
+  extends Pick<FetchOptions<Key, Value>, 'keyDeserializer' | 'valueDeserializer' | 'signal'> {
+  /** Gets the key's record if a deserializer or a schema rejects it, and the key then has no value. Without it, the call rejects. */
+  readonly onError?: OnInvalid | undefined;
+}
 
 export const getShape: Shape<GetOptions<unknown, unknown>> = {
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
+  onError: aFunction,
   signal: aSignal,
 };
 
@@ -25,7 +38,7 @@ export async function getRecord<Key, Value>(
   checkArgument('get', 'the key', key, aKey);
   checkOptions('get', options, getShape);
   const reply = readKey(context, { topic, key: bytesOf(key) }, context.requestTimeoutMs, options.signal);
-  return recordOf(context, topic, await unlessAborted(reply, options.signal), options);
+  return deserialized(await recordOf(context, topic, await unlessAborted(reply, options.signal)), options);
 }
 
 export function readKey(
@@ -42,20 +55,24 @@ export function readKey(
   });
 }
 
-export async function recordOf<Key, Value>(
-  context: Context,
-  topic: string,
-  { partition, batch }: GetRecordResponse,
-  options: GetOptions<Key, Value>,
-): Promise<ConsumerRecord<Key, Value> | undefined> {
+export async function recordOf(context: Context, topic: string, { partition, batch }: GetRecordResponse) {
   if (batch.length === 0) return undefined;
   const source = { topic, partition };
   const header = parseBatchHeader(batch, source);
   checkCrc(batch, header, source, context);
   const bytes = await decompressRecords(batch, header, source, context);
-  const records = new StoredRecords(header, bytes, 0, Number.POSITIVE_INFINITY, source);
+  const [record] = new StoredRecords(header, bytes, 0, Number.POSITIVE_INFINITY, source).raw();
+  return record;
+}
+
+const invalidHint =
+  'with the option onError, get and update treat the key as having no value, so update can replace or delete it';
+
+/** Rejects by default if the record is invalid. Otherwise `update` would overwrite old rows after a change of their schema. */
+export async function deserialized<Key, Value>(record: ConsumerRecord | undefined, options: GetOptions<Key, Value>) {
+  if (record === undefined) return undefined;
   const deserializers = deserializersOf(options);
-  await records.prepare(deserializers, options.signal);
-  const [record] = records.deserialized(deserializers);
-  return record as ConsumerRecord<Key, Value> | undefined;
+  await prepareFor([record], deserializers, options.signal);
+  const deserialize = () => deserializeRaw(record, deserializers, invalidHint) as ConsumerRecord<Key, Value>;
+  return unlessInvalid(deserialize, options.onError ?? rethrow);
 }

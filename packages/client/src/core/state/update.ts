@@ -11,17 +11,16 @@ import {
   timerMsMax,
 } from '../arguments.js';
 import { unlessDisconnected } from '../connection/disconnect-timeout.js';
-import { type ConsumerRecord, deserializeRaw } from '../consumer/batch.js';
 import { aKey, bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
-import { checkWritableAgain, withDeserializers } from '../declaration.js';
-import { ConflictError, UnknownTopicError } from '../errors.js';
+import { isTransformedAgain, withDeserializers } from '../declaration.js';
+import { ConflictError, invalidArgument, UnknownTopicError } from '../errors.js';
 import { headersOf, type ProducerRecord, serializeValue } from '../producer/record.js';
 import { findOrCreate } from '../producer/topics.js';
 import { topicWaitMs } from '../recent-topics.js';
-import { deserializersOf, headerDecoder, type Serializer } from '../serde.js';
+import { headerDecoder, type Serializer } from '../serde.js';
 import { type Topic, withNames } from '../topic.js';
-import { type GetOptions, getShape, readKey, recordOf } from './get.js';
+import { deserialized, type GetOptions, getShape, readKey, recordOf } from './get.js';
 import { writeIf } from './write.js';
 
 /** Returns the key's next value, `null` to delete the key, or `undefined` to leave it as it is. It may be called several times. */
@@ -34,7 +33,6 @@ export interface UpdateOptions<Key, Value, Next> extends GetOptions<Key, Value>,
 }
 
 type Options = UpdateOptions<unknown, unknown, never>;
-type AnyRecord = ConsumerRecord<unknown, unknown>;
 
 const updateShape: Shape<Options> = { ...getShape, valueSerializer: aFunction, headers: checkedLater, timeoutMs: aNumber };
 
@@ -93,15 +91,17 @@ export class Updates {
         await withRetries(context, Math.min(remainingMs(), topicWaitMs), (ms) => findOrCreate(context, given, ms));
         return readKey(context, request, remainingMs(), signal);
       });
-      let old: AnyRecord | undefined;
+      const stored = await recordOf(context, topic, read);
       let value: Uint8Array | null | undefined;
       try {
-        old = await recordOf(context, topic, read, readOptions);
-        if (old !== undefined) checkWritableAgain(given, old.value);
+        const old = await deserialized(stored, readOptions);
+        const isTransformed = old !== undefined && isTransformedAgain(given, old.value);
         const next = await change(old?.value as never);
         signal?.throwIfAborted();
         // `change` may have modified the old value.
-        if (next === undefined || (next === null && old === undefined)) return await recordOf(context, topic, read, readOptions);
+        if (next === undefined || (next === null && stored === undefined))
+          return old && (await deserialized(stored, readOptions));
+        if (next !== null && isTransformed) throw transformedAgain(topic);
         value = serializeValue(given, next, valueSerializer);
       } finally {
         if (value === undefined) connection.request({ writeRecord: { topic, key } }, 'writeRecord').catch(() => undefined);
@@ -111,7 +111,7 @@ export class Updates {
         const { partition, offset, timestamp } = await writeIf(
           context,
           write,
-          { ifOffset: old?.offset, position: read.position },
+          { ifOffset: stored?.offset, position: read.position },
           remainingMs(),
         );
         if (value === null) return undefined;
@@ -126,8 +126,7 @@ export class Updates {
   }
 }
 
-async function deserialized(record: ConsumerRecord, options: Options): Promise<AnyRecord> {
-  const deserializers = deserializersOf(options);
-  await deserializers.value.prepare?.([record], 'value', options.signal);
-  return deserializeRaw(record, deserializers);
-}
+const transformedAgain = (topic: string) =>
+  invalidArgument(
+    `update: the schema of topic '${topic}' would transform the value a second time; use one without that transform`,
+  );

@@ -1,12 +1,13 @@
 import { aFunction, aNumber, aSignal, checkedLater, rule, type Shape } from '../arguments.js';
 import { type EncodedFilter, encodeFilter, type KeyFilter } from '../consumer/filter.js';
 import { invalidArgument } from '../errors.js';
+import type { OnErrorOption } from '../invalid-records.js';
 import type { Deserializer } from '../serde.js';
 
 /** Keys are compared like those of a Map, so they cannot be objects. */
 export type TableKey = string | number | bigint | boolean;
 
-export interface TableOptions<Key extends TableKey, Value> {
+export interface TableOptions<Key extends TableKey, Value> extends OnErrorOption {
   /** The table holds only these keys, and the node sends no others. */
   readonly filter?: KeyFilter | undefined;
   /**
@@ -30,6 +31,7 @@ export const tableShape: Shape<TableOptions<TableKey, unknown>> = {
   intervalMs: aNumber,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
+  onError: aFunction,
   signal: aSignal,
 };
 

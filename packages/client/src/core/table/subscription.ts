@@ -1,9 +1,8 @@
-import { unlessAborted } from '@millrace/common/async';
 import type { OpenTableRequest, Rows } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { withAuthor } from '../consumer/batch.js';
 import { connectionLost, fromTopicError, ProtocolError, type RawRecord } from '../errors.js';
-import { type Deserializers, headerDecoder } from '../serde.js';
+import { type Deserializers, headerDecoder, prepareFor } from '../serde.js';
 import { firstRoundSize, TableCredit } from './credit.js';
 import type { LinkedTable, TableLink } from './link.js';
 
@@ -143,10 +142,7 @@ export class TableSubscription {
         isTooLarge,
       }),
     );
-    for (const part of ['key', 'value'] as const) {
-      const preparing = this.#deserializers[part].prepare?.(records, part, signal);
-      if (preparing !== undefined) await unlessAborted(preparing, signal);
-    }
+    await prepareFor(records, this.#deserializers, signal);
     signal.throwIfAborted();
     this.#unread.shift();
     this.#listener.onUpdate({ message, records, logStarts, sentMs });

@@ -1,9 +1,10 @@
 import { sleep } from '@millrace/common/async';
 import { aFunction, checkArgument, checkOptions, checkRange, checkTopicName, oneOf, timerMsMax } from '../arguments.js';
-import { invokeCallback, throwUncaught, warn } from '../callbacks.js';
+import { invokeCallback, throwUncaught } from '../callbacks.js';
 import type { EncodedFilter, KeyFilter } from '../consumer/filter.js';
 import { retryDelayMs } from '../context.js';
 import { AuthorizationError, closedError, invalidArgument, MillraceError, RecordError, UnknownTopicError } from '../errors.js';
+import { type OnInvalid, unlessInvalid } from '../invalid-records.js';
 import { bytes, type Deserializers, deserializePart, type RecordPart, text } from '../serde.js';
 import { Entries, type Row, type TableChange } from './entries.js';
 import type { TableLink } from './link.js';
@@ -22,8 +23,8 @@ export interface TableEvents<Key, Value> {
   readonly change: TableChange<Key, Value>;
   readonly status: TableStatus;
   /**
-   * A `RecordError` if a deserializer threw and its record was left out. Any other error means that the table is now closed.
-   * Without a listener, a `RecordError` is logged, and any other rejects the pending `ready` calls or is an uncaught exception.
+   * The reason why the table has closed, or a record that it has left out, as `onError` gets it. Without a listener, the reason
+   * rejects the pending `ready` calls or is an uncaught exception.
    */
   readonly error: unknown;
 }
@@ -38,6 +39,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   readonly topic: string;
   readonly #link: TableLink;
   readonly #deserializers: Deserializers;
+  readonly #onError: OnInvalid | undefined;
   readonly #intervalMs: number;
   readonly #onClosed: () => void;
   readonly #listeners: { readonly [Name in keyof TableEvents<Key, Value>]: Set<(event: TableEvents<Key, Value>[Name]) => void> } =
@@ -66,7 +68,6 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   /** While the table waits for a sync: how many of the waiters were there when it was asked for. */
   #syncingCount: number | undefined = 0;
   #failuresCount = 0;
-  #rejectedCount = 0;
 
   /** Internal. Use `Client.table`. */
   constructor(topic: string, options: TableOptions<Key, Value>, link: TableLink, onClosed: () => void) {
@@ -78,6 +79,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       key: options.keyDeserializer ?? text.deserialize,
       value: options.valueDeserializer ?? bytes.deserialize,
     };
+    this.#onError = options.onError;
     this.#filter = encodeKeyFilter('table', options.filter);
     this.#recent = options.last === undefined ? undefined : new RecentRows(options.last, this.#entries);
     // The node enforces a lower limit.
@@ -292,13 +294,13 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     const key = this.#decode(record, 'key');
     if (key === undefined || key === null) return;
     if (typeof key === 'object') {
-      this.#report(
+      this.#leaveOut(
         new RecordError('corrupt-data', record, 'keyDeserializer must return a string or another primitive, not an object'),
       );
       return;
     }
     if (record.isTooLarge)
-      this.#report(new RecordError('limit-exceeded', record, 'the record has more than 8 MiB; read it with a consumer'));
+      this.#leaveOut(new RecordError('limit-exceeded', record, 'the record has more than 8 MiB; read it with a consumer'));
     // A value that cannot be decoded deletes its key, as a table that starts after compaction would not have the key either.
     const { partition, offset, timestamp } = record;
     const checksum = record.value === null ? 0 : this.#link.context.crc32c(record.value);
@@ -307,13 +309,15 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   #decode(record: RowRecord, part: RecordPart): unknown {
-    try {
-      return record[part] === null ? undefined : deserializePart(record, part, this.#deserializers[part]);
-    } catch (error) {
-      this.#report(error);
-      return undefined;
-    }
+    if (record[part] === null) return undefined;
+    return unlessInvalid(() => deserializePart(record, part, this.#deserializers[part]), this.#leaveOut);
   }
+
+  readonly #leaveOut: OnInvalid = (error) => {
+    if (this.#onError !== undefined) this.#onError(error);
+    else if (this.#listeners.error.size === 0) this.#link.context.errorLog.onInvalid(error);
+    this.#emit('error', error);
+  };
 
   #updateStatus(hasRows = this.#status !== 'loading'): void {
     if (!hasRows || this.#cancelHandover !== undefined) return;
@@ -337,17 +341,9 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       this.#entries.remove(() => true);
       for (const change of this.#entries.commit()) this.#emit('change', change);
     }
-    this.#report(error);
-    void this.#close(error);
-  }
-
-  #report(error: unknown): void {
     if (this.#listeners.error.size > 0) this.#emit('error', error);
-    else if (error instanceof RecordError) {
-      // Producers decide how many there are, so only the 1st, 2nd, 4th and so on are logged.
-      if (Math.log2(++this.#rejectedCount) % 1 === 0) warn(error);
-    } else if (this.#waiters.length === 0) throwUncaught(error);
-    else this.#rejectWaiters(error);
+    else if (this.#waiters.length === 0) throwUncaught(error);
+    void this.#close(error);
   }
 
   #rejectWaiters(error: unknown): void {
