@@ -17,6 +17,8 @@ const consumer = client.consumer({
   signal: stop.signal,
   // Events arrive in order with the records, for example when retention has removed the next records to read.
   onEvent: (event) => console.error('event:', event),
+  // A record that is not JSON is left out. Without this option, it is logged with console.warn.
+  onError: (error) => console.error(`left out ${error.partition}/${error.offset}:`, error.cause),
 });
 
 // Back-pressure is automatic: while this loop is busy, the server sends no more than the consumer's buffer holds.

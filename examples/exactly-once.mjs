@@ -17,6 +17,10 @@ const consumer = client.consumer({
   // This stops the previous run if it is still alive, aborts its open transaction, and returns where its last commit ended.
   resumeToken: await producer.resumeToken(groupId),
   signal: stop.signal,
+  // Every order must be billed, so an invalid one ends the program. By default it would be logged and left out.
+  onError(error) {
+    throw error;
+  },
 });
 
 // An error ends the program. Whether or not its last transaction committed, the next run continues at the right order.
