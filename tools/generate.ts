@@ -1,11 +1,12 @@
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { root } from '#paths';
 import { generate } from './generators.js';
 import { currentSurface } from './stable-surface.js';
-import { extendedList, surfacePath } from './tidy/surface-rule.js';
+import { surfacePath, updatedList } from './tidy/surface-rule.js';
+import { readTree } from './tidy/tree.js';
 
-const surfaceList = extendedList(readFileSync(join(root, surfacePath), 'utf8'), await currentSurface());
+const surfaceList = updatedList(readTree(root), await currentSurface());
 
 for (const [path, content] of new Map(await generate()).set(surfacePath, surfaceList)) {
   mkdirSync(dirname(join(root, path)), { recursive: true });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { generatedIsFresh } from './generated-rule.js';
 import * as repositoryRules from './repository-rules.js';
 import * as rustRules from './rust-rules.js';
-import { extendedList, surfaceIsKept, surfacePath } from './surface-rule.js';
+import { baselinePath, surfaceIsKept, surfacePath, updatedList } from './surface-rule.js';
 import type { Rule, Tree } from './tree.js';
 import * as typescriptRules from './typescript-rules.js';
 
@@ -222,15 +222,30 @@ test('reports changed, missing and orphaned generated files', () => {
   expect(findings({ 'docs/generated/a.md': 'a', 'docs/generated/b.md': '' })).toEqual(['docs/generated/b.md']);
 });
 
-test('a new stable item must be listed, and regenerating the list does not hide a lost one', () => {
-  const surface = (...items: readonly string[]) => new Map([['cli get', new Set(items)]]);
-  const findings = (list: string, ...items: readonly string[]) =>
-    [...surfaceIsKept(tree({ [surfacePath]: list }), surface(...items))].map(({ text }) => text);
-  const list = extendedList('', surface('--a', '--b'));
+function surfaceRules(baseline: string) {
+  const surface = (items: readonly string[]) => new Map([['cli get', new Set(items)]]);
+  const treeOf = (list: string) => tree({ [surfacePath]: list, [baselinePath]: baseline });
+  return {
+    findings: (list: string, ...items: readonly string[]) =>
+      [...surfaceIsKept(treeOf(list), surface(items))].map(({ text }) => text),
+    updated: (list: string, ...items: readonly string[]) => updatedList(treeOf(list), surface(items)),
+  };
+}
+
+test('before the first release, regenerating the list of stable items is enough to remove one', () => {
+  const { findings, updated } = surfaceRules('none\n');
+  const list = updated('', '--a', '--b');
+  expect(findings(list, '--a')).toEqual(['"cli get" has lost --b: run npm run generate']);
+  expect(findings(updated(list, '--a'), '--a')).toEqual([]);
+});
+
+test('after a release, a new stable item must be listed, and regenerating the list does not hide a lost one', () => {
+  const { findings, updated } = surfaceRules('v1.0.0\n');
+  const list = updated('', '--a', '--b');
   expect(findings(list, '--b', '--a')).toEqual([]);
   expect(findings(list, '--a', '--b', '--c')).toEqual([expect.stringContaining('has gained --c: run npm run generate')]);
-  const renamed = extendedList(list, surface('--a', '--c'));
+  const renamed = updated(list, '--a', '--c');
   expect(findings(renamed, '--a', '--c')).toEqual([expect.stringContaining('"cli get" is stable, but --b was removed')]);
   const conflict = '<<<<<<< HEAD\ncli get: --a\n=======\ncli get: --b\n>>>>>>> 1234567 (cli: add --b)\n';
-  expect(extendedList(conflict, surface('--a', '--b'))).toBe(list);
+  expect(updated(conflict, '--a', '--b')).toBe(list);
 });

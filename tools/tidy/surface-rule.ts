@@ -1,15 +1,20 @@
 // Compares the stable surface of the code (../stable-surface.ts) with the checked-in list of what has been promised.
-// `npm run generate` only ever adds to that list, so that breaking a promise takes an edit by hand, which a reviewer sees.
+// After the first release, `npm run generate` only adds to that list, so that breaking a promise takes an edit by hand, which a
+// reviewer sees. Until then nothing is promised, and it rewrites the list.
 
 import type { Finding, Tree } from './tree.js';
 
 export const surfacePath = 'test/fixtures/stable-surface.txt';
+export const baselinePath = 'test/fixtures/baseline-release.txt';
+
+/** Returns the tag of the latest release, given the text of `baselinePath`. `.ci/release tag` writes it there. */
+export const releasedTagIn = (baseline: string): string | undefined => (baseline.trim() === 'none' ? undefined : baseline.trim());
 
 /** The promised items, by subject. A subject starts with its kind, such as `cli topic create`. An item has no spaces. */
 export type Surface = ReadonlyMap<string, ReadonlySet<string>>;
 
 const header = `# What later releases must keep: see docs/reference/stability.md. Each line is a subject and its items.
-# "npm run generate" adds new items, and never removes one. Remove an item by hand, and only as that page allows.
+# "npm run generate" writes it. After the first release, that only adds items: remove one by hand, and only as that page allows.
 `;
 
 const deprecate = 'keep the old form working beside the new one';
@@ -32,9 +37,11 @@ function parse(list: string): Map<string, Set<string>> {
   return surface;
 }
 
-/** Returns the list with the items that the code has gained. */
-export function extendedList(list: string, current: Surface): string {
-  const listed = parse(list);
+const isReleased = (tree: Tree) => releasedTagIn(tree.get(baselinePath) ?? '') !== undefined;
+
+/** Returns the list with the items of the code, and with those that a release has promised. */
+export function updatedList(tree: Tree, current: Surface): string {
+  const listed = parse(isReleased(tree) ? (tree.get(surfacePath) ?? '') : '');
   const lines = [...new Set([...listed.keys(), ...current.keys()])].sort().map((subject) => {
     const items = new Set([...(current.get(subject) ?? []), ...(listed.get(subject) ?? [])]);
     return `${subject}: ${[...items].join(' ')}\n`;
@@ -54,7 +61,10 @@ export function* surfaceIsKept(tree: Tree, current: Surface): Generator<Finding>
     const instead = advice[subject.split(' ')[0] ?? ''] ?? deprecate;
     const exception =
       'If no release has had it, or docs/reference/stability.md allows the change, delete it from this list by hand';
-    yield { path: surfacePath, text: `"${subject}" is stable, but ${lost} was removed or changed: ${instead}. ${exception}` };
+    const text = isReleased(tree)
+      ? `"${subject}" is stable, but ${lost} was removed or changed: ${instead}. ${exception}`
+      : `"${subject}" has lost ${lost}: run npm run generate`;
+    yield { path: surfacePath, text };
   }
   for (const [subject, items] of current) {
     const added = missingFrom(listed, subject, items);

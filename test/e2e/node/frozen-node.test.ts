@@ -1,5 +1,5 @@
 // test/fixtures/node-directory is the data directory of a secured node. A failure here means that a stored format has changed. If
-// that is intended, raise the format's number and regenerate the directory:
+// that is intended, see "Change a format or a protocol" in CONTRIBUTING.md. This regenerates the directory:
 // npm run build && FREEZE_NODE=1 npx vitest run --project e2e frozen-node
 
 import { rmSync } from 'node:fs';

@@ -11,7 +11,7 @@ import { batchOf, clock, EventRecorder, openDirectory, opened, tickUntil } from 
 import { unpack } from './packed-directory.mjs';
 
 // The golden data directory was killed during its last run. A failure here means that a format has changed. If that is intended,
-// raise the format's number and regenerate the directory with freeze.mjs.
+// see "Change a format or a protocol" in CONTRIBUTING.md. freeze.mjs regenerates the directory.
 
 removeDirectoriesAfterwards();
 
