@@ -3,6 +3,7 @@ import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import { type Frame, frameOf } from '../../../ts/gateway/sockets/frame.js';
 import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { ReadScheduler } from '../../../ts/gateway/subscriptions/read-scheduler.js';
+import { runSteps, type Steps } from '../../../ts/gateway/subscriptions/steps.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 
 class Pipe implements SocketWriter {
@@ -282,4 +283,49 @@ test('before the budget is full, closes the visitor that holds the most, and no 
   });
   clock.advance(100);
   expect(pipes.map(({ isTerminated }) => isTerminated)).toEqual([false, false, true, true]);
+});
+
+test('a read that the quota does not allow keeps its place, and asks again only when the connection resumes', () => {
+  const { sendBudget, pipe } = harness();
+  const [{ flow }, scheduler, grants] = [pipe(), new ReadScheduler(sendBudget, 4), [] as number[]];
+  const quota = { hasTime: false, askedCount: 0 };
+  const mayPush = (isFiltered = false) => {
+    if (++quota.askedCount > 100) throw new Error('the scheduler spins');
+    return quota.hasTime || !isFiltered;
+  };
+  flow.quota = { pushSizeMax: 100, mayPush, chargeSent: () => undefined };
+  const read = function* (granted: number): Steps {
+    grants.push(granted);
+    yield;
+  };
+  const turns = { run: (work: () => unknown) => void work(), mustYield: false, continueLater: () => undefined };
+  runSteps(
+    turns,
+    scheduler.inTurn(flow, 100, () => true, read),
+    () => undefined,
+  );
+  expect([grants, quota.askedCount]).toEqual([[], 1]);
+  quota.hasTime = true;
+  scheduler.resume(flow);
+  expect([grants, scheduler.reads]).toEqual([[100], 0]);
+});
+
+test('reads that have timed out do not pile up behind one that waits for its quota', () => {
+  const { sendBudget, pipe } = harness();
+  const [{ flow }, scheduler] = [pipe(), new ReadScheduler(sendBudget, 4)];
+  const readerOf = (needsRead: () => boolean) => ({ needsRead, sizeMin: 0, sizeWanted: () => 0, read: () => undefined });
+  flow.quota = { pushSizeMax: 100, mayPush: () => false, chargeSent: () => undefined };
+  scheduler.request(
+    flow,
+    readerOf(() => true),
+  );
+  let latest = 0;
+  for (let number = 1; number <= 100; number++) {
+    latest = number;
+    scheduler.request(
+      flow,
+      readerOf(() => number === latest),
+    );
+  }
+  expect(flow.waitingReaders?.size).toBe(2);
 });

@@ -166,6 +166,39 @@ test('a client pays for the pages that are encoded for it', async () => {
   expect(chargeFiltering).toHaveBeenCalled();
 });
 
+test('a page that was read from the log waits for the quota without asking for it again and again', async () => {
+  const harness = new FilterHarness({ latestValuesSizeMax: 1 });
+  const debt = { isDue: false, isForgiven: false, askedCount: 0 };
+  const quota = {
+    pushSizeMax: 1000,
+    mayPush() {
+      if (debt.isDue && ++debt.askedCount > 100) throw new Error('the table spins');
+      return !debt.isDue;
+    },
+    chargeSent() {
+      debt.isDue = !debt.isForgiven;
+    },
+  };
+  harness.write(updates(50, 50, 100));
+  const table = new TableClient(harness, { quota });
+  await passTime(harness, 600);
+  expect([debt.isDue, table.received]).toEqual([true, []]);
+  Object.assign(debt, { isDue: false, isForgiven: true });
+  table.subscriptions.onWritable();
+  await passTime(harness, 600);
+  table.expectComplete();
+});
+
+test('a tiny byte quota does not make a table with last read the log once for each row', async () => {
+  const harness = new FilterHarness({ latestValuesSizeMax: 1 });
+  harness.write(updates(200, 200, 100));
+  const read = vi.spyOn(harness.shard, 'read');
+  const table = new TableClient(harness, { last: 5, quota: { pushSizeMax: 1, mayPush: () => true, chargeSent: vi.fn() } });
+  await passTime(harness, 600);
+  table.expectComplete();
+  expect(read.mock.calls.length).toBeLessThan(20);
+});
+
 test('a view stays for ten minutes after its last table', async () => {
   const harness = new FilterHarness();
   harness.write(updates(5, 5));

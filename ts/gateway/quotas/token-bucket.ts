@@ -35,8 +35,9 @@ export class TokenBucket {
     return Math.max(0, this.#table.get(this.#key) - this.#clock.monotonicMs() - this.#shape.burstMs);
   }
 
+  /** At least 1, because callers use it as the size of a step. At one byte a second, steps of 125 ms would never move a byte. */
   tokensOf(durationMs: number): number {
-    return Math.floor((durationMs * this.#shape.perSecond) / 1000);
+    return Math.max(1, Math.floor((durationMs * this.#shape.perSecond) / 1000));
   }
 
   /** Takes tokens, even if that leaves a debt. A negative amount returns them. */

@@ -49,7 +49,7 @@ const visitorSizeMin = 128 << 10;
 
 /** A connection's quotas of bytes to read, and of time to filter records. */
 export interface PushQuota {
-  /** The most bytes for one push. Infinite if the connection has no such quota. */
+  /** The most bytes for one push, and at least 1. Infinite if the connection has no such quota. */
   readonly pushSizeMax: number;
   /**
    * After this has returned false, the connection's `onWritable` is called when pushes may continue. A filtered push also needs
@@ -106,7 +106,7 @@ export class Flow {
 export interface CatchUpReader {
   /** Whether the reader still needs a read. */
   needsRead(): boolean;
-  /** Bytes that its credit allows it to send. 0 removes it from the queue. */
+  /** Bytes that its credit allows it to send. It is 0 only if `PushQuota.mayPush` has just returned false. */
   sizeWanted(): number;
   /**
    * The size of a batch that was read but could not be sent. The next grant must be at least this large, regardless of

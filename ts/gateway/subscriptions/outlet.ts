@@ -17,6 +17,7 @@ export class Outlet implements CursorEventTarget {
   #pushSizeMax: number | undefined;
   #filteringStepMs: number | undefined;
   #allowedSize = 0;
+  #isPaused = false;
 
   constructor(cursors: Cursors, flow: Flow, socketNumber?: number) {
     this.id = cursors.newId(this);
@@ -37,7 +38,10 @@ export class Outlet implements CursorEventTarget {
       native.setQuota(this.id, pushSizeMax, stepMs && stepMs * costPerMs);
     this.#pushSizeMax = pushSizeMax;
     this.#filteringStepMs = stepMs;
-    native.setPaused(this.id, this.#isBlocked);
+    // A request for an allowance may have gone unanswered during the pause. This makes native code repeat it.
+    if (this.#isPaused) native.addAllowance(this.id, 0);
+    this.#isPaused = this.#isBlocked;
+    native.setPaused(this.id, this.#isPaused);
   }
 
   get #isBlocked(): boolean {
@@ -50,15 +54,19 @@ export class Outlet implements CursorEventTarget {
   }
 
   #pause(): void {
-    this.#cursors.change().setPaused(this.id, true);
+    if (!this.#isPaused) this.#cursors.change().setPaused(this.id, true);
+    this.#isPaused = true;
   }
 
+  /**
+   * Each call into the native outlet wakes a cursor that waits for it. A table that holds a page from the log then asks for an
+   * allowance even during a pause. An answer of 0 would make it ask again at once, so it gets none until `resume`.
+   */
   onEvent({ kind, value }: CursorEvent): void {
     const { quota } = this.#flow;
     if (kind === 'matching-cost') quota?.chargeFiltering?.(value / costPerMs);
-    const mayPush = quota?.mayPush(kind === 'matching-cost') !== false;
-    if (!mayPush) this.#pause();
-    if (kind === 'allowance') this.#cursors.change().addAllowance(this.id, mayPush ? this.#charge(value) : 0);
+    if (quota?.mayPush(kind === 'matching-cost') === false) this.#pause();
+    else if (kind === 'allowance') this.#cursors.change().addAllowance(this.id, this.#charge(value));
   }
 
   #charge(neededSize: number): number {

@@ -4,6 +4,10 @@ import { type Steps, waitFor } from './steps.js';
 /**
  * Schedules catch-up reads round-robin. Connections take turns, each with at most one read in flight, and a connection's
  * readers take turns within it. A reader that is far behind therefore delays the others by at most one read per round.
+ *
+ * A reader leaves the queue only with a grant of at least one byte, or because it no longer needs a read. If it were sent away
+ * with nothing, it would ask again at once, and the thread would spin. While its socket is blocked or its quota is used up, it
+ * keeps its place, and the connection waits for `resume`.
  */
 export class ReadScheduler {
   readonly #sendBudget: SendBudget;
@@ -37,7 +41,6 @@ export class ReadScheduler {
   *inTurn<T>(flow: Flow, sizeMax: number, needsRead: () => boolean, read: (granted: number) => Steps<T>): Steps<T> {
     const sizeWanted = () => (flow.quota?.mayPush(true) === false ? 0 : sizeMax);
     const granted = yield* waitFor<number>((done) => this.request(flow, { needsRead, sizeWanted, sizeMin: 0, read: done }));
-    if (granted === 0) return yield* this.inTurn(flow, sizeMax, needsRead, read);
     try {
       return yield* read(granted);
     } finally {
@@ -98,14 +101,15 @@ export class ReadScheduler {
     }
     this.#head += 1;
     flow.isQueued = false;
-    // The readers keep their places until `resume`. If they queued anew, the same one would always come first on a slow link.
-    if (size === 0 && (flow.isBlocked || flow.quota?.mayPush() === false)) return true;
-    dequeue(flow, reader);
-    if (size > 0) {
-      this.#reads += 1;
-      flow.isReading = true;
+    if (size === 0) {
+      // The readers keep their places. If they queued anew, the same one would always come first on a slow link. A quota's debt
+      // can last for days, so those that have timed out must not stay behind the first.
+      for (const waiting of flow.waitingReaders ?? []) if (!waiting.needsRead()) dequeue(flow, waiting);
+      return true;
     }
-    // A size of 0 tells the reader that it was dequeued without a read. It queues again when it needs one.
+    dequeue(flow, reader);
+    this.#reads += 1;
+    flow.isReading = true;
     reader.read(size);
     this.#enqueue(flow);
     return true;

@@ -291,11 +291,6 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   }
 
   read(granted: number): void {
-    if (granted === 0) {
-      this.#endRead(0);
-      this.advance();
-      return;
-    }
     this.#state = 'reading';
     this.sizeMin = 0;
     const number = ++this.#readNumber;

@@ -21,7 +21,8 @@ export interface TableRequest {
   readonly onFailed: (failure: Failure) => void;
 }
 
-const pageSize = 256 << 10;
+/** A quota makes pages smaller. Without a minimum, a ranking would make one read of the log for each row of the topic. */
+const pageSize = { min: 16 << 10, max: 256 << 10 };
 /** A page ends after scanning this much, so that other connections get their turn. */
 const scannedSizeMax = 4 << 20;
 const noPartitions: readonly never[] = [];
@@ -95,7 +96,7 @@ export class Table implements OpenSubscription, CursorEventTarget {
 
   *#read(): Steps {
     const { flow, ports } = this.#owner;
-    const sizeMax = Math.min(pageSize, flow.quota?.pushSizeMax ?? pageSize);
+    const sizeMax = Math.max(pageSize.min, Math.min(pageSize.max, flow.quota?.pushSizeMax ?? pageSize.max));
     const end = yield* ports.readScheduler.inTurn(flow, sizeMax, this.#isOpen, (granted) => this.#readPage(granted));
     if (typeof end === 'object' && !isTemporary(end)) return this.fail(end);
     yield* this.#view.ports.reads.pauseAfter(end);

@@ -37,7 +37,7 @@ const timeoutMs = 25_000;
 const countedSizeMin = 4096;
 export const timedOut: Failure = {
   error: 'overloaded',
-  message: `the records were not found within ${timeoutMs} ms, because the topic is large or a partition has no leader; retry`,
+  message: `the records were not found within ${timeoutMs} ms, because the topic is large, a partition has no leader, or the client is over a quota; retry`,
 };
 const tooManyValues: Failure = {
   error: 'overloaded',
