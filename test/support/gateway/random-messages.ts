@@ -6,9 +6,11 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { batchOf } from '@millrace/protocol/records/build';
 import { attributeBits } from '@millrace/protocol/records/header';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
+import { type VisitorLimits, visitorLimitNames } from '@millrace/protocol/security/visitor';
 import protobuf from 'protobufjs';
 import { loadProtocol } from '#protocol-types';
 import type { Random } from '../../fault/crash/kill/random.mjs';
+import { keptTopics, type StateMemory } from './state-memory.js';
 
 const bodies = loadProtocol().root.lookupType('ClientMessage').oneofs['body']?.fieldsArray ?? [];
 
@@ -23,7 +25,9 @@ const keys = ['own/a', 'own/b', 'other/a'];
 const conversations = [
   'subscribe produce credit credit subscribe listOffsets unsubscribe',
   'openTable produce syncTable credit openTable unsubscribe',
-  'getRecord writeRecord history fetch produce',
+  'openTable credit credit syncTable openTable credit produce unsubscribe',
+  'getRecord writeRecord getRecord writeRecord writeRecord history fetch produce',
+  'history history history produce',
   'allocateProducer produce produce listOpenTransactions importBatches',
   'initTransactions produce sendOffsets endTransaction fetchOffsets',
   'joinGroup groupHeartbeat commitOffsets commitProgress findServer fetchOffsets leaveGroup',
@@ -31,7 +35,8 @@ const conversations = [
   'metadata createTopic describeTopic admin deleteRecords ping refreshLogin',
 ].map((names) => names.split(' '));
 
-const topics = [...Object.keys(topicKinds), 'new'].map((name) => topicPrefix + name);
+const stateTopics = [`${topicPrefix}state`, ...Object.values(keptTopics)];
+const topics = [...[...Object.keys(topicKinds), 'new'].map((name) => topicPrefix + name), ...Object.values(keptTopics)];
 const hostileTexts = [
   '',
   'secret',
@@ -50,17 +55,25 @@ const rareFields =
 /** The names under which the node sends what a field repeats. */
 const sources: Readonly<Record<string, string>> = { acknowledgedSequence: 'sequence', ifOffset: 'baseOffset', name: 'topic' };
 
+/** Returns the limits of a visitor's token, of which about a third are extreme. */
+export function randomLimits(random: Random): Partial<VisitorLimits> {
+  const values = [1, 1, 2, 7, 1000, 2 ** 31, 2 ** 32, Number.MAX_SAFE_INTEGER];
+  return Object.fromEntries(visitorLimitNames.filter(() => random.chance(0.35)).map((name) => [name, random.pick(values)]));
+}
+
 export class RandomMessages {
   readonly #random: Random;
   /** The share of fields that get a value at or beyond a limit. */
   readonly #hostility: number;
+  readonly #state: StateMemory;
   readonly #latest = new Map<string, unknown>();
   #conversation: readonly string[] = [];
   #step = 0;
   #sequence = 0;
 
-  constructor(random: Random, token: string) {
+  constructor(random: Random, token: string, state: StateMemory) {
     this.#random = random;
+    this.#state = state;
     this.#hostility = random.pick([0, 0.02, 0.15]);
     this.#latest.set('token', token);
   }
@@ -72,7 +85,8 @@ export class RandomMessages {
     const body = bodies.find(({ name }) => name === planned && !random.chance(this.#hostility)) ?? random.pick(bodies);
     if (/^(subscribe|openTable)$/.test(body.name) && random.chance(0.8))
       this.#latest.set('subscriptionId', random.between(1, 1000));
-    return { [body.name]: this.#message(body.resolvedType as protobuf.Type) };
+    const message = { [body.name]: this.#message(body.resolvedType as protobuf.Type) };
+    return random.chance(0.1 + 2 * this.#hostility) ? message : this.#state.complete(message);
   }
 
   #startConversation(): void {
@@ -81,7 +95,9 @@ export class RandomMessages {
     if (this.#random.chance(0.2)) return;
     // Otherwise the names and IDs of the last conversation are used where they do not belong.
     for (const name of this.#latest.keys()) if (name !== 'token') this.#latest.delete(name);
-    if (this.#conversation[0] === 'getRecord') this.#latest.set('topic', `${topicPrefix}state`);
+    const [first] = this.#conversation;
+    if (first === 'getRecord' || (/^(openTable|history)$/.test(first ?? '') && this.#random.chance(0.7)))
+      this.#latest.set('topic', this.#random.pick(stateTopics));
   }
 
   /** Remembers the fields of a message from the node. */
