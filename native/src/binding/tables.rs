@@ -35,6 +35,7 @@ pub struct BindingLatestProgress {
     pub scanned_size: i64,
     /// See `ReadResult` in ts/model/ports.ts.
     pub replaced_below: i64,
+    pub is_unfinished: bool,
 }
 
 #[napi(object, js_name = "LatestRecord")]
@@ -113,6 +114,11 @@ impl BindingCursors {
     }
 
     #[napi]
+    pub fn hide_past(&mut self, table: i64) {
+        self.with(|cursors| cursors.tables().hide_past(CursorId(table as u64)));
+    }
+
+    #[napi]
     pub fn sync_table(&mut self, id: i64) {
         self.with(|cursors| cursors.tables().sync(CursorId(id as u64)));
     }
@@ -188,7 +194,14 @@ impl BindingScan {
             next: scan.latest().next().signed(),
             scanned_size: scan.latest().scanned_size() as i64,
             replaced_below: scan.latest().replaced_below.signed(),
+            is_unfinished: scan.latest().is_unfinished(),
         })
+    }
+
+    /// See `Scan::resume`. Each key has one character for each byte.
+    #[napi]
+    pub fn resume(&mut self) -> Option<Vec<String>> {
+        self.with(|scan| Some(scan.resume()?.map(|key| key.iter().copied().map(char::from).collect()).collect()))
     }
 
     #[napi]

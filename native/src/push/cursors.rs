@@ -360,12 +360,13 @@ impl Cursors {
     /// For one range of `Event::TableRead`.
     #[must_use]
     pub fn scan_for_table(&self, id: CursorId, range: Range<Offset>, size_max: usize) -> Scan {
-        self.scan(Purpose::Latest(Latest::new(Arc::clone(self.tables.source_of(id)), range, size_max)))
+        let (selection, is_current_only) = (Arc::clone(self.tables.source_of(id)), self.tables.reads_current_only(id));
+        self.scan(Purpose::Latest(Latest::new(selection, range, size_max, is_current_only)))
     }
 
     /// For a lookup.
     pub fn scan_for_latest(&mut self, selection: SelectionSpec, range: Range<Offset>, size_max: usize) -> Scan {
-        let latest = Latest::new(self.selection(selection), range, size_max);
+        let latest = Latest::new(self.selection(selection), range, size_max, false);
         self.scan(Purpose::Latest(latest))
     }
 

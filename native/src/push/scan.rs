@@ -22,6 +22,8 @@ const CATCH_UP_SIZE_MAX: usize = 4 << 20;
 const CATCH_UP_READS_MAX: usize = 16;
 /// A scan for latest records may go this many times as far once it has replaced one, because each scan sends its keys again.
 const REPLACING_FACTOR: usize = 16;
+/// A page of current rows has few enough keys for one query of the key index.
+const CURRENT_KEYS_MAX: usize = 512;
 
 /// Describes the batches that a read has returned. Those of aborted transactions are empty.
 #[derive(Clone, Copy)]
@@ -123,6 +125,9 @@ impl Reach {
 }
 
 /// Finds the latest record of each selected key in a range, for a lookup or for a table whose view lacks them.
+///
+/// A page normally ends when it is full. If key `a` is at offsets 10 and 900, and the page ends at 500, it has the replaced record.
+/// With `is_current_only`, the scan therefore goes on to the end of its range, only to drop such records. It also drops tombstones.
 pub struct Latest {
     selection: Arc<Selection>,
     start: Offset,
@@ -130,27 +135,36 @@ pub struct Latest {
     by_key: HashMap<Box<[u8]>, Selected>,
     size: usize,
     size_max: usize,
+    is_current_only: bool,
+    /// Set once a scan with `is_current_only` has filled its page.
+    page_end: Option<Offset>,
     /// The highest `Chunk::replaced_below` of its reads.
     pub replaced_below: Offset,
 }
 
 impl Latest {
-    pub(super) fn new(selection: Arc<Selection>, range: Range<Offset>, size_max: usize) -> Self {
-        let (start, replaced_below) = (range.start, Offset(0));
-        Self { selection, start, reach: Reach::new(range), by_key: HashMap::new(), size: 0, size_max, replaced_below }
+    pub(super) fn new(selection: Arc<Selection>, range: Range<Offset>, size_max: usize, is_current_only: bool) -> Self {
+        let (start, reach, (by_key, size, page_end, replaced_below)) = (range.start, Reach::new(range), Default::default());
+        Self { selection, start, reach, by_key, size, size_max, is_current_only, page_end, replaced_below }
     }
 
     fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, hub: &Hub) -> Step {
-        let (Self { selection, reach, by_key, size, size_max, .. }, mut has_replaced) = (self, false);
+        let (Self { selection, reach, by_key, size, size_max, is_current_only, page_end, .. }, mut has_replaced) = (self, false);
         let step = reach.step(walk, input, budget, hub, |record| {
             let Some(key) = record.row_key().filter(|key| selection.filter.matches_key(Some(key))) else { return Some(0) };
             if !selection.filter.headers.is_empty() && !selection.filter.matches(&Candidate::new(record)) {
                 return Some(1 + record.body.len() / BYTES_PER_COST);
             }
             let size_of = |record: &Selected| RECORD_OVERHEAD_MAX + record.size().max(key.len());
+            if *is_current_only && (page_end.is_some() || record.value.is_none()) {
+                *size -= by_key.remove(key).as_ref().map_or(0, size_of);
+                return Some(1);
+            }
             let (selected, replaced) = (Selected::of(record), by_key.get(key).map(size_of));
             let others_size = *size - replaced.unwrap_or(0);
-            if others_size > 0 && others_size + size_of(&selected) > *size_max {
+            let has_all_keys = *is_current_only && replaced.is_none() && by_key.len() == CURRENT_KEYS_MAX;
+            if has_all_keys || (others_size > 0 && others_size + size_of(&selected) > *size_max) {
+                *page_end = is_current_only.then_some(record.offset);
                 return None;
             }
             *size = others_size + size_of(&selected);
@@ -169,7 +183,13 @@ impl Latest {
     /// The scan has read everything below this offset.
     #[must_use]
     pub fn next(&self) -> Offset {
-        self.reach.range.start
+        self.page_end.unwrap_or(self.reach.range.start)
+    }
+
+    /// Whether its records may yet turn out to be replaced. The caller must then resume the scan, or give it up.
+    #[must_use]
+    pub fn is_unfinished(&self) -> bool {
+        self.is_current_only && !self.by_key.is_empty() && !self.reach.range.is_empty()
     }
 
     #[must_use]
@@ -351,6 +371,13 @@ impl Scan {
     pub fn latest(&self) -> &Latest {
         let Purpose::Latest(latest) = &self.purpose else { panic!("the scan is not for latest records") };
         latest
+    }
+
+    /// Lets an unfinished scan for latest records read on. If its page is full, returns the only keys that still matter.
+    pub fn resume(&mut self) -> Option<impl Iterator<Item = &[u8]>> {
+        let Purpose::Latest(latest) = &mut self.purpose else { panic!("the scan is not for latest records") };
+        (self.walk, latest.reach) = (None, Reach::new(latest.reach.range.clone()));
+        latest.page_end.map(|_| latest.by_key.keys().map(|key| &**key))
     }
 
     pub fn history(&mut self) -> &mut History {

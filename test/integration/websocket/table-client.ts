@@ -49,7 +49,7 @@ export class TableClient implements SocketWriter {
       this.failure = failure;
     };
     this.failure = harness.tables.open(
-      { id: 7, topic: 't', selection, credit, checkpoint: new Uint8Array(0), onFailed },
+      { id: 7, topic: 't', selection, credit, checkpoint: new Uint8Array(0), hidesPast: false, onFailed },
       this.subscriptions,
     );
   }

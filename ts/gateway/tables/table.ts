@@ -1,6 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
 import { filterLimits, type KeySet, parseKeySet } from '@millrace/protocol/record-filter';
-import type { CursorEvent } from '../../native/cursors.js';
+import type { CursorEvent, NativeScan } from '../../native/cursors.js';
 import { runningQueue } from '../requests/queue.js';
 import type { CursorEventTarget } from '../subscriptions/cursors.js';
 import type { OpenSubscription } from '../subscriptions/ports.js';
@@ -17,6 +17,8 @@ export interface TableRequest {
   readonly selection: Selection;
   readonly credit: number;
   readonly checkpoint: Uint8Array;
+  /** Set if the client may read only current rows. */
+  readonly hidesPast: boolean;
   /** Tells the client that the table has ended. */
   readonly onFailed: (failure: Failure) => void;
 }
@@ -41,6 +43,8 @@ export class Table implements OpenSubscription, CursorEventTarget {
   readonly #release: (() => void) | undefined;
   /** The partition that was read last. A backfill reads one after the other. */
   #pass: PartitionPass | undefined;
+  /** A scan that needs another turn before its rows are known to be current. It is of the partition of `#pass`. */
+  #unfinished: NativeScan | undefined;
   #isSyncWaiting = false;
 
   /** `release` gives back the memory that the table is charged with. */
@@ -54,6 +58,7 @@ export class Table implements OpenSubscription, CursorEventTarget {
     this.#release = release;
     view.tables.add(this);
     owner.ports.cursors.native.openTable(this.nativeId, view.id, request.checkpoint);
+    if (request.hidesPast) owner.ports.cursors.native.hidePast(this.nativeId);
     this.sync();
   }
 
@@ -86,6 +91,7 @@ export class Table implements OpenSubscription, CursorEventTarget {
     cursors.change().closeTable(this.nativeId);
     cursors.native.closeSubscription(this.nativeId);
     cursors.forget(this.nativeId);
+    this.#unfinished?.close();
     this.#release?.();
   }
 
@@ -97,9 +103,11 @@ export class Table implements OpenSubscription, CursorEventTarget {
   *#read(): Steps {
     const { flow, ports } = this.#owner;
     const sizeMax = Math.max(pageSize.min, Math.min(pageSize.max, flow.quota?.pushSizeMax ?? pageSize.max));
-    const end = yield* ports.readScheduler.inTurn(flow, sizeMax, this.#isOpen, (granted) => this.#readPage(granted));
-    if (typeof end === 'object' && !isTemporary(end)) return this.fail(end);
-    yield* this.#view.ports.reads.pauseAfter(end);
+    do {
+      const end = yield* ports.readScheduler.inTurn(flow, sizeMax, this.#isOpen, (granted) => this.#readPage(granted));
+      if (typeof end === 'object' && !isTemporary(end)) return this.fail(end);
+      yield* this.#view.ports.reads.pauseAfter(end);
+    } while (this.#unfinished !== undefined && this.#isOpen());
     if (this.#isOpen()) ports.cursors.change().endTableRead(this.nativeId);
   }
 
@@ -107,8 +115,15 @@ export class Table implements OpenSubscription, CursorEventTarget {
   #keysToRead(): KeySet | undefined {
     const { filter, last } = this.selection;
     const ranked = last > 0 ? this.#owner.ports.cursors.native.rankedKeys(this.nativeId, filterLimits.keysMax) : null;
-    const parsed = ranked && parseKeySet({ keys: ranked.map((key) => Buffer.from(key, 'latin1')), prefixes: [] });
-    return parsed?.ok ? parsed.value : filter.keys;
+    return queryOf(ranked) ?? filter.keys;
+  }
+
+  /** Returns the unfinished scan, unless its partition has been given up or the log start has passed its page. */
+  #takeUnfinished(next: { readonly partition: number; readonly from: number } | undefined): NativeScan | undefined {
+    const scan = this.#unfinished;
+    this.#unfinished = undefined;
+    const isOfUse = scan && next && next.partition === this.#pass?.partition && next.from <= scan.progress().next;
+    return isOfUse ? scan : void scan?.close();
   }
 
   /** A table without ranges only needed its turn for send memory. */
@@ -116,29 +131,42 @@ export class Table implements OpenSubscription, CursorEventTarget {
     const { native } = this.#owner.ports.cursors;
     const ranges = this.#isOpen() ? native.backfillRanges(this.nativeId) : [];
     const keys = ranges.length > 0 ? this.#keysToRead() : undefined;
+    let resumed = this.#takeUnfinished(ranges[0]);
     let rowsSize = 0;
     let scannedSize = 0;
     for (const { partition, from, until, logStart, isRanked } of ranges) {
       const pass =
         this.#pass !== undefined && this.#pass.partition === partition ? this.#pass : new PartitionPass(partition, logStart);
-      const scan = native.scanForTable(this.nativeId, from, until, sizeMax - rowsSize);
+      const scan = resumed ?? native.scanForTable(this.nativeId, from, until, sizeMax - rowsSize);
+      const pageKeys = resumed && queryOf(resumed.resume());
+      resumed = undefined;
       this.#pass = pass;
       // A pass accepts any read at its log start. Several tables take turns to read for a ranking.
       pass.logStart = isRanked ? until : logStart;
       try {
-        const query = { topic: this.name, keys, pass, sizeMax, isWanted: this.#isOpen };
+        const query = { topic: this.name, keys: pageKeys ?? keys, pass, sizeMax, isWanted: this.#isOpen };
         const end = yield* this.#view.ports.reads.run(scan, query);
         if (!this.#isOpen()) return 'done';
         const progress = scan.progress();
         scannedSize += progress.scannedSize;
         this.#owner.flow.quota?.chargeSent(0, progress.scannedSize);
         if (end === 'missed-tombstones') native.restartRange(this.nativeId);
-        else rowsSize += native.addRows(this.nativeId, partition, scan, pass.logStart > from ? pass.logStart : undefined);
+        else if (progress.isUnfinished) {
+          // The rows of earlier partitions are sent first, which bounds the memory.
+          if (rowsSize === 0) this.#unfinished = scan;
+          return end;
+        } else rowsSize += native.addRows(this.nativeId, partition, scan, pass.logStart > from ? pass.logStart : undefined);
         if (end !== 'done' || progress.next < until || rowsSize >= sizeMax || scannedSize >= scannedSizeMax) return end;
       } finally {
-        scan.close();
+        if (scan !== this.#unfinished) scan.close();
       }
     }
     return 'done';
   }
+}
+
+/** Returns `undefined` if there are no keys, or too many for a query. */
+function queryOf(keys: readonly string[] | null): KeySet | undefined {
+  const parsed = keys && parseKeySet({ keys: keys.map((key) => Buffer.from(key, 'latin1')), prefixes: [] });
+  return parsed?.ok ? parsed.value : undefined;
 }

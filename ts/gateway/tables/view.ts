@@ -65,6 +65,7 @@ export class TopicView implements CursorEventTarget {
   /** Frequent lookups on this thread keep the view open until then, as a table would. */
   neededUntilMs = Number.NEGATIVE_INFINITY;
   readonly #keyTtlMs: number | undefined;
+  readonly #isStateTopic: boolean;
   readonly #partitions: Partition[] = [];
   /** The route that `#partitions` were last compared with. */
   #checkedTopic: TopicRoute | undefined;
@@ -74,12 +75,13 @@ export class TopicView implements CursorEventTarget {
   #incompleteSinceMs: number | undefined;
   #isClosed = false;
 
-  constructor({ name, topicId, keyTtlMs }: TopicRoute, ports: ViewPorts) {
+  constructor({ name, topicId, keyTtlMs, rules }: TopicRoute, ports: ViewPorts) {
     const { cursors, leaders } = ports.reads.all;
     this.id = cursors.newId(this);
     this.name = name;
     this.topicId = topicId;
     this.#keyTtlMs = keyTtlMs;
+    this.#isStateTopic = rules.isStateTopic;
     this.isHost = cursors.native.openView(this.id, topicId);
     this.ports = ports;
     this.#usedAtMs = leaders.clock.monotonicMs();
@@ -123,6 +125,8 @@ export class TopicView implements CursorEventTarget {
     if (topic === undefined) this.close({ error: 'unknown-topic', message: `topic '${this.name}' was deleted` });
     // A longer TTL brings back rows that the view has dropped.
     else if (topic.topicId !== this.topicId || topic.keyTtlMs !== this.#keyTtlMs) this.close();
+    // Whether a table hides the past is decided when it opens.
+    else if (topic.rules.isStateTopic !== this.#isStateTopic) this.close();
     else if (this.isHost) {
       this.#checkLogs(topic);
       if (topic.partitions.length > this.#partitions.length) this.#wantBarrier();

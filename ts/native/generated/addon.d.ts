@@ -298,6 +298,7 @@ export interface BindingCursors {
   reloadPartition(view: number, partition: number, givesUp: boolean): void
   /** A table has the id of its subscription. */
   openTable(id: number, view: number, checkpoint: Uint8Array): void
+  hidePast(table: number): void
   syncTable(id: number): void
   closeTable(id: number): void
   backfillRanges(table: number): ReadonlyArray<BackfillRange>
@@ -714,6 +715,8 @@ export interface BindingScan {
   takeBatches(count: number, leaderEpoch: number): ReadonlyArray<Uint8Array>
   skipTo(logStart: number, next: number): void
   progress(): LatestProgress
+  /** See `Scan::resume`. Each key has one character for each byte. */
+  resume(): ReadonlyArray<string> | null
   found(): LatestRecord | null
 }
 
@@ -1352,6 +1355,7 @@ export interface LatestProgress {
   readonly scannedSize: number
   /** See `ReadResult` in ts/model/ports.ts. */
   readonly replacedBelow: number
+  readonly isUnfinished: boolean
 }
 
 export interface LatestRecord {

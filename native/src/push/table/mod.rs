@@ -22,6 +22,7 @@
 //!    After the view was stale, or the table's thread has stalled, the table must first reach the newest barrier.
 //! 4. Encoded rows are shared only within an audience. Key limits are part of its selection.
 //! 5. For a table with `last`, the first invariant covers the rows at or above its floor, and all changes after its ranking began.
+//! 6. A table that hides the past gets no value that was replaced before it opened, and no key that was deleted before then.
 
 mod barriers;
 pub mod checkpoint;

@@ -11,7 +11,7 @@ use super::pages::{visit_keys, Place, VISITS_MAX};
 use super::rows::{rank_of, Key};
 use super::state::Unread;
 use super::view::View;
-use super::Mark;
+use super::{Mark, Sequence};
 use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
 use crate::protocol::websocket::Rank;
 use crate::push::filter::{Filter, Selection};
@@ -70,9 +70,13 @@ impl Ranking {
         self.conditions == (view.version(), view.is_complete()) && has_changes && !lacks_rows
     }
 
-    /// Whether a table that starts to load now should use this ranking.
-    pub fn may_join(&self, view: &View) -> bool {
-        self.is_valid(view) && (self.found.is_none() || view.head().sequence.0 - self.mark.sequence.0 <= CHANGES_MAX)
+    /// Whether a table that starts to load now should use this ranking. It would get the tombstones since `mark`, and from an
+    /// incomplete view also the values of that time.
+    pub fn may_join(&self, view: &View, past_until: Option<Sequence>) -> bool {
+        let shows_past = past_until > Some(self.mark.sequence) && (!view.is_complete() || view.deleted_at() > self.mark.sequence);
+        self.is_valid(view)
+            && !shows_past
+            && (self.found.is_none() || view.head().sequence.0 - self.mark.sequence.0 <= CHANGES_MAX)
     }
 
     /// Visits the next rows of a complete view, or ends the pass over the logs. Returns the cost.

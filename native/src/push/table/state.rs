@@ -103,6 +103,8 @@ struct Backfill {
     unread: Unread,
     until: Mark,
     started_ms: u64,
+    /// It starts at the beginning of the logs, so the client needs no tombstones.
+    is_load: bool,
     /// Compaction has used records after `until`, so the reads may have missed the keys of those.
     is_overtaken: bool,
     /// The client knows the log starts up to this change.
@@ -142,6 +144,8 @@ pub struct Table {
     /// Set while the table loads the keys that a ranking has found.
     ranked: Option<Arc<Selection>>,
     floor: Rank,
+    /// Set if the client must not see the past: it gets nothing that was replaced or deleted up to this change.
+    past_until: Option<Sequence>,
     /// A table with `last` may load again instead of catching up, if it has been live since its last load.
     may_skip: bool,
     state: State,
@@ -182,6 +186,7 @@ impl Table {
             selection,
             ranked: None,
             floor: Rank::default(),
+            past_until: None,
             may_skip: false,
             state: State::Opening(checkpoint.into()),
             position: Mark::default(),
@@ -202,6 +207,15 @@ impl Table {
             was_partial: true,
             was_live: false,
         }
+    }
+
+    /// Call it before `sync`. The checkpoint is dropped, because resuming from it would name the keys that were deleted since.
+    pub fn hide_past(&mut self) {
+        (self.past_until, self.state) = (Some(Sequence::default()), State::Opening(Box::default()));
+    }
+
+    pub fn reads_current_only(&self) -> bool {
+        self.past_until.is_some() && matches!(&self.state, State::Backfilling(backfill) if backfill.is_load)
     }
 
     pub fn sync(&mut self, barrier: u64) {
@@ -332,6 +346,7 @@ impl Table {
         let from = from.filter(|offsets| self.selection.last == 0 && (!view.is_complete() || view.has_changes_from(offsets)));
         self.version = view.version();
         (self.goal, self.goal_barrier) = (view.barriers.reached().sequence, None);
+        self.past_until = self.past_until.and(Some(self.goal));
         self.is_loading = true;
         self.held = None;
         self.ranked = None;
@@ -352,7 +367,7 @@ impl Table {
     pub fn rank(&mut self, view: &View, newest: &mut Option<Rc<RefCell<Ranking>>>, hub: &Hub, now_ms: u64) -> Option<usize> {
         let State::Ranking(own) = &mut self.state else { unreachable!("the table has asked for a ranking") };
         let shared = own.take().filter(|ranking| ranking.borrow().is_valid(view)).unwrap_or_else(|| {
-            newest.take_if(|ranking| !ranking.borrow().may_join(view));
+            newest.take_if(|ranking| !ranking.borrow().may_join(view, self.past_until));
             let create = || Rc::new(RefCell::new(Ranking::new(Arc::clone(&self.selection), hub.new_id(), view)));
             Rc::clone(newest.get_or_insert_with(create))
         });
@@ -379,12 +394,12 @@ impl Table {
     }
 
     fn backfill(&mut self, view: &View, from: Option<Offsets>, until: Mark, started_ms: u64) {
-        let mut body = Vec::new();
-        if from.is_some() {
+        let (mut body, is_load) = (Vec::new(), from.is_none());
+        if !is_load {
             view.write_log_starts((!self.is_loading).then_some(self.position.sequence), &mut body);
         }
         let unread = Unread::new(view, &from.unwrap_or_default(), &until.offsets);
-        let backfill = Backfill { unread, trimmed_at: until.sequence, until, started_ms, is_overtaken: false, body };
+        let backfill = Backfill { unread, trimmed_at: until.sequence, until, started_ms, is_load, is_overtaken: false, body };
         self.state = State::Backfilling(Box::new(backfill));
     }
 
@@ -422,6 +437,10 @@ impl Table {
 
     /// A tombstone may have been missed, so the first range's partition is read again from its beginning.
     pub fn restart_range(&mut self) {
+        // Only a load can read the beginning without showing the past.
+        if self.past_until.is_some() && matches!(&self.state, State::Backfilling(backfill) if !backfill.is_load) {
+            (self.state, self.is_loading) = (State::Opening(Box::default()), true);
+        }
         let State::Backfilling(backfill) = &mut self.state else { return };
         let Some((partition, range)) = backfill.unread.0.last_mut() else { return };
         write_log_start(*partition, OFFSET_MAX, &mut backfill.body);
@@ -447,7 +466,7 @@ impl Table {
 
     /// Whether a page that was read for another table has no older rows than this one's client shows.
     pub fn may_share(&self, page: &Page) -> bool {
-        self.is_loading || page.covers.read_at >= self.newest_sent
+        page.covers.read_at >= if self.is_loading { self.past_until.unwrap_or_default() } else { self.newest_sent }
     }
 
     /// Moves past a page that is being sent.

@@ -222,6 +222,10 @@ impl Tables {
             .insert(id, Entry { table, view, subscription, outlet, number, is_listed: false, may_overdraw: false, cost: 0 });
     }
 
+    pub fn hide_past(&mut self, id: CursorId) {
+        self.entries.get_mut(&id).expect("the table is open").table.hide_past();
+    }
+
     pub fn sync(&mut self, id: CursorId) {
         let entry = self.entries.get_mut(&id).expect("the table is open");
         let member = self.members.get_mut(&entry.view).expect("the view is open");
@@ -260,6 +264,10 @@ impl Tables {
 
     pub fn source_of(&self, id: CursorId) -> &Arc<Selection> {
         self.entries[&id].table.source()
+    }
+
+    pub fn reads_current_only(&self, id: CursorId) -> bool {
+        self.entries[&id].table.reads_current_only()
     }
 
     pub fn ranges(&mut self, id: CursorId) -> Vec<BackfillRange> {

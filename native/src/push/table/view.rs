@@ -132,6 +132,8 @@ pub struct View {
     /// The partitions that may have rows below their log start, or from before a truncation.
     unswept: BTreeSet<u32>,
     last_trimmed_at: Sequence,
+    /// The last change that was a tombstone.
+    deleted_at: Sequence,
     watches: Watches,
     /// Rises when all tables must load again.
     version: u64,
@@ -163,6 +165,10 @@ impl View {
 
     pub fn version(&self) -> u64 {
         self.version
+    }
+
+    pub fn deleted_at(&self) -> Sequence {
+        self.deleted_at
     }
 
     pub fn overflow_size(&self) -> Option<usize> {
@@ -299,6 +305,7 @@ impl View {
         self.partitions[partition as usize].swept.get_or_insert(Sequence(sequence.0 - 1));
         let Record { offset, timestamp, .. } = *record;
         self.rows.insert(key, Row { sequence, partition, offset, timestamp, is_tombstone: record.value.is_none(), encoded });
+        self.deleted_at = if record.value.is_none() { sequence } else { self.deleted_at };
         // While the view loads, a tombstone may yet have to hide a value of a partition that comes later.
         if record.value.is_none() && !self.is_loading() {
             if let Some(Row { partition, offset, .. }) = self.rows.forget_tombstone(self.memory_size / MEMORY_PER_TOMBSTONE) {
