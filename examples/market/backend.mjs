@@ -13,7 +13,9 @@ const { prices, trades, nodes, online, accounts, reviews, requests, replies } = 
 const keys = ['{sub}'];
 await client.admin.setVisitorRules({
   name: 'market',
-  readTopics: [prices, trades, nodes, online, ...[accounts, reviews, replies].map((topic) => ({ topic, keys }))],
+  // The chart and the list of trades are streams, which include replaced rows.
+  historyTopics: [prices, trades],
+  readTopics: [nodes, online, ...[accounts, reviews, replies].map((topic) => ({ topic, keys }))],
   writeTopics: [online, requests].map((topic) => ({ topic, keys })),
 });
 

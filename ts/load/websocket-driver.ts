@@ -217,7 +217,7 @@ export class WebSocketDriver implements Driver {
       this.#events.onNote('The visitors had no tokens and no visitor limits. Log in with --user to measure those.');
       return undefined;
     }
-    const limits = { subject: `${clientId}-${randomUUID()}`, readTopics: [{ topic, keys: [key] }] };
+    const limits = { subject: `${clientId}-${randomUUID()}`, historyTopics: [{ topic, keys: [key] }] };
     return { token: async () => (await (await this.#admin()).issueToken(limits)).token };
   }
 

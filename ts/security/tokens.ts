@@ -20,6 +20,7 @@ import { createHmac, hash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { isObject, tryParseJson } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
+import { filterLimits } from '@millrace/protocol/record-filter';
 import { siteOf } from '@millrace/protocol/security/host';
 import { isKeyLimited, visitorPrefix } from '@millrace/protocol/security/principal';
 import { parseTokenLimits, subjectProblem, type TokenLimits } from '@millrace/protocol/security/token-limits';
@@ -76,6 +77,10 @@ export function hasSubjectOrKeys({ subject, scope }: Omit<TokenLimits, 'rules'>)
 export const definedFieldsOf = (fields: object) =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
 
+/** A value that no key can hold would grant nothing, and only make the token too long to be issued. */
+const withoutOverlong = (_: string, value: unknown) =>
+  typeof value === 'string' && Buffer.byteLength(JSON.stringify(value).slice(1, -1)) > filterLimits.keySizeMax ? null : value;
+
 /** Every token with a scope is a visitor's, except one for Kafka clients that only narrows its issuer's permissions. */
 function visitorOf(token: Omit<TokenLimits, 'rules'>, allowKafka: boolean): TokenLimits['limits'] {
   return token.limits ?? (token.scope !== undefined && (!allowKafka || hasSubjectOrKeys(token)) ? {} : undefined);
@@ -120,12 +125,11 @@ export class Tokens {
     const set = name === undefined ? undefined : findRuleSet(this.#ports.cluster.view.security.tables, name);
     if (name !== undefined && set === undefined) return failed(`there is no rule set '${name}'; see millrace visitor list`);
     const filled = set && fillRules(set, { ...claims, sub: token.subject });
-    if (filled?.ok === false) return filled;
     const granted = set &&
       filled && {
-        scope: [...(token.scope ?? []), ...filled.value.scope],
+        scope: [...(token.scope ?? []), ...filled.scope],
         limits: { ...set.limits, ...token.limits } as TokenLimits['limits'],
-        rules: { set, notes: filled.value.notes },
+        rules: { set, notes: filled.notes },
       };
     const problem = keyLimitsProblem(granted?.scope ?? token.scope ?? []);
     return problem === undefined ? ok({ ...token, ...granted }) : failed(problem);
@@ -157,7 +161,7 @@ export class Tokens {
       limits: scope,
       holder: subject,
       rules,
-      claims,
+      claims: claims && JSON.parse(JSON.stringify(claims, withoutOverlong)),
       ...(scope !== undefined && subject === undefined && { jti: randomBytes(9).toString('base64url') }),
       visitor: limits,
       rev,
@@ -228,9 +232,7 @@ export class Tokens {
     // A revocation is kept only for that long.
     const expiresAtMs = Math.min(claims.value.expiresAtMs, Math.floor(iat * 1000) + this.#lifetimeMsMax);
     if (expiresAtMs <= clock.rawWallMs()) return invalid('the token is older than token.max.lifetime.ms; get a new one');
-    const filled = fillRules(set, claims.value);
-    if (!filled.ok) return invalid(filled.error);
-    const { scope, notes } = filled.value;
+    const { scope, notes } = fillRules(set, claims.value);
     const visitor = (set.limits ?? {}) as TokenLimits['limits'];
     return ok({
       principal: { name: visitorPrefix + set.name, host, expiresAtMs, subject, scope, visitor },

@@ -3,12 +3,22 @@ import type { Acl, ResourceType } from '@millrace/protocol/security/acl';
 import { beforeAll, expect, test } from 'vitest';
 import { connectWith } from '../../support/kafka/sasl.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
+import type { RunningNode } from '../../support/node-process.mjs';
 import { onPath, type RequestPath } from '../../support/request-path.js';
-import { aclOf, denialsIn, keyLimitedScope, recordsNeedOf, setAcls } from '../../support/security/kafka-acls.js';
+import {
+  aclOf,
+  currentRowsScope,
+  denialsIn,
+  keyLimitedScope,
+  readNeedOf,
+  recordsNeedOf,
+  setAcls,
+  stateConfigs,
+} from '../../support/security/kafka-acls.js';
 import { type KafkaCase, kafkaCases, type Resources } from '../../support/security/kafka-cases.js';
 import { createResources } from '../../support/security/kafka-resources.js';
 import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
-import { tokenFor, userAuth } from '../../support/security/web-clients.js';
+import { rest, tokenFor, userAuth } from '../../support/security/web-clients.js';
 
 // Sends every version of every Kafka API as an anonymous, an unauthorized and an authorized client.
 
@@ -32,6 +42,7 @@ function expectDenied({ title, needs, lists, secret }: KafkaCase, need: Acl, ver
 
 /** Defines the tests, for a node that is started with these options. */
 export function testKafkaMatrix(options: readonly string[], path: RequestPath = 'fast'): void {
+  let node: RunningNode;
   let admin: KafkaSocket;
   let alice: KafkaSocket;
   let anonymous: KafkaSocket;
@@ -41,7 +52,8 @@ export function testKafkaMatrix(options: readonly string[], path: RequestPath = 
 
   beforeAll(async () => {
     const small = ['--offsets-topic-num-partitions', '2', '--transaction-state-log-num-partitions', '2'];
-    const { kafka, listeners, url } = await startSecuredNode([...options, ...small], undefined, onPath(path).env);
+    node = await startSecuredNode([...options, ...small], undefined, onPath(path).env);
+    const { kafka, listeners, url } = node;
     [admin, alice, anonymous] = await Promise.all([
       connectAs(kafka, 'admin'),
       connectAs(kafka, 'alice'),
@@ -106,6 +118,24 @@ export function testKafkaMatrix(options: readonly string[], path: RequestPath = 
       for (const version of each.versions) expectDenied(each, need, version, await each.send(keyLimited, version));
     }
     expect(await state()).toEqual(before);
+  });
+
+  test('on a state topic, a visitor is denied every read, unless its token grants the past', async () => {
+    const own = await createResources(admin, 'state-');
+    const { name } = own.topic;
+    await rest(node.url, userAuth('admin'), `PATCH /api/v1/topics/${name}/configs`, { set: stateConfigs });
+    const visitorWith = async (fields: object) => {
+      const request = { subject: 'ann', scope: currentRowsScope, allowKafka: true, ...fields };
+      const { token } = await tokenFor(node.url, userAuth('admin'), request);
+      return connectWith(node.kafka, { mechanism: 'OAUTHBEARER', secret: token });
+    };
+    const [visitor, historian] = [await visitorWith({}), await visitorWith({ historyTopics: [name] })];
+    for (const each of kafkaCases(own)) {
+      const need = readNeedOf(each.needs);
+      if (need === undefined) continue;
+      for (const version of each.versions) expectDenied(each, need, version, await each.send(visitor, version));
+      expect(denialsIn(await each.send(historian, each.versions.at(-1) ?? 0)), each.title).toEqual([]);
+    }
   });
 
   test('a client with exactly the permissions of a request is served', async () => {

@@ -5,10 +5,11 @@ import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type AuthOptions, type Client, connect, text } from '@millrace/client';
 import { SignJWT } from 'jose';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { commandsAt } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
-import { startSecuredNode } from '../../support/security/secured-node.js';
+import { password, startSecuredNode } from '../../support/security/secured-node.js';
 import { rest, userAuth } from '../../support/security/web-clients.js';
 
 const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
@@ -63,6 +64,9 @@ async function open(token: Extract<AuthOptions, { token: unknown }>['token']): P
   return client;
 }
 
+/** As in docs/logins.md. */
+const partOf = (value: string) => value.replaceAll('%', '%25').replaceAll('/', '%2F');
+
 const store = (topic: string, ...keys: string[]) =>
   Promise.all(keys.map((key) => backend.producer().send({ topic, key, value: '1' })));
 
@@ -99,19 +103,26 @@ test.each([
     '/realms/shop',
     'shop',
     'groups',
-    { sub: randomUUID(), aud: 'account', azp: 'shop', typ: 'Bearer', groups: ['keycloak'] },
+    { sub: randomUUID(), aud: 'account', azp: 'shop', typ: 'Bearer', groups: ['/keycloak/dev'] },
   ],
 ])("an unchanged token of %s opens its user's rows and teams, and nothing else", async (name, path, audience, teams, claims) => {
   const [issuer, { sub }] = [`${base}/${name}${path}`, claims];
   const readTopics = [...under('sub', 'orders'), ...under(teams, 'tasks')];
-  await backend.admin.setVisitorRules({ name, issuer, audiences: [audience], readTopics, writeTopics: under('sub', 'orders') });
-  await Promise.all([store('orders', `${sub}x/1`, 'other/1'), store('tasks', `${name}/1`, 'other/1')]);
+  const set = { name, issuer, audiences: [audience], readTopics, writeTopics: under('sub', 'orders') };
+  await expect(backend.admin.setVisitorRules(set)).rejects.toThrow(/stranger in the rule set 'own'.*sharesKeysWith/);
+  await backend.admin.setVisitorRules({ ...set, sharesKeysWith: ['own'] });
+  onTestFinished(async () => void (await backend.admin.deleteVisitorRules(name)));
+  const team = 'groups' in claims ? partOf(`${claims.groups[0]}`) : name;
+  await Promise.all([
+    store('orders', `${sub}x/1`, 'other/1'),
+    store('tasks', `${team}/1`, 'other/1', `${partOf('/other/dev')}/1`),
+  ]);
   const page = await open(await sign({ iss: issuer, ...claims }));
   await page.producer().send({ topic: 'orders', key: `${sub}/1`, value: '1' });
-  expect([await keysOf(page, 'orders'), await keysOf(page, 'tasks')]).toEqual([[`${sub}/1`], [`${name}/1`]]);
+  expect([await keysOf(page, 'orders'), await keysOf(page, 'tasks')]).toEqual([[`${sub}/1`], [`${team}/1`]]);
   await expect(page.get('orders', 'other/1')).rejects.toMatchObject(denied);
   await expect(page.get('files', 'other/1')).rejects.toMatchObject(denied);
-  await expect(page.producer().send({ topic: 'tasks', key: `${name}/2`, value: '1' })).rejects.toMatchObject(denied);
+  await expect(page.producer().send({ topic: 'tasks', key: `${team}/2`, value: '1' })).rejects.toMatchObject(denied);
   await expect(open(await sign({ iss: issuer, ...claims, aud: 'other', azp: 'other' }))).rejects.toThrow('no rule set');
 });
 
@@ -171,6 +182,27 @@ test.each(['signed', 'issued'])('a user with 100 teams joins and leaves one, wit
   teams.push(joined);
   await page.producer().send({ topic: 'tasks', key: `${joined}/2`, value: '1' });
   await expect.poll(() => [all.size, team.size], patience).toEqual([3, 2]);
+});
+
+test.each(['signed', 'issued'])('an overlong team name costs only that team, with %s tokens', async (kind) => {
+  const teams = ['x'.repeat(300), 'y'.repeat(kind === 'signed' ? 2000 : 7000), 'line\nbreak', 'red'];
+  await store('tasks', 'red/1');
+  const request = { subject: 'ann', rules: 'own', claims: { teams } };
+  const token = kind === 'signed' ? await sign({ sub: 'ann', teams }) : (await backend.admin.issueToken(request)).token;
+  expect(await keysOf(await open(token), 'tasks')).toEqual(['red/1']);
+  const { lines } = await backend.admin.explainToken(token);
+  expect(lines).toContainEqual(expect.stringMatching(/^Note: it may not read tasks: "x+"… is longer than 256 bytes/));
+  expect(lines.join('')).not.toContain('\n');
+});
+
+test('the CLI grants the past, and lets two sets share keys', async () => {
+  vi.stubEnv('MILLRACE_PASSWORD', password);
+  const cli = commandsAt(node.gateway, ['--user', 'admin']);
+  const set = ['visitor', 'set', 'second', '--history-topic', 'orders^={sub}/'];
+  await expect(cli.out(set)).rejects.toThrow(/its own word.*--shares-keys-with/);
+  await cli.out([...set, '--shares-keys-with', 'own']);
+  onTestFinished(async () => void (await backend.admin.deleteVisitorRules('second')));
+  expect(await cli.out(['visitor', 'list'])).toContain('read, with its past, orders: {sub}/…\n  share keys with the set own');
 });
 
 test('an open table follows a change of its rule set', async () => {

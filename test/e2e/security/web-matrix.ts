@@ -6,7 +6,15 @@ import { adminResponseOf } from '../../support/gateway/admin-message.js';
 import type { Client } from '../../support/gateway/client.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';
 import type { RunningNode } from '../../support/node-process.mjs';
-import { aclOf, keyLimitedScope, recordsNeedOf, setAcls } from '../../support/security/kafka-acls.js';
+import {
+  aclOf,
+  currentRowsScope,
+  keyLimitedScope,
+  readNeedOf,
+  recordsNeedOf,
+  setAcls,
+  stateConfigs,
+} from '../../support/security/kafka-acls.js';
 import type { Resources } from '../../support/security/kafka-cases.js';
 import { createResources } from '../../support/security/kafka-resources.js';
 import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
@@ -142,6 +150,24 @@ export function testWebMatrix(options: readonly string[]): void {
       else expectDenied(each, need, response);
     }
     expect(await state()).toEqual(before);
+  });
+
+  test('on a state topic, a visitor is denied every read except those of current rows, unless its token grants the past', async () => {
+    const own = await createResources(admin, 'state-');
+    const { name } = own.topic;
+    await rest(node.url, adminToken, `PATCH /api/v1/topics/${name}/configs`, { set: stateConfigs });
+    const visitorWith = async (fields: object) =>
+      senderWith(await tokenFor(node.url, adminToken, { subject: 'ann', scope: currentRowsScope, ...fields }));
+    const [visitor, historian] = [await visitorWith({}), await visitorWith({ historyTopics: [name] })];
+    for (const each of [...webSocketCases(own), ...httpCases(own)]) {
+      const need = readNeedOf(each.needs);
+      // No visitor may see scheduled jobs.
+      if (need === undefined || /schedule/i.test(titleOf(each))) continue;
+      const response = await send(visitor, each);
+      if (/^(openTable|getRecord|writeRecord)$|\/latest\?/.test(titleOf(each))) expect(denialsIn(response)).toEqual([]);
+      else expectDenied(each, need, response);
+      expect(denialsIn(await send(historian, each)), titleOf(each)).toEqual([]);
+    }
   });
 
   test('a client with exactly the permissions of a request is served', async () => {

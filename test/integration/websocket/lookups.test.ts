@@ -8,7 +8,7 @@ import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 import { FilterHarness } from './filter-harness.js';
 
 function lookUp(harness: FilterHarness, changes: Partial<LookupRequest> = {}) {
-  const access = { checkFiltered: (_, filter) => ok(filter) } as Access;
+  const access = { checkFiltered: (_, filter) => ok(filter), recheck: (_topic, _filter) => undefined } as Access;
   const request = { topic: 't', key: Buffer.from('k'), access, flow: new RequestFlow(), ...changes };
   return new Promise((resolve) => lookUpKey(harness.tables.reads, request, resolve));
 }

@@ -33,6 +33,22 @@ export const keyLimitedScope: readonly ScopeEntry[] = resourceTypes.flatMap((res
     .map((operation): ScopeEntry => ({ ...resources, operation, ...(/^(read|write)$/.test(operation) && { keys: ['own'] }) }));
 });
 
+/** A scope that permits everything, except reading the past of a state topic. */
+export const currentRowsScope: readonly ScopeEntry[] = resourceTypes.map((resourceType) => ({
+  resourceType,
+  patternType: 'literal',
+  resourceName: '*',
+  operation: 'all',
+}));
+
+/** The configs that make a topic of one partition a state topic. */
+export const stateConfigs = { 'cleanup.policy': 'compact', 'key.partitioner': 'murmur2' };
+
+/** The permission of a request that `currentRowsScope` limits, if it has one. */
+export function readNeedOf(needs: readonly Acl[]): Acl | undefined {
+  return needs.find(({ resourceType, operation }) => resourceType === 'topic' && operation === 'read');
+}
+
 /** The permission of a request that `keyLimitedScope` limits, if it has one. */
 export function recordsNeedOf(needs: readonly Acl[]): Acl | undefined {
   return needs.find(({ resourceType, operation }) => resourceType === 'topic' && /^(read|write)$/.test(operation));

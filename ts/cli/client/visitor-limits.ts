@@ -19,16 +19,18 @@ export const limitOptions = {
     value: 'NAME',
     help: 'allow reading this topic; NAME=KEY allows one key, and NAME^=PREFIX a key prefix',
   },
+  'history-topic': { kind: 'list', value: 'NAME', help: "like --read-topic, and also a state topic's replaced and deleted rows" },
   'write-topic': { kind: 'list', value: 'NAME', help: 'like --read-topic, for writing' },
   limit: { kind: 'list', value: 'NAME=N', help: `change a default limit of a visitor: ${visitorLimitNames.join(', ')}` },
 } as const;
 
 export function limitsIn(options: Readonly<Record<keyof typeof limitOptions, readonly string[]>>) {
   const readTopics = options['read-topic'].map(topicLimitOf);
+  const historyTopics = options['history-topic'].map(topicLimitOf);
   const writeTopics = options['write-topic'].map(topicLimitOf);
   const limits = options.limit.map((text) => text.split('=')).map(([name, value]) => [name, parseSize(value ?? '')]);
   return {
     ...(limits.length > 0 && { limits: Object.fromEntries(limits) }),
-    ...(readTopics.length + writeTopics.length > 0 && { readTopics, writeTopics }),
+    ...(readTopics.length + historyTopics.length + writeTopics.length > 0 && { readTopics, historyTopics, writeTopics }),
   };
 }

@@ -19,13 +19,14 @@ export const visitorSet = defineCommand({
     'jwks-url': { kind: 'text', value: 'URL', help: "the provider's keys, if OpenID Connect Discovery does not find them" },
     'public-key': { kind: 'list', value: 'FILE', help: 'PEM file with the public key of a backend that signs tokens itself' },
     ...limitOptions,
+    'shares-keys-with': { kind: 'list', value: 'NAME', help: "another set, whose visitors may get the same keys as this one's" },
     file: { kind: 'text', value: 'FILE', help: 'JSON file with further fields, as visitor list --json prints them' },
     ...clientOptions,
   },
   run({ options, positionals: [name = ''] }, terminal) {
-    const { issuer, audience: audiences, 'jwks-url': jwksUrl, file } = options;
+    const { issuer, audience: audiences, 'jwks-url': jwksUrl, 'shares-keys-with': sharesKeysWith, file } = options;
     const publicKeys = options['public-key'].map((path) => readFileSync(path, 'utf8'));
-    const given = Object.entries({ issuer, audiences, jwksUrl, publicKeys, ...limitsIn(options), name });
+    const given = Object.entries({ issuer, audiences, jwksUrl, publicKeys, sharesKeysWith, ...limitsIn(options), name });
     const fields = Object.fromEntries(given.filter(([, value]) => value !== undefined && Object(value).length !== 0));
     return withClient(options, terminal, async ({ admin }) => {
       await admin.setVisitorRules({ ...(file && JSON.parse(readFileSync(file, 'utf8'))), ...fields });

@@ -68,12 +68,15 @@ export function createOperations(
   }
   const audit = auditWriter ?? ports.audit ?? noAuditLog;
   const { security } = cluster.view;
+  const countDenied = metrics.denied;
+  const authorization = createAuthorization(settings.authorization, { security, commands, audit, log, countDenied });
+  authorization.authorizer.followTopics(cluster);
   const quotaEnforcer = new QuotaEnforcer(
     { ...settings.quotas, hasVisitors: settings.authorization !== undefined },
     { security, clock, count: metrics.quotas },
   );
   const operations: Operations = {
-    ...createAuthorization(settings.authorization, { security, commands, audit, log, countDenied: metrics.denied }),
+    ...authorization,
     quotas: new Quotas(security, commands, settings.quotas.defaults),
     quotaEnforcer,
     routing,

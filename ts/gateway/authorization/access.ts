@@ -6,6 +6,7 @@ import type { Principal } from '@millrace/protocol/security/principal';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import { allowedKeys } from '../../model/security/key-limits.js';
+import { describeHiddenPast } from './acl-authorizer.js';
 
 export interface AccessPorts {
   readonly authorizer: Authorizer;
@@ -13,6 +14,7 @@ export interface AccessPorts {
 }
 
 const noop = () => undefined;
+const quoted = (text: string) => JSON.stringify(Buffer.from(text.slice(0, 100), 'latin1').toString());
 
 /** The authorizer and the audit log as one request uses them, in any protocol. */
 export class Access {
@@ -36,7 +38,7 @@ export class Access {
     if (!this.isEnforced) return undefined;
     const { name, host, scope, isKafkaAnonymous } = this.requester.principal;
     const ofTopics = scope?.filter(({ resourceType }) => resourceType === 'topic');
-    const withoutKeys = ofTopics?.map(({ keys: _keys, keyPrefixes: _prefixes, ...entry }) => entry);
+    const withoutKeys = ofTopics?.map(({ keys: _keys, keyPrefixes: _prefixes, history: _history, ...entry }) => entry);
     return { name, host, scope: withoutKeys, ...(isKafkaAnonymous && { isKafkaAnonymous }) };
   }
 
@@ -69,15 +71,40 @@ export class Access {
    * Authorizes a read of `topic` that applies a filter. Returns the filter to apply, which is narrowed to the keys of a
    * key-limited token if it names none itself, or with `narrows`.
    */
-  checkFiltered(topic: string, filter: RecordFilter, narrows = false): Result<RecordFilter, Failure> {
-    const denial = this.check({ ...actions.consumeKeys(topic), isNamedByClient: true });
+  checkFiltered(
+    topic: string,
+    filter: RecordFilter,
+    { isCurrentOnly = false, narrows = false } = {},
+  ): Result<RecordFilter, Failure> {
+    const denial = this.check({ ...actions.consumeKeys(topic), isNamedByClient: true, isCurrentOnly });
     if (denial !== undefined) return failed(denial);
-    const allowed = allowedKeys(this.requester.principal.scope, 'read', topic);
+    const allowed = this.#readableKeys(topic, isCurrentOnly);
     if (allowed === undefined) return ok(filter);
     if (filter.keys === undefined) return ok({ ...filter, keys: allowed });
     if (narrows) return ok({ ...filter, keys: intersectionOf(filter.keys, allowed) });
     const outside = firstOutside(filter.keys, allowed);
-    return outside === undefined ? ok(filter) : failed(this.denyKey('read', topic, outside));
+    if (outside === undefined) return ok(filter);
+    const failure = this.denyKey('read', topic, outside);
+    const isPast = this.mayRead(topic, filter, true);
+    return failed(isPast ? { ...failure, message: `not authorized: ${describeHiddenPast(quoted(outside))}` } : failure);
+  }
+
+  /** Checks a read again that is under way with a filter from `checkFiltered`, which can no longer be narrowed. */
+  recheck(topic: string, filter: RecordFilter, isCurrentOnly = false): Failure | undefined {
+    if (filter.keys === undefined) return this.check({ ...actions.consume(topic), isNamedByClient: true, isCurrentOnly });
+    const allowed = this.checkFiltered(topic, filter, { isCurrentOnly });
+    return allowed.ok ? undefined : allowed.error;
+  }
+
+  /** Whether the token's scope covers all keys of the filter. */
+  mayRead(topic: string, { keys }: RecordFilter, isCurrentOnly: boolean): boolean {
+    const allowed = this.#readableKeys(topic, isCurrentOnly);
+    return allowed === undefined || (keys !== undefined && firstOutside(keys, allowed) === undefined);
+  }
+
+  #readableKeys(topic: string, isCurrentOnly: boolean): KeySet | undefined {
+    const scope = this.#ports.authorizer.scopeFor(this.requester.principal, { ...actions.consume(topic), isCurrentOnly });
+    return allowedKeys(scope, 'read', topic);
   }
 
   /** The keys to which a write that `actions.produceKeys` allowed is limited. `undefined` if any record may be written. */
@@ -89,7 +116,6 @@ export class Access {
   denyKey(operation: 'read' | 'write', topic: string, key: ByteString | null): Failure {
     // A check for the whole topic always fails for such a token, and thereby counts and audits the denial.
     this.check(operation === 'read' ? actions.consume(topic) : actions.produce(topic));
-    const quoted = (text: string) => JSON.stringify(Buffer.from(text.slice(0, 100), 'latin1').toString());
     const { keys = [], prefixes = [] } = allowedKeys(this.requester.principal.scope, operation, topic) ?? {};
     const allowed = [...prefixes.slice(0, 4).map((each) => `the prefix ${quoted(each)}`), ...keys.slice(0, 4).map(quoted)];
     const examples = `${allowed.slice(0, 3).join(', ')}${allowed.length > 3 ? ', …' : ''}` || 'none';

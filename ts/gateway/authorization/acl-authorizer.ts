@@ -3,12 +3,13 @@ import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import type { ResourceType } from '@millrace/protocol/security/acl';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { Principal } from '@millrace/protocol/security/principal';
+import type { ClusterWatch } from '../../model/ports.js';
 import type { Requester } from '../../model/security/audit.js';
 import type { Authorizer, TopicView } from '../../model/security/authorizer.js';
 import type { SecurityChange, SecurityView } from '../../model/security/tables.js';
 import type { AuthorizationSettings } from '../settings.js';
 import { AclIndex } from './acl-index.js';
-import { type AccessPolicy, evaluate, isInScope } from './evaluate.js';
+import { type AccessPolicy, evaluate, isInScope, scopeFor } from './evaluate.js';
 
 export interface AclAuthorizerPorts {
   readonly security: SecurityView;
@@ -22,6 +23,7 @@ export class AclAuthorizer implements Authorizer {
   readonly policy: AccessPolicy | undefined;
   readonly #ports: AclAuthorizerPorts;
   readonly #callbacks = new Set<() => void>();
+  readonly #stateTopics = new Set<string>();
   /** Valid until the ACLs or the super users change. */
   #views = new WeakMap<Principal, TopicView>();
 
@@ -34,6 +36,7 @@ export class AclAuthorizer implements Authorizer {
     this.policy = {
       ...settings,
       index,
+      stateTopics: this.#stateTopics,
       get superUsers() {
         return security.dynamicSuperUsers ?? settings.superUsers;
       },
@@ -41,6 +44,26 @@ export class AclAuthorizer implements Authorizer {
     for (const key of security.tables.acls.keys()) index.add(key);
     security.onChange((changes) => this.#apply(index, changes));
     security.onSuperUsersChange(() => this.#onChanged());
+  }
+
+  /** Call it before anything else watches the cluster, so that no subscription gets to read a new state topic first. */
+  followTopics(cluster: ClusterWatch): void {
+    const update = (topics: Iterable<{ readonly name: string }>) => {
+      let hasNew = false;
+      for (const { name } of topics) {
+        const wasState = this.#stateTopics.delete(name);
+        if (cluster.view.topic(name)?.rules.isStateTopic !== true) continue;
+        this.#stateTopics.add(name);
+        hasNew ||= !wasState;
+      }
+      if (hasNew && this.isEnforced) this.#onChanged();
+    };
+    update(cluster.view.topics());
+    cluster.onChange(update);
+  }
+
+  scopeFor(principal: Principal, action: Action): Principal['scope'] {
+    return this.policy && scopeFor(this.policy, principal, action);
   }
 
   allows(principal: Principal, action: Action): boolean {
@@ -56,7 +79,7 @@ export class AclAuthorizer implements Authorizer {
     this.#ports.onDenied(requester, action);
     return {
       error: denialErrors[action.resourceType],
-      message: `not authorized: ${describeDenial(requester.principal, action)}`,
+      message: `not authorized: ${describeDenial(requester.principal, action, this.scopeFor(requester.principal, action))}`,
     };
   }
 
@@ -109,16 +132,20 @@ const denialErrors: Readonly<Record<ResourceType, ErrorName>> = {
   user: 'cluster-authorization-failed',
 };
 
-function describeDenial({ name, scope }: Principal, action: Action): string {
-  if (scope === undefined || isInScope(scope, action)) return `${name} needs ${describePermission(action)}`;
-  if (!isInScope(scope, { ...action, checksKeys: true }))
-    return `the scope of this token of ${name} lacks ${describePermission(action)}`;
+function describeDenial({ name, scope = [] }: Principal, action: Action, counted: Principal['scope']): string {
+  if (counted === undefined || isInScope(counted, action)) return `${name} needs ${describePermission(action)}`;
+  const forKeys = { ...action, checksKeys: true };
+  if (!isInScope(scope, forKeys)) return `the scope of this token of ${name} lacks ${describePermission(action)}`;
+  if (!isInScope(counted, forKeys)) return describeHiddenPast(describeResource(action));
   const instead =
     action.operation === 'read'
       ? 'read its keys without a group or a queue: use a consumer, a table or get in the SDK, or REST'
       : 'it can only produce records with its keys';
   return `the token is limited to some keys of ${describeResource(action)}, and this request needs all of them; ${instead}`;
 }
+
+export const describeHiddenPast = (subject: string) =>
+  `on a state topic, a visitor gets only the current rows of ${subject}; use a table or get, or list it in historyTopics of the token or its rule set (--history-topic)`;
 
 /** Leaves out a topic's name by default, because a client that named the topic by its ID may not know it. */
 function describeResource({ resourceType, resourceName, isNamedByClient }: Action): string {

@@ -22,7 +22,7 @@ const aclOf = (changes: Partial<Acl>): Acl => ({
 function policyOf(acls: readonly Acl[], allowsEveryoneWithoutAcl = false): AccessPolicy {
   const index = new AclIndex();
   for (const acl of acls) index.add(aclKey(acl));
-  return { index, superUsers: ['User:root'], allowsEveryoneWithoutAcl };
+  return { index, stateTopics: new Set(), superUsers: ['User:root'], allowsEveryoneWithoutAcl };
 }
 
 const allowedBy: Partial<Record<Operation, readonly string[]>> = {

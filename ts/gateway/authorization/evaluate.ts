@@ -1,7 +1,8 @@
 // Evaluates an action against the ACLs, as Kafka's StandardAuthorizer does. The first of these rules that applies decides:
 //
 //   1. The principal has a scope that does not cover the action: denied. Kafka has no such rule. An entry that is limited to
-//      keys covers reading or writing only if the action checks keys.
+//      keys covers reading or writing only if the action checks keys. On a state topic, a visitor's entry without `history`
+//      covers reading only if the action is limited to current rows.
 //   2. The principal is a super user: allowed.
 //   3. The resource is a service topic, and the operation does more than describe it: denied. Kafka has no such rule.
 //      Otherwise, a visitor of a rule set's issuer is allowed. It has no user, and the rules have given it its scope.
@@ -45,6 +46,7 @@ import type { AclIndex, IndexedAcl } from './acl-index.js';
 
 export interface AccessPolicy extends AuthorizationSettings {
   readonly index: AclIndex;
+  readonly stateTopics: ReadonlySet<string>;
 }
 
 const outsideScope: Verdict = { isAllowed: false, reason: 'outside-scope' };
@@ -56,12 +58,20 @@ const byRules: Verdict = { isAllowed: true, reason: 'no-denying-acl' };
 const notAllowed: Verdict = { isAllowed: false, reason: 'no-allowing-acl' };
 
 export function evaluate(policy: AccessPolicy, principal: Principal, action: Action): Verdict {
-  if (principal.scope !== undefined && !isInScope(principal.scope, action)) return outsideScope;
+  const scope = scopeFor(policy, principal, action);
+  if (scope !== undefined && !isInScope(scope, action)) return outsideScope;
   if (principal.name.startsWith(visitorPrefix))
     return principal.scope === undefined || needsSuperUser(action) ? notAllowed : byRules;
   if (principal.name === nodePrincipalName || policy.superUsers.includes(principal.name)) return superUser;
   const verdict = needsSuperUser(action) ? serviceTopic : byAcls(policy, principal, action);
   return verdict === notAllowed && isOpenToUsers(action) && principal.name !== anonymousName ? openToUsers : verdict;
+}
+
+/** Leaves out the entries that grant only current rows, if the action can read the past. */
+export function scopeFor({ stateTopics }: AccessPolicy, { scope, visitor }: Principal, action: Action): Principal['scope'] {
+  const { operation, resourceType, resourceName = '', isCurrentOnly } = action;
+  const readsPast = operation === 'read' && resourceType === 'topic' && isCurrentOnly !== true && stateTopics.has(resourceName);
+  return readsPast && visitor !== undefined ? scope?.filter(({ history }) => history) : scope;
 }
 
 function isOpenToUsers({ operation, resourceType, resourceName }: Action): boolean {

@@ -363,8 +363,8 @@ async function read(context: RouteContext, { countMax, filter, ...from }: ReadRe
   const fetched = await fetchBytes(context, from, sizeMax, filter.keys);
   if (!fetched.ok) return failure(fetched.error);
   // The fetch may have waited for a leader while the ACLs changed.
-  const allowed = context.access.checkFiltered(from.topic, filter);
-  if (!allowed.ok) return failure(allowed.error);
+  const denial = context.access.recheck(from.topic, filter);
+  if (denial !== undefined) return failure(denial);
   const { bytes, logStart, highWatermark, lastStable } = fetched.value;
   const isFiltered = filter.keys !== undefined || filter.headers.length > 0;
   const scannedSize = isFiltered ? bytes.length : 0;

@@ -64,10 +64,11 @@ export async function explainToken(
   const describe = (entry: ScopeEntry) => {
     const { operation, resourceType, resourceName, patternType } = entry;
     const isDenied =
-      operation !== 'all' && !authorizer.allows(principal, { operation, resourceType, resourceName, checksKeys: true });
+      operation !== 'all' &&
+      !authorizer.allows(principal, { operation, resourceType, resourceName, checksKeys: true, isCurrentOnly: true });
     const resource = `${patternType === 'literal' ? '' : 'any '}${resourceType} ${resourceName}${patternType === 'literal' ? '' : '…'}`;
     if (isDenied) return `It may not ${operation} ${resource}, because the ACLs do not allow that to ${name}.`;
-    return `It may ${operation} ${resource}${isKeyLimited(entry) ? `: ${describeKeys(entry)}` : ''}.`;
+    return `It may ${operation} ${resource}${entry.history ? ' and its past' : ''}${isKeyLimited(entry) ? `: ${describeKeys(entry)}` : ''}.`;
   };
   const limits = Object.entries({ ...defaultVisitorLimits, ...visitor }).map((pair) => pair.join(' '));
   const lines = [

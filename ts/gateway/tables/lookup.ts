@@ -53,12 +53,13 @@ const partitionsPerTurn = 16;
 export function checkReadable(access: Access, topic: string, key: Uint8Array, writeId?: string): Result<RecordFilter, Failure> {
   const headers = writeId === undefined ? [] : [{ name: writeIdHeader, value: writeId }];
   const requested = parseFilter({ keys: { keys: [key], prefixes: [] }, headers });
-  return requested.ok ? access.checkFiltered(topic, requested.value) : requested;
+  return requested.ok ? access.checkFiltered(topic, requested.value, { isCurrentOnly: true }) : requested;
 }
 
 export function lookUpKey(reads: LatestReads, request: LookupRequest, done: Done): void {
   const { topic, key, access, writeId } = request;
-  TopicRead.start(reads, request, checkReadable(access, topic, key, writeId), (read) => new Lookup(read, request).run(), done);
+  const filter = checkReadable(access, topic, key, writeId);
+  TopicRead.start(reads, { ...request, isCurrentOnly: true }, filter, (read) => new Lookup(read, request).run(), done);
 }
 
 const nothing = () => undefined;

@@ -16,6 +16,8 @@ import type { LatestReads } from './latest-reads.js';
 export interface TopicRequest {
   readonly topic: string;
   readonly access: Access;
+  /** See `Action.isCurrentOnly`. */
+  readonly isCurrentOnly?: boolean;
   /** The connection that the reads are charged to, or a `RequestFlow`. */
   readonly flow: Flow;
   /** Whether the client has stopped waiting for the result. */
@@ -142,7 +144,7 @@ export class TopicRead<T> {
     for (const cleanUp of this.#cleanUps.splice(0)) cleanUp?.();
     if (done === undefined) return;
     // The ACLs may have changed meanwhile.
-    const allowed = this.#request.access.checkFiltered(this.#request.topic, this.filter);
-    done(allowed.ok ? result : allowed);
+    const denial = this.#request.access.recheck(this.#request.topic, this.filter, this.#request.isCurrentOnly);
+    done(denial === undefined ? result : failed(denial));
   }
 }

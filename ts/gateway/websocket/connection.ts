@@ -414,10 +414,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   onAclsChanged(): void {
-    this.subscriptions.revoke((topic, filter) => {
-      const allowed = this.#accessFor('subscribe').checkFiltered(topic, filter);
-      return allowed.ok ? undefined : allowed.error;
-    });
+    this.subscriptions.revoke((topic, filter, isTable) => this.#accessFor('subscribe').recheck(topic, filter, isTable));
     this.#members?.revoke((join) => this.#accessFor('joinGroup').checkAll(toJoinGroup(join)));
     this.#queues?.revoke((join) => this.#accessFor('joinQueue').checkAll(toJoinQueue(join)));
   }

@@ -17,6 +17,8 @@ export interface Authorizer {
   readonly isEnforced: boolean;
   /** Leaves no trace. Use it to filter listings, where a denial is not an event. */
   allows(principal: Principal, action: Action): boolean;
+  /** The entries of the principal's scope that count for an action. */
+  scopeFor(principal: Principal, action: Action): Principal['scope'];
   /** False if security is off, and for a super user's token that has a scope. */
   isSuperUser(principal: Principal): boolean;
   /**
@@ -27,9 +29,9 @@ export interface Authorizer {
   /** Returns `undefined` if security is off. */
   topicViewOf(principal: Principal): TopicView | undefined;
   /**
-   * Calls back after the ACLs or the super users have changed, before this thread starts another request. Anything that
-   * outlives its authorization must then be checked again: grants, waiting fetches and subscriptions. Returns a function
-   * that ends the calls.
+   * Calls back after the ACLs or the super users have changed, or there is a new state topic, before this thread starts another
+   * request. Anything that outlives its authorization must then be checked again: grants, waiting fetches and subscriptions.
+   * Returns a function that ends the calls.
    */
   onChange(callback: () => void): () => void;
 }

@@ -7,27 +7,28 @@
 // 1. A placeholder is a whole segment, and a key prefix ends with the separator if it ends with a placeholder.
 // 2. The separator and `%` are percent-encoded in a claim's value, so a value is always exactly one segment.
 // 3. Two templates of a topic are either told apart by a fixed segment, or have the same placeholders in the same places.
+// 4. Between two issuers, even the same placeholder does not do, because each has its own user 1001.
 
 import { isObject } from '@millrace/common/json';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { filterLimits } from '@millrace/protocol/record-filter';
 import { type ScopeEntry, scopeEntriesMax } from '@millrace/protocol/security/principal';
-import { isText, parseTokenLimits } from '@millrace/protocol/security/token-limits';
+import { isText, parseTokenLimits, topicListNames, topicLists } from '@millrace/protocol/security/token-limits';
 import { isSafeKeySetUrl } from '../config/login-config.js';
 import { keyLimitsProblem } from './key-limits.js';
 import type { SecurityTables } from './tables.js';
 
 export type Claims = Readonly<Record<string, unknown>>;
 
-type Rule = Exclude<NonNullable<RuleSet['readTopics']>[number], string> & { readonly operation: 'read' | 'write' };
+type Rule = Exclude<NonNullable<RuleSet['readTopics']>[number], string> & Pick<ScopeEntry, 'operation' | 'history'>;
 
 /** Every login with a provider's token searches the sets. */
 export const ruleSetsMax = 100;
 /** A login tries each of them. */
 const publicKeysMax = 4;
 const ruleSetSizeMax = 32 << 10;
+const { keysMax, keySizeMax, prefixSizeMax, keysSizeMax } = filterLimits;
 const placeholder = /\{([^{}]+)\}/g;
 
 const parsed = new WeakMap<SecurityTables['visitors'], Map<string, { readonly text: string; readonly set: RuleSet }>>();
@@ -47,11 +48,14 @@ export function listRuleSets(tables: SecurityTables): readonly RuleSet[] {
   return [...tables.visitors.keys()].sort().flatMap((name) => findRuleSet(tables, name) ?? []);
 }
 
-function rulesOf({ readTopics = [], writeTopics = [] }: RuleSet): readonly Rule[] {
-  const ofOperation = (operation: Rule['operation']) => (each: (typeof readTopics)[number]) =>
-    typeof each === 'string' ? { topic: each, operation } : { ...each, operation };
-  return [...readTopics.map(ofOperation('read')), ...writeTopics.map(ofOperation('write'))];
+function rulesOf(set: RuleSet): readonly Rule[] {
+  return topicListNames.flatMap((list) =>
+    (set[list] ?? []).map((each) => ({ ...(typeof each === 'string' ? { topic: each } : each), ...topicLists[list] })),
+  );
 }
+
+const entryOf = ({ topic, when: _, ...rest }: Rule) =>
+  ({ resourceType: 'topic', patternType: 'literal', resourceName: topic, ...rest }) as ScopeEntry;
 
 export const topicsOf = (set: RuleSet) => [...new Set(rulesOf(set).map(({ topic }) => topic))];
 
@@ -77,11 +81,11 @@ export function ruleSetProblem(set: RuleSet, others: readonly RuleSet[]): string
       return `a rule for ${topic} has an empty or invalid key prefix; to allow all keys, give only the topic's name`;
   }
   // JSON leaves out a list that is undefined.
-  const bare = [...(set.readTopics ?? []), ...(set.writeTopics ?? [])].find(
-    (each) => isObject(each) && Object.keys(each).length === 1,
-  );
+  const bare = topicListNames.flatMap((list) => set[list] ?? []).find((each) => isObject(each) && Object.keys(each).length === 1);
   if (bare !== undefined) return "a rule needs keys, keyPrefixes or when; to allow all keys, give only the topic's name";
-  return issuerProblem(set, others) ?? templatesProblem(rules, separatorOf(set));
+  return (
+    keyLimitsProblem(rules.map(entryOf)) ?? issuerProblem(set, others) ?? templatesProblem(set) ?? overlapProblem(set, others)
+  );
 }
 
 function issuerProblem({ issuer, audiences = [], jwksUrl, publicKeys }: RuleSet, others: readonly RuleSet[]): string | undefined {
@@ -116,33 +120,63 @@ function segmentsOf(template: string, separator: string): string[] {
 const isPlaceholder = (segment: string) => /^\{[^{}]+\}$/.test(segment);
 
 interface Template {
+  readonly topic: string;
   readonly text: string;
   readonly segments: readonly string[];
   readonly isPrefix: boolean;
 }
 
-function templatesProblem(rules: readonly Rule[], separator: string): string | undefined {
-  const byTopic = new Map<string, Template[]>();
-  for (const { topic, keys = [], keyPrefixes = [] } of rules) {
-    const earlier = byTopic.get(topic) ?? [];
-    byTopic.set(topic, earlier);
-    for (const [index, text] of [...keys, ...keyPrefixes].entries()) {
-      const template = { text, segments: segmentsOf(text, separator), isPrefix: index >= keys.length };
-      const isWhole = (segment: string, at: number) =>
-        isPlaceholder(segment) ? !template.isPrefix || at < template.segments.length - 1 : !/[{}]/.test(segment);
-      if (!template.segments.every(isWhole))
-        return `in "${text}", each claim must be a whole part between separators, as in "users${separator}{sub}${separator}"; otherwise "ann" would get the keys of "anna"`;
-      const rival = earlier.find((other) => mayCollide(template, other));
-      if (rival !== undefined)
-        return `in topic ${topic}, "${rival.text}" of one visitor could be "${text}" of another; start each with its own word, as in "users${separator}{sub}${separator}" and "teams${separator}{teams}${separator}"`;
-      earlier.push(template);
+function templatesOf(set: RuleSet): readonly Template[] {
+  return rulesOf(set).flatMap(({ topic, keys = [], keyPrefixes = [] }) =>
+    [...keys, ...keyPrefixes].map((text, index) => ({
+      topic,
+      text,
+      segments: segmentsOf(text, separatorOf(set)),
+      isPrefix: index >= keys.length,
+    })),
+  );
+}
+
+function templatesProblem(set: RuleSet): string | undefined {
+  const [separator, templates] = [separatorOf(set), templatesOf(set)];
+  for (const template of templates) {
+    const { topic, text, segments, isPrefix } = template;
+    const isWhole = (segment: string, at: number) =>
+      isPlaceholder(segment) ? !isPrefix || at < segments.length - 1 : !/[{}]/.test(segment);
+    if (!segments.every(isWhole))
+      return `in "${text}", each claim must be a whole part between separators, as in "users${separator}{sub}${separator}"; otherwise "ann" would get the keys of "anna"`;
+    const rival = templates.find((other) => other.topic === topic && mayCollide(template, other));
+    if (rival !== undefined)
+      return `in topic ${topic}, "${text}" of one visitor could be "${rival.text}" of another; start each with its own word, as in "users${separator}{sub}${separator}" and "teams${separator}{teams}${separator}"`;
+  }
+  return undefined;
+}
+
+/** Checks the set against the others. Each set without an issuer counts as an issuer of its own. */
+function overlapProblem(set: RuleSet, others: readonly RuleSet[]): string | undefined {
+  const own = templatesOf(set);
+  for (const other of others) {
+    if (set.sharesKeysWith?.includes(other.name) || other.sharesKeysWith?.includes(set.name)) continue;
+    const hasSameUsers = set.issuer !== undefined && set.issuer === other.issuer;
+    const overlaps = (a: Template, b: Template) =>
+      separatorOf(set) === separatorOf(other) ? mayCollide(a, b, hasSameUsers) : mayStartAlike(a, b);
+    for (const theirs of templatesOf(other)) {
+      const ours = own.find((each) => each.topic === theirs.topic && overlaps(each, theirs));
+      if (ours !== undefined)
+        return `in topic ${ours.topic}, "${ours.text}" of a visitor of '${set.name}' could be "${theirs.text}" of a stranger in the rule set '${other.name}'; start each with its own word, or, if they are meant to share keys, add '${other.name}' to sharesKeysWith (--shares-keys-with)`;
     }
   }
   return undefined;
 }
 
+/** A claim can contain another set's separator, so only the text before the first claims can tell such templates apart. */
+function mayStartAlike(one: Template, other: Template): boolean {
+  const [a = '', b = ''] = [one, other].map(({ text }) => text.split('{')[0]);
+  return (a !== one.text || b !== other.text) && (a.startsWith(b) || b.startsWith(a));
+}
+
 /** Whether some key can match both templates, with a claim in a place where the other has something else. */
-function mayCollide(one: Template, other: Template): boolean {
+function mayCollide(one: Template, other: Template, hasSameUsers = true): boolean {
   const [short, long] = one.segments.length <= other.segments.length ? [one, other] : [other, one];
   if (!short.isPrefix && short.segments.length < long.segments.length) return false;
   const isOpen = ({ isPrefix, segments }: Template, at: number) => isPrefix && at === segments.length - 1;
@@ -150,7 +184,8 @@ function mayCollide(one: Template, other: Template): boolean {
   for (const [at, a] of short.segments.entries()) {
     const b = long.segments[at] as string;
     // A prefix that ends with the separator covers whatever follows, and says so.
-    if (a === b || (a === '' && isOpen(short, at)) || (b === '' && isOpen(long, at))) continue;
+    if ((a === b && (hasSameUsers || !isPlaceholder(a))) || (a === '' && isOpen(short, at)) || (b === '' && isOpen(long, at)))
+      continue;
     if (isPlaceholder(a) || isPlaceholder(b)) hasMismatch = true;
     else if (!(isOpen(short, at) && b.startsWith(a)) && !(isOpen(long, at) && a.startsWith(b))) return false;
   }
@@ -169,8 +204,11 @@ export interface FilledRules {
   readonly notes: readonly string[];
 }
 
-/** Fails if the claims give more keys than a filter can have. A rule that grants no keys leaves its topic readable, and empty. */
-export function fillRules(set: RuleSet, claims: Claims): Result<FilledRules, string> {
+/**
+ * Never fails, because another user may have chosen a value, such as the name of a team. A rule that grants no keys leaves its
+ * topic readable, and empty.
+ */
+export function fillRules(set: RuleSet, claims: Claims): FilledRules {
   const separator = separatorOf(set);
   const notes = new Set<string>();
   const filled = new Map<string, readonly string[]>();
@@ -181,29 +219,64 @@ export function fillRules(set: RuleSet, claims: Claims): Result<FilledRules, str
     const values = given.filter((value): value is string => isText(value) && value !== '');
     if (claim === undefined || given.length === 0) notes.add(`the claim ${segment} is missing or empty, so it grants nothing`);
     else if (values.length < given.length)
-      notes.add(`a value of the claim ${segment} grants nothing, because it is empty or not text`);
+      notes.add(`a value of the claim ${segment} grants nothing, because it is empty, too long or not text`);
     const encode = (char: string) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`;
     return values.map((value) => value.replaceAll('%', encode).replaceAll(separator, encode));
   };
   const fill = (template: string) => {
     const [first = [], ...rest] = filled.has(template) ? [] : segmentsOf(template, separator).map(valuesOf);
-    // One more than a filter can have is enough to fail below.
+    // One more than a filter can have is enough for a note.
     const join = (starts: readonly string[], ends: readonly string[]) =>
-      starts
-        .slice(0, Math.ceil((filterLimits.keysMax + 1) / ends.length))
-        .flatMap((start) => ends.map((end) => start + separator + end));
-    if (!filled.has(template)) filled.set(template, rest.reduce(join, first).toSorted());
+      starts.slice(0, Math.ceil((keysMax + 1) / ends.length)).flatMap((start) => ends.map((end) => start + separator + end));
+    if (!filled.has(template)) filled.set(template, rest.reduce(join, first));
     return filled.get(template) ?? [];
   };
   const scope: ScopeEntry[] = [];
-  for (const { topic, operation, keys, keyPrefixes, when = {} } of rulesOf(set)) {
-    const unmet = Object.entries(when).find(([name, value]) => ![claimOf(claims, name)].flat().includes(value));
-    const entry = { resourceType: 'topic', patternType: 'literal', resourceName: topic, operation } as const;
-    if (unmet !== undefined)
-      notes.add(`the rule to ${operation} ${topic} needs the claim ${unmet[0]} to be ${JSON.stringify(unmet[1])}`);
-    else if (keys === undefined && keyPrefixes === undefined) scope.push(entry);
-    else scope.push({ ...entry, keys: keys?.flatMap(fill) ?? [], keyPrefixes: keyPrefixes?.flatMap(fill) ?? [] });
+  const wanted: WantedKey[] = [];
+  for (const rule of rulesOf(set)) {
+    const use = `${rule.operation} ${rule.topic}`;
+    const unmet = Object.entries(rule.when ?? {}).find(([name, value]) => ![claimOf(claims, name)].flat().includes(value));
+    const listFor = (templates: readonly string[] | undefined, sizeMax: number) => {
+      const list: string[] = [];
+      for (const template of templates ?? [])
+        for (const [rank, key] of fill(template).entries()) wanted.push({ use, key, rank, sizeMax, list });
+      return list;
+    };
+    if (unmet !== undefined) notes.add(`the rule to ${use} needs the claim ${unmet[0]} to be ${JSON.stringify(unmet[1])}`);
+    else if (rule.keys === undefined && rule.keyPrefixes === undefined) scope.push(entryOf(rule));
+    else
+      scope.push({
+        ...entryOf(rule),
+        keys: listFor(rule.keys, keySizeMax),
+        keyPrefixes: listFor(rule.keyPrefixes, prefixSizeMax),
+      });
   }
-  const problem = keyLimitsProblem(scope);
-  return problem === undefined ? ok({ scope, notes: [...notes] }) : failed(`the token's claims do not fit the rules: ${problem}`);
+  grantWhatFits(wanted, notes);
+  return { scope, notes: [...notes] };
+}
+
+interface WantedKey {
+  /** The operation and the topic. Their keys must fit in one filter. */
+  readonly use: string;
+  readonly key: string;
+  /** Its place among the keys of its template. */
+  readonly rank: number;
+  readonly sizeMax: number;
+  readonly list: string[];
+}
+
+/** Adds keys to their lists, which end up sorted. The templates take turns, so that many teams cannot displace `{sub}`. */
+function grantWhatFits(wanted: readonly WantedKey[], notes: Set<string>): void {
+  const used = new Map<string, { count: number; size: number }>();
+  for (const { use, key, sizeMax, list } of wanted.toSorted((a, b) => a.rank - b.rank)) {
+    const [{ count, size } = { count: 0, size: 0 }, keySize] = [used.get(use), Buffer.byteLength(key)];
+    if (keySize > sizeMax) notes.add(`it may not ${use}: ${JSON.stringify(key.slice(0, 60))}… is longer than ${sizeMax} bytes`);
+    else if (count === keysMax || size + keySize > keysSizeMax)
+      notes.add(`it may ${use} with at most ${keysMax} keys of ${keysSizeMax} bytes, so its claims' last values grant nothing`);
+    else {
+      used.set(use, { count: count + 1, size: size + keySize });
+      list.push(key);
+    }
+  }
+  for (const list of new Set(wanted.map(({ list }) => list))) list.sort();
 }

@@ -158,7 +158,7 @@ function ruleOf(schema: JsonSchema): Rule {
   return minLength ? aName : rule(`a ${type}`, (value) => typeof value === type);
 }
 
-/** Without `rules`, `readTopics`, `writeTopics` and `scope`, the token can do everything that its issuer can. */
+/** Without `rules`, `scope` and a list of topics, the token can do everything that its issuer can. */
 export interface TokenOptions {
   /** Default: 15 minutes. The node cuts it to `token.max.lifetime.ms`, and to the time that this client's own login has left. */
   readonly lifetimeMs?: number;
@@ -170,6 +170,8 @@ export interface TokenOptions {
   readonly claims?: Readonly<Record<string, unknown>>;
   /** The topics, or keys of topics, that the token may read. With this option, it may do only what the options list. */
   readonly readTopics?: readonly TopicLimit<Topic>[];
+  /** Like `readTopics`, and on a state topic also its past: history, consumers and streams. */
+  readonly historyTopics?: readonly TopicLimit<Topic>[];
   /** Like `readTopics`, for writing. */
   readonly writeTopics?: readonly TopicLimit<Topic>[];
   /** Limits the token to these operations. */
@@ -186,6 +188,7 @@ const tokenShape: Shape<TokenOptions> = {
   rules: aString,
   claims: anObject,
   readTopics: anArray,
+  historyTopics: anArray,
   writeTopics: anArray,
   scope: anArray,
   limits: anObject,

@@ -9,7 +9,9 @@ const example = {
   name: 'shop',
   issuer: 'https://id.example',
   audiences: ['shop'],
-  readTopics: ['prices', { topic: 'orders', keyPrefixes: ['{sub}/'] }],
+  readTopics: [{ topic: 'orders', keyPrefixes: ['{sub}/'] }],
+  historyTopics: ['prices'],
+  sharesKeysWith: [],
 };
 
 export function VisitorsView() {

@@ -11,6 +11,8 @@ export interface Action {
   readonly isNamedByClient?: boolean;
   /** Set if the request is restricted to the keys that a token allows. Otherwise a token that is limited to keys is denied. */
   readonly checksKeys?: boolean;
+  /** Set if a read returns no replaced, deleted or expired row. Otherwise a visitor needs `history` on a state topic. */
+  readonly isCurrentOnly?: boolean;
   /** Another action that suffices instead. */
   readonly alternative?: Action;
 }

@@ -8,6 +8,8 @@ export interface ScopeEntry extends ResourcePattern {
   readonly keys?: readonly string[];
   /** Like `keys`, for the keys that start with one of these. End each with a separator, because `user1` also matches `user12`. */
   readonly keyPrefixes?: readonly string[];
+  /** Lets a visitor read the past of a state topic. Otherwise it gets only the current rows. */
+  readonly history?: boolean;
 }
 
 export function isKeyLimited({ keys, keyPrefixes }: ScopeEntry): boolean {

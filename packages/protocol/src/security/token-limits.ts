@@ -27,25 +27,38 @@ type Fields = Readonly<Record<string, unknown>>;
 const subjectLengthMax = 255;
 
 /**
+ * The lists of topics in a token or a rule set, and what each grants. The past has a list of its own, because an entry such as
+ * `{ topic, keys, history: true }` would cover all keys once JSON has left out `keys` for being undefined.
+ */
+export const topicLists = {
+  readTopics: { operation: 'read' },
+  historyTopics: { operation: 'read', history: true },
+  writeTopics: { operation: 'write' },
+} as const;
+export const topicListNames = Object.keys(topicLists) as readonly (keyof typeof topicLists)[];
+
+/**
  * Reads the limits among a request's fields. A list that is present but undefined permits nothing, so that a bug in a backend cannot widen a
  * token.
  */
 export function parseTokenLimits(fields: Fields): Result<TokenLimits, string> {
-  const { subject, readTopics = [], writeTopics = [], scope = [], limits, rules, claims } = fields;
+  const { subject, scope = [], limits, rules, claims } = fields;
   const problem = ('subject' in fields ? subjectProblem(subject) : undefined) ?? limitsProblem(limits);
   if (problem !== undefined) return failed(problem);
   const hasRules = 'rules' in fields || 'claims' in fields;
   if (hasRules && !(isText(rules) && subject !== undefined && isObject(claims ?? {})))
     return failed('rules must name a rule set, and the token also needs a subject; claims must be an object');
-  if (!(hasRules || 'readTopics' in fields || 'writeTopics' in fields || 'scope' in fields))
+  if (!(hasRules || topicListNames.some((list) => list in fields) || 'scope' in fields))
     return (subject ?? limits) === undefined
       ? ok({})
       : failed('a token with limits or a subject also needs rules, readTopics, writeTopics or scope');
-  const reads = entriesFor('read', readTopics);
-  const writes = entriesFor('write', writeTopics);
-  if (!reads.ok) return reads;
-  if (!writes.ok) return writes;
-  const entries = parseScope(Array.isArray(scope) ? [...reads.value, ...writes.value, ...scope] : scope);
+  let listed: readonly Fields[] = [];
+  for (const list of topicListNames) {
+    const more = entriesFor(list, fields[list]);
+    if (!more.ok) return more;
+    listed = [...listed, ...more.value];
+  }
+  const entries = parseScope(Array.isArray(scope) ? [...listed, ...scope] : scope);
   return entries.ok ? ok({ subject, scope: entries.value, limits, ...(hasRules && { rules, claims }) } as TokenLimits) : entries;
 }
 
@@ -61,7 +74,7 @@ export function subjectProblem(subject: unknown): string | undefined {
   return isValid ? undefined : `subject must be a string of 1 to ${subjectLengthMax} characters, without control characters`;
 }
 
-function entriesFor(operation: 'read' | 'write', limits: unknown): Result<readonly Fields[], string> {
+function entriesFor(list: keyof typeof topicLists, limits: unknown = []): Result<readonly Fields[], string> {
   // A backend may pass on a name that a page has chosen, and `*` would match every topic.
   const isName = (name: unknown) => typeof name === 'string' && name !== wildcard;
   // An object must limit the keys, because JSON leaves out a list that is undefined.
@@ -69,16 +82,14 @@ function entriesFor(operation: 'read' | 'write', limits: unknown): Result<readon
     isObject(each) ? isName(each['topic']) && keyFields.some((name) => name in each) : isName(each);
   for (const each of Array.isArray(limits) ? limits : []) {
     const problem = unknownFieldProblem(each, ['topic', ...keyFields]);
-    if (problem !== undefined) return failed(`an entry of ${operation}Topics has the ${problem}`);
+    if (problem !== undefined) return failed(`an entry of ${list} has the ${problem}`);
   }
   if (!Array.isArray(limits) || !limits.every(isLimit))
-    return failed(
-      `${operation}Topics must be an array of topic names other than *, or of objects with a topic and its keys or keyPrefixes`,
-    );
+    return failed(`${list} must be an array of topic names other than *, or of objects with a topic and its keys or keyPrefixes`);
   return ok(
     limits.map((each: TopicLimit) => {
       const { topic, ...keys } = typeof each === 'string' ? { topic: each } : each;
-      return { resourceType: 'topic', patternType: 'literal', resourceName: topic, operation, ...keys };
+      return { resourceType: 'topic', patternType: 'literal', resourceName: topic, ...topicLists[list], ...keys };
     }),
   );
 }
@@ -100,16 +111,18 @@ export function parseScope(value: unknown): Result<readonly ScopeEntry[], string
 }
 
 function parseEntry(value: unknown): Result<ScopeEntry, string> {
-  const problem = unknownFieldProblem(value, [...entryFields, ...keyFields]);
+  const problem = unknownFieldProblem(value, [...entryFields, ...keyFields, 'history']);
   if (problem !== undefined) return failed(`an entry of the scope has the ${problem}`);
   const given = (isObject(value) ? value : {}) as object as ScopeEntry;
-  const { resourceType, patternType, resourceName, operation, keys = [], keyPrefixes = [] } = given;
+  const { resourceType, patternType, resourceName, operation, keys = [], keyPrefixes = [], history = false } = given;
   const hasName = typeof resourceName === 'string' && resourceName !== '';
   if (
     !(hasName && resourceTypes.includes(resourceType) && patternTypes.includes(patternType) && aclOperations.includes(operation))
   )
     return failed(`each entry of a scope must have a valid ${entryFields.join(', ')}`);
-  const entry = { resourceType, patternType, resourceName, operation };
+  if (history !== false && !(history === true && resourceType === 'topic' && operation === 'read'))
+    return failed('history must be a boolean, and applies only to reading a topic');
+  const entry = { resourceType, patternType, resourceName, operation, ...(history && { history }) };
   if (!keyFields.some((name) => name in given)) return ok(entry);
   if (resourceType !== 'topic' || (operation !== 'read' && operation !== 'write'))
     return failed('keys and keyPrefixes can limit only reading or writing a topic');
@@ -135,17 +148,23 @@ function unknownFieldProblem(value: unknown, known: readonly string[]): string |
 }
 
 export function describeKeys({ keys = [], keyPrefixes = [] }: Partial<Record<'keys' | 'keyPrefixes', Texts>>): string {
-  return [...keys, ...keyPrefixes.map((prefix) => `${prefix}…`)].join(', ') || 'no keys';
+  return [...keys, ...keyPrefixes.map((prefix) => `${prefix}…`)].join(', ').replace(/\p{Cc}/gu, '\ufffd') || 'no keys';
 }
 
 /** One line for each rule, such as "read orders: {sub}/…". */
-export function describeRules({ readTopics = [], writeTopics = [] }: RuleSet): readonly string[] {
+export function describeRules(set: RuleSet): readonly string[] {
+  const { readTopics = [], historyTopics = [], writeTopics = [], sharesKeysWith = [] } = set;
   const describe = (rule: (typeof readTopics)[number]) => {
     if (typeof rule === 'string') return rule;
     const condition = Object.entries(rule.when ?? {}).map(([name, value]) => ` if ${name} is ${value}`);
     return `${rule.topic}${(rule.keys ?? rule.keyPrefixes) ? `: ${describeKeys(rule)}` : ''}${condition.join(' and')}`;
   };
-  return [...readTopics.map((rule) => `read ${describe(rule)}`), ...writeTopics.map((rule) => `write ${describe(rule)}`)];
+  return [
+    ...readTopics.map((rule) => `read ${describe(rule)}`),
+    ...historyTopics.map((rule) => `read, with its past, ${describe(rule)}`),
+    ...writeTopics.map((rule) => `write ${describe(rule)}`),
+    ...sharesKeysWith.map((name) => `share keys with the set ${name}`),
+  ];
 }
 
 export interface IssuedToken {

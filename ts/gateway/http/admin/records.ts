@@ -49,8 +49,8 @@ export const recordHandlers = {
     context.chargeScanned(search.scannedSize);
     context.tables.subscriptions.countScanned(search.scannedSize);
     // The ACLs may have changed in the meantime.
-    const allowed = access.checkFiltered(request.topic, filter.value);
-    if (!allowed.ok) return allowed;
+    const denial = access.recheck(request.topic, filter.value);
+    if (denial !== undefined) return failed(denial);
     if (!page.ok) return page;
     const mayReadAll = access.allows(actions.consume(request.topic));
     return ok(encodePage(mayReadAll ? page.value : { ...page.value, progress: undefined, ends: undefined }));

@@ -83,11 +83,21 @@ export const openTable: MessageHandler<'openTable'> = (context, requestId, body,
   // The request's bytes are valid only until this handler returns.
   const checkpoint = new Uint8Array(body.checkpoint.length > checkpointSizeMax ? [] : body.checkpoint);
   const open = () => {
-    const filter = requested.ok ? access.checkFiltered(body.topic, requested.value, body.narrowsKeys) : requested;
+    const options = { isCurrentOnly: true, narrows: body.narrowsKeys };
+    const filter = requested.ok ? access.checkFiltered(body.topic, requested.value, options) : requested;
     const selection = filter.ok ? tableSelectionOf(filter.value, body.intervalMs, body.last) : filter;
     if (!selection.ok) return selection.error;
+    const hidesPast = !access.mayRead(body.topic, selection.value.filter, false);
     return tables.open(
-      { id, topic: body.topic, selection: selection.value, credit, checkpoint, onFailed: failureSender(subscriptions, id) },
+      {
+        id,
+        topic: body.topic,
+        selection: selection.value,
+        credit,
+        checkpoint,
+        hidesPast,
+        onFailed: failureSender(subscriptions, id),
+      },
       subscriptions,
     );
   };

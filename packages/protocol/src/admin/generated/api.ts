@@ -1285,7 +1285,7 @@ export interface RuleSet {
   readonly jwksUrl?: string | undefined;
   /** Keys in PEM format, for a backend that signs tokens itself. */
   readonly publicKeys?: ReadonlyArray<string> | undefined;
-  /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+  /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past. */
   readonly readTopics?: ReadonlyArray<string | {
     readonly topic: string;
     readonly keys?: ReadonlyArray<string> | undefined;
@@ -1293,7 +1293,15 @@ export interface RuleSet {
     /** The rule applies only if each of these claims is, or contains, its value. */
     readonly when?: Readonly<Record<string, string | boolean>> | undefined;
   }> | undefined;
-  /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+  /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past. */
+  readonly historyTopics?: ReadonlyArray<string | {
+    readonly topic: string;
+    readonly keys?: ReadonlyArray<string> | undefined;
+    readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+    /** The rule applies only if each of these claims is, or contains, its value. */
+    readonly when?: Readonly<Record<string, string | boolean>> | undefined;
+  }> | undefined;
+  /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past. */
   readonly writeTopics?: ReadonlyArray<string | {
     readonly topic: string;
     readonly keys?: ReadonlyArray<string> | undefined;
@@ -1301,6 +1309,8 @@ export interface RuleSet {
     /** The rule applies only if each of these claims is, or contains, its value. */
     readonly when?: Readonly<Record<string, string | boolean>> | undefined;
   }> | undefined;
+  /** The sets whose visitors are meant to get the same keys as this one's. */
+  readonly sharesKeysWith?: ReadonlyArray<string> | undefined;
   /** The character between the parts of a key. By default, /. */
   readonly separator?: '/' | ':' | '.' | '|' | '#' | undefined;
   readonly limits?: {
@@ -1392,6 +1402,8 @@ export interface Identity {
     readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
     readonly keys?: ReadonlyArray<string> | undefined;
     readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+    /** Lets a visitor also read the replaced and deleted rows of a state topic. */
+    readonly history?: boolean | undefined;
   }> | undefined;
   /** True if this node is cut off from its cluster. Absent if mustLogIn. */
   readonly isIsolated?: boolean | undefined;
@@ -2137,13 +2149,19 @@ export interface AdminCalls<Topic = string> {
     readonly lifetimeMs?: number | undefined;
     /** Names the holder of a limited token, which gets its own quotas and can be revoked. */
     readonly subject?: string | undefined;
-    /** Limits the token to these topics, or to some of their keys. */
+    /** Limits the token to these topics, or to some of their keys. On a state topic, only historyTopics includes the past. */
     readonly readTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
     }> | undefined;
-    /** Limits the token to these topics, or to some of their keys. */
+    /** Limits the token to these topics, or to some of their keys. On a state topic, only historyTopics includes the past. */
+    readonly historyTopics?: ReadonlyArray<Topic | {
+      readonly topic: Topic;
+      readonly keys?: ReadonlyArray<string> | undefined;
+      readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+    }> | undefined;
+    /** Limits the token to these topics, or to some of their keys. On a state topic, only historyTopics includes the past. */
     readonly writeTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
@@ -2157,6 +2175,8 @@ export interface AdminCalls<Topic = string> {
       readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+      /** Lets a visitor also read the replaced and deleted rows of a state topic. */
+      readonly history?: boolean | undefined;
     }> | undefined;
     /** A rule set, which limits the token to what it grants for the subject and the claims. */
     readonly rules?: string | undefined;
@@ -2209,6 +2229,8 @@ export interface AdminCalls<Topic = string> {
       readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+      /** Lets a visitor also read the replaced and deleted rows of a state topic. */
+      readonly history?: boolean | undefined;
     }> | undefined;
     /** The explanation, as sentences. */
     readonly lines: ReadonlyArray<string>;
@@ -2230,7 +2252,7 @@ export interface AdminCalls<Topic = string> {
     readonly jwksUrl?: string | undefined;
     /** Keys in PEM format, for a backend that signs tokens itself. */
     readonly publicKeys?: ReadonlyArray<string> | undefined;
-    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past. */
     readonly readTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
@@ -2238,7 +2260,15 @@ export interface AdminCalls<Topic = string> {
       /** The rule applies only if each of these claims is, or contains, its value. */
       readonly when?: Readonly<Record<string, string | boolean>> | undefined;
     }> | undefined;
-    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past. */
+    readonly historyTopics?: ReadonlyArray<Topic | {
+      readonly topic: Topic;
+      readonly keys?: ReadonlyArray<string> | undefined;
+      readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+      /** The rule applies only if each of these claims is, or contains, its value. */
+      readonly when?: Readonly<Record<string, string | boolean>> | undefined;
+    }> | undefined;
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past. */
     readonly writeTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
@@ -2246,6 +2276,8 @@ export interface AdminCalls<Topic = string> {
       /** The rule applies only if each of these claims is, or contains, its value. */
       readonly when?: Readonly<Record<string, string | boolean>> | undefined;
     }> | undefined;
+    /** The sets whose visitors are meant to get the same keys as this one's. */
+    readonly sharesKeysWith?: ReadonlyArray<string> | undefined;
     /** The character between the parts of a key. By default, /. */
     readonly separator?: '/' | ':' | '.' | '|' | '#' | undefined;
     readonly limits?: {
@@ -2515,6 +2547,8 @@ export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describ
       readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+      /** Lets a visitor also read the replaced and deleted rows of a state topic. */
+      readonly history?: boolean | undefined;
     }> | undefined;
     /** The explanation, as sentences. */
     readonly lines: ReadonlyArray<string>;
@@ -2533,7 +2567,7 @@ export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describ
     readonly jwksUrl?: string | undefined;
     /** Keys in PEM format, for a backend that signs tokens itself. */
     readonly publicKeys?: ReadonlyArray<string> | undefined;
-    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past. */
     readonly readTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
@@ -2541,7 +2575,15 @@ export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describ
       /** The rule applies only if each of these claims is, or contains, its value. */
       readonly when?: Readonly<Record<string, string | boolean>> | undefined;
     }> | undefined;
-    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. */
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past. */
+    readonly historyTopics?: ReadonlyArray<Topic | {
+      readonly topic: Topic;
+      readonly keys?: ReadonlyArray<string> | undefined;
+      readonly keyPrefixes?: ReadonlyArray<string> | undefined;
+      /** The rule applies only if each of these claims is, or contains, its value. */
+      readonly when?: Readonly<Record<string, string | boolean>> | undefined;
+    }> | undefined;
+    /** Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past. */
     readonly writeTopics?: ReadonlyArray<Topic | {
       readonly topic: Topic;
       readonly keys?: ReadonlyArray<string> | undefined;
@@ -2549,6 +2591,8 @@ export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describ
       /** The rule applies only if each of these claims is, or contains, its value. */
       readonly when?: Readonly<Record<string, string | boolean>> | undefined;
     }> | undefined;
+    /** The sets whose visitors are meant to get the same keys as this one's. */
+    readonly sharesKeysWith?: ReadonlyArray<string> | undefined;
     /** The character between the parts of a key. By default, /. */
     readonly separator?: '/' | ':' | '.' | '|' | '#' | undefined;
     readonly limits?: {
@@ -2797,7 +2841,7 @@ export const adminRoutes: Readonly<Record<keyof AdminCalls, AdminRoute>> = {
   revokeSubject: {"method":"POST","path":"/api/v1/tokens/revocations","hasBody":true,"arguments":["subject"],"checks":{"type":"object","properties":{"subject":{"type":"string"},"user":{"type":"string"},"rules":{"type":"string"}},"required":["subject"]}},
   explainToken: {"method":"POST","path":"/api/v1/tokens/explanations","hasBody":true,"isRepeatable":true,"arguments":["token"],"checks":{"type":"object","properties":{"token":{"type":"string","format":"password"}},"required":["token"]}},
   listVisitorRules: {"method":"GET","path":"/api/v1/visitor-rules","isRepeatable":true,"result":"ruleSets","checks":{"type":"object","properties":{}}},
-  setVisitorRules: {"method":"PUT","path":"/api/v1/visitor-rules/{name}","hasBody":true,"isRepeatable":true,"result":null,"checks":{"type":"object","properties":{"name":{"type":"string"},"issuer":{"type":"string","minLength":1},"audiences":{"type":"array","items":{"type":"string","minLength":1}},"jwksUrl":{"type":"string"},"publicKeys":{"type":"array","minItems":1,"items":{"type":"string"}},"readTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"writeTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"separator":{"enum":["/",":",".","|","#"]},"limits":{"type":"object","properties":{"maxBatchSize":{"type":"integer","minimum":0},"maxConnections":{"type":"integer","minimum":0},"maxSubscriptions":{"type":"integer","minimum":0},"producerByteRate":{"type":"integer","minimum":0},"producerRecordRate":{"type":"integer","minimum":0},"consumerByteRate":{"type":"integer","minimum":0},"requestPercentage":{"type":"integer","minimum":0}}}},"required":["name"]}},
+  setVisitorRules: {"method":"PUT","path":"/api/v1/visitor-rules/{name}","hasBody":true,"isRepeatable":true,"result":null,"checks":{"type":"object","properties":{"name":{"type":"string"},"issuer":{"type":"string","minLength":1},"audiences":{"type":"array","items":{"type":"string","minLength":1}},"jwksUrl":{"type":"string"},"publicKeys":{"type":"array","minItems":1,"items":{"type":"string"}},"readTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"historyTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"writeTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"sharesKeysWith":{"type":"array","items":{"type":"string"}},"separator":{"enum":["/",":",".","|","#"]},"limits":{"type":"object","properties":{"maxBatchSize":{"type":"integer","minimum":0},"maxConnections":{"type":"integer","minimum":0},"maxSubscriptions":{"type":"integer","minimum":0},"producerByteRate":{"type":"integer","minimum":0},"producerRecordRate":{"type":"integer","minimum":0},"consumerByteRate":{"type":"integer","minimum":0},"requestPercentage":{"type":"integer","minimum":0}}}},"required":["name"]}},
   deleteVisitorRules: {"method":"DELETE","path":"/api/v1/visitor-rules/{name}","result":null,"arguments":["name"],"checks":{"type":"object","properties":{"name":{"type":"string"}},"required":["name"]}},
   revokeIssuer: {"method":"DELETE","path":"/api/v1/users/{user}/tokens","result":null,"arguments":["user"],"checks":{"type":"object","properties":{"user":{"type":"string"}},"required":["user"]}},
   revokeTokens: {"method":"DELETE","path":"/api/v1/tokens","result":null},

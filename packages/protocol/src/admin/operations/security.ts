@@ -5,6 +5,7 @@ import { aclFields, aclOperations, patternTypes, permissions, resourceTypes, ver
 import { actions } from '../../security/actions.js';
 import { scramMechanisms } from '../../security/credentials.js';
 import { entityFields, quotaNames } from '../../security/quotas.js';
+import { topicListNames } from '../../security/token-limits.js';
 import { visitorLimitNames } from '../../security/visitor.js';
 import { toManageConnectors } from '../connect.js';
 import * as is from './schema.js';
@@ -13,10 +14,11 @@ const resource = { resourceType: is.oneOf(resourceTypes), patternType: is.oneOf(
 const operation = is.oneOf(aclOperations);
 const principal = is.string('A principal, such as User:alice');
 const keys = is.optionalFields(['keys', 'keyPrefixes'], is.array(is.string()));
-const scopeEntry = is.object({ ...resource, operation, ...keys });
+const history = is.optional(is.boolean('Lets a visitor also read the replaced and deleted rows of a state topic'));
+const scopeEntry = is.object({ ...resource, operation, ...keys, history });
 const limitedTopics = is.array(
   is.union([is.string(), is.object({ topic: is.string(), ...keys })]),
-  'Limits the token to these topics, or to some of their keys',
+  'Limits the token to these topics, or to some of their keys. On a state topic, only historyTopics includes the past',
 );
 
 const visitorLimits = is.object(is.optionalFields(visitorLimitNames, is.count("Changes a visitor's default limit")));
@@ -27,7 +29,7 @@ const when = is.map(
 );
 const rules = is.array(
   is.union([is.string(), is.object({ topic: is.string(), ...keys, when: is.optional(when) })]),
-  'Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim',
+  'Whole topics, or some of their keys. In a key or prefix, {NAME} stands for each value of that claim. On a state topic, only historyTopics includes the past',
 );
 const ruleSetName = is.string('Name of the rule set');
 const ruleSetFields = {
@@ -39,7 +41,8 @@ const ruleSetFields = {
   ),
   jwksUrl: is.optional(is.string("The provider's keys. By default they are found by OpenID Connect Discovery")),
   publicKeys: is.optional(is.array(is.string(), 'Keys in PEM format, for a backend that signs tokens itself', { minItems: 1 })),
-  ...is.optionalFields(['readTopics', 'writeTopics'], rules),
+  ...is.optionalFields(topicListNames, rules),
+  sharesKeysWith: is.optional(is.array(ruleSetName, "The sets whose visitors are meant to get the same keys as this one's")),
   separator: is.optional(is.oneOf(['/', ':', '.', '|', '#'], 'The character between the parts of a key. By default, /')),
   limits: is.optional(visitorLimits),
 };
@@ -118,7 +121,7 @@ export const securityOperations: is.AdminOperations = {
       subject: is.optional(
         is.checkedByHandler(is.string('Names the holder of a limited token, which gets its own quotas and can be revoked')),
       ),
-      ...is.optionalFields(['readTopics', 'writeTopics'], is.checkedByHandler(limitedTopics)),
+      ...is.optionalFields(topicListNames, is.checkedByHandler(limitedTopics)),
       scope: is.optional(
         is.checkedByHandler(is.array(scopeEntry, 'Limits the token to these operations. An empty list permits nothing')),
       ),
