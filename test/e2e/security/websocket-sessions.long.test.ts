@@ -55,7 +55,8 @@ async function runSession(seed: number, gateways: readonly string[], admin: Sdk,
   const isVisitor = random.chance(0.45);
   const own = [...topics, ...Object.values(keptTopics)].map((topic) => ({ topic, keyPrefixes: ['own/'] }));
   const limits = isVisitor && random.chance(0.7) ? randomLimits(random) : {};
-  const visitor = { ...(random.chance(0.7) && { subject: `${seed}` }), readTopics: own, writeTopics: own, limits };
+  const reads = random.chance(0.5) ? { readTopics: own } : { historyTopics: own };
+  const visitor = { ...(random.chance(0.7) && { subject: `${seed}` }), ...reads, writeTopics: own, limits };
   const issuer = await connect(gateways.join(), { auth: userAuth('alice') });
   const { token } = await issuer.admin.issueToken(isVisitor ? visitor : {});
   await issuer.destroy();

@@ -21,7 +21,7 @@ export const siteOptions = ['--latest-values-memory', '256KiB'];
 /** The rows of each state topic. Only `large` does not fit the view. */
 const rowsCounts = { small: 12, large: 900, written: 12 };
 const readTopics = [...Object.keys(rowsCounts), 'events'];
-export const grants = { readTopics, writeTopics: ['written', 'events'] };
+export const grants = { historyTopics: readTopics, writeTopics: ['written', 'events'] };
 
 const partitionsCount = 3;
 const key = Buffer.from('row-1');
