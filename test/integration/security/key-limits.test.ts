@@ -174,5 +174,7 @@ test("a key-limited token cannot write a record that is too large for the backen
     const result = visitorCheckOf(ports as never, access, noGrants)?.(batch, { name: 'carts', partitions: [{}] } as never, 0);
     return result?.ok ? undefined : result?.error.error;
   };
-  expect([filterLimits.recordSizeMax - 20, filterLimits.recordSizeMax].map(check)).toEqual([undefined, 'batch-too-large']);
+  // The headers that name the author count too.
+  const sizes = [filterLimits.recordSizeMax - 120, filterLimits.recordSizeMax - 20];
+  expect(sizes.map(check)).toEqual([undefined, 'batch-too-large']);
 });
