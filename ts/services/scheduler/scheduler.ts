@@ -7,7 +7,7 @@
 // 2. After every batch, each scheduled job has one `job` row and one `due` or `paused` row, and the `topic` row counts them.
 // 3. The batch that ends or advances a due job also has the `sending` row with its record. That row stays until the job's topic has
 //    acknowledged it. A job is therefore either cancelled or sent, and never lost.
-// 4. A repeating job is claimed only in a turn in which `permitRuns` has allowed and charged that run.
+// 4. A repeating job is sent only in a turn in which `permitRuns` has allowed and charged that run.
 // 5. Any error ends the scheduler. The next one starts from the stored rows.
 
 import { setMaxListeners } from 'node:events';
@@ -21,7 +21,7 @@ import type { ServiceContext } from '../service.js';
 import { type JobRow, keys, type LogClient, Rows, type TopicRow } from './rows.js';
 import { type OutgoingBatch, routeOf, Sender, type SenderPorts } from './sender.js';
 import { type Timer, timeOf } from './timers.js';
-import { type SendingRow, TopicJobs, type Turn } from './topic-jobs.js';
+import { type DueTimer, type SendingRow, TopicJobs, type Turn } from './topic-jobs.js';
 
 export type SchedulerPorts = SenderPorts & Pick<ServiceContext, 'permitRuns'> & { readonly client: LogClient };
 
@@ -42,9 +42,12 @@ const sleepMsMax = 1000;
 /** The authors of paused jobs are checked one after another, so thousands of them only make a round longer. */
 const recheck = { betweenRoundsMs: 1000, betweenAuthorsMs: 1 };
 const listedCountMax = 100;
+/** Paused jobs are in memory. Beyond this many, a job that may not run is postponed instead, which keeps it on disk. */
+const defaultPausedCountMax = 250_000;
 
 export class Scheduler implements SchedulerService {
   readonly #ports: SchedulerPorts;
+  readonly #pausedCountMax: number;
   readonly #stop = new AbortController();
   /** The topics that have ever had a job. The one whose jobs have waited longest for a turn is first. */
   readonly #topics = new Map<TopicId, TopicJobs>();
@@ -55,8 +58,9 @@ export class Scheduler implements SchedulerService {
   #waitingSize = 0;
   #error: unknown;
 
-  constructor(ports: SchedulerPorts) {
+  constructor(ports: SchedulerPorts, pausedCountMax = defaultPausedCountMax) {
     this.#ports = ports;
+    this.#pausedCountMax = pausedCountMax;
     // Each waiting request listens.
     setMaxListeners(0, this.#stop.signal);
   }
@@ -211,16 +215,24 @@ export class Scheduler implements SchedulerService {
     for (const [index, { respond }] of requests.entries()) respond(responses[index] as ScheduleChanged);
   }
 
-  /** Returns the due jobs that may be sent, and pauses the others. */
-  async #admit(jobs: TopicJobs, due: readonly Timer[]): Promise<readonly Timer[]> {
+  /** Returns the due jobs that are to be sent or postponed, and pauses the others. */
+  async #admit(jobs: TopicJobs, due: readonly Timer[]): Promise<readonly DueTimer[]> {
+    const admitted = new Map<Timer, DueTimer>();
     const admitting = [...groupBy(due, ({ author }) => author)].map(async ([author, timers]) => {
       const { count, reason = '' } = await this.#permit(jobs, author, timers);
-      for (const timer of timers.slice(count))
-        if (jobs.pause(timer, reason, this.#nowMs)) this.#ports.metrics.counter('pauses').add();
-      return timers.slice(0, count);
+      let room = count === timers.length ? 0 : this.#pausedCountMax - this.#pausedCount;
+      for (const [index, timer] of timers.entries()) {
+        if (index < count) admitted.set(timer, timer);
+        else if (!jobs.paused.has(timer) && room-- <= 0) admitted.set(timer, { ...timer, isPostponed: true });
+        else if (jobs.pause(timer, reason, this.#nowMs)) this.#ports.metrics.counter('pauses').add();
+      }
     });
-    const admitted = new Set((await Promise.all(admitting)).flat());
-    return due.filter((timer) => admitted.has(timer));
+    await Promise.all(admitting);
+    return due.flatMap((timer) => admitted.get(timer) ?? []);
+  }
+
+  get #pausedCount(): number {
+    return [...this.#topics.values()].reduce((sum, { paused }) => sum + paused.count, 0);
   }
 
   /** A single job was charged when it was scheduled, and the jobs of a deleted topic are only removed. */
@@ -289,7 +301,7 @@ export class Scheduler implements SchedulerService {
     return changed;
   }
 
-  #claim(rows: Rows, turn: Turn, jobs: TopicJobs, timers: readonly Timer[]): readonly OutgoingBatch[] {
+  #claim(rows: Rows, turn: Turn, jobs: TopicJobs, timers: readonly DueTimer[]): readonly OutgoingBatch[] {
     rows.endBatch();
     const batches = jobs.claim(turn, timers, routeOf(this.#ports, jobs.topic));
     jobs.putTopicRow(turn.nowMs);
@@ -321,11 +333,10 @@ export class Scheduler implements SchedulerService {
   #sleepMs(): number {
     const { metrics } = this.#ports;
     const nowMs = this.#nowMs;
-    let [count, pausedCount, earliestMs, nextMs] = [0, 0, nowMs, nowMs + sleepMsMax];
+    let [count, earliestMs, nextMs] = [0, nowMs, nowMs + sleepMsMax];
     for (const jobs of this.#topics.values()) {
       const [first] = jobs.timers.loaded;
       count += jobs.count;
-      pausedCount += jobs.paused.count;
       if (jobs.sending === undefined && jobs.paused.resuming.size > 0) nextMs = nowMs;
       if (first === undefined) continue;
       const dueMs = routeOf(this.#ports, jobs.topic) === undefined ? nowMs : timeOf(first.position);
@@ -333,7 +344,7 @@ export class Scheduler implements SchedulerService {
       if (jobs.sending === undefined) nextMs = Math.min(nextMs, dueMs);
     }
     metrics.gauge('jobs').set(count);
-    metrics.gauge('paused').set(pausedCount);
+    metrics.gauge('paused').set(this.#pausedCount);
     metrics.gauge('overdue').set((nowMs - earliestMs) / 1000);
     return Math.max(0, nextMs - nowMs);
   }

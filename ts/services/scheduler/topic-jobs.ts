@@ -12,6 +12,11 @@ export interface Turn {
   readonly jobs: Map<string, Row<JobRow>>;
 }
 
+export interface DueTimer extends Timer {
+  /** Set for a repeating job that may not run now, and for which there is no room among the paused ones. */
+  readonly isPostponed?: true;
+}
+
 export interface SendingRow {
   readonly batches: readonly OutgoingBatch[];
   readonly repeatIds: readonly string[];
@@ -21,6 +26,7 @@ export interface SendingRow {
 const rememberedMs = 3_600_000;
 /** A job that repeats from a time further in the past starts with its next repeat. */
 const lateMsMax = 60_000;
+const postponedMs = 600_000;
 const claim = { countMax: 500, sizeMax: 512 << 10 };
 const batchHeaderSize = 61;
 /** These differ between two calls that schedule the same job. */
@@ -140,19 +146,20 @@ export class TopicJobs {
   }
 
   /** Ends or advances the due jobs, and returns their batches. From then on, they cannot be cancelled. */
-  claim(turn: Turn, due: readonly Timer[], route: TopicRoute | undefined): readonly OutgoingBatch[] {
+  claim(turn: Turn, due: readonly DueTimer[], route: TopicRoute | undefined): readonly OutgoingBatch[] {
     const { nowMs } = turn;
     const records: JobRecord[] = [];
     const repeatIds: string[] = [];
-    for (const { id, position } of due) {
+    for (const { id, position, isPostponed } of due) {
       const { fields, value } = this.#find(turn, id) ?? {};
       // A request of this turn may have replaced or cancelled the job.
       if (fields?.position !== hexOf(position) || value === undefined) continue;
-      records.push(JSON.parse(value));
-      if (fields.everyMs !== undefined) repeatIds.push(id);
+      if (!isPostponed) records.push(JSON.parse(value));
+      if (!isPostponed && fields.everyMs !== undefined) repeatIds.push(id);
       this.#removeTimer(fields, nowMs);
       if (fields.everyMs === undefined || route === undefined) this.#putJob(turn, id, fields, undefined);
-      else this.#add(turn, id, fields, value, nextRepeat(timeOf(position), fields.everyMs, nowMs));
+      else
+        this.#add(turn, id, fields, value, nextRepeat(timeOf(position), fields.everyMs, nowMs + (isPostponed ? postponedMs : 0)));
     }
     if (route === undefined || records.length === 0) return [];
     const batches = this.sender.batchesOf(records, route, nowMs);
