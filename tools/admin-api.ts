@@ -69,6 +69,7 @@ function checksOf(schema: JsonSchema): JsonSchema {
     ...checks,
     maximum: undefined,
     properties: properties && Object.fromEntries(Object.entries(properties).map(([name, field]) => [name, checksOf(field)])),
+    additionalProperties: additionalProperties ? checksOf(additionalProperties) : undefined,
     required: required?.filter((name) => !('toJSON' in Object(properties?.[name]))),
     items: items && checksOf(items),
     anyOf: anyOf?.map(checksOf),

@@ -205,6 +205,16 @@ test('the CLI grants the past, and lets two sets share keys', async () => {
   expect(await cli.out(['visitor', 'list'])).toContain('read, with its past, orders: {sub}/…\n  share keys with the set own');
 });
 
+test('the SDK sets a rule with a condition, which grants only to the tokens that meet it', async () => {
+  await store('files', 'any/1');
+  await backend.admin.setVisitorRules({ name: 'support', readTopics: [{ topic: 'files', when: { roles: 'support' } }] });
+  onTestFinished(async () => void (await backend.admin.deleteVisitorRules('support')));
+  const pageOf = async (role: string) =>
+    open((await backend.admin.issueToken({ subject: role, rules: 'support', claims: { roles: [role] } })).token);
+  expect(await keysOf(await pageOf('support'), 'files')).toContain('any/1');
+  await expect(keysOf(await pageOf('member'), 'files')).rejects.toMatchObject(denied);
+});
+
 test('an open table follows a change of its rule set', async () => {
   await store('orders', 'carol/1', 'shared/carol/1');
   const orders = (await open(await sign({ sub: 'carol' }))).table('orders');

@@ -1309,7 +1309,7 @@ export interface RuleSet {
     /** The rule applies only if each of these claims is, or contains, its value. */
     readonly when?: Readonly<Record<string, string | boolean>> | undefined;
   }> | undefined;
-  /** The sets whose visitors are meant to get the same keys as this one's. */
+  /** The sets whose visitors are meant to get the same keys as this one's. SET:CLAIM shares only the keys of that claim. */
   readonly sharesKeysWith?: ReadonlyArray<string> | undefined;
   /** The character between the parts of a key. By default, /. */
   readonly separator?: '/' | ':' | '.' | '|' | '#' | undefined;
@@ -2276,7 +2276,7 @@ export interface AdminCalls<Topic = string> {
       /** The rule applies only if each of these claims is, or contains, its value. */
       readonly when?: Readonly<Record<string, string | boolean>> | undefined;
     }> | undefined;
-    /** The sets whose visitors are meant to get the same keys as this one's. */
+    /** The sets whose visitors are meant to get the same keys as this one's. SET:CLAIM shares only the keys of that claim. */
     readonly sharesKeysWith?: ReadonlyArray<string> | undefined;
     /** The character between the parts of a key. By default, /. */
     readonly separator?: '/' | ':' | '.' | '|' | '#' | undefined;
@@ -2591,7 +2591,7 @@ export interface DeclaredMethods<Topic> extends Omit<AdminCalls<Topic>, 'describ
       /** The rule applies only if each of these claims is, or contains, its value. */
       readonly when?: Readonly<Record<string, string | boolean>> | undefined;
     }> | undefined;
-    /** The sets whose visitors are meant to get the same keys as this one's. */
+    /** The sets whose visitors are meant to get the same keys as this one's. SET:CLAIM shares only the keys of that claim. */
     readonly sharesKeysWith?: ReadonlyArray<string> | undefined;
     /** The character between the parts of a key. By default, /. */
     readonly separator?: '/' | ':' | '.' | '|' | '#' | undefined;
@@ -2841,7 +2841,7 @@ export const adminRoutes: Readonly<Record<keyof AdminCalls, AdminRoute>> = {
   revokeSubject: {"method":"POST","path":"/api/v1/tokens/revocations","hasBody":true,"arguments":["subject"],"checks":{"type":"object","properties":{"subject":{"type":"string"},"user":{"type":"string"},"rules":{"type":"string"}},"required":["subject"]}},
   explainToken: {"method":"POST","path":"/api/v1/tokens/explanations","hasBody":true,"isRepeatable":true,"arguments":["token"],"checks":{"type":"object","properties":{"token":{"type":"string","format":"password"}},"required":["token"]}},
   listVisitorRules: {"method":"GET","path":"/api/v1/visitor-rules","isRepeatable":true,"result":"ruleSets","checks":{"type":"object","properties":{}}},
-  setVisitorRules: {"method":"PUT","path":"/api/v1/visitor-rules/{name}","hasBody":true,"isRepeatable":true,"result":null,"checks":{"type":"object","properties":{"name":{"type":"string"},"issuer":{"type":"string","minLength":1},"audiences":{"type":"array","items":{"type":"string","minLength":1}},"jwksUrl":{"type":"string"},"publicKeys":{"type":"array","minItems":1,"items":{"type":"string"}},"readTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"historyTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"writeTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{}}},"required":["topic"]}]}},"sharesKeysWith":{"type":"array","items":{"type":"string"}},"separator":{"enum":["/",":",".","|","#"]},"limits":{"type":"object","properties":{"maxBatchSize":{"type":"integer","minimum":0},"maxConnections":{"type":"integer","minimum":0},"maxSubscriptions":{"type":"integer","minimum":0},"producerByteRate":{"type":"integer","minimum":0},"producerRecordRate":{"type":"integer","minimum":0},"consumerByteRate":{"type":"integer","minimum":0},"requestPercentage":{"type":"integer","minimum":0}}}},"required":["name"]}},
+  setVisitorRules: {"method":"PUT","path":"/api/v1/visitor-rules/{name}","hasBody":true,"isRepeatable":true,"result":null,"checks":{"type":"object","properties":{"name":{"type":"string"},"issuer":{"type":"string","minLength":1},"audiences":{"type":"array","items":{"type":"string","minLength":1}},"jwksUrl":{"type":"string"},"publicKeys":{"type":"array","minItems":1,"items":{"type":"string"}},"readTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{},"additionalProperties":{"anyOf":[{"type":"string"},{"type":"boolean"}]}}},"required":["topic"]}]}},"historyTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{},"additionalProperties":{"anyOf":[{"type":"string"},{"type":"boolean"}]}}},"required":["topic"]}]}},"writeTopics":{"type":"array","items":{"anyOf":[{"type":"string"},{"type":"object","properties":{"topic":{"type":"string"},"keys":{"type":"array","items":{"type":"string"}},"keyPrefixes":{"type":"array","items":{"type":"string"}},"when":{"type":"object","properties":{},"additionalProperties":{"anyOf":[{"type":"string"},{"type":"boolean"}]}}},"required":["topic"]}]}},"sharesKeysWith":{"type":"array","items":{"type":"string"}},"separator":{"enum":["/",":",".","|","#"]},"limits":{"type":"object","properties":{"maxBatchSize":{"type":"integer","minimum":0},"maxConnections":{"type":"integer","minimum":0},"maxSubscriptions":{"type":"integer","minimum":0},"producerByteRate":{"type":"integer","minimum":0},"producerRecordRate":{"type":"integer","minimum":0},"consumerByteRate":{"type":"integer","minimum":0},"requestPercentage":{"type":"integer","minimum":0}}}},"required":["name"]}},
   deleteVisitorRules: {"method":"DELETE","path":"/api/v1/visitor-rules/{name}","result":null,"arguments":["name"],"checks":{"type":"object","properties":{"name":{"type":"string"}},"required":["name"]}},
   revokeIssuer: {"method":"DELETE","path":"/api/v1/users/{user}/tokens","result":null,"arguments":["user"],"checks":{"type":"object","properties":{"user":{"type":"string"}},"required":["user"]}},
   revokeTokens: {"method":"DELETE","path":"/api/v1/tokens","result":null},
