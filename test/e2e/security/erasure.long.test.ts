@@ -61,7 +61,7 @@ test('the documented steps remove the keys and values of a user from every file 
   ];
   await millrace(`topic alter carts -c ${settings.join(' -c ')}`);
   await backend.admin.revokeSubject('ann');
-  for (const key of keys) await backend.update(carts, key, () => null);
+  for (const key of keys) await backend.producer().send({ topic: carts, key, value: null });
   // The topic gets no further writes, so its active segments must roll by themselves.
   await expect.poll(async () => kindsOf(await filesWith(keyPart, value)), patience).toEqual(['journal']);
 

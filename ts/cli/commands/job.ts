@@ -41,7 +41,8 @@ export const jobSchedule = defineCommand({
     return withClient(options, terminal, async (client) => {
       await existingTopic(client, topic);
       const job = await client.schedule({ topic, key, value }, { id, at, delayMs, everyMs });
-      const text = `${job.isNew ? 'scheduled' : 'already scheduled'} ${printable(job.id)} for ${timeText(job.at)}`;
+      const done = `${printable(job.id)} for ${timeText(job.at)}`;
+      const text = job.isNew ? `scheduled ${done}` : `already scheduled ${done}; it now runs with your permissions`;
       return printResult(terminal, options, job, `${text}\n`);
     });
   },
@@ -62,6 +63,8 @@ export const jobList = defineCommand({
       if (options.json) terminal.out(`${JSON.stringify(schedule)}\n`);
       else terminal.out(`${rows.length === 0 ? '' : columns(titles, rows)}${counted(count, 'scheduled job')}\n`);
       if (problem !== undefined) terminal.error(`millrace: warning: jobs are overdue: ${printable(problem)}\n`);
+      if (schedule.pausedCount !== undefined)
+        terminal.error("to resume a job, restore its author's permission or quota, or schedule its ID again as another user\n");
       return 'done';
     });
   },

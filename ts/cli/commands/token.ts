@@ -72,7 +72,9 @@ export const tokenRevoke = defineCommand({
       // An issuer need not be a stored user, and the cluster keeps no list of tokens, so a mistake can only be suspected.
       const users = issuer === undefined ? undefined : await client.admin.listUsers().catch(() => undefined);
       if (users?.every(({ name }) => name !== issuer))
-        terminal.error(`warning: there is no user ${issuer}; check the name, unless it logs in with a certificate or OAuth\n`);
+        terminal.error(
+          `warning: there is no user ${issuer}; check the name, unless it logs in with a certificate or OAuth. For a rule set's tokens, use --rules\n`,
+        );
       if (!all && (issuer ?? rules) === undefined)
         terminal.error("the subject's tokens from other users stay valid; name their issuer with --issuer\n");
       if (all && issuer !== undefined) {

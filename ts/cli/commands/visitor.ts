@@ -19,7 +19,11 @@ export const visitorSet = defineCommand({
     'jwks-url': { kind: 'text', value: 'URL', help: "the provider's keys, if OpenID Connect Discovery does not find them" },
     'public-key': { kind: 'list', value: 'FILE', help: 'PEM file with the public key of a backend that signs tokens itself' },
     ...limitOptions,
-    'shares-keys-with': { kind: 'list', value: 'NAME', help: "another set, whose visitors may get the same keys as this one's" },
+    'shares-keys-with': {
+      kind: 'list',
+      value: 'SET[:CLAIM]',
+      help: 'another set in which this claim, or else every claim, means the same',
+    },
     file: { kind: 'text', value: 'FILE', help: 'JSON file with further fields, as visitor list --json prints them' },
     ...clientOptions,
   },

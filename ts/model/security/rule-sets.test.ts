@@ -143,6 +143,11 @@ describe('a second rule set', () => {
     expect(problemsOf({ ...fields, sharesKeysWith: ['first'] })).toEqual([undefined, undefined]);
   });
 
+  test('that shares one claim is still rejected for any other', () => {
+    const sharing = (claim: string) => problemsOf({ readTopics: under('u/{sub}/'), sharesKeysWith: [`first:${claim}`] });
+    expect([...sharing('sub'), ...sharing('teams')]).toEqual([undefined, undefined, expect.any(String), expect.any(String)]);
+  });
+
   test.each<[string, Partial<RuleSet>]>([
     ["the same issuer's users", { issuer: first.issuer, readTopics: under('u/{sub}/') }],
     ['its own word', { readTopics: under('v/{sub}/') }],

@@ -152,18 +152,24 @@ function templatesProblem(set: RuleSet): string | undefined {
   return undefined;
 }
 
-/** Checks the set against the others. Each set without an issuer counts as an issuer of its own. */
+/**
+ * Checks the set against the others. Each set without an issuer counts as an issuer of its own. In `sharesKeysWith`, `shop:teams`
+ * says that both sets have the same teams, and `shop` that any key may be shared.
+ */
 function overlapProblem(set: RuleSet, others: readonly RuleSet[]): string | undefined {
   const own = templatesOf(set);
   for (const other of others) {
-    if (set.sharesKeysWith?.includes(other.name) || other.sharesKeysWith?.includes(set.name)) continue;
+    const isMeant = (suffix: string) =>
+      set.sharesKeysWith?.includes(other.name + suffix) || other.sharesKeysWith?.includes(set.name + suffix);
+    if (isMeant('')) continue;
     const hasSameUsers = set.issuer !== undefined && set.issuer === other.issuer;
+    const isShared = (claim: string) => hasSameUsers || isMeant(`:${claim}`) === true;
     const overlaps = (a: Template, b: Template) =>
-      separatorOf(set) === separatorOf(other) ? mayCollide(a, b, hasSameUsers) : mayStartAlike(a, b);
+      separatorOf(set) === separatorOf(other) ? mayCollide(a, b, isShared) : mayStartAlike(a, b);
     for (const theirs of templatesOf(other)) {
       const ours = own.find((each) => each.topic === theirs.topic && overlaps(each, theirs));
       if (ours !== undefined)
-        return `in topic ${ours.topic}, "${ours.text}" of a visitor of '${set.name}' could be "${theirs.text}" of a stranger in the rule set '${other.name}'; start each with its own word, or, if they are meant to share keys, add '${other.name}' to sharesKeysWith (--shares-keys-with)`;
+        return `in topic ${ours.topic}, "${ours.text}" of a visitor of '${set.name}' could be "${theirs.text}" of a stranger in the rule set '${other.name}'; start each with its own word, or, if they are meant to share keys, add '${other.name}:CLAIM' to sharesKeysWith (--shares-keys-with), or '${other.name}' if they have the same users`;
     }
   }
   return undefined;
@@ -175,8 +181,8 @@ function mayStartAlike(one: Template, other: Template): boolean {
   return (a !== one.text || b !== other.text) && (a.startsWith(b) || b.startsWith(a));
 }
 
-/** Whether some key can match both templates, with a claim in a place where the other has something else. */
-function mayCollide(one: Template, other: Template, hasSameUsers = true): boolean {
+/** Whether some key can match both templates, with a claim in a place where the other has something else or means something else. */
+function mayCollide(one: Template, other: Template, isShared = (_claim: string) => true): boolean {
   const [short, long] = one.segments.length <= other.segments.length ? [one, other] : [other, one];
   if (!short.isPrefix && short.segments.length < long.segments.length) return false;
   const isOpen = ({ isPrefix, segments }: Template, at: number) => isPrefix && at === segments.length - 1;
@@ -184,7 +190,11 @@ function mayCollide(one: Template, other: Template, hasSameUsers = true): boolea
   for (const [at, a] of short.segments.entries()) {
     const b = long.segments[at] as string;
     // A prefix that ends with the separator covers whatever follows, and says so.
-    if ((a === b && (hasSameUsers || !isPlaceholder(a))) || (a === '' && isOpen(short, at)) || (b === '' && isOpen(long, at)))
+    if (
+      (a === b && (!isPlaceholder(a) || isShared(a.slice(1, -1)))) ||
+      (a === '' && isOpen(short, at)) ||
+      (b === '' && isOpen(long, at))
+    )
       continue;
     if (isPlaceholder(a) || isPlaceholder(b)) hasMismatch = true;
     else if (!(isOpen(short, at) && b.startsWith(a)) && !(isOpen(long, at) && a.startsWith(b))) return false;

@@ -117,7 +117,9 @@ function Rows<T>({ title, noun, headings, cellsOf, nameOf, whyKept, whenEmpty, i
         {matching.slice(0, shownMax).map((item) => (
           <tr key={nameOf(item)}>
             {cellsOf(item).map((cell, index) => (
-              <td key={headings[index]}>{cell}</td>
+              <td key={headings[index]} class="lines">
+                {cell}
+              </td>
             ))}
             <td class="number">
               <button

@@ -26,7 +26,7 @@ export function VisitorsView() {
           set.name,
           set.issuer ?? 'This cluster',
           set.audiences?.join(', ') ?? '–',
-          describeRules(set).join('; '),
+          describeRules(set).join('\n'),
         ]}
         nameOf={({ name }) => name}
         whenEmpty="A rule set lets the users of an identity provider log in, each to their own keys."

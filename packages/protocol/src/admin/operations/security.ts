@@ -42,7 +42,12 @@ const ruleSetFields = {
   jwksUrl: is.optional(is.string("The provider's keys. By default they are found by OpenID Connect Discovery")),
   publicKeys: is.optional(is.array(is.string(), 'Keys in PEM format, for a backend that signs tokens itself', { minItems: 1 })),
   ...is.optionalFields(topicListNames, rules),
-  sharesKeysWith: is.optional(is.array(ruleSetName, "The sets whose visitors are meant to get the same keys as this one's")),
+  sharesKeysWith: is.optional(
+    is.array(
+      is.string(),
+      "The sets whose visitors are meant to get the same keys as this one's. SET:CLAIM shares only the keys of that claim",
+    ),
+  ),
   separator: is.optional(is.oneOf(['/', ':', '.', '|', '#'], 'The character between the parts of a key. By default, /')),
   limits: is.optional(visitorLimits),
 };
