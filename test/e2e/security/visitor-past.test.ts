@@ -47,6 +47,9 @@ async function visitorWith(fields: object): Promise<Client> {
   return client;
 }
 
+const rowsOf = ({ rows, compressed }: Rows): Rows['rows'] =>
+  compressed.length === 0 ? rows : Object(decodeServerMessage(gunzipSync(compressed))).value.rows.rows;
+
 /** Opens a table, and returns all that the node has sent once it has loaded. The table stays open. */
 async function load(auth: { readonly token: string }, request: Draft<OpenTableRequest>) {
   const socket = await logIn(node.gateway, auth);
@@ -54,8 +57,6 @@ async function load(auth: { readonly token: string }, request: Draft<OpenTableRe
   const messages = () => socket.messages.flatMap((message) => (message.body === 'rows' ? message.rows : []));
   expect(errorNamesIn(await socket.request({ openTable: { subscriptionId: 1, credit: 1 << 30, ...request } }))).toEqual([]);
   await socket.until(() => messages().some(({ isSynced, error }) => isSynced || error !== null));
-  const rowsOf = ({ rows, compressed }: Rows): Rows['rows'] =>
-    compressed.length === 0 ? rows : Object(decodeServerMessage(gunzipSync(compressed))).value.rows.rows;
   const rows = messages().flatMap(rowsOf);
   const checkpoint = messages().findLast((message) => message.checkpoint.length > 0)?.checkpoint;
   return { rows: rows.map(({ key, value }) => `${textOf(key)}=${textOf(value)?.trim()}`).sort(), checkpoint };
@@ -120,6 +121,42 @@ describe.each([
     for (const _ of [1, 2]) await load(auth, { topic, last });
     await store(topic, [['deleted', null]]);
     expect((await load(auth, { topic, last })).rows).toEqual(['kept=new']);
+  });
+});
+
+describe('a view that overflows', () => {
+  beforeAll(() => start(['--latest-values-memory', '2MiB']));
+
+  test("shows no replaced value to a table that has joined a teammate's older ranking", async () => {
+    const topic = 'ranked';
+    await backend.admin.createTopic(topic, { kind: 'state', partitions: 1, configs: { 'key.index': 'off' } });
+    const fill = (prefix: string, length: number, size: number) =>
+      store(
+        topic,
+        Array.from({ length }, (_, index) => [`${prefix}/${index}`, 'x'.repeat(size)] as const),
+      );
+    const auth = await tokenWith({ readTopics: [topic], limits: { consumerByteRate: 1 << 30 } });
+    await store(topic, [['a', 'first']]);
+    await load(auth, { topic, last: 5 });
+    await store(topic, [['a', 'secret']]);
+    await fill('small', 400, 1000);
+    await store(topic, [['a', 'redacted']]);
+
+    const socket = await logIn(node.gateway, auth);
+    onTestFinished(() => socket.close());
+    const messages = () => socket.messages.flatMap((message) => (message.body === 'rows' ? message.rows : []));
+    await socket.request({ openTable: { subscriptionId: 1, credit: 1, topic, last: 5 } });
+    await socket.until(() => messages().length > 0);
+    await fill('large', 100, 50_000);
+    // This load ends once the view has seen those rows, and has overflowed.
+    await load(auth, { topic, last: 1 });
+    socket.send({ credit: { subscriptionId: 1, size: 1 << 24 } });
+    await socket.until(() => messages().some((message) => rowsOf(message).some(({ key }) => textOf(key) === 'large/99')));
+    expect(
+      messages()
+        .flatMap(rowsOf)
+        .map(({ value }) => textOf(value)),
+    ).not.toContain('secret');
   });
 });
 

@@ -332,7 +332,8 @@ impl Table {
         let State::Following { is_chasing } = self.state else { return };
         let since = self.position.sequence;
         let has_chased_long = is_chasing && self.lag_ms(now_ms) > CHASE_MS_MAX;
-        if since < forgotten && view.is_complete() {
+        // A table that has joined an older ranking is at a position before its own start. The log from there would show it the past.
+        if since < forgotten && (view.is_complete() || self.past_until > Some(since)) {
             self.load(view, None, now_ms);
         } else if since < forgotten {
             self.backfill(view, Some(Arc::clone(&self.position.offsets)), view.exact_head(), now_ms);
