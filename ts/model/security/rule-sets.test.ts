@@ -135,6 +135,10 @@ describe('a second rule set', () => {
     ["the cluster's own subjects", { issuer: undefined, audiences: [], readTopics: under('u/{sub}/') }],
     ['another separator', { separator: ':', readTopics: under('{sub}:') }],
     ['a word that could be a subject', { readTopics: under('u/public/') }],
+    [
+      'the same iss and other keys',
+      { issuer: first.issuer, jwksUrl: 'https://other.example/keys', readTopics: under('u/{sub}/') },
+    ],
     ["the same issuer's teams", { issuer: first.issuer, readTopics: under('u/{teams}/') }],
   ])('with %s in the same place is rejected in either order, unless one set says that it is meant', (_, fields) => {
     const problem = expect.stringMatching(/its own word.*sharesKeysWith/);

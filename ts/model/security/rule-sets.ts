@@ -162,8 +162,7 @@ function overlapProblem(set: RuleSet, others: readonly RuleSet[]): string | unde
     const isMeant = (suffix: string) =>
       set.sharesKeysWith?.includes(other.name + suffix) || other.sharesKeysWith?.includes(set.name + suffix);
     if (isMeant('')) continue;
-    const hasSameUsers = set.issuer !== undefined && set.issuer === other.issuer;
-    const isShared = (claim: string) => hasSameUsers || isMeant(`:${claim}`) === true;
+    const isShared = (claim: string) => haveSameSigner(set, other) || isMeant(`:${claim}`) === true;
     const overlaps = (a: Template, b: Template) =>
       separatorOf(set) === separatorOf(other) ? mayCollide(a, b, isShared) : mayStartAlike(a, b);
     for (const theirs of templatesOf(other)) {
@@ -173,6 +172,12 @@ function overlapProblem(set: RuleSet, others: readonly RuleSet[]): string | unde
     }
   }
   return undefined;
+}
+
+/** Self-hosted providers can all have the same `iss`, so the keys must be the same too. */
+function haveSameSigner(one: RuleSet, other: RuleSet): boolean {
+  const sharesKey = one.publicKeys?.some((key) => other.publicKeys?.includes(key)) ?? other.publicKeys === undefined;
+  return one.issuer !== undefined && one.issuer === other.issuer && one.jwksUrl === other.jwksUrl && sharesKey;
 }
 
 /** A claim can contain another set's separator, so only the text before the first claims can tell such templates apart. */
