@@ -42,7 +42,7 @@ test("a deleted user's repeating job pauses, also for a namesake, until a user t
 
   expect(await tick(root, 'gone')).toMatchObject({ isNew: false });
   await jobs.untilRunning();
-  expect(await root.cancel('gone', 'tick')).toBe(true);
+  expect([await root.cancel('gone', 'unknown'), await root.cancel('gone', 'tick')]).toEqual([false, true]);
   await expect
     .poll(() => auditedFor('gone'), patience)
     .toEqual(

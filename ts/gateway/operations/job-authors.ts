@@ -20,8 +20,8 @@ interface Author extends Pick<Requester, 'principal' | 'protocol' | 'clientId'> 
   readonly login: Omit<Login, 'principal'> | undefined;
 }
 
-/** About what a produce request adds to a single record. */
-const runOverhead = 64;
+/** A run also rewrites the job's rows, which have its ID and its author twice. A client chooses both, so they are charged. */
+const costOf = (size: number, id: string, author: string) => size + 2 * Buffer.byteLength(JSON.stringify([id, author]));
 /** This many of the longest IDs fit in the details of an audit event. */
 const auditedIdsMax = 25;
 
@@ -49,9 +49,9 @@ export function permitRuns(operations: Operations, log: DebugLog, { topic, autho
   const denial = waitReason ?? (access.isEnforced ? denialOf(operations, access, login, topic) : undefined);
   const findReason = () => denial ?? (bucket?.debtMs ? `${principal.name} is over its producer_byte_rate quota` : undefined);
   let [count, reason] = [0, findReason()];
-  for (const { size } of runs) {
+  for (const { id, size } of runs) {
     if (reason !== undefined) break;
-    bucket?.charge(size + runOverhead);
+    bucket?.charge(costOf(size, id, author));
     if (++count < runs.length) reason = findReason();
   }
   const ids = runs.slice(count).flatMap(({ id, isPaused }) => (isPaused ? [] : [id]));

@@ -77,7 +77,8 @@ export const scheduleHandlers = {
       change.jobs.filter(({ author }) => repeats === (author !== undefined)).map(({ id }) => id);
     audit('schedule-jobs', idsOf(false));
     audit('schedule-repeating-jobs', idsOf(true));
-    audit('cancel-jobs', cancel);
+    // Cancelling needs no quota, so an ID that was not scheduled must not fill the audit log.
+    audit('cancel-jobs', changed.ok ? cancel.filter((_, index) => changed.value.cancelled[index]) : cancel);
     return mapped(changed, ({ jobs: stored, cancelled }) => {
       let next = 0;
       return { jobs: checked.map((job) => (job.ok ? { ...stored[next++] } : { error: errorJson(job.error) })), cancelled };
