@@ -114,7 +114,7 @@ test('a batch that its author headers make too large for the topic is rejected, 
   expect((await send(800)).offset).toBe(1);
 });
 
-test("a dead letter keeps its author, also if the record's other headers do not fit", async () => {
+test("a dead letter keeps its author, also if the record's value or other headers do not fit", async () => {
   await backend.admin.createTopic('dlq.work', {
     configs: { 'max.message.bytes': '2000', 'errors.deadletterqueue.group.enable': 'true' },
   });
@@ -124,9 +124,12 @@ test("a dead letter keeps its author, also if the record's other headers do not 
   const queue = backend.queue({ ...options, valueDeserializer: fail, onError: (error) => errors.push(error as RecordError) });
   onTestFinished(() => queue.close());
   void queue.run({ eachMessage: () => undefined });
-  await (await pageOf('eve')).producer().send({ topic: 'work', value: '1', headers: { padding: 'x'.repeat(3000) } });
-  await expect.poll(async () => (await backend.history('dlq.work')).records, patience).toMatchObject([{ author: 'eve' }]);
-  expect(errors).toMatchObject([{ author: 'eve' }]);
+  const [producer, padding] = [(await pageOf('eve')).producer(), 'x'.repeat(3000)];
+  for (const record of [{ value: '1', headers: { padding } }, { value: padding }])
+    await producer.send({ topic: 'work', ...record });
+  const both = [{ author: 'eve' }, { author: 'eve' }];
+  await expect.poll(async () => (await backend.history('dlq.work')).records, patience).toMatchObject(both);
+  expect(errors).toMatchObject(both);
 });
 
 test('a visitor that holds turns on all its connections does not block a key, and the log names it', async () => {
@@ -190,6 +193,8 @@ test('a key may have 1,024 bytes on a state topic, and in any record of a visito
   expect(await sendTrusted('feed', batchWith(tooLong))).toEqual([]);
   const compressed = backend.producer({ compression: 'gzip' }).send({ topic: tasks, key: tooLong, value: 1 });
   await expect(compressed).rejects.toThrow('may have at most 1024 bytes');
+  // Such a key can be older than the state topic.
+  await backend.producer().send({ topic: tasks, key: tooLong, value: null });
 });
 
 test('the longest keys do not make a table of the newest 50 load the older rows', async () => {
@@ -203,4 +208,16 @@ test('the longest keys do not make a table of the newest 50 load the older rows'
   await table.ready();
   expect([...table.keys()].map((key) => key.length)).toEqual(Array(50).fill(1024));
   expect(rowsCount).toBeLessThan(500);
+});
+
+test('many invalid rows do not make a table of the newest 50 load the older ones, which return once those are deleted', async () => {
+  const producer = backend.producer();
+  const keys = Array.from({ length: 900 }, (_, index) => `invalid/${index}`.padEnd(1024, '.'));
+  const write = (value: string | null) => Promise.all(keys.map((key) => producer.send({ topic: 'board', key, value })));
+  await write('{');
+  const table = backend.table(board, { last: 50, onError: () => undefined });
+  await table.ready();
+  expect(table.size).toBe(0);
+  await write(null);
+  await expect.poll(() => table.size, patience).toBe(50);
 });

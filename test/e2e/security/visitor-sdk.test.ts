@@ -64,7 +64,7 @@ test("a visitor's keys and values neither end a table without an error listener,
   await Promise.all([carts.ready(), numbered.ready()]);
   expect(Object.fromEntries(carts)).toEqual({ ann: 0, '\ufeffann': 1, '\ufffd': 2, 7: 5 });
   expect([...numbered.keys()]).toEqual([7]);
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('carts-0 at offset 3'));
+  expect(warn).toHaveBeenCalledWith(expect.stringMatching(/carts-0 at offset [34], written by visitor "eve"/));
 });
 
 test("a server goes on after a visitor's requests that it cannot read or reply to", async () => {

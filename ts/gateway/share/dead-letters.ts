@@ -278,7 +278,11 @@ class DeadLetterBatch {
       return;
     }
     if (sizeAlone > this.#sizeMax && (key !== null || value !== null)) {
-      this.addHeadersOnly(this.#offset + 1, `a copy of ${sizeAlone} bytes exceeds the dead-letter topic's max.message.bytes`);
+      this.addHeadersOnly(
+        this.#offset + 1,
+        `a copy of ${sizeAlone} bytes exceeds the dead-letter topic's max.message.bytes`,
+        copied,
+      );
       return;
     }
     // In a longer batch, the offset delta and the length of a record take up to 3 more bytes.
@@ -291,9 +295,9 @@ class DeadLetterBatch {
   }
 
   /** Adds dead letters without a key and value for the records below `end`. */
-  addHeadersOnly(end: number, reason: string): void {
+  addHeadersOnly(end: number, reason: string, author: readonly RecordHeader[] = []): void {
     for (let offset = this.nextOffset; offset !== undefined && offset < end; offset = this.nextOffset) {
-      this.add(null, null);
+      this.add(null, null, author);
       if (!this.#isFull) this.notCopied ??= { offset, reason };
     }
   }

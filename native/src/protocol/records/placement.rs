@@ -17,11 +17,10 @@ impl Placement {
     #[must_use]
     pub fn check(self, key: Option<&[u8]>) -> Option<Violation> {
         let key = key?;
-        if key.len() > KEY_SIZE_MAX {
-            return Some(Violation::KeyTooLarge);
+        if (murmur2(key) & 0x7fff_ffff).checked_rem(self.partitions_count) != Some(self.partition) {
+            return Some(Violation::WrongPartition);
         }
-        let partition = (murmur2(key) & 0x7fff_ffff).checked_rem(self.partitions_count);
-        (partition != Some(self.partition)).then_some(Violation::WrongPartition)
+        (key.len() > KEY_SIZE_MAX).then_some(Violation::KeyTooLarge)
     }
 
     /// Returns the index of the first record whose key breaks a rule, and that rule. The caller must have bounded the work by
@@ -31,8 +30,12 @@ impl Placement {
     /// The records cannot be decoded.
     pub fn find_invalid_key(self, batch: &[u8], size_max: usize) -> Result<Option<(i32, Violation)>, RecordError> {
         for (index, record) in (0..).zip(&Records::open(batch, size_max)?) {
-            if let Some(violation) = self.check(record?.key) {
-                return Ok(Some((index, violation)));
+            let record = record?;
+            match self.check(record.key) {
+                // A long key may be older than the state topic, and must remain deletable.
+                Some(Violation::KeyTooLarge) if record.value.is_none() => {}
+                Some(violation) => return Ok(Some((index, violation))),
+                None => {}
             }
         }
         Ok(None)

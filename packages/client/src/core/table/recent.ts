@@ -29,8 +29,13 @@ export class RecentRows<Key, Value> {
   #floor = lowest;
   #spareCount = spareCounts.min;
   #shortAtMs = Number.NEGATIVE_INFINITY;
-  /** Set if even a load with the most spare rows had too few, for example because their values cannot be decoded. */
+  /** Set if even a load with the most spare rows had too few, for example because tombstones in other partitions hide them. */
   #needsAll = false;
+  /**
+   * About how many rows since the last load could not be decoded. With the most spare rows they take the place of shown ones, or
+   * one writer could make every page load the whole topic.
+   */
+  invalidCount = 0;
 
   constructor(count: number, entries: Entries<Key, Value>) {
     this.#count = count;
@@ -53,7 +58,8 @@ export class RecentRows<Key, Value> {
       .flatMap(({ key }) => (current.has(key) ? [[key, current.get(key) as Row<Value>] as const] : []));
     const kept = this.#sorted.filter(([key, row]) => current.get(key) === row);
     this.#sorted = kept.concat(added).sort(([, one], [, other]) => compare(one, other));
-    if (this.#sorted.length >= this.#count || compare(this.#floor, lowest) === 0) {
+    const filledCount = this.#sorted.length + (this.#spareCount === spareCounts.max ? this.invalidCount : 0);
+    if (filledCount >= this.#count || compare(this.#floor, lowest) === 0) {
       const index = this.#sorted.length - this.#count - this.#spareCount;
       if (index > 0) this.#floor = this.#sorted[index]?.[1] as Rank;
       return this.#show(new Map(this.#sorted.slice(-this.#count)));

@@ -259,6 +259,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       throw invalidArgument(`table: no record of topic '${this.topic}' has a key; read it with a consumer instead`);
     if (message.isReset) this.#entries.remove(() => true);
     this.#hasReset ||= message.isReset;
+    if (message.isReset && this.#recent) this.#recent.invalidCount = 0;
     for (const record of records) this.#put(record);
     const starts = new Map(logStarts.map(({ partition, offset }) => [partition, offset]));
     if (starts.size > 0) this.#entries.remove(({ partition, offset }) => offset < (starts.get(partition) ?? 0));
@@ -291,6 +292,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   #put(record: RowRecord): void {
+    // A deletion may be that of an invalid row.
+    if (record.value === null && !record.isTooLarge && this.#recent?.invalidCount) this.#recent.invalidCount--;
     const key = this.#decode(record, 'key');
     if (key === undefined || key === null) return;
     if (typeof key === 'object') {
@@ -314,6 +317,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   readonly #leaveOut: OnInvalid = (error) => {
+    if (this.#recent) this.#recent.invalidCount++;
     if (this.#onError !== undefined) this.#onError(error);
     else if (this.#listeners.error.size === 0) this.#link.context.errorLog.onInvalid(error);
     this.#emit('error', error);
