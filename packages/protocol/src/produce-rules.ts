@@ -1,3 +1,4 @@
+import { filterLimits } from './record-filter.js';
 import {
   effectiveConfig,
   isStateTopic,
@@ -20,7 +21,7 @@ export interface ProduceRules {
    * identified or removed.
    */
   readonly needsKeys: boolean;
-  /** Whether each key must be in the partition that Kafka's default partitioner gives it. */
+  /** Whether each key must be in the partition that Kafka's default partitioner gives it, and is limited in size. */
   readonly isStateTopic: boolean;
   /** Absent if neither keys nor values must carry a registered schema ID. */
   readonly schemaIds?: SchemaIdRule;
@@ -69,11 +70,14 @@ export function produceRulesOf(configs: TopicConfigs, defaults: TopicDefaults): 
   };
 }
 
-type RecordRules = Pick<ProduceRules, 'needsKeys' | 'timestampBeforeMaxMs' | 'timestampAfterMaxMs'>;
+type RecordRules = Pick<ProduceRules, 'needsKeys' | 'isStateTopic' | 'timestampBeforeMaxMs' | 'timestampAfterMaxMs'>;
 
 /** Returns why a topic would reject a record's key, if it would. */
 export function keyProblem(key: Uint8Array | null, rules: RecordRules | undefined): string | undefined {
-  return key === null && rules?.needsKeys ? 'it has no key, and the topic is compacted' : undefined;
+  if (key === null) return rules?.needsKeys ? 'it has no key, and the topic is compacted' : undefined;
+  if (rules?.isStateTopic && key.length > filterLimits.keySizeMax)
+    return `its key has ${key.length} bytes, and a state topic's keys may have at most ${filterLimits.keySizeMax}`;
+  return undefined;
 }
 
 /** Returns why a topic would reject a record's timestamp at the time `now`, if it would. */

@@ -166,6 +166,7 @@ export interface TopicLimits {
   readonly batchSizeMax: number;
   /** True for a compacted topic. */
   readonly needsKeys: boolean;
+  readonly isStateTopic: boolean;
   /** How far a timestamp may be before and after the current time. */
   readonly timestampBeforeMaxMs: number;
   readonly timestampAfterMaxMs: number;

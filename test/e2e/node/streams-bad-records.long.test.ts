@@ -307,3 +307,14 @@ test('a table row is regrouped although its old and new values together exceed t
     expect.poll(async () => (await valuesIn(fixture, 'out')).at(-1), { timeout: 30_000 }).toBe('3'),
   ]);
 });
+
+test('a key that is too long for a state topic goes to the error policy', long, async () => {
+  const fixture = await StreamsFixture.create({ in: 1 });
+  await fixture.client.admin.createTopic('out', { kind: 'state', partitions: 1 });
+  await fixture.send('in', [
+    ['k'.repeat(1025), '{"size":1}'],
+    ['k'.repeat(1024), '{"size":2}'],
+  ]);
+  const application = await fixture.start(copying({ onError: 'skip' }));
+  await Promise.race([application.closed, expect.poll(() => valuesIn(fixture, 'out'), patience).toEqual(['"xx"'])]);
+});

@@ -1,5 +1,5 @@
 import { ok } from '@millrace/common/result';
-import { type ProduceRules, produceRulesOf } from '@millrace/protocol/produce-rules';
+import { keyProblem, type ProduceRules, produceRulesOf } from '@millrace/protocol/produce-rules';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/header';
@@ -163,4 +163,11 @@ test('a batch that the gateway has to read may expand by max.message.bytes beyon
 test('after the batches of one request have expanded by 8 MiB, its other compressed batches must be sent again', () => {
   const errors = admitAll([...Array<Uint8Array>(10).fill(zeros(1_000_000)), batchOf(key)], compacted);
   expect(errors).toEqual([...Array(9).fill(undefined), 'overloaded', undefined]);
+});
+
+test('Streams and Connect foresee that only a state topic rejects a long key', () => {
+  const state = produceRulesOf({ 'cleanup.policy': 'compact', 'key.partitioner': 'murmur2' }, {});
+  expect(keyProblem(new Uint8Array(1025), state)).toContain('at most 1024');
+  expect(keyProblem(new Uint8Array(1024), state)).toBeUndefined();
+  expect(keyProblem(new Uint8Array(1025), compacted)).toBeUndefined();
 });

@@ -115,6 +115,7 @@ test('an instance answers only queries that are signed with its secret', async (
 const limits: TopicLimits = {
   batchSizeMax: 100_000,
   needsKeys: false,
+  isStateTopic: false,
   timestampBeforeMaxMs: Infinity,
   timestampAfterMaxMs: Infinity,
   validatedParts: ['value'],

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Admin, BatchFailure, Client, TopicDetails } from '@millrace/client';
+import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import type { Plan, Subtopology, TopicLimits } from '../contract.js';
 import { TopologyError } from '../errors.js';
 import type { Settings } from './options.js';
@@ -212,13 +213,9 @@ export class Topics {
 const configOf = (topic: TopicDetails | undefined, name: string) => topic?.configs.find((config) => config.name === name)?.value;
 
 function limitsOf(topic: TopicDetails, nodeSizeMax: number): TopicLimits {
-  const limit = (name: string) => Number(configOf(topic, name) ?? Infinity);
-  const keepsTimestamps = configOf(topic, 'message.timestamp.type') !== 'LogAppendTime';
   return {
-    batchSizeMax: Math.min(nodeSizeMax, limit('max.message.bytes')),
-    needsKeys: configOf(topic, 'cleanup.policy')?.includes('compact') === true,
-    timestampBeforeMaxMs: keepsTimestamps ? limit('message.timestamp.before.max.ms') : Infinity,
-    timestampAfterMaxMs: keepsTimestamps ? limit('message.timestamp.after.max.ms') : Infinity,
+    ...produceRulesOf(Object.fromEntries(topic.configs.map(({ name, value }) => [name, value])), {}),
+    batchSizeMax: Math.min(nodeSizeMax, Number(configOf(topic, 'max.message.bytes') ?? Infinity)),
     validatedParts: (['key', 'value'] as const).filter(
       (part) => configOf(topic, `confluent.${part}.schema.validation`) === 'true',
     ),
