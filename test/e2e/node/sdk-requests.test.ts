@@ -401,3 +401,27 @@ test('a caller and a server without permissions are told which ones they need', 
     hint: "a server needs read on the topic 'private' and the group 'clerks', and write on 'private.replies'",
   });
 });
+
+test.each([
+  ['too large', { 'max.message.bytes': '2000' }, 'eve'],
+  ['without a key', { 'cleanup.policy': 'compact' }, undefined],
+])('a reply that is %s for its topic fails no other reply of its batch', async (_, configs, key) => {
+  const topic = `mixed-${key}`;
+  await client.admin.createTopic(`${topic}.replies`, { partitions: 1, configs });
+  await client.admin.createTopic(topic, { partitions: 1 });
+  // The handlers end together, so that their replies share a batch.
+  const allStarted = deferred();
+  let started = 0;
+  const { errors } = await serve(topic, async (request) => {
+    if (++started === 4) allStarted.resolve();
+    await allStarted.promise;
+    return upperCase(request);
+  });
+  const headers = { kafka_replyTopic: `${topic}.replies`, kafka_correlationId: 'x'.repeat(3000) };
+  const hostile = () => client.producer().send({ topic, key, value: '', headers });
+  await hostile();
+  const replies = Promise.all([call(topic, 'a', 'ann'), call(topic, 'b', 'ben')]);
+  await hostile();
+  expect(await replies).toEqual(['A', 'B']);
+  await expect.poll(() => errors.length, patience).toBe(2);
+});

@@ -31,6 +31,7 @@ import type { PartitionQueue } from './partition-queue.js';
 import type { Settled } from './partition-sender.js';
 import { checkedPartition, StickyPartitioner } from './partitioner.js';
 import {
+  alone,
   checkRecord,
   type DeliveryObserver,
   type EncodedRecord,
@@ -319,7 +320,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
     const value = isName ? serialize(this.#settings.value, record.value, topic) : serializeValue(topic, record.value);
     const headers = headersOf(record.headers);
     const timestamp = timestampOf(record.timestamp, this.#context.clock.wallMs());
-    return { key, value, headers, timestamp, size: recordSizeMax(key, value, headers) };
+    return { key, value, headers, timestamp, size: recordSizeMax(key, value, headers), isAlone: alone in record };
   }
 
   #throwIfClosed(): void {
@@ -431,12 +432,13 @@ export class Producer<Key = Bytes, Value = Bytes> {
     isDeliveryWanted: boolean,
     observer: DeliveryObserver | undefined,
   ): Promise<RecordMetadata> | undefined {
-    const { key, timestamp } = record;
+    const { key, timestamp, isAlone } = record;
     const queue = this.#queueFor(topic, partition, key);
+    if (isAlone && queue.open !== undefined) this.#closeBatch(queue);
     const batch = this.#appendTo(queue, topic, record);
     if (observer) batch.observeDelivery(timestamp, observer);
     const delivered = isDeliveryWanted ? batch.awaitDelivery(timestamp) : undefined;
-    if (batch.writer.size >= this.#settings.maxBatchSize || this.#isFull) this.#closeBatch(queue);
+    if (isAlone || batch.writer.size >= this.#settings.maxBatchSize || this.#isFull) this.#closeBatch(queue);
     return delivered;
   }
 

@@ -23,6 +23,9 @@ export interface ProducerRecord<Key = Bytes, Value = Bytes, T = string> {
   readonly ifOffset?: number | null | undefined;
 }
 
+/** Internal. A record with this property gets a batch of its own, so the node's verdict is about that record only. */
+export const alone = Symbol();
+
 /** A serialized record, ready to be appended to a batch. */
 export interface EncodedRecord {
   readonly key: Uint8Array | null;
@@ -31,6 +34,7 @@ export interface EncodedRecord {
   readonly timestamp: number;
   /** Upper bound on the record's size in a batch. */
   readonly size: number;
+  readonly isAlone?: boolean;
 }
 
 /** Metadata of an acknowledged record. */

@@ -3,9 +3,9 @@
 
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { type Context, withRetries } from '../context.js';
-import { AuthorizationError, DeliveryUncertainError, type MillraceError } from '../errors.js';
+import { AuthorizationError, BatchRejectedError, DeliveryUncertainError, type MillraceError } from '../errors.js';
 import type { Producer } from '../producer/producer.js';
-import type { ProducerRecord } from '../producer/record.js';
+import { alone, type ProducerRecord } from '../producer/record.js';
 import { type Deserializers, deserializePart, headerDecoder } from '../serde.js';
 
 export const headerNames = {
@@ -49,7 +49,13 @@ export async function decode<T>(
 /** Whether a failed send may succeed if it is repeated. A duplicate request or reply is better than a lost one. */
 const isTransient = (error: MillraceError) => error.retriable || error instanceof DeliveryUncertainError;
 
-/** Sends a record, and repeats that after transient errors for `timeoutMs`, while `isWanted` returns true. */
+/**
+ * Sends a record, and repeats that after transient errors for `timeoutMs`, while `isWanted` returns true.
+ *
+ * The records of unrelated calls share batches, and the node rejects a whole batch for one record. Say Eve's request has no key,
+ * and the reply topic is compacted: her reply would fail Ann's too. A rejected batch is not stored, so each of its records is sent
+ * again in a batch of its own, and only that verdict counts.
+ */
 export function sendWithRetries(
   context: Context,
   producer: Producer,
@@ -58,8 +64,13 @@ export function sendWithRetries(
   isWanted: () => boolean,
 ): Promise<unknown> {
   // The node rejects timestamps that are far ahead, which a wrong local clock would give.
-  const send = () => producer.send(Object.assign({}, record, { timestamp: context.connection.clusterTimeMs }));
-  return withRetries(context, timeoutMs, send, (error) => isTransient(error) && isWanted());
+  const send = (more?: object) => producer.send(Object.assign({}, record, { timestamp: context.connection.clusterTimeMs }, more));
+  const attempt = () =>
+    send().catch((error: unknown) => {
+      if (!(error instanceof BatchRejectedError)) throw error;
+      return send({ [alone]: true });
+    });
+  return withRetries(context, timeoutMs, attempt, (error) => isTransient(error) && isWanted());
 }
 
 /** Adds a hint to a denial. The node names only the first missing permission, which is usually `describe` and is not enough. */
