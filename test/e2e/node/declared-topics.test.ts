@@ -240,3 +240,19 @@ test('update neither transforms a value twice nor resolves with one that it has 
   const unchanged = await client.update(counts, 'a', (old) => void Object.assign(old ?? {}, { count: 0 }));
   expect(unchanged?.value).toEqual({ count: 1 });
 });
+
+test('with onError, update replaces a value that it cannot write back, but not with another such value', async () => {
+  const name = z.string().transform((each) => each.trim().slice(0, 5));
+  const teams = defineTopic('teams', { kind: 'state', schema: z.object({ name }) });
+  // This reads as 'abcd ', which would be read as 'abcd' once it is written back.
+  await client.producer().send({ topic: teams, key: 'a', value: { name: 'abcd e' } });
+  const onError = vi.fn();
+  const replaced = await client.update(teams, 'a', (old) => old ?? { name: 'ann' }, { onError });
+  expect(replaced?.value).toEqual({ name: 'ann' });
+  expect(onError.mock.calls).toMatchObject([[{ name: 'RecordError', offset: 0 }]]);
+
+  const prices = defineTopic('percents', { kind: 'state', schema: z.number().transform((each) => each * 100) });
+  await client.producer().send({ topic: prices, key: 'a', value: 5 });
+  await expect(client.update(prices, 'a', (old = 0) => old + 1, { onError })).rejects.toThrow('a second time');
+  expect((await client.get(prices, 'a'))?.value).toBe(500);
+});

@@ -14,7 +14,7 @@ import { unlessDisconnected } from '../connection/disconnect-timeout.js';
 import { aKey, bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
 import { isTransformedAgain, withDeserializers } from '../declaration.js';
-import { ConflictError, invalidArgument, UnknownTopicError } from '../errors.js';
+import { ConflictError, invalidArgument, RecordError, UnknownTopicError } from '../errors.js';
 import { headersOf, type ProducerRecord, serializeValue } from '../producer/record.js';
 import { findOrCreate } from '../producer/topics.js';
 import { topicWaitMs } from '../recent-topics.js';
@@ -78,7 +78,7 @@ export class Updates {
   async #run(given: Topic, key: Uint8Array, change: Updater<never, unknown>, options: Options, timeoutMs: number) {
     const context = this.#context;
     const { clock, connection } = context;
-    const { signal, valueSerializer } = options;
+    const { signal, valueSerializer, onError } = options;
     const readOptions = withDeserializers(options, [given]);
     const topic: string = withNames(given);
     const headers = headersOf(options.headers);
@@ -94,15 +94,26 @@ export class Updates {
       const stored = await recordOf(context, topic, read);
       let value: Uint8Array | null | undefined;
       try {
-        const old = await deserialized(stored, readOptions);
+        let old = await deserialized(stored, readOptions);
         const isTransformed = old !== undefined && isTransformedAgain(given, old.value);
+        // A writer can choose such a value, so with `onError` it counts as invalid, and `change` never sees it.
+        if (stored && isTransformed && onError) {
+          onError(new RecordError('corrupt-data', stored, 'the value cannot be updated', { cause: transformedAgain(topic) }));
+          old = undefined;
+        }
         const next = await change(old?.value as never);
         signal?.throwIfAborted();
         // `change` may have modified the old value.
         if (next === undefined || (next === null && stored === undefined))
           return old && (await deserialized(stored, readOptions));
-        if (next !== null && isTransformed) throw transformedAgain(topic);
-        value = serializeValue(given, next, valueSerializer);
+        if (next !== null && isTransformed && !onError) throw transformedAgain(topic);
+        const bytes = serializeValue(given, next, valueSerializer);
+        // If the replacement is no better, the schema is at fault, and every update would start again from no value.
+        if (stored && isTransformed && bytes !== null) {
+          const replacement = await deserialized({ ...stored, value: bytes }, readOptions);
+          if (replacement && isTransformedAgain(given, replacement.value)) throw transformedAgain(topic);
+        }
+        value = bytes;
       } finally {
         if (value === undefined) connection.request({ writeRecord: { topic, key } }, 'writeRecord').catch(() => undefined);
       }
