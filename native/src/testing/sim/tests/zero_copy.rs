@@ -178,7 +178,13 @@ impl Fixture {
         bytes
     }
 
+    /// On a slow disk, the first checkpoint to end may have begun before the latest appends, so this waits for two.
     fn checkpoint(&mut self) {
+        self.await_next_checkpoint();
+        self.await_next_checkpoint();
+    }
+
+    fn await_next_checkpoint(&mut self) {
         let count = self.shard().store.counters().checkpoints;
         self.shard().store.request_checkpoint();
         for _ in 0..WAITS_MAX {
