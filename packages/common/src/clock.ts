@@ -38,3 +38,9 @@ export type Random = () => number;
 export function expiryTimeOf(clock: { wallMs(): number; expiryMs?(): number }): number {
   return clock.expiryMs?.() ?? clock.wallMs();
 }
+
+/**
+ * Two nodes that each agree with the cluster's time can differ by this much. A timestamp that is further in the future, or a larger
+ * step back, shows that a clock was ahead and has been corrected.
+ */
+export const clockSkewMsMax = 20_000;

@@ -3,14 +3,22 @@
 //
 // This is also where keys expire (decision 0192). With `key.ttl.ms`, timestamps rise with the offsets, so a leader reports the
 // first record that is still young enough as the log start. Views and lookups then drop the older ones as they do after retention.
+//
+// A clock that was ahead breaks that order. Say offset 10 was stamped 20:00, and after a correction offset 11 was stamped 12:00. A
+// search by time would stop at offset 10 for eight hours, and no key would expire. But offset 10 was written before offset 11, so
+// it has expired once that has. Behind a record from the future, the leader therefore looks for the last expired one.
 
+import { clockSkewMsMax, expiryTimeOf } from '@millrace/common/clock';
 import { appendTo } from '@millrace/common/collections';
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { FoundOffset, PartitionRoute, TopicRoute } from '../../model/ports.js';
+import type { Offset } from '@millrace/protocol/offset';
+import { BatchHeader } from '@millrace/protocol/records/header';
+import type { FoundOffset, PartitionRoute, ReadResult, TopicRoute } from '../../model/ports.js';
 import type { NativeCursors } from '../../native/cursors.js';
 import type { Leaders } from './leaders.js';
 import { callRemote, type EndsQuery } from './remote-calls.js';
+import type { RoutedPartition } from './routing.js';
 
 export interface TopicEnds {
   readonly topic: TopicRoute;
@@ -119,7 +127,7 @@ export class EndLookups {
     if (topic === undefined) return [];
     const ends = this.#native.leaderEnds(this.#leadershipOf(topic, partition).own);
     if (keyTtlMs === undefined) return ends;
-    const fromMs = Math.max(0, Math.floor((this.#leaders.clock.wallMs() - keyTtlMs) / expiryStepMs) * expiryStepMs);
+    const fromMs = Math.max(0, Math.floor((expiryTimeOf(this.#leaders.clock) - keyTtlMs) / expiryStepMs) * expiryStepMs);
     const rows = Array.from({ length: ends.length / 4 }, async (_, index) => {
       const [partition = 0, leaderEpoch = 0, logStart = 0, end = 0] = ends.slice(4 * index, 4 * index + 4);
       const start = await this.#findUnexpired(topic, partition, fromMs, end);
@@ -145,9 +153,49 @@ export class EndLookups {
     );
     if (!result.ok) return undefined;
     const { offset = end, timestampMs = -1 } = result.value ?? {};
-    this.#unexpired.set(route, { offset, timestampMs, fromMs });
-    return offset;
+    const futureMs = this.#leaders.clock.wallMs() + clockSkewMsMax;
+    if (fromMs === 0 || timestampMs <= futureMs) {
+      this.#unexpired.set(route, { offset, timestampMs, fromMs });
+      return offset;
+    }
+    const start = await skipFuture(found.value, { offset, end, fromMs, futureMs });
+    // With this time, the result is used until the next step of expiry.
+    if (start !== undefined) this.#unexpired.set(route, { offset: start, timestampMs: fromMs, fromMs });
+    return start;
   }
+}
+
+/**
+ * Returns the offset after the last expired batch, or `offset` if none follows it. The batches from there on are first in the
+ * future, then expired, and then recent, so a binary search finds it. Returns `undefined` if a read fails.
+ */
+async function skipFuture(
+  { route, calls }: RoutedPartition,
+  { offset, end, fromMs, futureMs }: Readonly<Record<'offset' | 'end' | 'fromMs' | 'futureMs', number>>,
+): Promise<number | undefined> {
+  let start = offset;
+  for (let [low, high] = [offset, end]; low < high; ) {
+    const middle = Math.floor((low + high) / 2) as Offset;
+    const read = await new Promise<Result<Batch | undefined, Failure>>((done) =>
+      calls.call<ReadResult>(
+        (port, respond) => port.read(route.handle, middle, 1, respond),
+        (result) => done(result.ok ? { ok: true, value: firstBatchOf(result.value) } : result),
+      ),
+    );
+    if (!read.ok) return undefined;
+    const { next = end, timestampMs = fromMs } = read.value ?? {};
+    if (timestampMs < fromMs) start = next;
+    if (timestampMs < fromMs || timestampMs > futureMs) low = next;
+    else high = middle;
+  }
+  return start;
+}
+
+type Batch = { readonly next: number; readonly timestampMs: number };
+
+function firstBatchOf({ batches }: ReadResult): Batch | undefined {
+  const header = batches && BatchHeader.parse(Buffer.concat(batches.parts));
+  return header?.ok ? { next: header.value.lastOffset + 1, timestampMs: header.value.maxTimestamp } : undefined;
 }
 
 function scopeOf(topic: TopicRoute, partition: number | undefined): TopicRoute | PartitionRoute {

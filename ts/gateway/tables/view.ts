@@ -1,3 +1,4 @@
+import { clockSkewMsMax } from '@millrace/common/clock';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
@@ -73,6 +74,7 @@ export class TopicView implements CursorEventTarget {
   #outageSinceMs: number | undefined;
   #usedAtMs: number;
   #incompleteSinceMs: number | undefined;
+  #tickWallMs = 0;
   #isClosed = false;
 
   constructor({ name, topicId, keyTtlMs, rules }: TopicRoute, ports: ViewPorts) {
@@ -100,6 +102,10 @@ export class TopicView implements CursorEventTarget {
   onTick(nowMs: number): void {
     if (!this.isHost && this.tables.size === 0 && nowMs >= this.neededUntilMs) this.close();
     if (!this.isHost) return;
+    // A clock that was ahead has expired rows that are still there.
+    const wallMs = this.#all.leaders.clock.wallMs();
+    if (this.#keyTtlMs !== undefined && wallMs < this.#tickWallMs - clockSkewMsMax) return void this.close();
+    this.#tickWallMs = wallMs;
     const { hasTables, isComplete, mayFit } = this.#all.cursors.native.viewStatus(this.id);
     if (!isComplete && this.#incompleteSinceMs === undefined) {
       this.#incompleteSinceMs = nowMs;
