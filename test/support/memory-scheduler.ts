@@ -34,7 +34,7 @@ export class MemoryScheduler {
   /** Why no author may write. */
   denial: string | undefined;
   scheduler!: Scheduler;
-  readonly #rows: ReturnType<typeof recordsIn> = [];
+  readonly #rows: (Omit<ReturnType<typeof recordsIn>[number], 'key'> & { readonly key: string })[] = [];
   readonly #pausedCountMax: number | undefined;
 
   constructor(pausedCountMax?: number) {
@@ -71,10 +71,10 @@ export class MemoryScheduler {
   }
 
   #page({ filter: { keys = [], keyPrefixes = [] }, before, limit }: PageQuery) {
+    const wanted = new Set(keys);
     const matching = this.#rows
       .slice(0, Number(before ?? Infinity))
-      .map((row) => ({ ...row, key: textOf(row.key) ?? '' }))
-      .filter(({ key }) => keys.includes(key) || keyPrefixes.some((prefix) => key.startsWith(prefix)));
+      .filter(({ key }) => wanted.has(key) || keyPrefixes.some((prefix) => key.startsWith(prefix)));
     const records = matching.slice(-limit);
     return { records, before: matching.length > limit ? `${records[0]?.offset}` : undefined };
   }
@@ -83,7 +83,7 @@ export class MemoryScheduler {
     for (let rest = batches; rest.length > 0; ) {
       const header = BatchHeader.parse(rest);
       if (!header.ok) throw new Error(header.error);
-      this.#rows.push(...recordsIn(rest.subarray(0, header.value.size)));
+      this.#rows.push(...recordsIn(rest.subarray(0, header.value.size)).map((row) => ({ ...row, key: textOf(row.key) ?? '' })));
       rest = rest.subarray(header.value.size);
     }
   }

@@ -28,7 +28,9 @@ export interface JobTopic {
 
 /** Names each ID at most once. */
 export interface ScheduleChange {
-  readonly requestId: string;
+  /** See ts/services/scheduler/requests.ts. Without an ID, a request that arrives twice is applied twice. */
+  readonly requestId?: string | undefined;
+  readonly sequence?: number | undefined;
   readonly jobs: readonly NewJob[];
   readonly cancel: readonly string[];
 }

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { type Client, connect } from '@millrace/client';
+import { type Client, connect, defineTopic } from '@millrace/client';
 import { afterEach, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster, reserveHost } from '../../support/cluster-process.mjs';
@@ -161,6 +161,45 @@ test(
     await restarted.kill('SIGTERM');
     await startInitialized(second, '--shards', '1');
     expect(node.log.join()).not.toContain('TLS failed');
+  },
+  timeoutMs,
+);
+
+test(
+  'a single node that has run eight hours ahead repeats its jobs and expires keys again once it is corrected',
+  async () => {
+    const directory = await newDirectory();
+    const clock = new FaultyClock(join(directory, 'clock'), dayMs / 3);
+    const online = defineTopic('online', { kind: 'state', partitions: 1, configs: { 'key.ttl.ms': '3000' } });
+    const start = async () => {
+      const node = await startNode(join(directory, 'data'), [], { env: clock.env });
+      return { node, client: await connect(node.gateway) };
+    };
+    const ahead = await start();
+    await ahead.client.schedule({ topic: 'ticks', value: 'tick' }, { id: 'tick', everyMs: 1000 });
+    await ahead.client.schedule({ topic: 'reminders', value: 'soon' }, { delayMs: 5000 });
+    for (let index = 0; index < 20; index++) await ahead.client.update(online, `ahead-${index}`, () => true);
+    await ahead.client.close();
+    await ahead.node.kill('SIGTERM');
+
+    clock.set(0);
+    const { client } = await start();
+    const countOf = async (topic: string) =>
+      (await client.admin.listOffsets(topic, 'end')).reduce((sum, { offset }) => sum + offset, 0);
+    const ticksCount = await countOf('ticks');
+    await expect.poll(() => countOf('ticks'), patience).toBeGreaterThan(ticksCount + 1);
+    await expect.poll(() => countOf('reminders'), patience).toBe(1);
+
+    const table = client.table(online);
+    await client.update(online, 'gone', () => true);
+    const beatAndList = async () => {
+      await client.update(online, 'beating', () => true);
+      await table.ready();
+      return [...table.keys()];
+    };
+    await expect.poll(beatAndList, patience).toEqual(['beating']);
+    expect([await client.get(online, 'gone'), await client.get(online, 'ahead-19')]).toEqual([undefined, undefined]);
+    await client.close();
   },
   timeoutMs,
 );

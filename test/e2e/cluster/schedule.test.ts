@@ -50,17 +50,18 @@ test('a worker creates its declared topic, and a job that repeats from now on ru
   await queue.close();
 });
 
-test('the same job is scheduled once through any node, also after it was sent, and a different one replaces it', async () => {
+test('a repeating job is scheduled once through any node, and a single one replaces it and runs for each call', async () => {
   const { values } = await watch('ids');
   const [other, third] = [await connectTo(2), await connectTo(3)];
-  const schedule = (on: typeof client, value: string, delayMs: number) =>
-    on.schedule({ topic: 'ids', value }, { id: 'a', delayMs });
-  const same = await Promise.all([client, other, third].map((on) => schedule(on, 'late', hourMs)));
+  const schedule = (on: typeof client, value: string, times: object) =>
+    on.schedule({ topic: 'ids', value }, { id: 'a', ...times });
+  const same = await Promise.all([client, other, third].map((on) => schedule(on, 'late', { everyMs: hourMs })));
   expect(same.filter(({ isNew }) => isNew)).toHaveLength(1);
   expect(new Set(same.map(({ at }) => at)).size).toBe(1);
-  expect(await schedule(other, 'soon', 0)).toMatchObject({ isNew: true });
+  expect(await schedule(other, 'soon', { delayMs: 0 })).toMatchObject({ isNew: true });
   await expect.poll(values, patience).toEqual(['soon']);
-  expect(await schedule(third, 'soon', 0)).toMatchObject({ isNew: false });
+  expect(await schedule(third, 'soon', { delayMs: 0 })).toMatchObject({ isNew: true });
+  await expect.poll(values, patience).toEqual(['soon', 'soon']);
   expect([await client.cancel('ids', 'a'), await client.admin.describeSchedule({ topic: 'ids' })]).toEqual([
     false,
     { count: 0, next: [] },

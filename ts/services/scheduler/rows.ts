@@ -7,6 +7,7 @@
 // | job/TOPIC_ID/ID        | `JobRow`            | the `JobRecord`, or a tombstone once it is over |
 // | due/TOPIC_ID/POSITION  | ID, size and author |                                                |
 // | paused/TOPIC_ID/…      | as in `due`         |                                                |
+// | request/TOPIC_ID/HASH  | `RequestRow`        | always a tombstone (requests.ts)               |
 // | sending/TOPIC_ID       |                     | `SendingRow`                                   |
 
 import { type Client, type KeyFilter, text } from '@millrace/client';
@@ -29,10 +30,13 @@ export interface JobRow {
   readonly position: string;
   readonly everyMs?: number | undefined;
   readonly author?: string | undefined;
-  /** A hash of the record and the times as they were requested. A cancelled job has none. */
+  /** The first due time as it was requested. `delayMs` is dropped at the first run. Only a corrected clock needs them. */
+  readonly atMs?: number | undefined;
+  readonly delayMs?: number | undefined;
+  /** Set for a repeating job: a hash of the record and the times as they were requested. */
   readonly hash?: string | undefined;
-  /** The latest requests that have changed the job. Any of them may arrive again. */
-  readonly requestIds: readonly string[];
+  /** The request that has changed the job last. A failover can store a part of a request without its `request` row. */
+  readonly request?: string | undefined;
 }
 
 export interface Row<Fields> {
@@ -50,6 +54,7 @@ export const keys = {
   topic: (topicId: TopicId) => `topic/${topicId}`,
   job: (topicId: TopicId, id: string) => `job/${topicId}/${id}`,
   timer: (kind: TimerKind, topicId: TopicId, hex: string) => `${kind}/${topicId}/${hex}`,
+  request: (topicId: TopicId, hash: string) => `request/${topicId}/${hash}`,
   sending: (topicId: TopicId) => `sending/${topicId}`,
 };
 
@@ -132,6 +137,19 @@ export class Rows {
     return rows;
   }
 
+  /** Yields, a page at a time, the latest row of each job for which that row has a timestamp of at least `timeMs`. */
+  async *readJobsSince(timeMs: number): AsyncGenerator<readonly (readonly [string, Row<JobRow>])[]> {
+    const [first] = await this.#client.admin.listOffsets(scheduleTopic, { time: timeMs }, [0]);
+    if (first === undefined || first.error !== undefined) throw first?.error;
+    let before: string | undefined;
+    for (let isDone = first.offset >= this.#storedEnd; !isDone; isDone ||= before === undefined) {
+      const page = await this.#page<JobRow>({ keyPrefixes: ['job/'] }, before, rangeRecordsMax, () => false);
+      [before, isDone] = [page.before, (page.firstOffset ?? 0) <= first.offset];
+      const latest = await this.read<JobRow>(page.rows.flatMap(([key, row]) => (row.timestamp >= timeMs ? [key] : [])));
+      yield [...latest].filter(([, row]) => row.timestamp >= timeMs);
+    }
+  }
+
   async readTimers(kind: TimerKind, topicId: TopicId, from: Position, until: Position): Promise<RangeRead> {
     const keyPrefixes = prefixesOf(from, until).map((prefix) => keys.timer(kind, topicId, prefix));
     const [timers, seen, known] = [[] as Timer[], [] as Position[], new Set<string>()];
@@ -170,7 +188,7 @@ export class Rows {
       const content = value !== null && needsValue(key as string) ? bufferOf(value).toString() : undefined;
       return [key as string, { fields, isDeleted: value === null, timestamp, value: content }];
     });
-    return { rows, before: page.before };
+    return { rows, before: page.before, firstOffset: page.records.at(-1)?.offset };
   }
 }
 

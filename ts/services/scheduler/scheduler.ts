@@ -9,15 +9,19 @@
 //    acknowledged it. A job is therefore either cancelled or sent, and never lost.
 // 4. A repeating job is sent only in a turn in which `permitRuns` has allowed and charged that run.
 // 5. Any error ends the scheduler. The next one starts from the stored rows.
+// 6. It runs only while the node's time is confirmed, as retention does. If that time goes back, it ends, and the next one corrects
+//    the jobs that were timed by the wrong clock.
 
 import { setMaxListeners } from 'node:events';
 import { MillraceError } from '@millrace/client';
 import { deferred, sleep, unlessAborted } from '@millrace/common/async';
+import { clockSkewMsMax, expiryTimeOf } from '@millrace/common/clock';
 import { groupBy } from '@millrace/common/collections';
 import type { Schedule } from '@millrace/protocol/admin/generated/api';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { JobTopic, RunPermit, ScheduleChange, ScheduleChanged, SchedulerService } from '../../model/schedule.js';
 import type { ServiceContext } from '../service.js';
+import { type RequestRow, requestKeyOf } from './requests.js';
 import { type JobRow, keys, type LogClient, Rows, type TopicRow } from './rows.js';
 import { type OutgoingBatch, routeOf, Sender, type SenderPorts } from './sender.js';
 import { type Timer, timeOf } from './timers.js';
@@ -29,7 +33,10 @@ interface Request {
   readonly topic: JobTopic;
   readonly change: ScheduleChange;
   readonly size: number;
-  respond(changed: ScheduleChanged): void;
+  /** The key of its `request` row. */
+  readonly key: string | undefined;
+  /** Gets `undefined` if the client has since sent a later request. */
+  respond(changed: ScheduleChanged | undefined): void;
 }
 
 /** One turn takes about this many bytes of requests, and as many of due jobs. */
@@ -56,6 +63,8 @@ export class Scheduler implements SchedulerService {
   #turnEnded = deferred();
   #wakeUp = deferred();
   #waitingSize = 0;
+  /** The latest time that this scheduler has seen. */
+  #latestMs = 0;
   #error: unknown;
 
   constructor(ports: SchedulerPorts, pausedCountMax = defaultPausedCountMax) {
@@ -110,9 +119,14 @@ export class Scheduler implements SchedulerService {
     if (this.#waitingSize + size > waitingSizeMax)
       throw new MillraceError('overloaded', `${waitingSizeMax} bytes of jobs wait for the scheduler; retry later`, true);
     this.#waitingSize += size;
-    const response = new Promise<ScheduleChanged>((respond) => this.#requests.push({ topic, change, size, respond }));
+    const key = requestKeyOf(topic, change);
+    const response = new Promise<ScheduleChanged | undefined>((respond) =>
+      this.#requests.push({ topic, change, size, key, respond }),
+    );
     this.#wakeUp.resolve();
     const changed = await this.#unlessStopped(response);
+    if (changed === undefined)
+      throw new MillraceError('invalid-request', 'a request with this requestId and a higher sequence has been applied already');
     // A repeat of a cancelled job may be on its way, and must not arrive after the response.
     const jobs = this.#topics.get(topic.topicId);
     if (change.cancel.some((id) => jobs?.repeatIds.includes(id))) await this.#unlessStopped(jobs?.sending);
@@ -145,15 +159,20 @@ export class Scheduler implements SchedulerService {
   }
 
   get #nowMs(): number {
-    return Math.floor(this.#ports.clock.wallMs());
+    const nowMs = expiryTimeOf(this.#ports.clock);
+    if (nowMs < this.#latestMs - clockSkewMsMax)
+      throw new MillraceError('leader-not-available', "the node's time has gone back, or no majority has confirmed it", true);
+    this.#latestMs = Math.max(this.#latestMs, nowMs);
+    return nowMs;
   }
 
   async #open(): Promise<Rows> {
+    const nowMs = this.#nowMs;
     const rows = await Rows.open(this.#ports.client);
     const topics = (await rows.read<readonly JobTopic[]>([keys.topics])).get(keys.topics)?.fields ?? [];
     const stored = await rows.read<TopicRow>(topics.flatMap(({ topicId }) => [keys.topic(topicId), keys.sending(topicId)]));
     // This append shows that what was read is current, and fences the previous scheduler.
-    rows.put(keys.topics, topics, '', this.#nowMs);
+    rows.put(keys.topics, topics, '', nowMs);
     await rows.store();
     for (const topic of topics) {
       const row = stored.get(keys.topic(topic.topicId));
@@ -164,7 +183,25 @@ export class Scheduler implements SchedulerService {
       jobs.repeatIds = repeatIds;
       this.#send(jobs, batches);
     }
+    await this.#correctTimes(rows);
     return rows;
+  }
+
+  /** A row with a timestamp in the future shows that a clock was ahead. */
+  async #correctTimes(rows: Rows): Promise<void> {
+    let count = 0;
+    for await (const found of rows.readJobsSince(this.#nowMs + clockSkewMsMax)) {
+      const turn = { nowMs: this.#nowMs, jobs: new Map(found) };
+      for (const [key] of found) {
+        const [, topicId, ...id] = key.split('/');
+        const jobs = this.#topics.get(topicId as TopicId);
+        if (jobs?.correctTime(turn, id.join('/'))) count += 1;
+        jobs?.putTopicRow(turn.nowMs);
+        jobs?.endBatchIfFull(turn.nowMs);
+      }
+      await rows.store();
+    }
+    if (count > 0) this.#ports.log.warn({ count }, 'scheduled jobs were timed by a clock that was ahead, and now have new times');
   }
 
   #addTopic(rows: Rows, topic: JobTopic, stored?: TopicRow, hasSendingRow?: boolean): TopicJobs {
@@ -193,12 +230,14 @@ export class Scheduler implements SchedulerService {
     const requestedKeys = requests.flatMap(({ topic, change }) =>
       [...change.jobs.map(({ id }) => id), ...change.cancel].map((id) => keys.job(topic.topicId, id)),
     );
+    const requestKeys = requests.flatMap(({ key }) => key ?? []);
     const [found] = await Promise.all([
-      rows.read<JobRow>([...dueKeys, ...requestedKeys], (key) => dueKeys.has(key)),
+      rows.read<JobRow>([...dueKeys, ...requestedKeys, ...requestKeys], (key) => dueKeys.has(key)),
       ...due.map(([{ sender }]) => sender.prepare()),
     ]);
     const turn = { nowMs: this.#nowMs, jobs: found };
-    const responses = requests.map((request) => this.#apply(rows, turn, request));
+    const latest = new Map(requestKeys.map((key) => [key, found.get(key)?.fields as RequestRow | undefined]));
+    const responses = requests.map((request) => this.#apply(rows, turn, request, latest));
     const claimed = new Map(due.map(([jobs, timers]) => [jobs, this.#claim(rows, turn, jobs, timers)]));
     for (const jobs of this.#topics.values()) {
       jobs.putReplacement(turn.nowMs);
@@ -212,7 +251,7 @@ export class Scheduler implements SchedulerService {
     this.#stop.signal.throwIfAborted();
     await rows.store();
     for (const [jobs, batches] of claimed) if (batches.length > 0) this.#send(jobs, batches);
-    for (const [index, { respond }] of requests.entries()) respond(responses[index] as ScheduleChanged);
+    for (const [index, { respond }] of requests.entries()) respond(responses[index]);
   }
 
   /** Returns the due jobs that are to be sent or postponed, and pauses the others. */
@@ -283,22 +322,31 @@ export class Scheduler implements SchedulerService {
     return due;
   }
 
-  #apply(rows: Rows, turn: Turn, { topic, change }: Request): ScheduleChanged {
+  /** `latest` has the `request` rows of this turn's clients. Returns `undefined` if the request is too late. */
+  #apply(rows: Rows, turn: Turn, { topic, change, key }: Request, latest: Map<string, RequestRow | undefined>) {
+    const { requestId, sequence = 0 } = change;
+    const stored = key === undefined ? undefined : latest.get(key);
+    if (stored !== undefined && stored.sequence > sequence) return undefined;
+    const earlier = stored?.sequence === sequence ? stored : undefined;
     const known = this.#topics.get(topic.topicId);
     const jobs = known ?? this.#addTopic(rows, topic);
     if (known === undefined) this.#putTopics(rows, turn);
     const step = <T>(result: T) => {
-      if (!rows.isBatchFull) return result;
-      jobs.putTopicRow(turn.nowMs);
-      rows.endBatch();
+      jobs.endBatchIfFull(turn.nowMs);
       return result;
     };
-    const changed = {
-      jobs: change.jobs.map((job) => step(jobs.schedule(turn, job, change.requestId))),
-      cancelled: change.cancel.map((id) => step(jobs.cancel(turn, id, change.requestId))),
+    const [request, scheduled] = [requestId && `${requestId}/${sequence}`, new Map(earlier?.jobs)];
+    const row: RequestRow = {
+      sequence,
+      jobs: change.jobs.map((job) => [job.id, scheduled.get(job.id) ?? step(jobs.schedule(turn, job, request))]),
+      cancelled: earlier?.cancelled ?? change.cancel.map((id) => step(jobs.cancel(turn, id, request))),
     };
     jobs.putTopicRow(turn.nowMs);
-    return changed;
+    if (key !== undefined && earlier === undefined) {
+      latest.set(key, row);
+      rows.put(key, row, null, turn.nowMs);
+    }
+    return { jobs: row.jobs.map(([, result]) => result), cancelled: row.cancelled };
   }
 
   #claim(rows: Rows, turn: Turn, jobs: TopicJobs, timers: readonly DueTimer[]): readonly OutgoingBatch[] {

@@ -36,7 +36,11 @@ export const startScheduler: StartService = (context) => {
 
   const callLocal: PeerService['callLocal'] = async (method, args) => {
     if (scheduler !== undefined) return Reflect.apply(scheduler[method], scheduler, args);
-    throw new MillraceError('leader-not-available', `the scheduler is starting, or ${scheduleTopic} has no leader`, true);
+    throw new MillraceError(
+      'leader-not-available',
+      `the scheduler is starting, its node's clock is not confirmed, or ${scheduleTopic} has no leader`,
+      true,
+    );
   };
 
   async function call(method: keyof SchedulerService, ...args: readonly unknown[]) {

@@ -22,8 +22,6 @@ export interface SendingRow {
   readonly repeatIds: readonly string[];
 }
 
-/** How long an ID is remembered after its job was sent or cancelled. Less than the topic's `delete.retention.ms`. */
-const rememberedMs = 3_600_000;
 /** A job that repeats from a time further in the past starts with its next repeat. */
 const lateMsMax = 60_000;
 const postponedMs = 600_000;
@@ -108,40 +106,56 @@ export class TopicJobs {
     }
   }
 
-  schedule(turn: Turn, { id, record, atMs, delayMs, everyMs, author }: NewJob, requestId: string) {
+  /** A new call means a new time, except for an identical repeating job, which every instance of a service may schedule. */
+  schedule(turn: Turn, job: NewJob, request: string | undefined) {
+    const { id, record, atMs, everyMs, author } = job;
     const { nowMs } = turn;
-    const headers = record.headers.filter(([name]) => !traceHeaders.includes(name));
-    const digest = hash('sha256', JSON.stringify([{ ...record, headers }, atMs, delayMs, everyMs]), 'base64').slice(0, 16);
+    const digest = everyMs === undefined ? undefined : digestOf(job);
     const old = this.#find(turn, id);
-    const isResent = old?.fields.requestIds.includes(requestId) === true;
-    if (old !== undefined && (isResent || old.fields.hash === digest)) {
-      const keptMs = timeOf(parseHex(old.fields.position));
+    if (old !== undefined && request !== undefined && old.fields.request === request)
+      return { atMs: dueMsOf(old.fields), isNew: true };
+    if (old?.isDeleted === false && digest !== undefined && old.fields.hash === digest) {
       // Another client takes the job over, and its time stays.
-      if (!isResent && !old.isDeleted && old.fields.author !== author) {
+      if (old.fields.author !== author) {
         this.#removeTimer(old.fields, nowMs);
-        this.#add(turn, id, { ...old.fields, author }, JSON.stringify(record), keptMs);
+        this.#add(turn, id, { ...old.fields, author }, JSON.stringify(record), dueMsOf(old.fields));
       }
-      return { atMs: keptMs, isNew: isResent };
+      return { atMs: dueMsOf(old.fields), isNew: false };
     }
     if (old?.isDeleted === false) this.#removeTimer(old.fields, nowMs);
-    // The clock is rounded down, so a delay needs one more millisecond.
-    const firstMs = atMs ?? nowMs + 1 + (delayMs ?? everyMs ?? 0);
+    const delayMs = atMs === undefined ? (job.delayMs ?? everyMs) : undefined;
+    const firstMs = atMs ?? afterDelay(nowMs, delayMs ?? 0);
     const repeatMs = everyMs === undefined ? nowMs : nextRepeat(firstMs, everyMs, nowMs);
     const dueMs = firstMs >= nowMs - lateMsMax ? firstMs : repeatMs;
-    const fields = { everyMs, author, hash: digest, requestIds: requestIdsAfter(old, requestId) };
-    this.#add(turn, id, fields, JSON.stringify(record), dueMs);
+    this.#add(turn, id, { atMs, delayMs, everyMs, author, hash: digest, request }, JSON.stringify(record), dueMs);
     return { atMs: dueMs, isNew: true };
   }
 
-  cancel(turn: Turn, id: string, givenId: string): boolean {
+  cancel(turn: Turn, id: string, given: string | undefined): boolean {
     // A caller may use one request ID to schedule a job and to cancel it.
-    const requestId = `cancel ${givenId}`;
+    const request = given && `cancel ${given}`;
     const old = this.#find(turn, id);
-    if (old?.fields.requestIds.includes(requestId)) return true;
+    if (request !== undefined && old?.fields.request === request) return true;
     if (old === undefined || old.isDeleted) return false;
-    const { position } = old.fields;
     this.#removeTimer(old.fields, turn.nowMs);
-    this.#putJob(turn, id, { position, requestIds: requestIdsAfter(old, requestId) }, undefined);
+    this.#putJob(turn, id, { position: old.fields.position, request }, undefined);
+    return true;
+  }
+
+  /**
+   * Corrects a job whose row was written by a clock that was ahead. At a false 20:00, a job that repeats each second became due at
+   * 20:00:01. At the true 12:00 it gets its next repeat instead, and a job with a delay waits for that again. Returns false if
+   * the job's time does not depend on the clock.
+   */
+  correctTime(turn: Turn, id: string): boolean {
+    const { fields, value } = this.#find(turn, id) ?? {};
+    if (fields === undefined || value === undefined) return false;
+    const { atMs = 0, delayMs, everyMs } = fields;
+    const repeatMs = everyMs && Math.max(atMs, nextRepeat(dueMsOf(fields), everyMs, turn.nowMs));
+    const dueMs = delayMs === undefined ? repeatMs : afterDelay(turn.nowMs, delayMs);
+    if (dueMs === undefined || dueMs >= dueMsOf(fields)) return false;
+    this.#removeTimer(fields, turn.nowMs);
+    this.#add(turn, id, fields, value, dueMs);
     return true;
   }
 
@@ -159,7 +173,13 @@ export class TopicJobs {
       this.#removeTimer(fields, nowMs);
       if (fields.everyMs === undefined || route === undefined) this.#putJob(turn, id, fields, undefined);
       else
-        this.#add(turn, id, fields, value, nextRepeat(timeOf(position), fields.everyMs, nowMs + (isPostponed ? postponedMs : 0)));
+        this.#add(
+          turn,
+          id,
+          { ...fields, delayMs: undefined },
+          value,
+          nextRepeat(timeOf(position), fields.everyMs, nowMs + (isPostponed ? postponedMs : 0)),
+        );
     }
     if (route === undefined || records.length === 0) return [];
     const batches = this.sender.batchesOf(records, route, nowMs);
@@ -185,6 +205,13 @@ export class TopicJobs {
     this.#hasSendingRow = false;
   }
 
+  /** Call it between the changes of two jobs. */
+  endBatchIfFull(nowMs: number): void {
+    if (!this.#rows.isBatchFull) return;
+    this.putTopicRow(nowMs);
+    this.#rows.endBatch();
+  }
+
   /** Must be called before a batch with changes of this topic ends. */
   putTopicRow(nowMs: number): void {
     if (!this.#isChanged) return;
@@ -194,9 +221,8 @@ export class TopicJobs {
     this.#rows.put(keys.topic(this.topic.topicId), row, this.#count === 0 ? null : '', nowMs);
   }
 
-  #find({ jobs, nowMs }: Turn, id: string): Row<JobRow> | undefined {
-    const row = jobs.get(keys.job(this.topic.topicId, id));
-    return row?.isDeleted && row.timestamp < nowMs - rememberedMs ? undefined : row;
+  #find({ jobs }: Turn, id: string): Row<JobRow> | undefined {
+    return jobs.get(keys.job(this.topic.topicId, id));
   }
 
   #add(turn: Turn, id: string, fields: Omit<JobRow, 'position'>, value: string, dueMs: number): void {
@@ -227,10 +253,15 @@ export class TopicJobs {
   }
 }
 
-const requestIdsAfter = (old: Row<JobRow> | undefined, requestId: string) => [
-  ...(old?.fields.requestIds.slice(-3) ?? []),
-  requestId,
-];
+function digestOf({ record, atMs, delayMs, everyMs }: NewJob): string {
+  const headers = record.headers.filter(([name]) => !traceHeaders.includes(name));
+  return hash('sha256', JSON.stringify([{ ...record, headers }, atMs, delayMs, everyMs]), 'base64').slice(0, 16);
+}
+
+const dueMsOf = ({ position }: JobRow) => timeOf(parseHex(position));
+
+/** The clock is rounded down, so a delay needs one more millisecond. */
+const afterDelay = (nowMs: number, delayMs: number) => nowMs + 1 + delayMs;
 
 /** The first repeat after `nowMs`. Those that were missed in an outage are skipped. */
 const nextRepeat = (dueMs: number, everyMs: number, nowMs: number) =>

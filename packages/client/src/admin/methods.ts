@@ -22,6 +22,7 @@ import {
   topicDetailsOf,
   topicWith,
 } from '../core/descriptions.js';
+import { randomId } from '../core/random-id.js';
 import { type Topic, withNames } from '../core/topic.js';
 import { newTopicOf } from '../core/topic-creation.js';
 import { aName } from '../core/transaction/options.js';
@@ -77,8 +78,10 @@ function define(value: unknown, [field = '', ...rest]: readonly string[]): void 
 
 export function createAdmin(transport: AdminTransport, dataPath: DataPathMethods): Admin {
   const call = async (name: keyof AdminCalls, request: Fields) => {
+    // The transport repeats requests, and the node tells a repeated job from a new one only by this ID.
+    const requestId = name === 'changeSchedule' ? (request['requestId'] ?? randomId().slice(0, 16)) : request['requestId'];
     const response = await transport
-      .call(name, wellFormed(request))
+      .call(name, wellFormed({ ...request, requestId }))
       .catch((error) => Promise.reject(namingTopic(error, request['topic'] ?? request['name'])));
     for (const path of adminRoutes[name].undefinedFields ?? []) define(response, path.split('.'));
     return response;

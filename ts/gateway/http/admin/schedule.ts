@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { bufferOf } from '@millrace/common/bytes';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
@@ -58,7 +57,7 @@ async function checkJob(context: AdminContext, topic: TopicRoute, job: Requested
 }
 
 export const scheduleHandlers = {
-  async changeSchedule({ topic: name, jobs = [], cancel = [], requestId = randomBytes(9).toString('base64') }, context) {
+  async changeSchedule({ topic: name, jobs = [], cancel = [], requestId, sequence }, context) {
     if (isVisitor(context)) return failed(notForVisitors);
     if (isInternalTopic(name)) return failed({ error: 'invalid-topic', message: `${name} is an internal topic` });
     const topic = context.operations.routing.topic(name);
@@ -69,7 +68,7 @@ export const scheduleHandlers = {
     if (ids.some((id) => id.length > idLengthMax || /\p{Surrogate}/u.test(id)))
       return invalid(`an ID may have ${idLengthMax} UTF-16 code units, and no unpaired surrogate`);
     const checked = await Promise.all(jobs.map((job) => checkJob(context, topic, job)));
-    const change = { requestId, jobs: checked.flatMap((job) => (job.ok ? [job.value] : [])), cancel };
+    const change = { requestId, sequence, jobs: checked.flatMap((job) => (job.ok ? [job.value] : [])), cancel };
     const changed = await scheduler(context).change({ name, topicId: topic.topicId }, change);
     const audit = (kind: `${string}-jobs`, some: readonly string[]) =>
       auditJobs(context.access, kind, { topic: name }, some, changed.ok ? undefined : changed.error.error);

@@ -22,7 +22,7 @@ const overdueSizeMax = 64 << 20;
 const textOf = (bytes: Uint8Array | null | undefined, encoding?: 'base64') => (bytes ? bufferOf(bytes).toString(encoding) : null);
 const requested = ({ headers, ...rest }: JobRecord) => ({ ...rest, encoding: 'base64', headers: Object.fromEntries(headers) });
 
-/** Scheduling a job again changes nothing, so a resumed restore may repeat this. */
+/** All requests have one ID, so a resumed restore may repeat this: the scheduler recognizes the jobs that it has restored. */
 export async function restoreScheduledJobs(
   job: Job,
   cluster: ClusterClient,
@@ -34,7 +34,8 @@ export async function restoreScheduledJobs(
   const send = async (waiting: { topic: string; jobs: PendingJob[]; size: number }) => {
     const [topic, jobs] = [waiting.topic, waiting.jobs.splice(0)];
     waiting.size = 0;
-    const results = jobs.length === 0 ? [] : (await cluster.request((api) => api.changeSchedule({ topic, jobs }))).jobs;
+    const results =
+      jobs.length === 0 ? [] : (await cluster.request((api) => api.changeSchedule({ topic, jobs, requestId: 'restore' }))).jobs;
     for (const [index, { error }] of results.entries())
       if (error !== undefined) job.notify(`the scheduled job ${jobs[index]?.id} of ${topic} was not restored: ${error.message}`);
   };

@@ -25,8 +25,8 @@ export type ScheduledRecord<Value = Bytes, T = string> = Omit<ProducerRecord<Byt
 
 export interface ScheduleOptions<Value = Bytes> {
   /**
-   * Names the job within its topic. The same call again changes nothing, up to an hour after the job was sent. A different record
-   * or time replaces the job. Default: a random ID.
+   * Names the job within its topic. Another call with this ID replaces the job, and a delay starts anew. Only an identical
+   * repeating job keeps its time. Default: a random ID.
    */
   readonly id?: string | undefined;
   /** When the job is due, by the cluster's clock: a Date, or milliseconds since the Unix epoch. */
@@ -44,7 +44,7 @@ export interface ScheduledJob {
   readonly id: string;
   /** When the job is due, or was, in milliseconds since the Unix epoch. */
   readonly at: number;
-  /** False if the same job was scheduled before, and keeps its time. */
+  /** False if the same repeating job was scheduled before, and keeps its time. */
   readonly isNew: boolean;
 }
 
@@ -87,6 +87,9 @@ export class Schedules {
   readonly #context: Context;
   readonly #admin: Admin;
   readonly #topics = new Map<string, { readonly calls: Call[]; readonly sent: Promise<void> }>();
+  /** With these, the node refuses a copy of a request that arrives after a later one. */
+  readonly #requestId = randomId().slice(0, 16);
+  #sequence = 0;
 
   constructor(context: Context, admin: Admin) {
     this.#context = context;
@@ -160,7 +163,8 @@ export class Schedules {
       topic: name,
       jobs: scheduled.map(({ job }) => job as Job),
       cancel: cancelled.map(({ id }) => id),
-      requestId: randomId().slice(0, 16),
+      requestId: this.#requestId,
+      sequence: this.#sequence++,
     };
     const send = () => this.#admin.changeSchedule(change);
     const response = await send().catch((error: MillraceError) => {

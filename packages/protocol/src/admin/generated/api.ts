@@ -1823,11 +1823,13 @@ export interface AdminCalls<Topic = string> {
     readonly cancel?: ReadonlyArray<string> | undefined;
     /** A request that is sent again with this ID gets the same response. */
     readonly requestId?: string | undefined;
+    /** Numbers the requests that share a requestId. One that arrives after a higher one is refused. */
+    readonly sequence?: number | undefined;
   }): Promise<{
     readonly jobs: ReadonlyArray<{
       /** When the job is due, or was. Absent with an error. */
       readonly atMs?: number | undefined;
-      /** False for a duplicate: an identical job with this ID is pending, or was produced in the last hour. */
+      /** False if an identical repeating job with this ID exists, which keeps its time. */
       readonly isNew?: boolean | undefined;
       readonly error?: ErrorDetails | undefined;
     }>;

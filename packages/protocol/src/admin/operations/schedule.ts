@@ -31,15 +31,22 @@ export const scheduleOperations: is.AdminOperations = {
     body: is.object({
       jobs: is.optional(is.array(job, 'A request may name 1,000 IDs, each of them once')),
       cancel: is.optional(is.array(jobId)),
-      requestId: is.optional(is.string('A request that is sent again with this ID gets the same response', { maxLength: 32 })),
+      requestId: is.optional(
+        is.string('A request that is sent again with this ID gets the same response', { minLength: 1, maxLength: 32 }),
+      ),
+      sequence: is.optional(
+        is.between(
+          0,
+          Number.MAX_SAFE_INTEGER,
+          'Numbers the requests that share a requestId. One that arrives after a higher one is refused',
+        ),
+      ),
     }),
     response: is.object({
       jobs: is.array(
         is.object({
           atMs: is.optional(is.integer('When the job is due, or was. Absent with an error')),
-          isNew: is.optional(
-            is.boolean('False for a duplicate: an identical job with this ID is pending, or was produced in the last hour'),
-          ),
+          isNew: is.optional(is.boolean('False if an identical repeating job with this ID exists, which keeps its time')),
           error: is.optional(is.failure),
         }),
       ),
