@@ -19,6 +19,7 @@ import { oneOf, type Plan } from './plan.mjs';
 import type { Report } from './report.js';
 import { network } from './runtime/network.js';
 import { Process, scheduler } from './runtime/scheduler.js';
+import { startSchedule } from './scheduled-jobs.js';
 import { startQueue, startRequests } from './services.js';
 import { startUpdates } from './updates.js';
 import { patienceMs, type Workload, type WorkloadContext } from './workload.js';
@@ -27,6 +28,7 @@ const workloadStarters = {
   queue: startQueue,
   requests: startRequests,
   updates: startUpdates,
+  schedule: startSchedule,
   'acks-1': (context: WorkloadContext) => new LossyTopic('acks-1', context).start(),
   unclean: (context: WorkloadContext) => new LossyTopic('unclean', context).start(),
 };

@@ -289,6 +289,19 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
   },
   reset: ({ victim: { process } }) => process && void network.resetConnections(process),
 
+  'late-bytes'({ nodes, victim, others, random, forMs, say }) {
+    const isOfClients = others.length === 0 || random.chance(0.75);
+    const abandonedMs = forMs + random.between(0, random.pick([2000, 10_000, 120_000]));
+    const receivers = isOfClients ? (random.chance(0.5) ? nodes : [victim]) : others;
+    say(
+      `what ${isOfClients ? 'the clients send' : 'it sends'} to nodes ${receivers.map(({ id }) => id)} on open connections waits`,
+    );
+    say(`for ${forMs} ms, or for ${abandonedMs} ms if the sender gives up`);
+    for (const { host } of receivers)
+      network.holdConnections(isOfClients ? scheduler.main.host : victim.host, host, forMs, abandonedMs);
+    return () => undefined;
+  },
+
   'power-cut': (target) => cutPower(target, [target.victim]),
   outage({ nodes, random, say }) {
     const late = someOf(nodes, random.between(1, (nodes.length - 1) >> 1), random);
@@ -343,6 +356,21 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
     host.clockSkewMs = days * dayMs;
     return () => {
       host.clockSkewMs = 0;
+    };
+  },
+  /** All nodes crash. Too few return to outvote the victim's clock, until that is corrected. */
+  'start-ahead'({ nodes, victim, others, random, say }) {
+    const late = someOf(others, (nodes.length - 1) >> 1, random);
+    say(`its clock is 8 hours ahead, and nodes ${late.map(({ id }) => id)} return late`);
+    const restores = new Map(nodes.map((node) => [node, node.kill()]));
+    victim.host.clockSkewMs = 8 * 3_600_000;
+    for (const node of nodes) if (!late.includes(node)) restores.get(node)?.();
+    return async () => {
+      await sleep(late.length === 0 ? 0 : uncleanRecoveryMs);
+      victim.host.clockSkewMs = 0;
+      for (const node of late) restores.get(node)?.();
+      // A running node follows a jump of its clock only after a minute.
+      if (late.length === 0) victim.kill()();
     };
   },
 

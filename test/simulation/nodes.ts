@@ -7,12 +7,15 @@ import { systemClock } from '../../ts/broker/clock.js';
 // `runNode` imports this on demand. Loading it during a run would make the first run differ from later ones.
 import '../../ts/broker/lifecycle.js';
 import { runNode } from '../../ts/broker/main.js';
+import type { ServiceStart } from '../../ts/broker/services/messages.js';
+import { runService } from '../../ts/broker/services/service-thread.js';
 import { DataThread, type DataThreadStart } from '../../ts/broker/threads/data-thread.js';
 import { settingsConflict } from '../../ts/model/config/broker-config-conflicts.js';
 import { readBrokerConfig } from '../../ts/model/config/broker-config-reader.js';
 import { exitCodes } from '../../ts/model/exit-codes.js';
 import { DataDirectory, LogStore } from '../../ts/native/log.js';
 import { Net } from '../../ts/native/net.js';
+import { startScheduler } from '../../ts/services/scheduler/service.js';
 import type { Random } from '../fault/crash/kill/random.mjs';
 import { containedBug } from '../support/node-process.mjs';
 import { watch } from './invariants.js';
@@ -28,6 +31,10 @@ threadPrograms.set('data-worker.js', (port) =>
     (start: DataThreadStart) => new DataThread(start, systemClock(start.time), port as unknown as MessagePort),
   ),
 );
+threadPrograms.set('service-worker.js', (port, start: ServiceStart) => {
+  if (start.name !== 'scheduler') throw new Error(`the simulator does not run the service ${start.name}`);
+  runService(start, port as unknown as MessagePort, Promise.resolve(startScheduler));
+});
 poolTasks.set('cleaner-worker.js', clean);
 
 /** Closes the objects that a class opens when their process ends. Their module keeps them, and their memory, until then. */

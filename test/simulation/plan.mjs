@@ -58,7 +58,7 @@ const kindsWithoutDamage = ['hang', 'slow', 'full', 'full-all', 'io-errors', 'ou
  */
 const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', ...damageKinds];
 
-/** @typedef {typeof mixedKinds[number] | typeof damageKinds[number]} FaultKind */
+/** @typedef {typeof mixedKinds[number] | typeof damageKinds[number] | 'late-bytes' | 'start-ahead'} FaultKind */
 
 /**
  * @typedef {object} Fault
@@ -85,7 +85,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {number} transactorsCount
  * @property {number} transactionPauseMs
  * @property {boolean} hasSingleNodeReaders Whether each node has a key reader that knows no other address.
- * @property {readonly (typeof workloadNames[number] | 'updates')[]} workloads
+ * @property {readonly (typeof workloadNames[number] | 'updates' | 'schedule')[]} workloads
  */
 
 /**
@@ -101,8 +101,32 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {readonly Episode[]} episodes
  */
 
-/** @param {number} seed @returns {Plan} */
+/**
+ * Scheduled jobs, late bytes and a start with a wrong clock have their own random numbers, so that they do not change the rest.
+ * @param {number} seed @returns {Plan}
+ */
 export function planOf(seed) {
+  const plan = planCluster(seed);
+  const random = new Random(Math.imul(seed, 0x85ebca6b));
+  const nodesCount = plan.nodes.length;
+  const [hasJobs, hasLateBytes] = [random.chance(0.4), random.chance(0.4)];
+  /** @param {Episode} episode @returns {Episode} */
+  const withLateBytes = (episode) => {
+    const fault = { ...planFault(random, 'late-bytes', nodesCount), forMs: random.between(1000, 15_000) };
+    return hasLateBytes && episode.linkFaults === undefined ? { ...episode, faults: [...episode.faults, fault] } : episode;
+  };
+  const episodes = plan.episodes.map(withLateBytes);
+  if (hasJobs && nodesCount !== 2 && random.chance(0.4))
+    episodes.push({ faults: [{ ...planFault(random, 'start-ahead', nodesCount), forMs: 8000 }], startsHealthy: true });
+  return {
+    ...plan,
+    episodes,
+    load: { ...plan.load, workloads: [...plan.load.workloads, ...(hasJobs ? /** @type {const} */ (['schedule']) : [])] },
+  };
+}
+
+/** @param {number} seed @returns {Plan} */
+function planCluster(seed) {
   const random = new Random(Math.imul(seed, 0x9e3779b1));
   const nodesCount = random.pick([1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 6, 7]);
   const drivesCount = random.pick([1, 1, 1, 2]);

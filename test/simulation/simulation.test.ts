@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { planOf } from './plan.mjs';
+import { type FaultKind, planOf } from './plan.mjs';
 import { Simulator } from './simulator.mjs';
 
 let simulator: Simulator;
@@ -22,4 +22,27 @@ test('short seeds lose nothing and recover, and a seed repeats its trace exactly
   }
   expect(outcomes.at(-1)).toEqual(outcomes[0]);
   expect(new Set(outcomes.map(({ digest }) => digest)).size).toBe(3);
+});
+
+test('scheduled jobs are neither lost nor revived by late requests, and go on after a start with a wrong clock', async () => {
+  const base = planOf(2062);
+  const episodeOf = (kind: FaultKind, victim: number, choice: number) => ({
+    faults: [{ kind, victim, atMs: 500, forMs: 12_000, choice }],
+    startsHealthy: true,
+  });
+  const { violations, counts } = await simulator.run({
+    ...base,
+    nodes: base.nodes.map(() => ({ shardsCount: 1, drivesCount: 1 })),
+    load: {
+      ...base.load,
+      pauseMs: 1000,
+      largeShare: 0,
+      transactorsCount: 0,
+      hasSingleNodeReaders: false,
+      workloads: ['schedule'],
+    },
+    episodes: [episodeOf('late-bytes', 2, 7919), episodeOf('late-bytes', 3, 15_838), episodeOf('start-ahead', 1, 1)],
+  });
+  expect(violations).toEqual([]);
+  expect(counts).toMatchObject({ 'cancelled jobs': expect.toSatisfy((count) => count > 0) });
 });

@@ -42,6 +42,8 @@ class End {
   descriptor: number | undefined;
   inputEnd: 'fin' | 'reset' | undefined;
   isClosed = false;
+  /** Set while this end's segments are held back. It returns true once they may go on. */
+  isReleased: (() => boolean) | undefined;
   /** The segments that have not arrived at the peer, each with its earliest time of arrival. */
   readonly #queue: { readonly segment: Segment; readonly dueMs: number }[] = [];
   #hasSentFin = false;
@@ -97,6 +99,7 @@ class End {
   }
 
   #transmit(): void {
+    if (this.isReleased?.() === false) return void this.#transmitIn(retransmission.firstMs);
     const { peer } = this;
     const segment = this.#queue[0]?.segment as Segment;
     const [size, dialler] = [typeof segment === 'string' ? 0 : segment.length, this.address === '' ? this.host : peer.host];
@@ -238,6 +241,17 @@ class Network {
   forget(end: End): void {
     if (end.process !== undefined) this.#ends.get(end.process)?.delete(end);
     this.nativeEnds.delete(end.descriptor ?? -1);
+  }
+
+  /**
+   * Holds back what the open connections send from one host to another, while new connections work. A sender that waits gets
+   * through after `waitingMs`. If it has closed its connection by then, the bytes arrive after `abandonedMs`.
+   */
+  holdConnections(from: Host, to: Host, waitingMs: number, abandonedMs: number): void {
+    const startMs = scheduler.nowMs;
+    for (const end of [...this.#ends.values()].flatMap((ends) => [...ends]))
+      if (end.host === from && end.peer.host === to)
+        end.isReleased = () => scheduler.nowMs - startMs >= (end.isClosed ? abandonedMs : waitingMs);
   }
 
   /** Resets the connections of a process at both ends. With `ports`, only those that it has accepted on them. */

@@ -6,7 +6,7 @@ import { basename } from 'node:path';
 import { scheduler } from './scheduler.js';
 
 /** What a thread runs, by the name of its entry point. A module cannot be loaded once for each thread. */
-export const threadPrograms = new Map<string, (parentPort: MessagePort) => void>();
+export const threadPrograms = new Map<string, (parentPort: MessagePort, workerData: never) => void>();
 /** What a pool's threads run, by the name of their entry point. */
 export const poolTasks = new Map<string, (task: never) => unknown>();
 
@@ -78,13 +78,13 @@ export class MessageChannel {
 }
 
 export class Worker extends MessagePort {
-  constructor(entryPoint: URL) {
+  constructor(entryPoint: URL, { workerData }: { readonly workerData?: unknown } = {}) {
     super();
     const program = threadPrograms.get(basename(entryPoint.pathname));
     if (program === undefined) throw new Error(`the simulator does not run the thread ${basename(entryPoint.pathname)}`);
     this.other = new MessagePort();
     this.other.other = this;
-    program(this.other);
+    program(this.other, copyOf(workerData) as never);
   }
 
   async terminate(): Promise<void> {

@@ -1,20 +1,12 @@
 // Entry point of a service's thread. An uncaught error ends the thread, and the supervisor then starts it again.
 
-import { parentPort, workerData } from 'node:worker_threads';
-import { MillraceError } from '@millrace/client';
-import { Client } from '@millrace/client/internal/core/client';
-import { nodeRuntime } from '@millrace/client/internal/node/runtime';
-import { MetricsWriter } from '@millrace/common/metrics/buffer';
-import { failed, ok, type Result } from '@millrace/common/result';
-import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
-import { currentSetting } from '../../model/config/node-configs.js';
-import { callMethod } from '../../model/method-proxy.js';
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import type { ServiceName } from '../../model/services.js';
-import type { ServiceLog, ServiceLogLevel, StartService } from '../../services/service.js';
-import { systemClock } from '../clock.js';
-import { ViewWatch } from '../cluster-watch.js';
-import { GatewayClient } from './gateway-client.js';
-import type { ServiceLogLine, ServiceStart, ServiceViewChange } from './messages.js';
+import type { StartService } from '../../services/service.js';
+import type { ServiceStart } from './messages.js';
+import { runService } from './service-thread.js';
+
+const start = workerData as ServiceStart;
 
 const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
   registry: async () => (await import('../../services/registry/service.js')).startRegistry,
@@ -25,73 +17,7 @@ const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
 
   scheduler: async () => (await import('../../services/scheduler/service.js')).startScheduler,
 
-  tier: async () => (await import('./tier-start.js')).tierStarter(shards, deletedTopics),
+  tier: async () => (await import('./tier-start.js')).tierStarter(start.shards, start.deletedTopics),
 };
 
-const { name, config, time, facts, view, metricsBuffer, gateways, shards, deletedTopics } = workerData as ServiceStart;
-
-const logAt = (level: ServiceLogLevel) => (fields: object, text: string) =>
-  parentPort?.postMessage({ level, fields, text } satisfies ServiceLogLine);
-const log: ServiceLog = { debug: logAt('debug'), info: logAt('info'), warn: logAt('warn'), error: logAt('error') };
-
-/** The SDK's timers keep the thread alive, and the node's do not. */
-const clock = { ...systemClock(time), after: nodeRuntime.clock.after };
-
-const cluster = new ViewWatch(facts);
-cluster.apply(view);
-parentPort?.on('message', (change: ServiceViewChange) => {
-  for (const topicId of change.deleted) deletedTopics.add(topicId);
-  cluster.apply(change);
-});
-
-const gateway = new GatewayClient(gateways, { handle });
-const service = startService();
-
-async function startService(): Promise<object> {
-  const options = { clientId: `millrace-${name}`, directConnections: false };
-  const client = new Client('localhost', options, {
-    ...nodeRuntime,
-    clock,
-    isInProcess: true,
-    dial: (_, events) => gateway.dial(events),
-  });
-  const [start] = await Promise.all([loaders[name](), client.waitUntilConnected(60_000)]);
-  return start({
-    client,
-    cluster,
-    config,
-    setting: (setting) => currentSetting(config, cluster.view, setting),
-    clock,
-    log,
-    metrics: new MetricsWriter(metricsBuffer),
-    fetch: (path, init) => gateway.fetch(path, init),
-    publishMetrics: (collected) => gateway.publishMetrics(collected),
-    createServiceTopic: (topic) => gateway.createServiceTopic(topic),
-    serviceOn: (nodeId, other) => gateway.serviceOn(nodeId, other),
-    permitRuns: (runs) => gateway.permitRuns(runs),
-    restart,
-  });
-}
-
-function restart(reason: string): never {
-  log.warn({}, `restarting a service: ${reason}`);
-  // On a worker thread this ends only the thread.
-  process.exit(1);
-}
-
-async function handle(method: string, args: readonly unknown[]): Promise<Result<unknown, Failure>> {
-  const api = await service;
-  try {
-    return ok(await callMethod(api, method, args));
-  } catch (error) {
-    if (error instanceof MillraceError) return failed(failureOf(error));
-    log.error({ method, err: error }, 'a service could not handle a request');
-    return failed({ error: 'internal' });
-  }
-}
-
-/** Errors that only the SDK raises, such as a lost connection, have no code in the protocol. */
-function failureOf({ code, message, retriable }: MillraceError): Failure {
-  const substitute = retriable ? 'timed-out' : 'internal';
-  return { error: code in errors ? (code as ErrorName) : substitute, message };
-}
+runService(start, parentPort as MessagePort, loaders[start.name]());
