@@ -16,7 +16,8 @@ export interface RequestRow {
   readonly sequence: number;
   /** By ID, because a gateway leaves out the jobs that break their topic's rules, which may change between two attempts. */
   readonly jobs: readonly (readonly [id: string, result: { readonly atMs: number; readonly isNew: boolean }])[];
-  readonly cancelled: readonly boolean[];
+  /** The IDs that it has cancelled. Cancelling needs no quota, so unknown IDs must not make the row larger. */
+  readonly cancelled: readonly string[];
 }
 
 /** A caller that does not number its requests may use one request ID for several, such as to schedule a job and to cancel it. */

@@ -339,14 +339,15 @@ export class Scheduler implements SchedulerService {
     const row: RequestRow = {
       sequence,
       jobs: change.jobs.map((job) => [job.id, scheduled.get(job.id) ?? step(jobs.schedule(turn, job, request))]),
-      cancelled: earlier?.cancelled ?? change.cancel.map((id) => step(jobs.cancel(turn, id, request))),
+      cancelled: earlier?.cancelled ?? change.cancel.filter((id) => step(jobs.cancel(turn, id, request))),
     };
     jobs.putTopicRow(turn.nowMs);
     if (key !== undefined && earlier === undefined) {
       latest.set(key, row);
       rows.put(key, row, null, turn.nowMs);
     }
-    return { jobs: row.jobs.map(([, result]) => result), cancelled: row.cancelled };
+    const cancelled = new Set(row.cancelled);
+    return { jobs: row.jobs.map(([, result]) => result), cancelled: change.cancel.map((id) => cancelled.has(id)) };
   }
 
   #claim(rows: Rows, turn: Turn, jobs: TopicJobs, timers: readonly DueTimer[]): readonly OutgoingBatch[] {
