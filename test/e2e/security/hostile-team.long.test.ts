@@ -195,8 +195,8 @@ async function work(client: Client, name: string, round: number, onError: (error
 }
 
 test('ten hostile teammates harm no honest call, and the logs name them', { timeout: 400_000 }, async () => {
-  const stranger = { ...rules, name: 'other', issuer: 'other' };
-  await expect(backend.admin.setVisitorRules(stranger)).rejects.toMatchObject({ code: 'invalid-request' });
+  const otherIssuer = { ...rules, name: 'other', issuer: 'other' };
+  await expect(backend.admin.setVisitorRules(otherIssuer)).rejects.toMatchObject({ code: 'invalid-request' });
 
   const reported = new Set<string | undefined>();
   const onError = (error: unknown) => void reported.add(error instanceof RecordError ? error.author : `${error}`);

@@ -109,7 +109,7 @@ test.each([
   const [issuer, { sub }] = [`${base}/${name}${path}`, claims];
   const readTopics = [...under('sub', 'orders'), ...under(teams, 'tasks')];
   const set = { name, issuer, audiences: [audience], readTopics, writeTopics: under('sub', 'orders') };
-  await expect(backend.admin.setVisitorRules(set)).rejects.toThrow(/stranger in the rule set 'own'.*sharesKeysWith/);
+  await expect(backend.admin.setVisitorRules(set)).rejects.toThrow(/another user in the rule set 'own'.*sharesKeysWith/);
   await backend.admin.setVisitorRules({ ...set, sharesKeysWith: ['own'] });
   onTestFinished(async () => void (await backend.admin.deleteVisitorRules(name)));
   const team = 'groups' in claims ? partOf(`${claims.groups[0]}`) : name;

@@ -168,7 +168,7 @@ function overlapProblem(set: RuleSet, others: readonly RuleSet[]): string | unde
     for (const theirs of templatesOf(other)) {
       const ours = own.find((each) => each.topic === theirs.topic && overlaps(each, theirs));
       if (ours !== undefined)
-        return `in topic ${ours.topic}, "${ours.text}" of a visitor of '${set.name}' could be "${theirs.text}" of a stranger in the rule set '${other.name}'; start each with its own word, or, if they are meant to share keys, add '${other.name}:CLAIM' to sharesKeysWith (--shares-keys-with), or '${other.name}' if they have the same users`;
+        return `in topic ${ours.topic}, "${ours.text}" of a visitor of '${set.name}' could be "${theirs.text}" of another user in the rule set '${other.name}'; start each with its own word, or, if they are meant to share keys, add '${other.name}:CLAIM' to sharesKeysWith (--shares-keys-with), or '${other.name}' if they have the same users`;
     }
   }
   return undefined;
