@@ -13,9 +13,11 @@ import { DataThread, type DataThreadStart } from '../../ts/broker/threads/data-t
 import { settingsConflict } from '../../ts/model/config/broker-config-conflicts.js';
 import { readBrokerConfig } from '../../ts/model/config/broker-config-reader.js';
 import { exitCodes } from '../../ts/model/exit-codes.js';
+import type { ServiceName } from '../../ts/model/services.js';
 import { DataDirectory, LogStore } from '../../ts/native/log.js';
 import { Net } from '../../ts/native/net.js';
 import { startScheduler } from '../../ts/services/scheduler/service.js';
+import type { StartService } from '../../ts/services/service.js';
 import type { Random } from '../fault/crash/kill/random.mjs';
 import { containedBug } from '../support/node-process.mjs';
 import { watch } from './invariants.js';
@@ -31,9 +33,14 @@ threadPrograms.set('data-worker.js', (port) =>
     (start: DataThreadStart) => new DataThread(start, systemClock(start.time), port as unknown as MessagePort),
   ),
 );
+/** As in service-worker.ts, which imports them on demand. */
+const services: Partial<Record<ServiceName, (start: ServiceStart) => StartService>> = {
+  scheduler: () => startScheduler,
+};
 threadPrograms.set('service-worker.js', (port, start: ServiceStart) => {
-  if (start.name !== 'scheduler') throw new Error(`the simulator does not run the service ${start.name}`);
-  runService(start, port as unknown as MessagePort, Promise.resolve(startScheduler));
+  const service = services[start.name];
+  if (service === undefined) throw new Error(`the simulator does not run the service ${start.name}`);
+  runService(start, port as unknown as MessagePort, Promise.resolve(service(start)));
 });
 poolTasks.set('cleaner-worker.js', clean);
 
