@@ -42,8 +42,8 @@ interface Position {
 /** One epoch of a transactional ID. */
 class ClassicProducer {
   /**
-   * Whether a request of this epoch may still be on its way. In the classic flow it would act on the next transaction, so that
-   * transaction needs a new epoch.
+   * Whether the producer has given up on a request of this epoch. As in Kafka's clients, the next transaction then needs a new
+   * epoch. A request that it has repeated with success needs none, although the first copy may still be on its way.
    */
   hasLooseRequest = false;
   readonly transactionalId: string;
@@ -63,7 +63,6 @@ class ClassicProducer {
     const request = { transactionalId: this.transactionalId, transactionTimeoutMs: this.timeoutMs };
     const { producerId, producerEpoch } = await this.#request(this.#coordinator, initProducerId, 4, request, codeOf);
     this.#identity = { producerId, producerEpoch };
-    // A late copy of this request only fences the producer.
     this.hasLooseRequest = false;
   }
 
@@ -144,8 +143,9 @@ class ClassicProducer {
       return response;
     };
     return retry(systemClock, attempt, (error) => {
-      this.hasLooseRequest ||= !(error instanceof BrokerError);
-      return isRetriable(error) && performance.now() < endMs ? 100 : undefined;
+      const isRepeated = isRetriable(error) && performance.now() < endMs;
+      this.hasLooseRequest ||= !isRepeated;
+      return isRepeated ? 100 : undefined;
     });
   }
 

@@ -3,6 +3,7 @@ import type { FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/config/listeners.js';
 import type { ClientAuth } from '../model/config/tls-config.js';
 import type { NodePolicy } from '../model/security/node-policies.js';
+import type { SharedTableMemory } from '../rpc/ring/shared-table.js';
 import type { LoginSettings } from '../security/settings.js';
 import type { QuotaSettings } from './quotas/quota-enforcer.js';
 import type { RequestSettings } from './requests/scheduler.js';
@@ -52,6 +53,8 @@ export interface KafkaSettings {
   /** Memory budget for in-flight requests and unsent responses, excluding record data. */
   readonly requestMemoryMax: number;
   readonly fetchSessions: { readonly countMax: number; readonly sizeMax: number };
+  /** Shared by the node's gateway threads; see kafka/replaced-connections.ts. */
+  readonly newestConnections: SharedTableMemory;
   readonly requestSizeMax: number;
   readonly idleMs: number;
   readonly socketBuffers: SocketBuffers;

@@ -1,5 +1,7 @@
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
+import { consumerGroupHeartbeat } from '@millrace/protocol/kafka/schema/consumer-groups';
+import { offsetCommit, offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
 import { deleteTopics } from '@millrace/protocol/kafka/schema/topics';
 import { describeProducers, listTransactions } from '@millrace/protocol/kafka/schema/transaction-admin';
 import { addOffsetsToTxn, addPartitionsToTxn, endTxn, writeTxnMarkers } from '@millrace/protocol/kafka/schema/transactions';
@@ -8,6 +10,7 @@ import { crc32c } from '@millrace/protocol/records/crc32c';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
 import { errorName, type Flow, RawProducer, readCommitted, type Target } from '../../support/kafka/transactions.js';
 import { killAll } from '../../support/node-process.mjs';
 
@@ -242,6 +245,74 @@ test('__transaction_state has three replicas and rejects clients, and ApiVersion
   );
   const { finalizedFeatures } = await cluster.request(1, apiVersions, { clientSoftwareName: 'test', clientSoftwareVersion: '1' });
   expect(finalizedFeatures).toContainEqual({ name: 'transaction.version', minVersionLevel: 2, maxVersionLevel: 2 });
+});
+
+describe('a request that arrives on a connection which its client has replaced', () => {
+  /** Returns a connection that is older than the one that the cluster's requests use. */
+  async function abandonConnection(nodeId: number) {
+    const abandoned = await KafkaSocket.open(cluster.addressOf(nodeId));
+    await abandoned.request(apiVersions, 3, { clientSoftwareName: 'test', clientSoftwareVersion: '1' });
+    await cluster.reconnect(nodeId);
+    return abandoned;
+  }
+
+  test.for(['commit', 'abort'] as const)('a late %s does not end the next classic transaction', async (outcome) => {
+    const [first, second] = await Promise.all([newTopic(1), newTopic(2)]);
+    const producer = await newProducer('classic');
+    const abandoned = await abandonConnection(await producer.coordinator());
+    await producer.write(1, first, second);
+    expect(await producer.end(outcome)).toBe('NONE');
+    await producer.write(2, first);
+    const late = { transactionalId: producer.transactionalId, ...producer.identity, committed: outcome === 'commit' };
+    await abandoned.request(endTxn, 4, late).catch(() => undefined);
+    await producer.write(2, second);
+    expect(await producer.end(outcome === 'commit' ? 'abort' : 'commit')).toBe('NONE');
+    await expectSettled(outcome === 'commit' ? [1] : [2], first, second);
+    expect(abandoned.isClosed).toBe(true);
+  });
+
+  test('a new producer may use an older connection than the one that it fences', async () => {
+    const target = await newTopic(1);
+    const producer = await newProducer('classic');
+    const older = await abandonConnection(await producer.coordinator());
+    await producer.write(1, target);
+    expect(await producer.init()).toBe('NONE');
+    const request = { transactionalId: producer.transactionalId, ...producer.identity, groupId: 'older' };
+    await eventually(async () => expect(errorName((await older.request(addOffsetsToTxn, 3, request)).errorCode)).toBe('NONE'));
+    older.close();
+  });
+
+  test("a member's late commit does not move its offset back", async () => {
+    const [{ name }, groupId, memberId] = [await newTopic(1), 'late-commits', 'member'];
+    let nodeId = -1;
+    await eventually(async () => {
+      nodeId = (await cluster.coordinatorOf(groupId)) ?? -1;
+      expect(cluster.running).toContain(nodeId);
+    });
+    const abandoned = await abandonConnection(nodeId);
+    const join = {
+      groupId,
+      memberId,
+      memberEpoch: 0,
+      rebalanceTimeoutMs: 60_000,
+      subscribedTopicNames: [name],
+      topicPartitions: [],
+    };
+    let generationIdOrMemberEpoch = 0;
+    await eventually(async () => {
+      const { errorCode, memberEpoch } = await cluster.request(nodeId, consumerGroupHeartbeat, join);
+      generationIdOrMemberEpoch = memberEpoch;
+      expect(errorName(errorCode)).toBe('NONE');
+    });
+    const commitOf = (committedOffset: number) => {
+      const topics = [{ name, partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: null }] }];
+      return { groupId, memberId, generationIdOrMemberEpoch, topics };
+    };
+    expect((await cluster.request(nodeId, offsetCommit, commitOf(20), 9)).topics[0]?.partitions[0]?.errorCode).toBe(0);
+    await expect(abandoned.request(offsetCommit, 9, commitOf(10))).rejects.toThrow('the connection is closed');
+    const { topics } = await cluster.request(nodeId, offsetFetch, { groupId, topics: [{ name, partitionIndexes: [0] }] }, 7);
+    expect(topics[0]?.partitions[0]?.committedOffset).toBe(20);
+  });
 });
 
 test('anomaly 7, torn transaction: the next coordinator finishes a commit whose markers were only partly written', async () => {

@@ -4,6 +4,7 @@ import { assert } from '@millrace/common/assert';
 import { fixedLimits, fixedSettings, type GatewaySettings, type SessionLimits } from '../../../ts/gateway/settings.js';
 import { readBrokerConfig } from '../../../ts/model/config/broker-config-reader.js';
 import { defaultFailureTimeouts } from '../../../ts/model/config/failure-timeouts.js';
+import { createSharedTable } from '../../../ts/rpc/ring/shared-table.js';
 import { loginSettingsOf } from '../../../ts/security/settings.js';
 
 const mebibyte = 1 << 20;
@@ -45,6 +46,7 @@ export const defaultSettings: GatewaySettings = {
     requestMemoryMax: mebibyte,
     fastPathMemoryMax: 32 * mebibyte,
     fetchSessions: { countMax: 1000, sizeMax: mebibyte },
+    newestConnections: createSharedTable(16),
     requestSizeMax: mebibyte,
     idleMs: 600_000,
     socketBuffers: { receive: undefined, send: undefined },

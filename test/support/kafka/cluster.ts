@@ -39,6 +39,12 @@ export class KafkaCluster {
     this.#sockets.set(nodeId, await KafkaSocket.open(this.addressOf(nodeId)));
   }
 
+  /** Replaces the connection to a node. */
+  async reconnect(nodeId: number): Promise<void> {
+    this.socket(nodeId).close();
+    await this.#connect(nodeId);
+  }
+
   async #untilAllListed(): Promise<void> {
     for (const nodeId of this.running)
       await eventually(async () => {

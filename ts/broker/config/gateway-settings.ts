@@ -76,6 +76,7 @@ export function gatewaySettings(
         countMax: Math.ceil(config['max.incremental.fetch.session.cache.slots'] / gatewaysCount),
         sizeMax: memory.fetchSessionsSize,
       },
+      newestConnections: createSharedTable(),
       requestSizeMax: config['socket.request.max.bytes'],
       idleMs: config['connections.max.idle.ms'],
       socketBuffers,

@@ -115,6 +115,7 @@ export function createKafkaServer(context: ServerContext, proxyServer: ProxyServ
     cluster,
     listeners,
     login: settings.login,
+    newestConnections: settings.kafka.newestConnections,
     oversizeMemoryMax,
     requestMemoryMax,
     fetchMemory,

@@ -14,10 +14,12 @@ import { inRequest, runInSteps, tooManyElements, watchRequest } from '../request
 import { accessRules } from './access-rules.js';
 import type { ApiHandler, RequestContext } from './apis/handler.js';
 import type { FinishedResponse } from './pipeline.js';
+import { type ConnectionAge, isReplaced } from './replaced-connections.js';
 import type { SaslServer } from './sasl-server.js';
 
 /** The part of the request context that is the same for all requests on a connection. */
 export type ConnectionContext = Omit<RequestContext, 'clientId' | 'access' | 'close'> & {
+  readonly age?: ConnectionAge;
   readonly limits?: { readonly elementsMax: number; readonly responseSizeMax: number };
 };
 
@@ -121,6 +123,8 @@ export function dispatch(
     const denial = access.checkAll(rule.needs(request));
     if (denial !== undefined) return void respond(rule.denied(denial, request, version), noop);
   }
+  if (context.age !== undefined && isReplaced(context.age, caller.name, key, request))
+    return void close(`a late ${api.name} request was not applied, because its sender has since used a newer connection`);
   const handled = handler.handle(
     {
       operations,

@@ -5,6 +5,7 @@ import { type ClientTransport, type KafkaProtocol, usesTls } from '../../model/c
 import type { ClusterWatch, ConnectionUsage, DebugLog, SystemClock } from '../../model/ports.js';
 import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
+import { SharedTable, type SharedTableMemory } from '../../rpc/ring/shared-table.js';
 import type { LoginSettings } from '../../security/settings.js';
 import { isUntrusted } from '../authorization/caller.js';
 import { VisibleAssignment } from '../authorization/visible-assignment.js';
@@ -68,6 +69,7 @@ export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
   /** Indexed by listener number. */
   readonly listeners: readonly ListenerConfig[];
   readonly login: LoginSettings;
+  readonly newestConnections: SharedTableMemory;
   /** Memory budget for frames that are too large for the receive pool. */
   readonly oversizeMemoryMax: number;
   readonly requestMemoryMax: number;
@@ -101,6 +103,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
   readonly #oversizeBuffers: OversizeBuffers;
   readonly #shareSessionBudget = new ShareSessionBudget();
   readonly #failoverWaits: FailoverWaits;
+  readonly #newestConnections: SharedTable;
   readonly #requestMemory: RequestMemoryLimiter;
   /** Connections with frames waiting for request memory, and since when. */
   readonly #postponed = new Map<KafkaConnection, number>();
@@ -116,6 +119,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#oversizeBuffers = new OversizeBuffers(ports.net, ports.oversizeMemoryMax, ports.wake);
     this.#requestMemory = new RequestMemoryLimiter(ports.requestMemoryMax, 4 * ports.scheduler.responseSizeMax);
     this.#failoverWaits = new FailoverWaits(ports.cluster, ports.clock);
+    this.#newestConnections = new SharedTable(ports.newestConnections);
     this.#connectionPorts = {
       handlers,
       scheduler: ports.scheduler,
@@ -282,6 +286,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       shareSessions: new ShareSessions(operations.localShares, this.#shareSessionBudget),
       failoverWaits: this.#failoverWaits,
       sequenceGuard,
+      age: { openedMs: clock.monotonicMs(), newestOpenedMs: this.#newestConnections },
     };
     this.#connections.set(number, new KafkaConnection(number, context, this.#connectionPorts));
     identity.open();

@@ -1,0 +1,48 @@
+// Recognizes a request that arrives on a connection which its client has replaced.
+//
+// Say a link drops packets while a producer commits a transaction. The producer repeats its EndTxn on a new connection, and begins
+// the next transaction. Then TCP delivers the first copy. In the classic flow both transactions have the same epoch, so that copy
+// would commit half of the second one. A member's late OffsetCommit would likewise move its offset back.
+//
+// A client sends such requests to its coordinator on one connection at a time. So the node remembers when the newest connection
+// of each sender was opened, and closes an older one instead of serving it. A client that still used it connects again.
+
+import type { Decoded, Fields } from '@millrace/protocol/kafka/field';
+import { offsetCommit } from '@millrace/protocol/kafka/schema/offsets';
+import { addOffsetsToTxn, addPartitionsToTxn, endTxn, txnOffsetCommit } from '@millrace/protocol/kafka/schema/transactions';
+import type { SharedTable } from '../../rpc/ring/shared-table.js';
+
+type Sender = readonly unknown[] | undefined;
+
+const producerOf = (request: Decoded<typeof addOffsetsToTxn.request.fields>): Sender => [
+  request.transactionalId,
+  request.producerId,
+  request.producerEpoch,
+];
+
+/** What identifies the sender of each kind of request. Offsets go to the group's coordinator, often on another connection. */
+const senders: Readonly<Record<number, (request: never) => Sender>> = {
+  [addPartitionsToTxn.key]: (request: Decoded<typeof addPartitionsToTxn.request.fields>) => [
+    request.v3AndBelowTransactionalId,
+    request.v3AndBelowProducerId,
+    request.v3AndBelowProducerEpoch,
+  ],
+  [addOffsetsToTxn.key]: producerOf,
+  [endTxn.key]: producerOf,
+  [txnOffsetCommit.key]: (request: Decoded<typeof txnOffsetCommit.request.fields>) => [request.groupId, producerOf(request)],
+  [offsetCommit.key]: ({ groupId, memberId }: Decoded<typeof offsetCommit.request.fields>) =>
+    memberId === '' ? undefined : [groupId, memberId],
+};
+
+/** One connection's age, and the node's table of each sender's newest connection. Times are monotonic. */
+export interface ConnectionAge {
+  readonly openedMs: number;
+  readonly newestOpenedMs: SharedTable;
+}
+
+export function isReplaced({ openedMs, newestOpenedMs }: ConnectionAge, user: string, api: number, request: Decoded<Fields>) {
+  const sender = senders[api]?.(request as never);
+  if (sender === undefined) return false;
+  const key = newestOpenedMs.keyOf(JSON.stringify([user, sender]));
+  return newestOpenedMs.update(key, (newestMs) => Math.max(newestMs, openedMs)) > openedMs;
+}
