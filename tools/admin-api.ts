@@ -122,6 +122,7 @@ export function adminTypes(): string {
       ...(query.length > 0 && { query }),
       ...(body && { hasBody: true }),
       ...(isRepeatable(operation) && { isRepeatable: true }),
+      ...(method !== 'GET' && !operation.mayArriveLate && { needsDeadline: true }),
       ...(response === undefined && { result: null }),
       ...(typeof signature === 'object' && { ...signature, checks: checksOf(requestOf(operation)) }),
     };

@@ -11,6 +11,7 @@ import { Random } from '../fault/crash/kill/random.mjs';
 import { TransactionLoad } from '../support/transactions/load.mjs';
 import { connectSdkTransactor } from '../support/transactions/sdk-commands.mjs';
 import type { Transactor } from '../support/transactions/workload.mjs';
+import { startChanges } from './changes.js';
 import { connectClassicTransactor } from './classic-transactor.js';
 import { KeyReaders } from './key-readers.js';
 import { LossyTopic } from './lossy-topics.js';
@@ -29,6 +30,7 @@ const workloadStarters = {
   requests: startRequests,
   updates: startUpdates,
   schedule: startSchedule,
+  changes: startChanges,
   'acks-1': (context: WorkloadContext) => new LossyTopic('acks-1', context).start(),
   unclean: (context: WorkloadContext) => new LossyTopic('unclean', context).start(),
 };
@@ -62,13 +64,15 @@ class SimulatedTransactor implements Transactor {
   readonly #process: Process;
   readonly #connect: () => ReturnType<typeof connectSdkTransactor>;
   readonly #pauseMs: number;
+  readonly #onEnding: () => void;
   #commands: ReturnType<typeof connectSdkTransactor> | undefined;
   #rejectCall: (error: unknown) => void = () => undefined;
 
-  constructor(connect: () => ReturnType<typeof connectSdkTransactor>, seed: number, pauseMs: number) {
+  constructor(connect: () => ReturnType<typeof connectSdkTransactor>, seed: number, pauseMs: number, onEnding: () => void) {
     this.#process = new Process('transactor', scheduler.main.host, seed);
     this.#connect = connect;
     this.#pauseMs = pauseMs;
+    this.#onEnding = onEnding;
   }
 
   get hasExited(): boolean {
@@ -79,6 +83,7 @@ class SimulatedTransactor implements Transactor {
     return new Promise((resolve, reject) => {
       this.#rejectCall = reject;
       if (this.hasExited) return reject(new Error('the client has been killed'));
+      if (name === 'commit' || name === 'abort') this.#onEnding();
       this.#process.after(name === 'begin' ? this.#pauseMs : 0, () => {
         this.#commands ??= this.#connect();
         this.#commands
@@ -111,6 +116,7 @@ export class Clients {
   readonly #servedMs = new Map<string, number>();
   /** The values of each partition whose deletion has been requested. */
   readonly #deleted = new Map<string, readonly string[]>();
+  readonly #endWaiters: (() => void)[] = [];
   #deleter: Promise<Client> | undefined;
   #unacknowledgedCount = 0;
   #isProducing = true;
@@ -148,11 +154,12 @@ export class Clients {
     for (const { topic, ...rest } of topics) await admin.admin.createTopic(topic, { ...rest, replicationFactor });
     await this.keyReaders.createTopic(admin, replicationFactor);
     const brokers = this.#nodes.map((node) => node.address('kafka'));
+    const onEnding = () => this.#endWaiters.splice(0).forEach((resolve) => void resolve());
     const transactors = Array.from({ length: load.transactorsCount }, (_, index) => {
       const isClassic = (seed + index) % 2 === 1;
       const connect = () =>
         isClassic ? connectClassicTransactor(this.#addresses, brokers) : connectSdkTransactor(this.#addresses);
-      const open = () => new SimulatedTransactor(connect, this.#random.between(0, 2 ** 31), load.transactionPauseMs);
+      const open = () => new SimulatedTransactor(connect, this.#random.between(0, 2 ** 31), load.transactionPauseMs, onEnding);
       return [isClassic ? 'classic-transactor' : 'sdk-transactor', open];
     });
     await this.transactions?.start(admin, Object.fromEntries(transactors), seed);
@@ -249,6 +256,11 @@ export class Clients {
 
   findLaggingConsumer(ends: ReadonlyMap<string, number>): string | undefined {
     return this.history.findLagging(ends, consumerNames, true);
+  }
+
+  /** Resolves just before a client next asks to commit or to abort a transaction. */
+  untilTransactionEnds(): Promise<void> {
+    return new Promise((resolve) => this.#endWaiters.push(resolve));
   }
 
   /** Starts a new group, and describes it until it has read and committed a record. It needs no producer to be served. */

@@ -85,7 +85,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {number} transactorsCount
  * @property {number} transactionPauseMs
  * @property {boolean} hasSingleNodeReaders Whether each node has a key reader that knows no other address.
- * @property {readonly (typeof workloadNames[number] | 'updates' | 'schedule')[]} workloads
+ * @property {readonly (typeof workloadNames[number] | 'updates' | 'schedule' | 'changes')[]} workloads
  */
 
 /**
@@ -118,11 +118,10 @@ export function planOf(seed) {
   const episodes = plan.episodes.map(withLateBytes);
   if (hasJobs && nodesCount !== 2 && random.chance(0.4))
     episodes.push({ faults: [{ ...planFault(random, 'start-ahead', nodesCount), forMs: 8000 }], startsHealthy: true });
-  return {
-    ...plan,
-    episodes,
-    load: { ...plan.load, workloads: [...plan.load.workloads, ...(hasJobs ? /** @type {const} */ (['schedule']) : [])] },
-  };
+  const workloads = [...plan.load.workloads];
+  if (hasJobs) workloads.push('schedule');
+  if (random.chance(hasLateBytes ? 0.5 : 0.15)) workloads.push('changes');
+  return { ...plan, episodes, load: { ...plan.load, workloads } };
 }
 
 /** @param {number} seed @returns {Plan} */

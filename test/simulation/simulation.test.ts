@@ -24,10 +24,10 @@ test('short seeds lose nothing and recover, and a seed repeats its trace exactly
   expect(new Set(outcomes.map(({ digest }) => digest)).size).toBe(3);
 });
 
-test('scheduled jobs are neither lost nor revived by late requests, and go on after a start with a wrong clock', async () => {
+test('late requests undo no later job or change, and jobs go on after a start with a wrong clock', async () => {
   const base = planOf(2062);
   const episodeOf = (kind: FaultKind, victim: number, choice: number) => ({
-    faults: [{ kind, victim, atMs: 500, forMs: 12_000, choice }],
+    faults: [{ kind, victim, atMs: 500, forMs: 14_000, choice }],
     startsHealthy: true,
   });
   const { violations, counts } = await simulator.run({
@@ -39,7 +39,7 @@ test('scheduled jobs are neither lost nor revived by late requests, and go on af
       largeShare: 0,
       transactorsCount: 0,
       hasSingleNodeReaders: false,
-      workloads: ['schedule'],
+      workloads: ['schedule', 'changes'],
     },
     episodes: [episodeOf('late-bytes', 2, 7919), episodeOf('late-bytes', 3, 15_838), episodeOf('start-ahead', 1, 1)],
   });

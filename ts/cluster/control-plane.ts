@@ -225,7 +225,7 @@ export class ControlPlane {
     const onException = (command: string, error: unknown) => this.#log.onException(command, error);
     const hooks = { own, reportsOf, pendingElections, onException };
     const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, ...hooks });
-    const client = new ControllerClient(raft, links, controller, 2 * capacity, ticksIn(timeouts.controllerWaitMs));
+    const client = new ControllerClient(raft, links, controller, clock, 2 * capacity, timeouts.controllerWaitMs);
     const publisher = new MetadataPublisher(
       { nodeId, shardsCount: description.shardsCount, drives: description.drives, recovered: options.recovered, clock },
       {

@@ -41,6 +41,12 @@ export const errors = {
     retry: 'later',
     text: 'the cluster has no controller, because a majority of its voters is not reachable; the request was not applied',
   },
+  'deadline-exceeded': {
+    code: 12,
+    kafka: 7,
+    retry: 'later',
+    text: 'the request arrived after its deadline, and was not started',
+  },
 
   'unknown-topic': { code: 20, kafka: 3, retry: 'refresh', text: 'the topic does not exist; create it first' },
   'unknown-partition': { code: 21, kafka: 3, retry: 'refresh', text: 'the partition does not exist' },

@@ -1,3 +1,4 @@
+import type { Clock } from '@millrace/common/clock';
 import { failed } from '@millrace/common/result';
 import { errors, type Failure } from '@millrace/protocol/errors';
 import { anything, count, keyIn, object, optional, result, type Schema, text, typed } from '../../rpc/schema.js';
@@ -13,7 +14,8 @@ interface Call {
   attempt: { readonly controller: number } | undefined;
   /** An earlier attempt got no response, and may have taken effect. */
   isMaybeApplied: boolean;
-  ticks: number;
+  /** After this monotonic time it is not sent, because its client may have gone on (packages/client/src/core/changes.ts). */
+  readonly sendByMs: number;
 }
 
 /** Only the name and the message of a failure are checked. */
@@ -42,12 +44,14 @@ export class ControllerClient {
   readonly #local: Controller;
   readonly #capacity: number;
   /** A request waits this long for a controller, and three times as long for its response. */
-  readonly #waitTicksMax: number;
+  readonly #waitMs: number;
+  readonly #clock: Clock;
   readonly #calls = new Set<Call>();
   #isStopped = false;
 
-  constructor(raft: RaftHost, links: ControlLinks, local: Controller, capacity: number, waitTicksMax: number) {
-    this.#waitTicksMax = waitTicksMax;
+  constructor(raft: RaftHost, links: ControlLinks, local: Controller, clock: Clock, capacity: number, waitMs: number) {
+    this.#clock = clock;
+    this.#waitMs = waitMs;
     this.#raft = raft;
     this.#links = links;
     this.#local = local;
@@ -62,7 +66,8 @@ export class ControllerClient {
 
   call<N extends RequestName>(name: N, body: BodyOf<N>, done: (response: ControllerResponse<ResultOf<N>>) => void): void {
     const request = { name, body } as ControllerRequest;
-    const call: Call = { request, done: done as Call['done'], attempt: undefined, isMaybeApplied: false, ticks: 0 };
+    const sendByMs = this.#clock.monotonicMs() + this.#waitMs;
+    const call: Call = { request, done: done as Call['done'], attempt: undefined, isMaybeApplied: false, sendByMs };
     const isFull = this.#calls.size >= this.#capacity;
     this.#calls.add(call);
     if (this.#isStopped || isFull) this.#fail(call, { error: isFull ? 'overloaded' : 'shutting-down' });
@@ -81,9 +86,9 @@ export class ControllerClient {
 
   tick(): void {
     for (const call of [...this.#calls]) {
-      call.ticks += 1;
+      const overdueMs = this.#clock.monotonicMs() - call.sendByMs;
       const isUnsent = call.attempt === undefined && !call.isMaybeApplied;
-      if (call.ticks >= (isUnsent ? 1 : 3) * this.#waitTicksMax)
+      if (overdueMs >= (call.attempt === undefined ? 0 : 2 * this.#waitMs))
         this.#fail(call, { error: isUnsent ? 'no-controller' : 'timed-out' });
     }
   }
@@ -96,6 +101,7 @@ export class ControllerClient {
   #send(call: Call): void {
     const { controller } = this;
     if (call.attempt !== undefined || controller === 0 || !this.#calls.has(call)) return;
+    if (this.#clock.monotonicMs() >= call.sendByMs) return;
     const attempt = { controller };
     const onResponse = (response: ControllerResponse | undefined) => {
       if (call.attempt === attempt) this.#onResponse(call, response);

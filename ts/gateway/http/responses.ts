@@ -64,6 +64,7 @@ const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
   'disk-full': 507,
   'timed-out': 504,
   overloaded: 503,
+  'deadline-exceeded': 503,
   'shutting-down': 503,
   'storage-failed': 503,
   'not-leader': 503,

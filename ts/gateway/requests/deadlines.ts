@@ -1,4 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
+import type { Failure } from '@millrace/protocol/errors';
 
 /** A timeout callback. */
 export interface Deadline {
@@ -102,4 +103,9 @@ export class Deadlines {
 
 function range(from: number, to: number): number[] {
   return Array.from({ length: Math.max(0, to - from + 1) }, (_, index) => from + index);
+}
+
+/** Refuses a request whose client may have given up on it (packages/client/src/core/changes.ts). 0 stands for no deadline. */
+export function deadlineFailure(clock: Pick<Clock, 'wallMs'>, deadlineMs: number): Failure | undefined {
+  return deadlineMs > 0 && clock.wallMs() > deadlineMs ? { error: 'deadline-exceeded' } : undefined;
 }

@@ -1,14 +1,20 @@
-import { expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { HttpResponse, Send } from '../http/client.js';
 import { type AdminClientOptions, createAdminClient } from './client.js';
 
 const failure = (status: number, name: string) => ({ status, text: JSON.stringify({ error: { name, message: name } }) });
 const refused = Object.assign(new Error('refused'), { isUnsent: true });
 
-/** A client whose first attempts have these outcomes. Later ones succeed. */
+beforeEach(
+  () => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }).setTimerTickMode('nextTimerAsync'),
+);
+afterEach(() => void vi.useRealTimers());
+
+/** A client whose first attempts have these outcomes. Later ones succeed. The node's time is the simulated one. */
 function clientWith(outcomes: (HttpResponse | Error)[], options: AdminClientOptions = {}) {
   const sent: string[] = [];
   const send: Send = async (url, { method, body }) => {
+    if (url.endsWith('/identity')) return { status: 200, text: JSON.stringify({ nowMs: performance.now() }) };
     sent.push(`${method} ${url} ${body}`);
     const outcome = outcomes.shift() ?? { status: 200, text: '{}' };
     if (outcome instanceof Error) throw outcome;
@@ -24,7 +30,7 @@ test('the fields of a request go to the path, the query and the body', async () 
   await admin.listReassignments({ topic: 'a&b' });
   await admin.listReassignments({ topic: undefined });
   expect(sent).toEqual([
-    'POST http://a:1/api/v1/mirrors/a%2Fb/resume {"acceptLoss":true}',
+    'POST http://a:1/api/v1/mirrors/a%2Fb/resume?deadlineMs=2000 {"acceptLoss":true}',
     'GET http://a:1/api/v1/cluster/reassignments?topic=a%26b null',
     'GET http://a:1/api/v1/cluster/reassignments null',
   ]);
@@ -64,4 +70,23 @@ test('without retries, a failure moves the next call to the next address', async
   await expect(admin.describeNode()).rejects.toMatchObject({ code: 'connection-failed' });
   await admin.describeNode();
   expect(sent.map((line) => line[11]).join('')).toBe('ab');
+});
+
+const deadlinesIn = (sent: readonly string[]) => sent.map((line) => Number(/deadlineMs=([\d.]+)/.exec(line)?.[1]));
+
+test('a change that has missed its deadline is sent again with twice the time, also without retries', async () => {
+  const { admin, sent } = clientWith([failure(503, 'deadline-exceeded')], { retry: false });
+  await admin.deleteMirror({ mirror: 'east' });
+  expect(deadlinesIn(sent)).toEqual([2000, performance.now() + 4000]);
+});
+
+test('a change without a response fails only once it is void, or else delays the next change until then', async () => {
+  await expect(clientWith([new Error('reset')]).admin.deleteMirror({ mirror: 'east' })).rejects.toThrow();
+  expect(performance.now()).toBe(10_000);
+  const { admin, sent } = clientWith([new Error('reset')], { requestTimeoutMs: 1000 });
+  await expect(admin.deleteMirror({ mirror: 'east' })).rejects.toThrow();
+  await admin.listMirrors();
+  expect(performance.now()).toBe(11_000);
+  await admin.deleteMirror({ mirror: 'east' });
+  expect(deadlinesIn(sent)).toEqual([12_000, Number.NaN, 22_000]);
 });

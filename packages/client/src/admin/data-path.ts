@@ -3,6 +3,7 @@
 import type { ClientMessage, MetadataRequest } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { aCount, checkArgument, checkOptions, checkPartition, checkTopicName, partitionNumbers } from '../core/arguments.js';
+import { sendChange } from '../core/changes.js';
 import type { Body } from '../core/connection/connection.js';
 import { type IsolationOption, isolationShape } from '../core/consumer/isolation.js';
 import type { Positions, StartPosition } from '../core/consumer/positions.js';
@@ -25,9 +26,6 @@ import { contradiction, newTopicOf } from '../core/topic-creation.js';
 import { type ConsumedOffsets, fetchStableOffsets, pendingOffsets } from '../core/transaction/offsets.js';
 import { aName } from '../core/transaction/options.js';
 
-/** A change may have succeeded although it seemed to fail, so it is sent again only if the node has refused to start it. */
-export const wasNotStarted = ({ code }: MillraceError) => code === 'shutting-down';
-
 export async function findTopics(context: Context, timeoutMs: number, metadata: Draft<MetadataRequest>) {
   const { topics } = await withRetries(context, timeoutMs, (ms) => context.connection.call({ metadata }, 'metadata', ms));
   return topics.map(topicOf);
@@ -38,7 +36,7 @@ export type DataPathMethods = ReturnType<typeof dataPathMethods>;
 export function dataPathMethods(context: Context, timeoutMs: number) {
   const { connection, recentTopics } = context;
   const change = <Name extends Body>(body: Draft<ClientMessage>, responseType: Name) =>
-    withRetries(context, timeoutMs, (ms) => connection.call(body, responseType, ms), wasNotStarted);
+    sendChange(context, body, responseType, timeoutMs);
   const queryTopic = <T>(topic: string, request: (timeoutMs: number) => Promise<T>) =>
     withRetries(context, timeoutMs, (ms) => recentTopics.request(topic, () => request(ms)));
   return {

@@ -20,6 +20,7 @@ import {
   timerMsMax,
 } from './arguments.js';
 import { invokeCallback, warn } from './callbacks.js';
+import { Changes } from './changes.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { type Body, Connection, type Reply } from './connection/connection.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
@@ -202,6 +203,7 @@ export class Client {
     this.#context = {
       connection,
       subscriptions,
+      changes: new Changes({ clock, random, retryBackoff }),
       clock,
       random,
       codecs,

@@ -1,6 +1,7 @@
 import { type Backoff, backoffMs, retry } from '@millrace/common/async';
 import type { Clock, Random } from '@millrace/common/clock';
 import type { Crc32c } from '@millrace/protocol/records/crc32c';
+import type { Changes } from './changes.js';
 import type { Codecs } from './compression/codec.js';
 import type { Connection } from './connection/connection.js';
 import type { Subscriptions } from './consumer/subscriptions.js';
@@ -14,6 +15,7 @@ import type { Tracing } from './tracing.js';
 export interface Context {
   readonly connection: Connection;
   readonly subscriptions: Subscriptions;
+  readonly changes: Changes;
   readonly clock: Clock;
   readonly random: Random;
   readonly codecs: Codecs;
@@ -29,7 +31,7 @@ export interface Context {
   readonly closeTimeoutMs: number;
 }
 
-type RetryContext = Pick<Context, 'clock' | 'random' | 'retryBackoff'>;
+export type RetryContext = Pick<Context, 'clock' | 'random' | 'retryBackoff'>;
 
 /** The delay before retrying after `error`. `attempt` counts the earlier consecutive failures. */
 export function retryDelayMs({ retryBackoff, random }: RetryContext, error: MillraceError, attempt: number): number {

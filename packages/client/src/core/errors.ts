@@ -276,6 +276,7 @@ const nodeErrors: ErrorTable = {
   internal: [9, 'never', ServerError],
   overloaded: [10, 'later', LimitExceededError],
   'no-controller': [11, 'later', UnavailableError, checkNodes],
+  'deadline-exceeded': [12, 'later', TimeoutError],
   'unknown-topic': [20, 'refresh', UnknownTopicError, ''],
   'unknown-partition': [21, 'refresh', UnknownTopicError],
   'topic-exists': [22, 'never', InvalidArgumentError],

@@ -50,7 +50,7 @@ interface RetryPolicy {
 }
 
 export const defaultAttemptTimeoutMs = 10_000;
-const retries = { clock: systemClock, random: Math.random, retryBackoff: { initialMs: 50, maxMs: 2_000 } };
+export const retries = { clock: systemClock, random: Math.random, retryBackoff: { initialMs: 50, maxMs: 2_000 } };
 
 /** Sends requests to one of several addresses, with the client's credentials. */
 export class HttpClient {

@@ -33,6 +33,7 @@ export interface AdminRoute extends Signature {
   readonly query?: readonly string[];
   readonly hasBody?: true;
   readonly isRepeatable?: true;
+  readonly needsDeadline?: true;
   readonly timeoutMs?: number;
   readonly undefinedFields?: readonly string[];
   /** The schema of the request, if the operation declares a `Signature`. */

@@ -19,7 +19,18 @@ export const securityHandlers = {
     const { view } = operations.routing;
     const node = mustLogIn ? {} : { isIsolated: isIsolated(view), consoles: consolesFor(view.nodes, transport, host) };
     const outage = operations.node.clientRejection()?.message;
-    return ok({ isSecurityEnabled: access.isEnforced, principal, mustLogIn, expiresAtMs, subject, scope, ...node, outage });
+    const nowMs = operations.clock.wallMs();
+    return ok({
+      isSecurityEnabled: access.isEnforced,
+      principal,
+      nowMs,
+      mustLogIn,
+      expiresAtMs,
+      subject,
+      scope,
+      ...node,
+      outage,
+    });
   },
   issueToken({ lifetimeMs, allowKafka, ...fields }, { operations, caller, access }) {
     const limits = parseTokenLimits(fields);

@@ -39,6 +39,7 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'no-transaction': 'INVALID_TXN_STATE',
   'not-enough-replicas': 'NOT_ENOUGH_REPLICAS',
   'no-controller': 'REQUEST_TIMED_OUT',
+  'deadline-exceeded': 'REQUEST_TIMED_OUT',
   'leader-not-available': 'LEADER_NOT_AVAILABLE',
   'leader-changed': 'NOT_LEADER_OR_FOLLOWER',
   'offset-not-available': 'OFFSET_NOT_AVAILABLE',

@@ -1,5 +1,6 @@
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Access } from '../../authorization/access.js';
+import { deadlineFailure } from '../../requests/deadlines.js';
 import { type AccessRule, accessRules, applicationRequests, type RequestName } from './access-rules.js';
 import { admin } from './admin.js';
 import { metadata, ping, refreshLogin } from './cluster.js';
@@ -59,6 +60,8 @@ export function dispatchRequest(
   message: ClientMessage & { readonly body: RequestName },
   access: Access,
 ): unknown {
+  const lateness = deadlineFailure(context.operations.clock, message.deadlineMs);
+  if (lateness !== undefined) return context.fail(message.requestId, lateness);
   const body = (message as unknown as Readonly<Record<RequestName, unknown>>)[message.body];
   const rule = accessRules[message.body] as AccessRule<unknown>;
   const refusal = applicationRequests.has(message.body) ? undefined : context.operations.administrationRefusal(context.transport);

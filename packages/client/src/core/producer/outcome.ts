@@ -52,6 +52,7 @@ type NotStored =
   | 'no-transaction'
   | 'not-enough-replicas'
   | 'no-controller'
+  | 'deadline-exceeded'
   | 'leader-not-available'
   | 'offset-not-available'
   | 'remote-read-pending'

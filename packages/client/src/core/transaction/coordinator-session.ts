@@ -1,6 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { sendChange } from '../changes.js';
 import type { Body, Reply } from '../connection/connection.js';
 import { type Context, withRetries } from '../context.js';
 import {
@@ -131,7 +132,12 @@ export class CoordinatorSession implements TransactionScope {
       current: this.#identity,
     };
     try {
-      this.#adopt(await this.#call({ initTransactions }, 'initTransactions', timeoutMs));
+      // Without an identity, a late copy of this request would fence the producer itself.
+      const response =
+        this.#identity === undefined
+          ? sendChange(this.#context, { initTransactions }, 'initTransactions', timeoutMs, ({ retriable }) => retriable)
+          : this.#call({ initTransactions }, 'initTransactions', timeoutMs);
+      this.#adopt(await response);
     } catch (thrown) {
       const error = toMillraceError(thrown);
       if (error.code === 'producer-fenced') this.#fenced = error;

@@ -153,6 +153,7 @@ export const backupOperations: is.AdminOperations = {
   },
   listBackups: {
     ...step,
+    mayArriveLate: true,
     route: 'POST /api/v1/backups/list',
     summary: 'List the backups in a bucket',
     body: is.object(bucket),

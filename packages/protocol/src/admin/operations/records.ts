@@ -56,6 +56,7 @@ const ofTopic = { parameters: { topic: is.topicName }, errors: { 404: 'The topic
 export const recordOperations: is.AdminOperations = {
   searchRecords: {
     ...ofTopic,
+    mayArriveLate: true,
     route: 'POST /api/v1/topics/{topic}/search',
     summary: "Search a topic's records, or list them, with the partitions merged by time",
     access: 'per-resource',

@@ -20,6 +20,7 @@ const job = is.object({
 export const scheduleOperations: is.AdminOperations = {
   changeSchedule: {
     ...ofTopic,
+    mayArriveLate: true,
     route: 'POST /api/v1/topics/{topic}/schedule',
     summary: 'Schedule records to be appended to a topic later, or cancel them',
     access: ({ topic = '' }) => [actions.produce(topic)],

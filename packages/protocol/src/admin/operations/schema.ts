@@ -40,6 +40,8 @@ export interface AdminOperation {
   readonly errors?: Readonly<Record<number, string>>;
   /** Whether a client may send the request again if the outcome is unknown. A GET always is repeatable. */
   readonly isRepeatable?: true;
+  /** Whether a late copy of the request undoes nothing. A GET never does. The SDK gives all others a short deadline. */
+  readonly mayArriveLate?: true;
   /** A producer quota counts the request. A consumer quota counts the response, or the scanned bytes if they are more. */
   readonly quota?: 'consumer_byte_rate' | 'producer_byte_rate';
   /** Exempts a small request from `quota`. The body has not been validated. */

@@ -102,6 +102,7 @@ export const securityOperations: is.AdminOperations = {
     response: is.named('Identity', {
       isSecurityEnabled: is.boolean(),
       principal: is.string('User:ANONYMOUS if the credentials are missing or invalid'),
+      nowMs: is.integer("The node's time. A change is not started after the time in its query parameter deadlineMs"),
       mustLogIn: is.boolean('True if other routes would respond with 401 to these credentials'),
       expiresAtMs: is.optional(is.integer()),
       subject: is.optional(is.string()),
@@ -118,6 +119,7 @@ export const securityOperations: is.AdminOperations = {
   },
   issueToken: {
     route: 'POST /api/v1/tokens',
+    mayArriveLate: true,
     summary: "Issue a token for the caller's own principal. It can never do more than that principal",
     access: 'per-resource',
     isForApplications: true,
@@ -158,6 +160,7 @@ export const securityOperations: is.AdminOperations = {
   },
   explainToken: {
     route: 'POST /api/v1/tokens/explanations',
+    mayArriveLate: true,
     summary: 'Say whether a token can log in, what it may do, and why',
     access: () => [actions.describeCluster],
     body: is.object({ token: is.password }),
@@ -208,6 +211,7 @@ export const securityOperations: is.AdminOperations = {
   },
   issueConnectTicket: {
     route: 'POST /api/v1/connect/{group}/tickets',
+    mayArriveLate: true,
     summary: 'Get proof of who sends a request to Connect workers',
     access: ({ group = '' }) => [toManageConnectors(group)],
     isForApplications: true,

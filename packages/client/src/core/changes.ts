@@ -1,0 +1,86 @@
+// Sends requests that would undo later work if they arrived late, such as deleting a topic or setting a user's password.
+//
+// Say a link drops packets while a client deletes a topic. The client repeats that at another node, and creates the topic anew.
+// A minute later TCP delivers the first copy, which would delete the new topic.
+//
+// So the client asks the node for its time, and gives the request a deadline 2 s after that. The node starts no request after its
+// deadline, and passes one on to the controller within 8 s or not at all. An attempt that gets no response is therefore void after
+// 10 s, and the client waits that long before it repeats the request, reports the failure, or sends another change.
+
+import { sleep } from '@millrace/common/async';
+import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import type { Body, Reply } from './connection/connection.js';
+import { type Context, type RetryContext, withRetries } from './context.js';
+import type { MillraceError } from './errors.js';
+
+/** The time that a request has to reach the node. It doubles each time that a slow link makes the request miss it. */
+const firstTransitMs = 2_000;
+/** With default settings, a node waits 5 s for a controller, which drops the node's link after 3 s of silence. */
+const forwardingMs = 8_000;
+
+export interface Change<T> {
+  readNodeTime(timeoutMs: number): Promise<number>;
+  /** `deadlineMs` is in the node's time. */
+  send(deadlineMs: number, timeoutMs: number): Promise<T>;
+  /** `wasSent` is false after a failure to read the time. */
+  isRetriable(error: MillraceError, wasSent: boolean): boolean;
+}
+
+/** An error that is not a node's verdict on the request. A proxy's own error is an `unknown-error`. */
+const isUnanswered = ({ code }: MillraceError) =>
+  ['timed-out', 'connection-lost', 'connection-failed', 'unknown-error'].includes(code);
+
+export class Changes {
+  readonly #context: RetryContext;
+  /** The monotonic time at which all unanswered attempts are void. */
+  #voidAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: RetryContext) {
+    this.#context = context;
+  }
+
+  /** A call ends at its timeout even if an attempt is not void yet. The next change then waits, before its own timeout starts. */
+  async send<T>(timeoutMs: number, { readNodeTime, send, isRetriable }: Change<T>): Promise<T> {
+    const { clock } = this.#context;
+    const sleepUntil = (atMs: number) => atMs > clock.monotonicMs() && sleep(clock, atMs - clock.monotonicMs());
+    await sleepUntil(this.#voidAtMs);
+    const endMs = clock.monotonicMs() + timeoutMs;
+    let transitMs = firstTransitMs;
+    let wasSent = false;
+    const attempt = async (remainingMs: number) => {
+      wasSent = false;
+      const deadlineMs = (await readNodeTime(remainingMs)) + transitMs;
+      const voidAtMs = clock.monotonicMs() + transitMs + forwardingMs;
+      wasSent = true;
+      return send(deadlineMs, Math.max(1, endMs - clock.monotonicMs())).catch(async (error: MillraceError) => {
+        if (error.code === 'deadline-exceeded') transitMs *= 2;
+        if (!isUnanswered(error)) throw error;
+        this.#voidAtMs = Math.max(this.#voidAtMs, voidAtMs);
+        await sleepUntil(Math.min(voidAtMs, endMs));
+        throw error;
+      });
+    };
+    return withRetries(
+      this.#context,
+      timeoutMs,
+      attempt,
+      (error) => error.code === 'deadline-exceeded' || isRetriable(error, wasSent),
+    );
+  }
+}
+
+/** Sends a change on the client's WebSocket. By default it is repeated only if the node has not started it. */
+export function sendChange<Name extends Body>(
+  { changes, connection }: Context,
+  body: Draft<ClientMessage>,
+  responseType: Name,
+  timeoutMs: number,
+  isRepeatable = ({ code }: MillraceError) => code === 'shutting-down',
+): Promise<Reply<Name>> {
+  return changes.send(timeoutMs, {
+    readNodeTime: async (ms) => (await connection.call({ ping: {} }, 'pong', ms)).nowMs,
+    send: (deadlineMs, ms) => connection.request({ deadlineMs, ...body }, responseType, ms),
+    isRetriable: (error, wasSent) => (wasSent ? isRepeatable(error) : error.retriable),
+  });
+}
