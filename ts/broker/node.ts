@@ -507,6 +507,8 @@ export class Node {
     this.#drives.start();
     void this.#history.start();
     this.#controlPlane.start();
+    // The node can be elected as soon as it has registered, while a drive that hangs would keep it from ever becoming ready.
+    if (peer !== undefined) this.#drives.watchForStalls();
     // The last known users may be outdated, so a public password among them stops the node only once it is ready.
     const mayLogIn = config.dev || (await developmentStartError(false, this.#controlPlane.image.security)) === undefined;
     if (mayLogIn) this.#controlPlane.publishLastKnown();
@@ -542,7 +544,6 @@ export class Node {
       ...(peer && { peer: formatAddress(peer) }),
     };
     this.#stallDetector.start();
-    if (peer !== undefined) this.#drives.watchForStalls();
     this.#cleaner.start();
     this.#repair.start();
     this.#services.start();

@@ -443,7 +443,7 @@ export class ControlPlane {
 
   /** See `Registration.resign`. For a node whose disk hangs. */
   resign(): boolean {
-    return this.#registration.resign();
+    return this.#registration.node !== undefined && this.#registration.resign();
   }
 
   /** See `MetadataPublisher.shardOf`. */
