@@ -39,6 +39,11 @@ export function expiryTimeOf(clock: { wallMs(): number; expiryMs?(): number }): 
   return clock.expiryMs?.() ?? clock.wallMs();
 }
 
+/** Whether a majority of the nodes has confirmed this node's time. Until then, the node judges no timestamp by it. */
+export function isTimeConfirmed(clock: { wallMs(): number; expiryMs?(): number }): boolean {
+  return Number.isFinite(expiryTimeOf(clock));
+}
+
 /**
  * Two nodes that each agree with the cluster's time can differ by this much. A timestamp that is further in the future, or a larger
  * step back, shows that a clock was ahead and has been corrected.

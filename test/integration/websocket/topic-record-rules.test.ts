@@ -1,10 +1,11 @@
+import { systemClock } from '@millrace/common/clock';
 import { ok } from '@millrace/common/result';
 import { keyProblem, type ProduceRules, produceRulesOf } from '@millrace/protocol/produce-rules';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/header';
 import { longMax } from '@millrace/protocol/topic-config';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { ExpansionBudget, RecordErrorBudget, validateRecords } from '../../../ts/gateway/operations/topic-record-rules.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { batchAround, encodedRecord } from '../../support/hostile-batches.js';
@@ -15,6 +16,7 @@ import { routedTopic } from './routed-topic.js';
 const compacted = produceRulesOf({ 'cleanup.policy': 'compact,delete' }, {});
 const now = 1_700_000_000_000;
 const recent = produceRulesOf({ 'message.timestamp.before.max.ms': '1000' }, {});
+const clock = { ...systemClock, rawWallMs: () => now, expiryMs: () => now };
 const key = new TextEncoder().encode('key');
 
 function errorOf(
@@ -24,7 +26,7 @@ function errorOf(
   budget = new ExpansionBudget(),
   batchSizeMax = 1 << 20,
 ) {
-  const ports = { clock: { rawWallMs: () => now }, recordWork: work, log: { debug: () => undefined, info: () => undefined } };
+  const ports = { clock, recordWork: work, log: { debug: () => undefined, info: () => undefined } };
   const routed = routedTopic(0);
   return validateRecords(
     batch,
@@ -50,6 +52,15 @@ function seal(batch: Uint8Array): Uint8Array {
   view.setUint32(layout.crc, crc32c(batch.subarray(layout.attributes)));
   return batch;
 }
+
+test('a node whose time is not confirmed accepts any timestamp, and still requires keys', () => {
+  const batch = batchAt(now - 86_400_000, now + 86_400_000);
+  expect(errorOf(batch, recent)?.error).toBe('invalid-timestamp');
+  const expiryMs = vi.spyOn(clock, 'expiryMs').mockReturnValue(Number.NEGATIVE_INFINITY);
+  onTestFinished(() => expiryMs.mockRestore());
+  expect(errorOf(batch, recent)).toBeUndefined();
+  expect(errorOf(batch, compacted)?.error).toBe('invalid-batch');
+});
 
 test('a compacted topic requires a key on every record, and accepts an empty key', () => {
   expect(errorOf(batchOf(key, new Uint8Array(0)), compacted)).toBeUndefined();

@@ -1,3 +1,4 @@
+import { isTimeConfirmed } from '@millrace/common/clock';
 import type { Failure, RecordError } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
@@ -96,8 +97,11 @@ export class RecordErrorBudget {
   }
 }
 
+/** A node whose time is not confirmed may be the one that is wrong, and would then reject every correct record for good. */
+const anyTimestamp = { timestampBeforeMaxMs: Number.POSITIVE_INFINITY, timestampAfterMaxMs: Number.POSITIVE_INFINITY };
+
 interface ValidationPorts {
-  readonly clock: Pick<SystemClock, 'rawWallMs'>;
+  readonly clock: SystemClock;
   readonly recordWork: RecordProcessor;
   readonly log: DebugLog;
 }
@@ -113,7 +117,7 @@ export function validateRecords(
   expansion: ExpansionBudget,
   recordErrors: RecordErrorBudget,
 ): Failure | undefined {
-  const { rules } = topic;
+  const rules = isTimeConfirmed(clock) ? topic.rules : { ...topic.rules, ...anyTimestamp };
   const { schemaIds, compression } = rules;
   const nowMs = clock.rawWallMs();
   // If the header's timestamp is too far ahead, the records are read only to name the invalid ones.
