@@ -115,6 +115,16 @@ test('heartbeats do not revive a table that its node has called stale', async ()
   expect(table.status).toBe('live');
 });
 
+test('a stale table is not live for a moment when a frozen node returns with "stale" and a heartbeat', async () => {
+  const { statuses, pass, beat, send, load } = await setUp();
+  await load({});
+  await pass(4000);
+  const applied = send({ lagMs: 4000 });
+  beat();
+  await applied;
+  expect(statuses).toEqual(['live', 'stale']);
+});
+
 test('a table is stale while it cannot read its messages, although heartbeats arrive', async () => {
   let prepared = Promise.resolve();
   const valueDeserializer = Object.assign((bytes: Uint8Array | null) => text.deserialize(bytes, 't'), {

@@ -52,6 +52,11 @@ export class TableSubscription {
     return this.#unread[0]?.sentMs;
   }
 
+  /** Whether a message that has not been handed over says that the table is not live. */
+  get hasUnreadStale(): boolean {
+    return this.#unread.some(({ message }) => !message.isLive);
+  }
+
   get isStopped(): boolean {
     return this.#stopping.signal.aborted;
   }

@@ -327,6 +327,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     if (!hasRows || this.#cancelHandover !== undefined) return;
     const nowMs = this.#link.context.clock.monotonicMs();
     const isRead = nowMs - (this.#subscription?.unreadSinceMs ?? nowMs) <= unreadMsMax;
+    // A node that was frozen sends "stale" and then a heartbeat, which is handled first, because rows are applied asynchronously.
+    if (this.#status === 'stale' && this.#subscription?.hasUnreadStale) return;
     this.#setStatus(this.#behindSinceMs === undefined && !this.#link.isLate && isRead ? 'live' : 'stale');
   }
 
