@@ -377,8 +377,8 @@ impl BindingFastPath {
 
     /// Sets the fields of the pongs that the fast path sends. Only visitors get `pace_ms`.
     #[napi]
-    pub fn set_node_status(&mut self, is_isolated: bool, has_unreachable_leader: bool, pace_ms: u32) {
-        let status = NodeStatus { is_isolated, has_unreachable_leader, pace_ms };
+    pub fn set_node_status(&mut self, is_isolated: bool, has_unreachable_leader: bool, pace_ms: u32, is_time_unconfirmed: bool) {
+        let status = NodeStatus { is_isolated, has_unreachable_leader, pace_ms, is_time_unconfirmed };
         guarded(|| self.driver.fast_path.borrow_mut().messages.pings.status = status);
     }
 

@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import { sleep } from '@millrace/common/async';
+import { isTimeConfirmed } from '@millrace/common/clock';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import { networkOf } from '@millrace/protocol/security/host';
@@ -124,7 +125,12 @@ export class WebClients {
     const { operations, ports } = this.#context;
     const { isIsolated, hasUnreachableLeader } = operations.leaders.reachability;
     const { binding } = ports.webSockets.fastPath.native;
-    binding.setNodeStatus(isIsolated, hasUnreachableLeader, visitorPaceMs(this.#connectionPorts));
+    binding.setNodeStatus(
+      isIsolated,
+      hasUnreachableLeader,
+      visitorPaceMs(this.#connectionPorts),
+      !isTimeConfirmed(operations.clock),
+    );
   }
 
   /** Closes all WebSocket connections except those of the node's own services. */

@@ -1,3 +1,4 @@
+import { isTimeConfirmed } from '@millrace/common/clock';
 import type { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '@millrace/protocol/proto/generated/messages';
@@ -438,6 +439,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       limits: { paceMs: this.paceMs, ...this.#session.limits },
       identity: this.identity.description,
       nowMs: operations.clock.wallMs(),
+      isTimeUnconfirmed: !isTimeConfirmed(operations.clock),
       ...operations.leaders.reachability,
     };
     this.#send({ requestId, welcome });

@@ -382,7 +382,7 @@ export interface BindingFastPath {
   /** Sets whether the fast path may append. False while a disk is full or has failed. */
   setAcceptsWrites(acceptsWrites: boolean): void
   /** Sets the fields of the pongs that the fast path sends. Only visitors get `pace_ms`. */
-  setNodeStatus(isIsolated: boolean, hasUnreachableLeader: boolean, paceMs: number): void
+  setNodeStatus(isIsolated: boolean, hasUnreachableLeader: boolean, paceMs: number, isTimeUnconfirmed: boolean): void
   /** Keeps this listener's connections off the fast path until they are admitted. Call before the listener's first tick. */
   requireAuthentication(listener: number): void
   /** From now on, every request of either protocol needs grants. Call before the first connection is accepted. */

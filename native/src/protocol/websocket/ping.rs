@@ -10,6 +10,7 @@ pub struct NodeStatus {
     pub is_isolated: bool,
     pub has_unreachable_leader: bool,
     pub pace_ms: u32,
+    pub is_time_unconfirmed: bool,
 }
 
 /// Returns the request id, which is never 0.
@@ -33,7 +34,8 @@ pub fn write_pong(request_id: u32, now_ms: u64, status: NodeStatus, frame: &mut 
         .number(1, now_ms)
         .number(2, status.is_isolated.into())
         .number(3, status.has_unreachable_leader.into())
-        .number(4, status.pace_ms.into());
+        .number(4, status.pace_ms.into())
+        .number(5, status.is_time_unconfirmed.into());
     let message = FieldWriter::new().number(1, request_id.into()).bytes(4, pong.as_slice());
     write_header(message.as_slice().len(), frame);
     frame.extend_from_slice(message.as_slice());

@@ -1,5 +1,6 @@
 // Handlers of the requests about the connection and the cluster's metadata.
 
+import { isTimeConfirmed } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
@@ -13,7 +14,8 @@ import { wireTopic } from './topics.js';
 
 export const ping: MessageHandler<'ping'> = (context, requestId) => {
   const { clock, leaders } = context.operations;
-  context.respond(requestId, { pong: { nowMs: clock.wallMs(), paceMs: context.paceMs, ...leaders.reachability } });
+  const [nowMs, isTimeUnconfirmed] = [clock.wallMs(), !isTimeConfirmed(clock)];
+  context.respond(requestId, { pong: { nowMs, isTimeUnconfirmed, paceMs: context.paceMs, ...leaders.reachability } });
 };
 
 export const refreshLogin: MessageHandler<'refreshLogin'> = async (context, requestId, { token }) => {

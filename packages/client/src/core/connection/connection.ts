@@ -79,6 +79,8 @@ interface Goodbye {
  * knows whether a retry is safe.
  */
 export class Connection {
+  /** Whether the node has last said that no majority has confirmed its time, on which `clusterTimeMs` rests. */
+  isTimeUnconfirmed = false;
   readonly #settings: ConnectionSettings;
   readonly #runtime: ConnectionRuntime;
   readonly #pending = new PendingRequests();
@@ -381,6 +383,7 @@ export class Connection {
     this.#lastMessageMs = this.#openedMs;
     this.#nodeClock = new NodeClock();
     this.localTimeOf(welcome.nowMs);
+    this.isTimeUnconfirmed = welcome.isTimeUnconfirmed;
     this.#dialer.paceMs = welcome.limits?.paceMs ?? 0;
     this.#watch = new NodeWatch(
       {
@@ -416,6 +419,7 @@ export class Connection {
     const requestedMs = this.#now();
     const onPong = (pong: unknown) => {
       this.#nodeClock.noteResponse((pong as Pong).nowMs, requestedMs, this.#now());
+      this.isTimeUnconfirmed = (pong as Pong).isTimeUnconfirmed;
       this.#dialer.paceMs = (pong as Pong).paceMs;
       this.#watch?.onStatus(pong as Pong);
     };

@@ -160,7 +160,7 @@ export class RequestServer {
     const address = this.#returnAddress(request);
     if (address instanceof RecordError) return this.#report(address);
     const { clock, connection } = this.#context;
-    const remainingMs = Math.min(address.deadline - connection.clusterTimeMs, timerMsMax);
+    const remainingMs = Math.min(address.deadline - this.#nowMs, timerMsMax);
     if (remainingMs <= 0) {
       const problem = `the request was skipped, because its deadline passed ${Math.round(-remainingMs)} ms ago`;
       return this.#report(new RecordError('timed-out', request, problem));
@@ -197,7 +197,7 @@ export class RequestServer {
     const address = this.#returnAddress(request);
     const error = new LimitExceededError('overloaded', 'too many requests of this caller are waiting; try again later');
     this.#report(new RecordError(error.code, request, 'the request was refused', { cause: error }));
-    if (address instanceof RecordError || address.deadline <= this.#context.connection.clusterTimeMs) return;
+    if (address instanceof RecordError || address.deadline <= this.#nowMs) return;
     await this.#reply(request, address, null, errorHeaders(error, false), () => false).catch(() => undefined);
   };
 
@@ -261,8 +261,13 @@ export class RequestServer {
     const trace = requestHeaders.flatMap(({ name, value }) => (traceHeaders.includes(name) ? [[name, value] as const] : []));
     const headers = [[headerNames.correlationId, correlationId] as const, ...moreHeaders, ...trace];
     const reply: ProducerRecord = { topic, key, value, headers, ...(partition !== undefined && { partition }) };
-    const remainingMs = deadline - this.#context.connection.clusterTimeMs;
-    return sendWithRetries(this.#context, this.#producer, reply, remainingMs, isWanted);
+    return sendWithRetries(this.#context, this.#producer, reply, deadline - this.#nowMs, isWanted);
+  }
+
+  /** A node's time that no majority has confirmed may be hours ahead. A deadline must then have passed by the local clock too. */
+  get #nowMs(): number {
+    const { clock, connection } = this.#context;
+    return connection.isTimeUnconfirmed ? Math.min(connection.clusterTimeMs, clock.wallMs()) : connection.clusterTimeMs;
   }
 
   /** A lost connection is not logged: the client reconnects, as it does whenever a node restarts. */
