@@ -114,6 +114,8 @@ export class Clients {
   readonly #random: Random;
   /** When each producer sent its last acknowledged record, for each partition. */
   readonly #servedMs = new Map<string, number>();
+  /** The offset of each producer's last acknowledged record in each partition. */
+  readonly #ackedOffsets = new Map<Send, Map<string, number>>();
   /** The values of each partition whose deletion has been requested. */
   readonly #deleted = new Map<string, readonly string[]>();
   readonly #endWaiters: (() => void)[] = [];
@@ -356,13 +358,19 @@ export class Clients {
 
   async #send(client: string, send: Send, target: Partition, sequence: number, size: number): Promise<void> {
     const [partition, value, sentMs] = [nameOf(target), `${client}:${sequence}`, performance.now()];
+    const ackedOffsets = this.#ackedOffsets.get(send) ?? new Map<string, number>();
+    this.#ackedOffsets.set(send, ackedOffsets);
     this.#unacknowledgedCount += 1;
     try {
       const offset = await send(target, value.padEnd(size));
+      ackedOffsets.set(partition, Math.max(offset, ackedOffsets.get(partition) ?? -1));
       if (this.#servedMs.has(`${client} in ${partition}`)) this.#servedMs.set(`${client} in ${partition}`, sentMs);
       this.history.record({ kind: 'ack', client, partition, offset, value, sentMs, ackedMs: performance.now() });
     } catch (error) {
-      this.history.record({ kind: 'fail', client, message: String(error) });
+      const { unknownProducers, controlPlane } = this.#report;
+      if (unknownProducers.explains(error, target, ackedOffsets.get(partition) ?? -1, controlPlane.latestImage))
+        this.#report.note('clients', `${value} is uncertain, because the leader of ${partition} has never seen its producer`);
+      else this.history.record({ kind: 'fail', client, message: String(error) });
     }
     this.#unacknowledgedCount -= 1;
   }

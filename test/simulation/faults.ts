@@ -304,6 +304,12 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
     return () => undefined;
   },
 
+  /** What the victim sends to the clients on open connections waits, while the cluster goes on acknowledging writes. */
+  'late-responses'({ victim, forMs }) {
+    network.holdConnections(victim.host, scheduler.main.host, forMs, forMs);
+    return () => undefined;
+  },
+
   'power-cut': (target) => cutPower(target, [target.victim]),
   outage({ nodes, random, say }) {
     const late = someOf(nodes, random.between(1, (nodes.length - 1) >> 1), random);

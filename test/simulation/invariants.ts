@@ -5,10 +5,13 @@ import { DataThread } from '../../ts/broker/threads/data-thread.js';
 import { ControlPlane } from '../../ts/cluster/control-plane.js';
 import { Consensus, type ConsensusMember } from '../../ts/native/raft.js';
 import type { SafetyChecker } from '../support/control-plane/safety.js';
+import type { Report } from './report.js';
 import { type Process, scheduler } from './runtime/scheduler.js';
+import type { UnknownProducers } from './unknown-producers.js';
 
 interface Watched {
   readonly checker: SafetyChecker;
+  readonly unknownProducers: UnknownProducers;
   readonly nodeId: number;
   /** The node's control plane. The wrapper of `start` sets it, before any other wrapper runs. */
   controlPlane: ControlPlane;
@@ -20,8 +23,8 @@ const runs = new WeakMap<Process, Watched>();
 const currentRun = () => runs.get(scheduler.running) as Watched;
 
 /** Registers a simulated process with the safety checker. It must be called before the process runs its node. */
-export function watch(process: Process, nodeId: number, checker: SafetyChecker): void {
-  runs.set(process, { checker, nodeId } as Watched);
+export function watch(process: Process, nodeId: number, { controlPlane: checker, unknownProducers }: Report): void {
+  runs.set(process, { checker, unknownProducers, nodeId } as Watched);
 }
 
 const [{ start }, { processReady }, { applyRoles }] = [ControlPlane.prototype, Consensus.prototype, DataThread.prototype];
@@ -50,6 +53,9 @@ Consensus.prototype.processReady = function () {
 
 DataThread.prototype.applyRoles = function (update) {
   const run = currentRun();
-  for (const role of update.roles) run.checker.checkRole(run, role);
+  for (const role of update.roles) {
+    run.checker.checkRole(run, role);
+    if (role.leader === run.nodeId) run.unknownProducers.onLeader({ ...role, nodeId: run.nodeId });
+  }
   applyRoles.call(this, update);
 };

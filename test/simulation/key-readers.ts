@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, json, MillraceError, type Table } from '@millrace/client';
 import type { Random } from '../fault/crash/kill/random.mjs';
+import { openCheckedTable, type Write } from './live-tables.js';
 import type { SimulatedNode } from './nodes.js';
 import { oneOf } from './plan.mjs';
 import type { Report } from './report.js';
@@ -10,8 +11,6 @@ import { patienceMs } from './workload.js';
 
 const topic = 'keyed';
 const keys = Array.from({ length: 12 }, (_, index) => `${index % 3}/${index}`);
-/** A table promises 2 s, and its client notices a silent node 2 s later. The lasting table adds its interval. */
-const liveLagMsMax = 4500;
 const options = { valueDeserializer: json.deserialize<number> };
 
 export class KeyReaders {
@@ -20,8 +19,8 @@ export class KeyReaders {
   /** The key of each value that was sent, and each key's highest acknowledged value. */
   readonly #sent: string[] = [];
   readonly #acknowledged = new Map<string, number>();
-  /** When each value was acknowledged. */
-  readonly #acknowledgedMs: number[] = [];
+  /** The acknowledged writes of each key, oldest first. */
+  readonly #writes = new Map(keys.map((key) => [key, [] as Write[]]));
   /** When each client began its last completed round of reads. */
   readonly #servedMs = new Map<string, number>();
   /** When the reader of each single node began its last completed lookup, and its last loaded table. */
@@ -42,20 +41,27 @@ export class KeyReaders {
 
   async produce(client: Client, deliveryTimeoutMs: number, isProducing: () => boolean): Promise<void> {
     const producer = client.producer({ deliveryTimeoutMs, requestTimeoutMs: 4000 });
+    const waiting = new Set<string>();
+    const onFailure = (error: unknown) => this.#report.onViolation('client-error', `the writer of ${topic}: ${error}`);
+    const write = async (key: string) => {
+      const value = this.#sent.push(key) - 1;
+      waiting.add(key);
+      await producer.send({ topic, key, value: String(value) });
+      waiting.delete(key);
+      this.#acknowledged.set(key, value);
+      this.#writes.get(key)?.push({ value, ackedMs: performance.now() });
+      this.#lastAcknowledgedKey = key;
+    };
+    // A write that waits does not hold up the other keys, so that a table has something to miss while one partition is unavailable.
     for (; isProducing(); await sleep(200)) {
       const key = oneOf(this.#random, keys);
-      const value = this.#sent.push(key) - 1;
-      await producer.send({ topic, key, value: String(value) });
-      this.#acknowledged.set(key, value);
-      this.#acknowledgedMs[value] = performance.now();
-      this.#lastAcknowledgedKey = key;
+      if (!waiting.has(key)) write(key).catch(onFailure);
     }
   }
 
   /** In each round it looks up a key, loads a new table, and lets a lasting table catch up. */
   async read(name: string, client: Client): Promise<never> {
-    const lasting = client.table(topic, { ...options, intervalMs: 300 });
-    this.#checkWhileLive(name, lasting);
+    const lasting = this.#openLastingTable(name, client, 300);
     for (this.#servedMs.set(name, -1); ; await sleep(1500)) {
       const [startedMs, floor, key] = [performance.now(), new Map(this.#acknowledged), oneOf(this.#random, keys)];
       const check = (reader: string, each: string, value: number | null | undefined) =>
@@ -89,7 +95,7 @@ export class KeyReaders {
       requestTimeoutMs: timeoutMs,
       directConnections: false,
     });
-    this.#checkWhileLive(name, client.table(topic, options));
+    this.#openLastingTable(name, client, 0);
     const readers = {
       lookup: async (key: string) => (await client.get(topic, key, options))?.value,
       async table(key: string) {
@@ -112,15 +118,9 @@ export class KeyReaders {
     }
   }
 
-  #checkWhileLive(name: string, table: Table<string, number>): void {
-    let checkedCount = 0;
-    setInterval(() => {
-      const dueMs = performance.now() - liveLagMsMax;
-      for (; table.status === 'live' && (this.#acknowledgedMs[checkedCount] ?? dueMs) < dueMs; checkedCount++) {
-        const key = this.#sent[checkedCount] as string;
-        this.#check(`${name}: a live table`, key, table.get(key), checkedCount);
-      }
-    }, 250);
+  #openLastingTable(name: string, client: Client, intervalMs: number): Table<string, number> {
+    const open = () => client.table(topic, { ...options, intervalMs });
+    return openCheckedTable(open, { name, intervalMs, writes: this.#writes, report: this.#report });
   }
 
   /** `floor` is the key's highest value that was acknowledged before the read began. */

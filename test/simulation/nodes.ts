@@ -157,7 +157,7 @@ export class SimulatedNode {
     const process = new Process(`node ${this.id}`, this.host, this.#newSeed());
     [this.process, this.#isTerminating, this.hasRefusedDrive] = [process, false, false];
     if (this.#holds.pause > 0) process.pause();
-    watch(process, this.id, this.#report.controlPlane);
+    watch(process, this.id, this.#report);
     process.onOutput = (line) => this.#onLog(line);
     process.onExit = (code) => this.#onExit(process, code);
     const onReady = () => {
@@ -268,6 +268,8 @@ export class SimulatedNode {
     const isRepeated = metadataChange.test(msg) && this.#report.hasJustNoted(this.#lastLine);
     if (!everyStart.test(msg) && !isRepeated) this.#report.note(`node ${this.id}`, this.#lastLine);
     if (msg.startsWith('starting without a drive')) this.hasRefusedDrive = true;
+    if (msg.startsWith("discarding a replica's log"))
+      this.#report.unknownProducers.onNewLog({ ...fields, nodeId: this.id }, fields.newEnd);
     if (msg === 'controller elected' && fields.controllerId === this.id) this.controllerSinceMs = scheduler.nowMs;
     if (brokenProtocol.test(line)) this.#report.onViolation('protocol-error', `node ${this.id}: ${line}`);
     if (containedBug.test(line)) this.#report.onViolation('node-exception', `node ${this.id} survived an exception: ${line}`);

@@ -58,7 +58,7 @@ const kindsWithoutDamage = ['hang', 'slow', 'full', 'full-all', 'io-errors', 'ou
  */
 const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', ...damageKinds];
 
-/** @typedef {typeof mixedKinds[number] | typeof damageKinds[number] | 'late-bytes' | 'start-ahead'} FaultKind */
+/** @typedef {typeof mixedKinds[number] | typeof damageKinds[number] | 'late-bytes' | 'late-responses' | 'start-ahead'} FaultKind */
 
 /**
  * @typedef {object} Fault
@@ -121,7 +121,17 @@ export function planOf(seed) {
   const workloads = [...plan.load.workloads];
   if (hasJobs) workloads.push('schedule');
   if (random.chance(hasLateBytes ? 0.5 : 0.15)) workloads.push('changes');
-  return { ...plan, episodes, load: { ...plan.load, workloads } };
+  return { ...plan, episodes: withLateResponses(episodes, seed, nodesCount), load: { ...plan.load, workloads } };
+}
+
+/** In three of ten seeds. @param {readonly Episode[]} episodes @param {number} seed @param {number} nodesCount */
+function withLateResponses(episodes, seed, nodesCount) {
+  const random = new Random(Math.imul(seed, 0x27d4eb2f));
+  if (!random.chance(0.3)) return episodes;
+  return episodes.map((episode) => {
+    const fault = { ...planFault(random, 'late-responses', nodesCount), forMs: random.between(1000, 6000) };
+    return episode.linkFaults === undefined ? { ...episode, faults: [...episode.faults, fault] } : episode;
+  });
 }
 
 /** @param {number} seed @returns {Plan} */

@@ -4,6 +4,7 @@ import { SafetyChecker } from '../support/control-plane/safety.js';
 import { rareBranches } from './branches.mjs';
 import { kernel } from './runtime/kernel.js';
 import { scheduler } from './runtime/scheduler.js';
+import { UnknownProducers } from './unknown-producers.js';
 
 export interface Violation {
   readonly kind: string;
@@ -17,6 +18,7 @@ export class Report {
   readonly violations: Violation[] = [];
   readonly branches: Record<string, number> = {};
   readonly controlPlane = new SafetyChecker((kind, description) => this.onViolation(kind, description));
+  readonly unknownProducers = new UnknownProducers();
   /** When the run last started or ended a fault, or passed a check. */
   progressMs = 0;
   readonly #notedMs = new Map<string, number>();

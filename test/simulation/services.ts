@@ -1,11 +1,15 @@
 // Queue workers, and servers with a caller.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Client, MillraceError, NoServerError, TimeoutError, text } from '@millrace/client';
+import { type Client, MillraceError, NoServerError, RecordError, TimeoutError, text } from '@millrace/client';
 import { Progress, patienceMs, type Workload, type WorkloadContext } from './workload.js';
 
 const partitions = [0, 1];
 const valueDeserializer = text.deserialize;
+/** The timeout of a request. */
+const timeoutMs = 5000;
+/** A client's estimate of the cluster's time is off by the delay of its link, and a node's by that of the links to its peers. */
+const clockErrorMsMax = 1000;
 
 /** Two workers share a queue. Every acknowledged job must be handled at least once, and no job that was never sent. */
 export async function startQueue({ clients, random, report, isProducing, watch }: WorkloadContext): Promise<Workload> {
@@ -44,6 +48,7 @@ export async function startQueue({ clients, random, report, isProducing, watch }
 
 /**
  * Two servers restart in turn, so one always runs. A request may time out, but gets neither a wrong reply nor `NoServerError`.
+ * No server skips it before its deadline.
  */
 export async function startRequests({
   clients,
@@ -57,7 +62,15 @@ export async function startRequests({
   const topics = [topic, `${topic}.replies`];
   const caller = await connect({ clientId: 'caller', directConnections: random.chance(0.5) });
   for (const name of topics) await caller.admin.createTopic(name, { partitions: name === topic ? partitions.length : 1 });
-  const onError = (error: unknown) => report.note('clients', `server: ${error}`);
+  const onError = (error: unknown) => {
+    report.note('clients', `server: ${error}`);
+    if (!(error instanceof RecordError) || !error.message.includes('its deadline passed')) return;
+    // The value of a request is its partition and the time of the call.
+    const value = Buffer.from(error.value ?? []).toString();
+    const remainingMs = Number(value.split(' ').at(-1)) + timeoutMs - performance.now();
+    if (remainingMs > clockErrorMsMax)
+      report.onViolation('skipped-request', `the request "${value}" had ${Math.round(remainingMs)} ms left, but: ${error}`);
+  };
   const serve = async (client: Client) => {
     const server = client.serve({ topic, group: 'servers', valueDeserializer, onError }, async ({ value }) => {
       await sleep(random.pick([1, 20, 500]));
@@ -81,7 +94,7 @@ export async function startRequests({
       const startedMs = performance.now();
       const value = `${partition} at ${startedMs}`;
       try {
-        const reply = await caller.request({ topic, partition, value }, { timeoutMs: 5000, valueDeserializer });
+        const reply = await caller.request({ topic, partition, value }, { timeoutMs, valueDeserializer });
         if (reply.value !== `reply to ${value}`) report.onViolation('wrong-reply', `the request "${value}" got "${reply.value}"`);
         progress.complete(name, startedMs);
       } catch (error) {

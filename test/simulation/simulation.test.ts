@@ -46,3 +46,34 @@ test('late requests undo no later job or change, and jobs go on after a start wi
   expect(violations).toEqual([]);
   expect(counts).toMatchObject({ 'cancelled jobs': expect.toSatisfy((count) => count > 0) });
 });
+
+test('a live table is never behind, a node that starts on a hung drive hands over, and no request is skipped early', async () => {
+  const base = planOf(2062);
+  const fault = (kind: FaultKind, victim: number, atMs: number, forMs: number, choice = 1) => ({
+    kind,
+    victim,
+    atMs,
+    forMs,
+    choice,
+  });
+  const elections = [4000, 5000, 6000].map((atMs) => fault('elect', 1, atMs, 1, 47_514));
+  const { violations } = await simulator.run({
+    ...base,
+    // With four nodes, writes go on while a node without a replica is cut off.
+    nodes: Array.from({ length: 4 }, () => ({ shardsCount: 1, drivesCount: 1 })),
+    load: {
+      ...base.load,
+      pauseMs: 1000,
+      largeShare: 0,
+      transactorsCount: 0,
+      hasSingleNodeReaders: true,
+      workloads: ['requests'],
+    },
+    episodes: [
+      { faults: [fault('isolate-peers', 3, 500, 5000), fault('pause', 3, 1900, 3000)], startsHealthy: true },
+      { faults: [fault('restart', 1, 100, 1500), ...elections], lasting: fault('hang', 1, 1000, 1), startsHealthy: true },
+      { faults: [fault('start-ahead', 1, 100, 1000)], startsHealthy: true },
+    ],
+  });
+  expect(violations).toEqual([]);
+});

@@ -186,6 +186,11 @@ class Network {
     return maxMs * (0.25 + 0.75 * this.process.random.next());
   }
 
+  /** The longest time that a packet can take at present, on a link that delivers it. */
+  get longestDelayMs(): number {
+    return [...this.faults].reduce((sum, { effect }) => sum + (typeof effect === 'number' ? effect : 0), this.settings.latencyMs);
+  }
+
   fateOf(from: Host, to: Host, size: number, dialler: Host): 'drop' | 'reject' | undefined {
     if (!from.hasPower || !to.hasPower) return 'drop';
     if (from === to) return undefined;
