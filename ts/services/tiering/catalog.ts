@@ -38,8 +38,6 @@ export interface StoredSegment {
 
 export interface DiscardedSegment {
   readonly kind: 'discarded';
-  /** The wall-clock time from which its objects are deleted. */
-  readonly dueMs: number;
 }
 
 export type Entry = Head | { readonly kind: 'uploading' | 'detached' } | StoredSegment | DiscardedSegment;

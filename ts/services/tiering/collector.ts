@@ -1,12 +1,11 @@
-import { expiryTimeOf } from '@millrace/common/clock';
 import type { DiscardedSegment } from './catalog.js';
 import { Holds } from './holds.js';
 import { type TierPorts, writeAll } from './ports.js';
 import { folderOf } from './segment-index.js';
 
 /**
- * How long a discarded segment stays in the catalog. A request that a killed or deposed leader has sent can still create an
- * object after the first sweep. S3 rejects a signature after 15 minutes, and our client ends a request after 10.
+ * How long a discarded segment stays in the catalog after its first sweep. A request that a killed or deposed leader has sent can
+ * still create an object. S3 rejects a signature after 15 minutes, and our client ends a request after 10.
  */
 const watchMs = 30 * 60_000;
 const sweepIntervalMsMin = 1000;
@@ -20,8 +19,11 @@ type Discarded = readonly [key: string, segment: DiscardedSegment];
  */
 export class Collector {
   readonly #ports: TierPorts;
-  /** When the last successful sweep began. A segment that is discarded again has a new entry, and so starts over. */
-  readonly #sweptMs = new WeakMap<DiscardedSegment, number>();
+  /**
+   * When this node's first and last successful sweeps began, in monotonic time, which a wrong clock cannot move. A segment that is
+   * discarded again has a new entry, and so starts over.
+   */
+  readonly #sweeps = new WeakMap<DiscardedSegment, { readonly firstMs: number; readonly lastMs: number }>();
   readonly #holds = new Holds();
   #isRunning = false;
 
@@ -40,7 +42,7 @@ export class Collector {
     await writeAll(
       topic,
       () => [...catalog.discarded],
-      ([key, segment]) => ((this.#sweptMs.get(segment) ?? 0) >= segment.dueMs + watchMs ? [[key, null]] : []),
+      ([key, segment]) => (this.#watchedMs(segment) >= watchMs ? [[key, null]] : []),
     ).catch((error) => report('update its metadata', error));
     this.#isRunning = false;
   }
@@ -58,11 +60,15 @@ export class Collector {
     return free;
   }
 
-  /** The interval between sweeps grows with the time since the segment was discarded. */
+  /** The interval between sweeps doubles. */
   #isDue(segment: DiscardedSegment): boolean {
-    const sweptMs = this.#sweptMs.get(segment);
-    const nextMs = sweptMs === undefined ? segment.dueMs : sweptMs + Math.max(sweepIntervalMsMin, sweptMs - segment.dueMs);
-    return expiryTimeOf(this.#ports.clock) >= nextMs;
+    const { lastMs = Number.NEGATIVE_INFINITY } = this.#sweeps.get(segment) ?? {};
+    return this.#ports.clock.monotonicMs() >= lastMs + Math.max(sweepIntervalMsMin, this.#watchedMs(segment));
+  }
+
+  #watchedMs(segment: DiscardedSegment): number {
+    const { firstMs = 0, lastMs = 0 } = this.#sweeps.get(segment) ?? {};
+    return lastMs - firstMs;
   }
 
   /** Stops at the first failure, so that an outage costs few requests. */
@@ -75,9 +81,9 @@ export class Collector {
   }
 
   async #sweep([key, segment]: Discarded): Promise<void> {
-    const startedMs = this.#ports.clock.wallMs();
+    const startedMs = this.#ports.clock.monotonicMs();
     const bucket = this.#ports.bucket();
     for await (const object of bucket.list(folderOf(key))) await bucket.delete(object.key);
-    this.#sweptMs.set(segment, startedMs);
+    this.#sweeps.set(segment, { firstMs: this.#sweeps.get(segment)?.firstMs ?? startedMs, lastMs: startedMs });
   }
 }

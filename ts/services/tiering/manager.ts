@@ -54,11 +54,11 @@ export class TierManager {
 
   /** See `RemoteLogs.deleteBefore`. */
   async deleteBefore(local: LocalLog, offset: number): Promise<Result<RemoteStatus, Failure>> {
-    const { catalog, topic, clock, report } = this.#ports;
+    const { catalog, topic, report } = this.#ports;
     try {
       await topic.sync();
       await this.#takeOver([local]);
-      await write(topic, () => advanceStart(catalog.logOf(local), local, offset, clock.wallMs()));
+      await write(topic, () => advanceStart(catalog.logOf(local), local, offset));
     } catch (error) {
       report('update its metadata', error);
       return failed({ error: 'timed-out', message: `could not record the new log start: ${(error as Error).message}` });
@@ -68,7 +68,7 @@ export class TierManager {
   }
 
   async #takeOver(locals: readonly LocalLog[]): Promise<void> {
-    const { catalog, topic, clock, onRecordsLost } = this.#ports;
+    const { catalog, topic, onRecordsLost } = this.#ports;
     if (locals.some((local) => ownHead(catalog.logOf(local), local) === undefined)) await topic.sync();
     for (const local of locals) {
       const { head } = catalog.logOf(local);
@@ -80,16 +80,15 @@ export class TierManager {
     await writeAll(
       topic,
       () => locals,
-      (local) => takeOver(catalog.logOf(local), local, clock.wallMs()),
+      (local) => takeOver(catalog.logOf(local), local),
     );
   }
 
   #applyRetention(locals: readonly LocalLog[]): Promise<void> {
-    const { catalog, topic, clock } = this.#ports;
-    const nowMs = clock.wallMs();
+    const { catalog, topic } = this.#ports;
     const expire = (local: LocalLog) => {
       const remote = catalog.logOf(local);
-      return advanceStart(remote, local, retentionStart(remote, local), nowMs);
+      return advanceStart(remote, local, retentionStart(remote, local));
     };
     return writeAll(topic, () => locals, expire);
   }
@@ -115,9 +114,9 @@ export class TierManager {
   }
 
   #removeDeletedTopics(): Promise<void> {
-    const { catalog, topic, clock, isDeleted } = this.#ports;
+    const { catalog, topic, isDeleted } = this.#ports;
     const deleted = () => catalog.logs().filter(({ key }) => isDeleted(key.slice(0, key.indexOf('/')) as TopicId));
-    return writeAll(topic, deleted, (remote) => removeLog(remote, clock.wallMs()));
+    return writeAll(topic, deleted, (remote) => removeLog(remote));
   }
 
   #updateMetrics(locals: readonly LocalLog[]): void {

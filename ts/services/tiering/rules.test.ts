@@ -57,21 +57,21 @@ test('a leader deletes nothing locally before it has taken over, and a deposed o
   const { remote, repeat } = catalogOf(2);
   const [deposed, next] = [localOf(0, 50), localOf(0, 50, { leaderEpoch: 2 })];
   expect(trimOffset(remote, next)).toBe(0);
-  repeat((log) => takeOver(log, next, 0));
+  repeat((log) => takeOver(log, next));
   expect([trimOffset(remote, next), trimOffset(remote, deposed)]).toEqual([20, 0]);
-  expect([...takeOver(remote, deposed, 0), ...advanceStart(remote, deposed, 10, 0)]).toEqual([]);
+  expect([...takeOver(remote, deposed), ...advanceStart(remote, deposed, 10)]).toEqual([]);
 });
 
 test('an unclean election cuts hundreds of segments in several writes, and their objects stay', () => {
   const { catalog, remote, repeat } = catalogOf(500);
-  repeat((log) => takeOver(log, localOf(10, 25, { leaderEpoch: 2 }), 0));
+  repeat((log) => takeOver(log, localOf(10, 25, { leaderEpoch: 2 })));
   expect(remote).toMatchObject({ head: { leaderEpoch: 2, start: 0, end: 25 }, size: 250 });
   expect([remote.detached.size, catalog.discarded.size]).toEqual([497, 0]);
 });
 
 test('an upload is kept if the catalog is so outdated that its records have left the disk', () => {
   const remote = { ...catalogOf(2).remote, uploads: new Set(['upload']) };
-  const fateWith = (localStart: number) => takeOver(remote, localOf(localStart, 50, { leaderEpoch: 2 }), 0)[0]?.[1]?.kind;
+  const fateWith = (localStart: number) => takeOver(remote, localOf(localStart, 50, { leaderEpoch: 2 }))[0]?.[1]?.kind;
   expect([20, 30].map(fateWith)).toEqual(['discarded', 'detached']);
 });
 
@@ -80,14 +80,14 @@ test("a second unclean election drops the other branch's records, and keeps the 
     { leaderEpoch: 1, start: 0 },
     { leaderEpoch: 2, start: 20 },
   ]);
-  repeat((log) => takeOver(log, localOf(40, 70, { leaderEpoch: 3 }), 0));
+  repeat((log) => takeOver(log, localOf(40, 70, { leaderEpoch: 3 })));
   expect(remote).toMatchObject({ head: { start: 0, end: 40 }, segments: [{ end: 10 }, { end: 20 }] });
 });
 
 test('the log start advances in one write, and hundreds of segments are discarded in several', () => {
   const { remote, repeat } = catalogOf(500);
   const local = localOf(4990, 5000);
-  expect(advanceStart(remote, local, 4985, 0).at(-1)?.[1]).toMatchObject({ start: 4985 });
-  repeat((log) => advanceStart(log, local, 4985, 0));
+  expect(advanceStart(remote, local, 4985).at(-1)?.[1]).toMatchObject({ start: 4985 });
+  repeat((log) => advanceStart(log, local, 4985));
   expect(remote.segments.map(({ base }) => base)).toEqual([4980, 4990]);
 });

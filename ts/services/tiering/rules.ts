@@ -15,7 +15,7 @@ export function ownHead({ head }: RemoteLog, { leaderEpoch }: Leadership): Head 
 }
 
 /** Fences earlier leaders, and makes the remote log end where the local one can continue it. */
-export function takeOver(remote: RemoteLog, local: LocalLog, nowMs: number): readonly Change[] {
+export function takeOver(remote: RemoteLog, local: LocalLog): readonly Change[] {
   const { key, head, segments, uploads } = remote;
   const { leaderEpoch } = local;
   const blank: Head = { kind: 'head', leaderEpoch, start: local.start, end: local.start, epochs: [] };
@@ -26,7 +26,7 @@ export function takeOver(remote: RemoteLog, local: LocalLog, nowMs: number): rea
   const diverged = common < head.start ? segments : segments.filter(({ base }) => base >= common);
   const dropped = diverged.slice(-discardsMax);
   // If the catalog has lost its latest entries, an upload that it lists may be finished, and gone from the disks.
-  const changes = [...(head.end < local.start ? detach(uploads) : discard(uploads, nowMs)), ...detach(keysOf(dropped))];
+  const changes = [...(head.end < local.start ? detach(uploads) : discard(uploads)), ...detach(keysOf(dropped))];
   if (dropped.length < diverged.length) return [...changes, [key, cutAt(head, dropped[0]?.base ?? common)]];
   if (common < head.start) return [...changes, [key, blank]];
   const last = segments.at(-1 - dropped.length);
@@ -59,13 +59,13 @@ function shortened({ key, ...segment }: Segment, end: number): Change {
 }
 
 /** Advances the log start, for retention or DeleteRecords. `to` is at most the high watermark. */
-export function advanceStart(remote: RemoteLog, local: LocalLog, to: number, nowMs: number): readonly Change[] {
+export function advanceStart(remote: RemoteLog, local: LocalLog, to: number): readonly Change[] {
   const head = ownHead(remote, local);
   if (head === undefined) return [];
   const start = Math.max(head.start, to);
   const expired = remote.segments.slice(0, discardsMax).filter(({ end }) => end <= start);
-  const changes = discard(keysOf(expired), nowMs);
-  if (start > head.end) changes.push(...discard(remote.uploads, nowMs));
+  const changes = discard(keysOf(expired));
+  if (start > head.end) changes.push(...discard(remote.uploads));
   if (start > head.start) changes.push([remote.key, { ...extendedTo(head, local, Math.max(head.end, start)), start }]);
   return changes;
 }
@@ -110,9 +110,9 @@ export function nextUpload(remote: RemoteLog, local: LocalLog, randomId: string)
 }
 
 /** Records an upload before its first object exists. Any other upload of the partition was interrupted by a restart. */
-export function beginUpload(remote: RemoteLog, local: LocalLog, upload: Upload, nowMs: number): readonly Change[] {
+export function beginUpload(remote: RemoteLog, local: LocalLog, upload: Upload): readonly Change[] {
   if (ownHead(remote, local)?.end !== upload.from) return [];
-  return [...discard(remote.uploads, nowMs), [upload.key, { kind: 'uploading' }]];
+  return [...discard(remote.uploads), [upload.key, { kind: 'uploading' }]];
 }
 
 /** Whatever changes the leader or the end of the remote log discards its uploads, so one that is still listed continues it. */
@@ -125,14 +125,14 @@ export function finishUpload(remote: RemoteLog, local: LocalLog, key: string, se
 }
 
 /** A deposed leader may do this too, since it may have written objects after its successor deleted the earlier ones. */
-export function abandonUpload(remote: RemoteLog, key: string, nowMs: number): readonly Change[] {
-  return remote.detached.has(key) || remote.segments.some((segment) => segment.key === key) ? [] : discard([key], nowMs);
+export function abandonUpload(remote: RemoteLog, key: string): readonly Change[] {
+  return remote.detached.has(key) || remote.segments.some((segment) => segment.key === key) ? [] : discard([key]);
 }
 
 /** Discards the remote log of a deleted topic. */
-export function removeLog({ key, segments, uploads, detached }: RemoteLog, nowMs: number): readonly Change[] {
+export function removeLog({ key, segments, uploads, detached }: RemoteLog): readonly Change[] {
   const keys = [...uploads, ...detached, ...keysOf(segments)];
-  const changes = discard(keys.slice(0, discardsMax), nowMs);
+  const changes = discard(keys.slice(0, discardsMax));
   return keys.length > discardsMax ? changes : [...changes, [key, null]];
 }
 
@@ -159,8 +159,8 @@ function sizeBelow({ base, end, size }: StoredSegment, offset: number): number {
   return offset >= end ? size : Math.round((size * Math.max(0, offset - base)) / (end - base));
 }
 
-function discard(keys: Iterable<string>, dueMs: number): Change[] {
-  return [...keys].map((key) => [key, { kind: 'discarded', dueMs }]);
+function discard(keys: Iterable<string>): Change[] {
+  return [...keys].map((key) => [key, { kind: 'discarded' }]);
 }
 
 function detach(keys: Iterable<string>): Change[] {

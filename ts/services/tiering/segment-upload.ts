@@ -35,10 +35,10 @@ export class SegmentUpload {
 
   /** Returns whether the segment has become part of the remote log. */
   async run(): Promise<boolean> {
-    const { topic, clock } = this.#ports;
+    const { topic } = this.#ports;
     const { local } = this.#log;
     const { key } = this.#upload;
-    if (!(await write(topic, () => beginUpload(this.#remote, local, this.#upload, clock.wallMs())))) return false;
+    if (!(await write(topic, () => beginUpload(this.#remote, local, this.#upload)))) return false;
     let isStored = false;
     try {
       const segment = await this.#copy();
@@ -47,7 +47,7 @@ export class SegmentUpload {
     } finally {
       this.#isCancelled = true;
       await Promise.all(this.#puts);
-      if (!isStored) await write(topic, () => abandonUpload(this.#remote, key, clock.wallMs()));
+      if (!isStored) await write(topic, () => abandonUpload(this.#remote, key));
     }
   }
 

@@ -130,3 +130,18 @@ test('through elections, deposed leaders, restarts and lost requests, no record 
   });
   await fc.assert(property, { numRuns: 60 });
 });
+
+test('segments that were discarded while the clock was a year ahead are deleted after it has been corrected', async () => {
+  const simulation = new Simulation([]);
+  const { world, leader } = simulation;
+  simulation.append();
+  await simulation.settle();
+  expect(world.objects.size).toBeGreaterThan(0);
+  const correctMs = Date.now();
+  vi.setSystemTime(correctMs + 365 * 86_400_000);
+  void leader.service.manager.deleteBefore(leader.replica.log, leader.replica.log.end);
+  await vi.advanceTimersByTimeAsync(100);
+  vi.setSystemTime(correctMs);
+  await simulation.settle();
+  expect([world.objects.size, leader.service.catalog.discarded.size]).toEqual([0, 0]);
+});
