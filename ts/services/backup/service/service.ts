@@ -24,7 +24,7 @@ import { repeatEvery } from '../job.js';
 import { NodeEngine, type ShareService } from './engine.js';
 import { type JobControl, type JobResults, Jobs, nodeOfJob, unknownJob } from './jobs.js';
 import { failureReasons } from './metrics.js';
-import { afterRun, type ScheduleState, type StoredValue } from './state.js';
+import { afterRun, isDue, type ScheduleState, type StoredValue } from './state.js';
 
 const tickMs = 250;
 const progressIntervalMs = 2000;
@@ -183,7 +183,7 @@ class Backups implements BackupService, ShareService {
 
   #findDue(): ScheduleState | undefined {
     const scheduled = this.#scheduled;
-    return this.#state.isLeader && scheduled !== undefined && scheduled.dueMs <= this.#context.clock.wallMs()
+    return this.#state.isLeader && scheduled !== undefined && isDue(scheduled, this.#context.clock.wallMs())
       ? scheduled
       : undefined;
   }

@@ -1,5 +1,6 @@
 // The content of __backups. The keys `schedule`, `runs` and `restore/ID` each hold one field of `StoredValue`.
 
+import { clockSkewMsMax } from '@millrace/common/clock';
 import type { BackupRun, BackupSchedule, RestoreState, RunningBackup } from '@millrace/protocol/admin/backup';
 
 export interface ScheduleState {
@@ -20,6 +21,11 @@ export interface StoredValue {
 }
 
 const retryDelayMsMax = 60_000;
+
+/** No run is ever due more than one interval ahead. A later time was set by a clock that has been corrected since. */
+export function isDue({ schedule, dueMs }: ScheduleState, nowMs: number): boolean {
+  return dueMs <= nowMs || dueMs > nowMs + schedule.intervalMs + clockSkewMsMax;
+}
 
 /** `started` is the state in which the run began. If the operator has changed `dueMs` since, another run is due. */
 export function afterRun(current: ScheduleState, started: ScheduleState, run: Omit<BackupRun, 'url'>): ScheduleState {
