@@ -3,6 +3,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { connectBuckets } from '../../../ts/services/backup/bucket/connection.js';
 import { Keyring } from '../../../ts/services/backup/bucket/encryption.js';
 import { placeHold, releaseHold } from '../../../ts/services/backup/bucket/holds.js';
+import { newRunId } from '../../../ts/services/backup/bucket/layout.js';
+import { pruneBackups } from '../../../ts/services/backup/bucket/prune.js';
 import { jobOn } from '../../support/backup/engine.js';
 import { MemoryStore } from '../../support/backup/memory-store.js';
 import { keysOf } from '../../support/s3/server.js';
@@ -32,6 +34,20 @@ test("pruning a copy with the same name on another server keeps the original's h
   expect(await keysOf(tier)).toEqual(['holds/x']);
   await releaseHold(original, 'x');
   expect(await keysOf(tier)).toEqual([]);
+});
+
+test('a hold that is stored after its release is pruned after the next backup, and those of other locations stay', async () => {
+  const [late = '', foreign = '', next = ''] = [1, 2, 3].map((second) => newRunId(1000 * second, undefined));
+  const tier = new MemoryStore();
+  const job = jobWith(tier);
+  await placeHold(jobWith(tier, Object.assign(new MemoryStore(), { urlOf: () => 's3://other/' })), foreign, location, {});
+  await placeHold(job, late, location, {});
+  const hold = await tier.get(`holds/${late}`);
+  await releaseHold(job, late);
+  await tier.put(`holds/${late}`, hold);
+  await placeHold(job, next, location, {});
+  await pruneBackups(job, {});
+  expect([await keysOf(tier), await keysOf(job.store), job.notices]).toEqual([[`holds/${foreign}`], [], []]);
 });
 
 test('a damaged hold is released', async () => {

@@ -1,5 +1,5 @@
 // Places and releases the hold that keeps a backup's segments in tiered storage (../../tiering/holds.ts).
-// The object `tiers/ID` exists for at least as long as the hold, and tells pruning which bucket has it.
+// The object `tiers/ID` is written before the hold and deleted after it. It tells pruning which bucket has it.
 // With a key, that object is sealed, so that write access to the backups' bucket is not enough to forge it.
 
 import { isMissingObject, S3Error } from '@millrace/common/s3/errors';
@@ -7,13 +7,26 @@ import type { S3Address } from '@millrace/common/s3/settings';
 import { encodeHold, type Hold, holdKeyOf, readHold } from '../../tiering/holds.js';
 import type { Job } from '../job.js';
 import { Keyring, keyIdOf } from './encryption.js';
-import { keys } from './layout.js';
+import { keys, listFolders } from './layout.js';
 
 export async function placeHold(job: Job, id: string, tier: S3Address, ranges: Hold['ranges']): Promise<void> {
   const { store, signal, keyring } = job;
   const bytes = Buffer.from(JSON.stringify(tier));
-  await store.put(keys.tier(id), keyring?.seal(keys.tier(id), [bytes]) ?? bytes, { signal });
+  for (const key of [...(await findForgottenHolds(job, tier)), id].map(keys.tier))
+    await store.put(key, keyring?.seal(key, [bytes]) ?? bytes, { signal });
   await job.openTier(tier).put(holdKeyOf(id), encodeHold({ backupUrl: locationOf(job, tier), ranges }), { signal });
+}
+
+/**
+ * Say a run is cancelled while a slow bucket is storing its hold. The run finds no hold to release and deletes `tiers/ID`, and then
+ * the hold appears. This returns the IDs of such holds, so that they get a new `tiers/ID` and pruning releases them.
+ */
+async function findForgottenHolds(job: Job, tier: S3Address): Promise<string[]> {
+  const known = new Set((await listFolders(job, 'tiers')).map(({ id }) => id));
+  const forgotten: string[] = [];
+  for (const { id } of await listFolders({ ...job, store: job.openTier(tier) }, 'holds'))
+    if (!known.has(id) && (await readIntactHold(job, id, tier))?.backupUrl === locationOf(job, tier)) forgotten.push(id);
+  return forgotten;
 }
 
 export async function releaseHold(job: Job, id: string): Promise<void> {
@@ -40,13 +53,17 @@ async function deleteOwnHold(job: Job, id: string, tier: S3Address): Promise<voi
   const { signal } = job;
   const bucket = job.openTier(tier);
   const key = holdKeyOf(id);
-  const hold = await readHold(bucket, key, { signal }).catch((error: unknown) => {
-    // A damaged hold stops all deletions in tiered storage, and pruning is the way to remove it.
+  // A damaged hold stops all deletions in tiered storage, and pruning is the way to remove it.
+  const hold = await readIntactHold(job, id, tier);
+  if (hold === undefined || hold.backupUrl === locationOf(job, tier)) await bucket.delete(key, { signal });
+  else job.notify(`${bucket.urlOf(key)} is kept for the backup in ${hold.backupUrl}; delete it if that backup no longer exists`);
+}
+
+function readIntactHold({ openTier, signal }: Job, id: string, tier: S3Address): Promise<Hold | undefined> {
+  return readHold(openTier(tier), holdKeyOf(id), { signal }).catch((error: unknown) => {
     if (error instanceof S3Error && error.kind === 'damaged') return undefined;
     throw error;
   });
-  if (hold === undefined || hold.backupUrl === locationOf(job, tier)) await bucket.delete(key, { signal });
-  else job.notify(`${bucket.urlOf(key)} is kept for the backup in ${hold.backupUrl}; delete it if that backup no longer exists`);
 }
 
 /**

@@ -20,7 +20,8 @@ export const keys = {
   heartbeat: (id: string) => `heartbeats/${id}`,
 };
 
-type Folder = 'manifests' | 'checkpoints' | 'data' | 'tiers' | 'leases' | 'heartbeats';
+/** `holds` is in the tier bucket. */
+type Folder = 'manifests' | 'checkpoints' | 'data' | 'tiers' | 'leases' | 'heartbeats' | 'holds';
 
 export interface RunObject extends ListedObject {
   readonly id: string;
