@@ -19,7 +19,7 @@ const output = join(dist, 'simulation');
 const runtime = fileURLToPath(new URL('runtime/', import.meta.url));
 /** The keys of `modules` in runtime/modules.ts. */
 const simulatedModules =
-  /^(node:)?(crypto|dns\/promises|fs|fs\/promises|http|net|os|piscina|timers|timers\/promises|v8|worker_threads)$/;
+  /^(node:)?(crypto|dns\/promises|fs|fs\/promises|http|net|os|piscina|timers|timers\/promises|v8|worker_threads|zlib)$/;
 
 /**
  * Compiles the addon with the release profile, so that it shares the release build's dependencies. Only this crate gets other

@@ -11,6 +11,7 @@ import { Random } from '../fault/crash/kill/random.mjs';
 import { TransactionLoad } from '../support/transactions/load.mjs';
 import { connectSdkTransactor } from '../support/transactions/sdk-commands.mjs';
 import type { Transactor } from '../support/transactions/workload.mjs';
+import { Backups } from './backups.js';
 import { startChanges } from './changes.js';
 import { connectClassicTransactor } from './classic-transactor.js';
 import { KeyReaders } from './key-readers.js';
@@ -22,10 +23,13 @@ import { network } from './runtime/network.js';
 import { Process, scheduler } from './runtime/scheduler.js';
 import { startSchedule } from './scheduled-jobs.js';
 import { startQueue, startRequests } from './services.js';
+import { TieredTopic } from './tiered-topic.js';
 import { startUpdates } from './updates.js';
 import { patienceMs, type Workload, type WorkloadContext } from './workload.js';
 
 const workloadStarters = {
+  tiering: (context: WorkloadContext) => new TieredTopic(context).start(),
+  backups: (context: WorkloadContext) => new Backups(context).start(),
   queue: startQueue,
   requests: startRequests,
   updates: startUpdates,

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Admin } from '@millrace/client/admin';
 import { Random } from '../fault/crash/kill/random.mjs';
 import { type Extent, flipBit, journalWrites, metadataFrames, segmentBatches, segmentFiles } from '../support/bit-rot.mjs';
+import { bucket, requestFates } from './bucket.js';
 import type { Clients } from './clients.js';
 import { type SimulatedNode, uncleanRecoveryMs } from './nodes.js';
 import { type Fault, type FaultKind, oneOf, type Plan } from './plan.mjs';
@@ -308,6 +309,30 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
   'late-responses'({ victim, forMs }) {
     network.holdConnections(victim.host, scheduler.main.host, forMs, forMs);
     return () => undefined;
+  },
+
+  'bucket-outage'({ nodes, victim, random, say }) {
+    const [cutOff, effect] = [random.chance(0.5) ? nodes : [victim], random.pick<'drop' | 'reject'>(['drop', 'reject'])];
+    say(`nodes ${cutOff.map(({ id }) => id)} cannot reach the bucket (${effect})`);
+    const [heal, startMs] = [impair(hostsOf(cutOff), [bucket.host], effect), scheduler.nowMs];
+    return () => {
+      // The interval between retransmissions doubles, so a request can arrive as long after the outage as that has lasted.
+      if (effect === 'drop') bucket.settledMs = Math.max(bucket.settledMs, 2 * scheduler.nowMs - startMs);
+      heal();
+    };
+  },
+  'bucket-errors'({ random, say }) {
+    const methods = random.pick([['GET', 'PUT', 'DELETE'], ['PUT', 'DELETE'], ['PUT']]);
+    const path = random.chance(0.6) ? '/' : random.pick(['/tiered/', '/holds/', '/manifests/', '/heartbeats/', '/data/']);
+    const fault = {
+      path,
+      fate: random.pick([...requestFates, 'late' as const]),
+      methods,
+      probability: random.pick([0.1, 0.5, 1]),
+    };
+    say(`each ${methods} below ${path} has the fate "${fault.fate}" with probability ${fault.probability}`);
+    bucket.faults.add(fault);
+    return () => bucket.faults.delete(fault);
   },
 
   'power-cut': (target) => cutPower(target, [target.victim]),

@@ -9,6 +9,7 @@ import '../../ts/broker/lifecycle.js';
 import { runNode } from '../../ts/broker/main.js';
 import type { ServiceStart } from '../../ts/broker/services/messages.js';
 import { runService } from '../../ts/broker/services/service-thread.js';
+import { tierStarter } from '../../ts/broker/services/tier-start.js';
 import { DataThread, type DataThreadStart } from '../../ts/broker/threads/data-thread.js';
 import { settingsConflict } from '../../ts/model/config/broker-config-conflicts.js';
 import { readBrokerConfig } from '../../ts/model/config/broker-config-reader.js';
@@ -16,10 +17,12 @@ import { exitCodes } from '../../ts/model/exit-codes.js';
 import type { ServiceName } from '../../ts/model/services.js';
 import { DataDirectory, LogStore } from '../../ts/native/log.js';
 import { Net } from '../../ts/native/net.js';
+import { startBackupService } from '../../ts/services/backup/service/service.js';
 import { startScheduler } from '../../ts/services/scheduler/service.js';
 import type { StartService } from '../../ts/services/service.js';
 import type { Random } from '../fault/crash/kill/random.mjs';
 import { containedBug } from '../support/node-process.mjs';
+import { bucket, tierPrefix } from './bucket.js';
 import { watch } from './invariants.js';
 import { oneOf, type Plan } from './plan.mjs';
 import type { Report } from './report.js';
@@ -35,6 +38,8 @@ threadPrograms.set('data-worker.js', (port) =>
 );
 /** As in service-worker.ts, which imports them on demand. */
 const services: Partial<Record<ServiceName, (start: ServiceStart) => StartService>> = {
+  backup: () => startBackupService,
+  tier: ({ shards, deletedTopics }) => tierStarter(shards, deletedTopics),
   scheduler: () => startScheduler,
 };
 threadPrograms.set('service-worker.js', (port, start: ServiceStart) => {
@@ -90,6 +95,9 @@ const commonSettings = {
   // A delivery that a fault loses counts too, and a queue skips a job at this limit.
   'group-share-delivery-count-limit': 10,
   'log-cleaner-backoff-ms': 2000,
+  'remote-storage': bucket.urlOf(tierPrefix),
+  'remote-storage-endpoint': bucket.endpoint,
+  'remote-log-manager-task-interval-ms': 2000,
   // A wrong clock gets many chances to expire offsets and transactional IDs.
   'offsets-retention-check-interval-ms': 2000,
   'transaction-remove-expired-transaction-cleanup-interval-ms': 2000,

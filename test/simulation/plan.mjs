@@ -11,6 +11,7 @@ const mixedKinds = /** @type {const} */ ([
 ]);
 /** The faults that destroy data on one node. */
 const damageKinds = /** @type {const} */ (['wipe', 'flip-journal', 'flip-segment', 'flip-metadata', 'forget', 'lying-sync']);
+const bucketKinds = /** @type {const} */ (['bucket-outage', 'bucket-errors', 'bucket-errors']);
 /** The faults in spite of which every client must be served. @type {readonly FaultKind[]} */
 const lastingKinds = [
   'kill',
@@ -58,7 +59,7 @@ const kindsWithoutDamage = ['hang', 'slow', 'full', 'full-all', 'io-errors', 'ou
  */
 const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', ...damageKinds];
 
-/** @typedef {typeof mixedKinds[number] | typeof damageKinds[number] | 'late-bytes' | 'late-responses' | 'start-ahead'} FaultKind */
+/** @typedef {typeof mixedKinds[number] | typeof damageKinds[number] | typeof bucketKinds[number] | 'late-bytes' | 'late-responses' | 'start-ahead'} FaultKind */
 
 /**
  * @typedef {object} Fault
@@ -85,7 +86,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {number} transactorsCount
  * @property {number} transactionPauseMs
  * @property {boolean} hasSingleNodeReaders Whether each node has a key reader that knows no other address.
- * @property {readonly (typeof workloadNames[number] | 'updates' | 'schedule' | 'changes')[]} workloads
+ * @property {readonly (typeof workloadNames[number] | 'tiering' | 'backups' | 'updates' | 'schedule' | 'changes')[]} workloads
  */
 
 /**
@@ -121,7 +122,7 @@ export function planOf(seed) {
   const workloads = [...plan.load.workloads];
   if (hasJobs) workloads.push('schedule');
   if (random.chance(hasLateBytes ? 0.5 : 0.15)) workloads.push('changes');
-  return { ...plan, episodes: withLateResponses(episodes, seed, nodesCount), load: { ...plan.load, workloads } };
+  return withBucket({ ...plan, episodes: withLateResponses(episodes, seed, nodesCount), load: { ...plan.load, workloads } });
 }
 
 /** In three of ten seeds. @param {readonly Episode[]} episodes @param {number} seed @param {number} nodesCount */
@@ -132,6 +133,29 @@ function withLateResponses(episodes, seed, nodesCount) {
     const fault = { ...planFault(random, 'late-responses', nodesCount), forMs: random.between(1000, 6000) };
     return episode.linkFaults === undefined ? { ...episode, faults: [...episode.faults, fault] } : episode;
   });
+}
+
+/**
+ * Gives a quarter of the plans a tiered topic and faults of the bucket, and most of those backups too.
+ * @param {Plan} plan @returns {Plan}
+ */
+function withBucket(plan) {
+  const random = new Random(Math.imul(plan.seed, 0x2545f491));
+  if (!random.chance(0.25)) return plan;
+  const workload = random.chance(0.7) ? 'backups' : 'tiering';
+  const planBucketFault = () => ({
+    ...planFault(random, oneOf(random, bucketKinds), plan.nodes.length),
+    forMs: random.between(1000, random.pick([6000, 25_000])),
+  });
+  /** @param {Episode} episode @returns {Episode} */
+  const withFaults = (episode) => {
+    const added = Array.from({ length: episode.linkFaults === undefined ? random.between(0, 2) : 0 }, planBucketFault);
+    return { ...episode, faults: [...episode.faults, ...added] };
+  };
+  const episodes = plan.episodes.map(withFaults);
+  if (random.chance(0.2))
+    episodes.push({ faults: [], lasting: { ...planBucketFault(), kind: 'bucket-outage' }, startsHealthy: true });
+  return { ...plan, episodes, load: { ...plan.load, workloads: [...plan.load.workloads, workload] } };
 }
 
 /** @param {number} seed @returns {Plan} */

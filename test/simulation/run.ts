@@ -7,6 +7,7 @@ import { adminClient } from '@millrace/client/admin';
 import { until } from '../../bench/load/cluster/until.js';
 import { Random } from '../fault/crash/kill/random.mjs';
 import { ledger, table } from '../support/transactions/workload.mjs';
+import { bucket } from './bucket.js';
 import { Clients } from './clients.js';
 import { inject, injectBriefly, type Scene } from './faults.js';
 import { checkCore } from './liveness.js';
@@ -87,7 +88,8 @@ class Simulation implements Scene {
     this.report = report;
     this.nodes = plan.nodes.map((_, index) => new SimulatedNode(index + 1, plan, new Random(plan.seed * 8 + index), report));
     const hosts = this.nodes.map(({ host }) => host);
-    network.reset(hosts, plan.network, plan.seed);
+    network.reset([...hosts, bucket.host], plan.network, plan.seed);
+    bucket.start(plan.seed);
     this.clients = new Clients(plan, this.nodes, report);
     const gateways = this.nodes.map((node) => node.address('gateway'));
     this.admin = adminClient(gateways, { requestTimeoutMs: 4000 });

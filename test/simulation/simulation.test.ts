@@ -77,3 +77,31 @@ test('a live table is never behind, a node that starts on a hung drive hands ove
   });
   expect(violations).toEqual([]);
 });
+
+test('tiered records stay readable and backups restore whole, through a crash and a bucket that applies requests late', async () => {
+  const base = planOf(2062);
+  const { violations, counts } = await simulator.run({
+    ...base,
+    nodes: base.nodes.map(() => ({ shardsCount: 1, drivesCount: 1 })),
+    load: {
+      ...base.load,
+      pauseMs: 1000,
+      largeShare: 0,
+      transactorsCount: 0,
+      hasSingleNodeReaders: false,
+      workloads: ['backups'],
+    },
+    episodes: [
+      {
+        faults: [
+          // This choice makes half of the PUTs late.
+          { kind: 'bucket-errors', victim: 1, atMs: 6000, forMs: 5000, choice: 32 },
+          { kind: 'kill', victim: 1, atMs: 8000, forMs: 8000, choice: 1 },
+        ],
+        startsHealthy: true,
+      },
+    ],
+  });
+  expect(violations).toEqual([]);
+  for (const name of ['uploaded segments', 'backups', 'restores']) expect(counts[name], name).toBeGreaterThan(0);
+});

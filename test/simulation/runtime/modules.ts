@@ -8,6 +8,7 @@ import * as http from 'node:http';
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import * as os from 'node:os';
 import * as v8 from 'node:v8';
+import * as zlib from 'node:zlib';
 import type { Addon, BindingNet } from '../../../ts/native/generated/addon.js';
 import { filePromises, files, holdDiskSpace } from './files.js';
 import { kernel } from './kernel.js';
@@ -21,18 +22,27 @@ const memory = { machineSize: 2 ** 34, heapSizeMax: 2 ** 32, heapSize: 2 ** 25, 
 
 class Timer {
   #event: ScheduledEvent;
+  readonly #start: () => ScheduledEvent;
 
   constructor(callback: () => void, delayMs: number, repeats: boolean) {
     const { running } = scheduler;
     const expire = () => {
-      if (repeats) this.#event = running.after(delayMs, expire);
+      if (repeats) this.#event = this.#start();
       callback();
     };
-    this.#event = running.after(delayMs, expire);
+    this.#start = () => running.after(delayMs, expire);
+    this.#event = this.#start();
   }
 
   clear(): void {
     this.#event.action = undefined;
+  }
+
+  refresh(): this {
+    if (this.#event.action === undefined) return this;
+    this.clear();
+    this.#event = this.#start();
+    return this;
   }
 
   ref(): this {
@@ -78,6 +88,23 @@ const randomness = {
   randomFillSync: (bytes: Uint8Array, offset = 0, size = bytes.length - offset) => bytes.fill(0x5a, offset, offset + size),
   getRandomValues: fillRandomly,
 };
+
+/** Node runs these on its thread pool, where they would end at a real time. Only the signatures of S3 requests use them. */
+const subtleCrypto = {
+  importKey: async (_format: string, key: ArrayBuffer) => key,
+  sign: async (_algorithm: string, key: ArrayBuffer, bytes: Uint8Array) =>
+    Uint8Array.from(crypto.createHmac('sha256', new Uint8Array(key)).update(bytes).digest()).buffer,
+  digest: async (_algorithm: string, bytes: Uint8Array) =>
+    Uint8Array.from(crypto.createHash('sha256').update(bytes).digest()).buffer,
+};
+
+/** Makes the form with a callback of a synchronous function, in place of Node's, which uses the thread pool. */
+const withCallback =
+  (call: (...args: never[]) => Buffer) =>
+  (...args: unknown[]) => {
+    const done = args.pop() as (error: unknown, result?: Buffer) => void;
+    scheduler.running.soon(() => void (async () => call(...(args as never[])))().then((result) => done(null, result), done));
+  };
 
 /** Keeps a native object and the memory that it uses alive until its process ends, and releases it then. */
 function releasedAtExit<Args extends unknown[], Opened>(open: (...args: Args) => Opened, release: (opened: never) => void) {
@@ -164,6 +191,7 @@ export const modules = {
     getHeapStatistics: () => ({ heap_size_limit: memory.heapSizeMax, total_physical_size: memory.heapSize }),
   },
   worker_threads: { isMainThread: true, workerData: { httpServer: 'node' }, MessageChannel, MessagePort, Worker },
+  zlib: { ...zlib, gzip: withCallback(zlib.gzipSync), gunzip: withCallback(zlib.gunzipSync) },
 };
 
 for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, (error) => scheduler.onUncaught(error));
@@ -180,6 +208,9 @@ Object.assign(process.memoryUsage, { rss: () => memory.residentSize });
 Object.assign(Math, { random: () => scheduler.running.random.next() });
 Object.assign(Date, { now: () => scheduler.running.wallMs });
 Object.assign(globalThis.crypto, { getRandomValues: fillRandomly, randomUUID: randomness.randomUUID });
+Object.assign(globalThis.crypto.subtle, subtleCrypto);
+for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
+Object.assign(process.env, { AWS_ACCESS_KEY_ID: 'simulated', AWS_SECRET_ACCESS_KEY: 'simulated' });
 Object.assign(performance, {
   now: () => scheduler.running.monotonicMs,
   eventLoopUtilization: () => ({ idle: 0, active: 0, utilization: 0 }),
