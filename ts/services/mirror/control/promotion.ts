@@ -11,8 +11,9 @@ import { partitionKey } from '@millrace/protocol/ids';
 import { invalidRequest } from '../errors.js';
 import { abortOpenTransactions } from '../local-logs.js';
 import type { MirrorPorts, NodePorts } from '../ports.js';
-import { type Definition, keys } from '../store.js';
+import { type Definition, keys, type TopicCopy } from '../store.js';
 import { endSchemaImport } from './schema-sync.js';
+import { topicSelector } from './selection.js';
 
 /** `ignored` has the reasons against a cut-over that the operator has chosen to ignore. */
 export async function endDraining({ log, mirror, store }: MirrorPorts, ignored: readonly string[]): Promise<void> {
@@ -27,7 +28,7 @@ export async function finishPromotion(ports: MirrorPorts): Promise<void> {
   const { client, cluster, log, mirror, store } = ports;
   const { view } = cluster;
   if (view.nodes.some(({ nodeId, state }) => state !== 'fenced' && !store.report(mirror, nodeId).isHalted)) return;
-  for (const copy of store.copiesOf(mirror)) {
+  for (const copy of copiesToPromote(ports)) {
     const { topic, topicId, startOffsets } = copy;
     if (view.topic(topic)?.topicId !== topicId || view.configsOf(topic)?.['read.only'] !== 'true') continue;
     const cutOverOffsets: number[] = [];
@@ -37,7 +38,7 @@ export async function finishPromotion(ports: MirrorPorts): Promise<void> {
     await store.update(() => {
       const stored = store.copy(copy.sourceClusterId, topic);
       const isDue = stored?.id === copy.id && stored.cutOverOffsets === undefined;
-      return isDue ? [[keys.copy(copy), { ...stored, cutOverOffsets }]] : [];
+      return isDue ? [[keys.copy(copy), { ...stored, mirrorId: mirror.id, cutOverOffsets }]] : [];
     });
     await client.admin.alterTopicConfigs(topic, { 'read.only': null });
   }
@@ -46,6 +47,19 @@ export async function finishPromotion(ports: MirrorPorts): Promise<void> {
   const promoted = { ...mirror, source: { bootstrap: mirror.source.bootstrap }, state: 'promoted' } as const;
   await store.update(() => (store.stateOf(mirror) === 'promoting' ? [[keys.mirror(mirror.name), promoted]] : []));
   log.info({ mirror: mirror.name }, 'the mirror is promoted, and its topics are writable');
+}
+
+/**
+ * A mirror that was deleted and created again takes over its former copies only after the source has described their topics. If
+ * the source is lost before that, they would stay read-only. So a promotion includes the selected copies that have no mirror.
+ */
+function copiesToPromote({ mirror, store }: MirrorPorts): readonly TopicCopy[] {
+  const isSelected = topicSelector(mirror);
+  const mirrorIds = new Set(store.mirrors().map(({ id }) => id));
+  return store.copies().filter(({ mirrorId, mode, sourceClusterId, topic }) => {
+    if (mirrorIds.has(mirrorId)) return mirrorId === mirror.id;
+    return mode === 'link' && sourceClusterId === mirror.sourceClusterId && isSelected(topic);
+  });
 }
 
 /**
