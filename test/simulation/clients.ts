@@ -16,12 +16,14 @@ import { startChanges } from './changes.js';
 import { connectClassicTransactor } from './classic-transactor.js';
 import { KeyReaders } from './key-readers.js';
 import { LossyTopic } from './lossy-topics.js';
+import { startMirrors } from './mirrors.js';
 import type { SimulatedNode } from './nodes.js';
 import { oneOf, type Plan } from './plan.mjs';
 import type { Report } from './report.js';
 import { network } from './runtime/network.js';
 import { Process, scheduler } from './runtime/scheduler.js';
 import { startSchedule } from './scheduled-jobs.js';
+import { startSchemas } from './schemas.js';
 import { startQueue, startRequests } from './services.js';
 import { TieredTopic } from './tiered-topic.js';
 import { startUpdates } from './updates.js';
@@ -32,6 +34,9 @@ const workloadStarters = {
   backups: (context: WorkloadContext) => new Backups(context).start(),
   queue: startQueue,
   requests: startRequests,
+  schemas: startSchemas,
+  'mirror-in': (context: WorkloadContext) => startMirrors('in', context),
+  'mirror-out': (context: WorkloadContext) => startMirrors('out', context),
   updates: startUpdates,
   schedule: startSchedule,
   changes: startChanges,
@@ -153,7 +158,7 @@ export class Clients {
     return connect(this.#addresses, { connectTimeoutMs: patienceMs, ...options });
   }
 
-  async start(): Promise<void> {
+  async start(remote: SimulatedNode): Promise<void> {
     const { topics, load, seed } = this.#plan;
     const admin = await this.connect();
     const replicationFactor = Math.min(3, this.#nodes.length);
@@ -195,6 +200,7 @@ export class Clients {
       for (const node of this.#nodes) void watch(`reader of node ${node.id}`, this.keyReaders.readFrom(node));
     const context: WorkloadContext = {
       nodes: this.#nodes,
+      remote,
       random: new Random(seed + 3),
       report: this.#report,
       clients: clients as [Client, Client],

@@ -18,6 +18,7 @@ import { type Host, scheduler } from './runtime/scheduler.js';
 export interface Scene {
   readonly plan: Plan;
   readonly nodes: readonly SimulatedNode[];
+  readonly remote: SimulatedNode;
   readonly clients: Clients;
   readonly admin: Admin;
   readonly report: Report;
@@ -510,7 +511,8 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
   },
 };
 
-export function victimOf({ victim }: Fault, nodes: readonly SimulatedNode[]): SimulatedNode {
+export function victimOf({ victim }: Fault, { nodes, remote }: Scene): SimulatedNode {
+  if (victim === remote.id) return remote;
   const controller = nodes.reduce((latest, node) => (node.controllerSinceMs > latest.controllerSinceMs ? node : latest));
   return (victim === 'controller' ? undefined : nodes[victim - 1]) ?? controller;
 }
@@ -532,7 +534,7 @@ export async function inject(fault: Fault, scene: Scene, { isLasting = false } =
   await sleep(atMs);
   const { nodes, report } = scene;
   const random = new Random(choice);
-  const victim = victimOf(fault, nodes);
+  const victim = victimOf(fault, scene);
   const name = kind.endsWith('-all') || kind === 'outage' ? kind : `${kind} of node ${victim.id}`;
   const say = (text: string) => report.note('FAULT', `${name}: ${text}`);
   const others = nodes.filter((node) => node !== victim);

@@ -5,7 +5,6 @@ import { DataThread } from '../../ts/broker/threads/data-thread.js';
 import { ControlPlane } from '../../ts/cluster/control-plane.js';
 import { Consensus, type ConsensusMember } from '../../ts/native/raft.js';
 import type { SafetyChecker } from '../support/control-plane/safety.js';
-import type { Report } from './report.js';
 import { type Process, scheduler } from './runtime/scheduler.js';
 import type { UnknownProducers } from './unknown-producers.js';
 
@@ -23,7 +22,7 @@ const runs = new WeakMap<Process, Watched>();
 const currentRun = () => runs.get(scheduler.running) as Watched;
 
 /** Registers a simulated process with the safety checker. It must be called before the process runs its node. */
-export function watch(process: Process, nodeId: number, { controlPlane: checker, unknownProducers }: Report): void {
+export function watch(process: Process, nodeId: number, checker: SafetyChecker, unknownProducers: UnknownProducers): void {
   runs.set(process, { checker, unknownProducers, nodeId } as Watched);
 }
 

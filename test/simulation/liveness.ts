@@ -21,7 +21,7 @@ export async function checkCore(linkFaults: readonly Fault[], briefFaults: reado
   const { nodes, clients, report } = scene;
   const [first, isTimed] = [linkFaults[0] as Fault, briefFaults.length === 0];
   const random = new Random(first.choice + 1);
-  const outside = await chooseOutside(victimOf(first, nodes), random, scene);
+  const outside = await chooseOutside(victimOf(first, scene), random, scene);
   const core = nodes.filter((node) => !outside.includes(node));
   const healCore = () => {
     report.note('FAULT', `nodes ${core.map(({ id }) => id)} are the core, whose links work`);

@@ -18,13 +18,16 @@ import type { ServiceName } from '../../ts/model/services.js';
 import { DataDirectory, LogStore } from '../../ts/native/log.js';
 import { Net } from '../../ts/native/net.js';
 import { startBackupService } from '../../ts/services/backup/service/service.js';
+import { startMirrors } from '../../ts/services/mirror/service.js';
+import { startRegistry } from '../../ts/services/registry/service.js';
 import { startScheduler } from '../../ts/services/scheduler/service.js';
 import type { StartService } from '../../ts/services/service.js';
 import type { Random } from '../fault/crash/kill/random.mjs';
+import { SafetyChecker } from '../support/control-plane/safety.js';
 import { containedBug } from '../support/node-process.mjs';
 import { bucket, tierPrefix } from './bucket.js';
 import { watch } from './invariants.js';
-import { oneOf, type Plan } from './plan.mjs';
+import { oneOf, type Plan, remoteNodeId } from './plan.mjs';
 import type { Report } from './report.js';
 import { type Disk, kernel } from './runtime/kernel.js';
 import { Host, Process, scheduler } from './runtime/scheduler.js';
@@ -40,6 +43,8 @@ threadPrograms.set('data-worker.js', (port) =>
 const services: Partial<Record<ServiceName, (start: ServiceStart) => StartService>> = {
   backup: () => startBackupService,
   tier: ({ shards, deletedTopics }) => tierStarter(shards, deletedTopics),
+  mirror: () => startMirrors,
+  registry: () => startRegistry,
   scheduler: () => startScheduler,
 };
 threadPrograms.set('service-worker.js', (port, start: ServiceStart) => {
@@ -107,6 +112,8 @@ const commonSettings = {
 export class SimulatedNode {
   readonly host: Host;
   readonly disk: Disk;
+  /** The checker of the node's cluster. */
+  readonly controlPlane: SafetyChecker;
   directories: readonly string[];
   /** `undefined` while the node is down. */
   process: Process | undefined;
@@ -139,11 +146,13 @@ export class SimulatedNode {
     this.disk = kernel.createSimulatedDisk(this.#newSeed(), latencyNs / 10, latencyNs);
     this.host = new Host(`10.0.0.${id}`, this.disk);
     this.directories = Array.from({ length: drivesCount }, (_, drive) => `/drive-${drive}`);
-    const voters = Array.from({ length: plan.votersCount }, (_, index) => `${index + 1}@${addressOf(index + 1, 'peer')}`);
+    this.controlPlane = id === remoteNodeId ? new SafetyChecker(report.onViolation) : report.controlPlane;
+    const voterIds = id === remoteNodeId ? [id] : Array.from({ length: plan.votersCount }, (_, index) => index + 1);
+    const voters = voterIds.map((voterId) => `${voterId}@${addressOf(voterId, 'peer')}`);
     const settings = {
       ...commonSettings,
       ...plan.settings,
-      ...(id <= plan.votersCount ? { quorum: voters } : { join: addressOf(1, 'peer') }),
+      ...(voterIds.includes(id) ? { quorum: voters } : { join: addressOf(1, 'peer') }),
       shards: shardsCount,
       gateway: this.address('gateway'),
       kafka: this.address('kafka'),
@@ -165,7 +174,7 @@ export class SimulatedNode {
     const process = new Process(`node ${this.id}`, this.host, this.#newSeed());
     [this.process, this.#isTerminating, this.hasRefusedDrive] = [process, false, false];
     if (this.#holds.pause > 0) process.pause();
-    watch(process, this.id, this.#report);
+    watch(process, this.id, this.controlPlane, this.#report.unknownProducers);
     process.onOutput = (line) => this.#onLog(line);
     process.onExit = (code) => this.#onExit(process, code);
     const onReady = () => {
@@ -220,7 +229,7 @@ export class SimulatedNode {
    * Once a node has been removed, `--quorum` may name no member any more, so every node gets `--join` with the address of one.
    */
   #currentOptions(): Readonly<Record<string, string>> {
-    const { nodes, removedNodes } = this.#report.controlPlane.latestImage;
+    const { nodes, removedNodes } = this.controlPlane.latestImage;
     const options = { ...this.#options, 'node-id': String(this.id), data: this.directories.join() };
     if (removedNodes.size === 0) return options;
     const { quorum: _, ...rest }: Record<string, string> = options;
@@ -247,7 +256,7 @@ export class SimulatedNode {
     [this.process, this.isReady] = [undefined, false];
     this.#report.note(process.name, `exits with ${code}`);
     if (isDamaged) return void this.onDamage?.();
-    const isRemoved = this.#report.controlPlane.latestImage.removedNodes.has(this.id);
+    const isRemoved = this.controlPlane.latestImage.removedNodes.has(this.id);
     if (isRemoved) {
       this.id += idStep;
       this.directories = this.directories.map((directory) => `${directory}-${this.id}`);

@@ -86,7 +86,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {number} transactorsCount
  * @property {number} transactionPauseMs
  * @property {boolean} hasSingleNodeReaders Whether each node has a key reader that knows no other address.
- * @property {readonly (typeof workloadNames[number] | 'tiering' | 'backups' | 'updates' | 'schedule' | 'changes')[]} workloads
+ * @property {readonly (typeof workloadNames[number] | 'tiering' | 'backups' | 'updates' | 'schedule' | 'changes' | 'schemas' | 'mirror-in' | 'mirror-out')[]} workloads
  */
 
 /**
@@ -107,7 +107,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @param {number} seed @returns {Plan}
  */
 export function planOf(seed) {
-  const plan = planCluster(seed);
+  const plan = withMirrors(withSchemas(planCluster(seed)));
   const random = new Random(Math.imul(seed, 0x85ebca6b));
   const nodesCount = plan.nodes.length;
   const [hasJobs, hasLateBytes] = [random.chance(0.4), random.chance(0.4)];
@@ -155,6 +155,41 @@ function withBucket(plan) {
   const episodes = plan.episodes.map(withFaults);
   if (random.chance(0.2))
     episodes.push({ faults: [], lasting: { ...planBucketFault(), kind: 'bucket-outage' }, startsHealthy: true });
+  return { ...plan, episodes, load: { ...plan.load, workloads: [...plan.load.workloads, workload] } };
+}
+
+/** @param {Plan} plan @returns {Plan} */
+function withSchemas(plan) {
+  if (!new Random(Math.imul(plan.seed, 0x27d4eb2f)).chance(0.25)) return plan;
+  return { ...plan, load: { ...plan.load, workloads: [...plan.load.workloads, 'schemas'] } };
+}
+
+/** The node with this ID forms a second cluster, at the other end of mirrors. */
+export const remoteNodeId = 9;
+/** The faults of the remote node. Those of the network hit its links to the cluster. @type {readonly FaultKind[]} */
+const remoteKinds = [
+  'kill',
+  'restart',
+  'pause',
+  'power-cut',
+  'isolate-peers',
+  'cut-link',
+  'one-way',
+  'refuse',
+  'reset',
+  'late-bytes',
+];
+
+/** @param {Plan} plan @returns {Plan} */
+function withMirrors(plan) {
+  const random = new Random(Math.imul(plan.seed, 0x165667b1));
+  if (!random.chance(0.25)) return plan;
+  const workload = random.chance(0.6) ? 'mirror-in' : 'mirror-out';
+  const remoteFault = () => ({ ...planFault(random, oneOf(random, remoteKinds), 1), victim: remoteNodeId });
+  const episodes = plan.episodes.map((episode) => {
+    const length = episode.linkFaults === undefined ? random.between(0, 2) : 0;
+    return { ...episode, faults: [...episode.faults, ...Array.from({ length }, remoteFault)] };
+  });
   return { ...plan, episodes, load: { ...plan.load, workloads: [...plan.load.workloads, workload] } };
 }
 

@@ -12,7 +12,7 @@ import { Clients } from './clients.js';
 import { inject, injectBriefly, type Scene } from './faults.js';
 import { checkCore } from './liveness.js';
 import { SimulatedNode, uncleanRecoveryMs } from './nodes.js';
-import type { Episode, Plan } from './plan.mjs';
+import { type Episode, type Plan, remoteNodeId } from './plan.mjs';
 import { compareReplicas } from './replicas.js';
 import { Report, type Violation } from './report.js';
 import { network } from './runtime/network.js';
@@ -61,7 +61,7 @@ export async function simulate(plan: Plan, print?: (line: string) => void): Prom
   const isSilent = () => scheduler.nowMs > report.progressMs + silenceMsMax;
   await scheduler.runUntil(() => hasEnded || report.violations.length > 0 || isSilent());
   if (isSilent()) report.onViolation('stuck', `the run has made no progress for ${silenceMsMax / 1000} s`);
-  for (const { disk } of run.nodes) disk.discard();
+  for (const { disk } of [...run.nodes, run.remote]) disk.discard();
   const { history, transactions, workloads } = run.clients;
   const { digest, nowMs: simulatedMs, eventsCount } = scheduler;
   const counts = {
@@ -76,6 +76,7 @@ export async function simulate(plan: Plan, print?: (line: string) => void): Prom
 
 class Simulation implements Scene {
   readonly nodes: readonly SimulatedNode[];
+  readonly remote: SimulatedNode;
   readonly clients: Clients;
   readonly admin: Admin;
   readonly pendingRequests: (() => Promise<unknown>)[] = [];
@@ -87,7 +88,8 @@ class Simulation implements Scene {
     this.plan = plan;
     this.report = report;
     this.nodes = plan.nodes.map((_, index) => new SimulatedNode(index + 1, plan, new Random(plan.seed * 8 + index), report));
-    const hosts = this.nodes.map(({ host }) => host);
+    this.remote = new SimulatedNode(remoteNodeId, plan, new Random(plan.seed * 8 + 7), report);
+    const hosts = [...this.nodes, this.remote].map(({ host }) => host);
     network.reset([...hosts, bucket.host], plan.network, plan.seed);
     bucket.start(plan.seed);
     this.clients = new Clients(plan, this.nodes, report);
@@ -98,7 +100,7 @@ class Simulation implements Scene {
   async execute(): Promise<void> {
     for (const node of this.nodes) node.start();
     await this.waitFor(() => this.#findUnhealthy());
-    await this.clients.start();
+    await this.clients.start(this.remote);
     await this.awaitRecovery();
     for (const episode of this.plan.episodes) {
       if (episode.startsHealthy) await this.awaitRecovery();
@@ -180,6 +182,8 @@ class Simulation implements Scene {
     const { clients, nodes } = this;
     await this.awaitRecovery();
     await this.waitFor(() => clients.stopProducing());
+    for (const workload of clients.workloads)
+      if (workload.hasTransactions) await this.waitFor(() => workload.findUnfinished?.(), 'undelivered');
     const client = await clients.connect();
     await clients.transactions?.finish(
       client,

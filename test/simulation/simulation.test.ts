@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type FaultKind, planOf } from './plan.mjs';
+import { type FaultKind, planOf, remoteNodeId } from './plan.mjs';
 import { Simulator } from './simulator.mjs';
 
 let simulator: Simulator;
@@ -104,4 +104,25 @@ test('tiered records stay readable and backups restore whole, through a crash an
   });
   expect(violations).toEqual([]);
   for (const name of ['uploaded segments', 'backups', 'restores']) expect(counts[name], name).toBeGreaterThan(0);
+});
+
+test('the schema registry stays linearizable, and mirrors copy exactly, while nodes on both sides fail', async () => {
+  const base = planOf(2062);
+  const faultOf = (kind: FaultKind, victim: number, atMs: number) => ({ kind, victim, atMs, forMs: 3000, choice: 1 });
+  const faults = [faultOf('kill', 1, 500), faultOf('restart', remoteNodeId, 2000), faultOf('isolate-peers', 2, 5000)];
+  const { violations, counts } = await simulator.run({
+    ...base,
+    nodes: base.nodes.map(() => ({ shardsCount: 1, drivesCount: 1 })),
+    load: {
+      ...base.load,
+      pauseMs: 1000,
+      largeShare: 0,
+      transactorsCount: 0,
+      hasSingleNodeReaders: false,
+      workloads: ['schemas', 'mirror-in'],
+    },
+    episodes: [{ faults, startsHealthy: true }],
+  });
+  expect(violations).toEqual([]);
+  for (const name of ['registry responses', 'mirrored records']) expect(counts[name], name).toBeGreaterThan(0);
 });

@@ -10,6 +10,8 @@ export const patienceMs = 3_600_000;
 
 export interface WorkloadContext {
   readonly nodes: readonly SimulatedNode[];
+  /** The only node of a second cluster. It is down until a workload starts it. */
+  readonly remote: SimulatedNode;
   readonly random: Random;
   readonly report: Report;
   /** The client with direct connections, and the client that makes its node proxy. */
@@ -24,6 +26,8 @@ export interface Workload {
   readonly progress: Progress;
   /** The topics whose replicas must be equal at the end. */
   readonly topics: readonly string[];
+  /** Whether the workload may have open transactions until it has finished. */
+  readonly hasTransactions?: boolean;
   /** How many operations of each kind have completed, for a campaign's summary. */
   counts?(): Readonly<Record<string, number>>;
   /** Describes what is still missing after the producers have stopped. */
