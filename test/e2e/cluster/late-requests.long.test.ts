@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, connect as dial, type Socket } from 'node:net';
 import { connect } from '@millrace/client';
 import { type Admin, adminClient } from '@millrace/client/admin';
+import { schemaRegistry } from '@millrace/client/registry';
 import { describe, expect, type TestContext, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { client, cluster, shareCluster } from './queue-cluster.js';
@@ -103,4 +104,15 @@ test.concurrent('a transactional producer is not fenced by the first copy of its
     await transaction.send({ topic, value: 'a' });
     await proxy.release();
   });
+});
+
+test.concurrent('the first copy of a repeated change of the schema registry does not undo a later one', async (context) => {
+  const proxy = await startProxy(context);
+  const registry = schemaRegistry(proxy.address);
+  await registry.setCompatibility('FULL');
+  proxy.holdNextRequest();
+  await registry.setCompatibility('NONE');
+  await registry.setCompatibility('FORWARD');
+  await proxy.release();
+  expect(await registry.getCompatibility()).toBe('FORWARD');
 });

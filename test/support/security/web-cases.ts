@@ -132,7 +132,7 @@ function registryCases(topic: string): readonly WebCase[] {
   const [describe, subject] = [onTopic(topic, 'describe'), `${topic}-value`];
   const path = `/registry/subjects/${subject}`;
   const schema = { schema: '"long"' };
-  const open = ['', '/schemas/types', '/contexts', '/config', '/mode', `/associations/resources/-/${topic}`];
+  const open = ['', '/schemas/types', '/time', '/contexts', '/config', '/mode', `/associations/resources/-/${topic}`];
   const byId = ['ids/1', 'ids/1/schema', 'ids/1/versions', 'ids/1/subjects', `guids/${firstSchema.guid}`];
   const bySubject = ['versions', 'versions/1', 'versions/latest', 'versions/1/schema', 'versions/1/referencedby', 'metadata'];
   const settings = Object.entries({ config: { compatibility: 'NONE' }, mode: { mode: 'READWRITE' } });

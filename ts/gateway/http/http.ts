@@ -9,6 +9,7 @@ import { FairQueue } from '../../security/fair-queue.js';
 import { Access } from '../authorization/access.js';
 import { type Caller, type CallerResult, isUntrusted } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
+import { deadlineFailure } from '../requests/deadlines.js';
 import type { RequestQueue } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import type { GatewaySettings } from '../settings.js';
@@ -209,9 +210,11 @@ export class HttpHandler {
       return rejectedWith(failureAt(route.path, denial), operations.quotaEnforcer.limitsOf(caller.principal, '').meter);
     const context = { ...this.#ports, caller, access, rejection };
     const reply = await withinQuotas(context, route, request, (meter) =>
-      serveInTurn(this.#scheduler, { principal: caller.principal, meter }, route, request, (requests) =>
-        route.handle({ ...context, requests, records: this.#recordsFor(requests) }, request, path),
-      ),
+      serveInTurn(this.#scheduler, { principal: caller.principal, meter }, route, request, (requests) => {
+        const lateness = deadlineFailure(operations.clock, Number(request.query.get('deadlineMs')));
+        if (lateness !== undefined) return failureAt(route.path, lateness);
+        return route.handle({ ...context, requests, records: this.#recordsFor(requests) }, request, path);
+      }),
     );
     // What one principal may see must not stay in a cache for the next.
     return access.isEnforced ? { ...reply, headers: { ...reply.headers, 'cache-control': 'no-store' } } : reply;

@@ -1,8 +1,7 @@
 import { tryParseJson } from '@millrace/common/json';
-import { type AdminCalls, adminRoutes, type Identity } from '@millrace/protocol/admin/generated/api';
+import { type AdminCalls, adminRoutes } from '@millrace/protocol/admin/generated/api';
 import type { AdminRoute } from '@millrace/protocol/admin/route';
 import { aBoolean, checkOptions, describe } from '../core/arguments.js';
-import { Changes } from '../core/changes.js';
 import { errorForName, invalidArgument, isErrorName, type MillraceError, ServerError } from '../core/errors.js';
 import { topicNotFound } from '../core/recent-topics.js';
 import {
@@ -11,7 +10,6 @@ import {
   type HttpOptions,
   type HttpResponse,
   httpOptionsShape,
-  retries,
   type Send,
   wasNotSent,
 } from '../http/client.js';
@@ -64,8 +62,12 @@ export function createAdminClient(
 export function restTransport(addresses: string | readonly string[], options: AdminClientOptions, send: Send): AdminTransport {
   checkOptions('adminClient', options, { ...httpOptionsShape, retry: aBoolean });
   const { retry = true, requestTimeoutMs } = options;
-  const http = new HttpClient(addresses, options, send, { name: 'the node', basePath: '', errorFrom });
-  const changes = new Changes(retries);
+  const http = new HttpClient(addresses, options, send, {
+    name: 'the node',
+    basePath: '',
+    timePath: adminRoutes.describeIdentity.path,
+    errorFrom,
+  });
   const call = async (name: keyof AdminCalls, request: Fields) => {
     const route = adminRoutes[name];
     const { path, body } = encode(name, route, request);
@@ -73,21 +75,10 @@ export function restTransport(addresses: string | readonly string[], options: Ad
     const timeoutMs = requestTimeoutMs ?? attemptTimeoutMs + (retry ? retryTimeMs : 0);
     const isRetriable = (error: MillraceError, wasSent = true) =>
       retry && (route.isRepeatable || !wasSent ? isTransient(error) : wasNotSent(error));
-    const attemptMs = retry && route.isRepeatable ? attemptTimeoutMs : timeoutMs;
-    const once = (ms: number) => ({ timeoutMs: ms, attemptTimeoutMs: ms, isRetriable: () => false });
+    const policy = { timeoutMs, attemptTimeoutMs: retry && route.isRepeatable ? attemptTimeoutMs : timeoutMs, isRetriable };
     const response = route.needsDeadline
-      ? changes.send(timeoutMs, {
-          async readNodeTime(ms) {
-            const policy = once(Math.min(ms, defaultAttemptTimeoutMs));
-            return (await http.request<Identity>('GET', adminRoutes.describeIdentity.path, undefined, undefined, policy)).nowMs;
-          },
-          send(deadlineMs, ms) {
-            const target = `${path}${path.includes('?') ? '&' : '?'}deadlineMs=${deadlineMs}`;
-            return http.request(route.method, target, body, undefined, once(Math.min(ms, attemptMs)));
-          },
-          isRetriable,
-        })
-      : http.request(route.method, path, body, undefined, { timeoutMs, attemptTimeoutMs: attemptMs, isRetriable });
+      ? http.change(route.method, path, body, policy)
+      : http.request(route.method, path, body, undefined, policy);
     return response.catch((error: MillraceError) => {
       const isMissing = error.code === 'unknown-topic' && route.method === 'GET' && 'topic' in request;
       throw isMissing ? Object.assign(topicNotFound(String(request['topic'])), { cause: error.cause }) : error;

@@ -27,9 +27,9 @@ export interface Change<T> {
   isRetriable(error: MillraceError, wasSent: boolean): boolean;
 }
 
-/** An error that is not a node's verdict on the request. A proxy's own error is an `unknown-error`. */
-const isUnanswered = ({ code }: MillraceError) =>
-  ['timed-out', 'connection-lost', 'connection-failed', 'unknown-error'].includes(code);
+/** An error that is not a node's verdict on the request. A proxy's own error is an `unknown-error`, or has one of these statuses. */
+const isUnanswered = ({ code, status = 0 }: MillraceError & { readonly status?: number }) =>
+  ['timed-out', 'connection-lost', 'connection-failed', 'unknown-error'].includes(code) || [502, 504].includes(status);
 
 export class Changes {
   readonly #context: RetryContext;

@@ -3,6 +3,7 @@
 import { systemClock } from '@millrace/common/clock';
 import { tryParseJson } from '@millrace/common/json';
 import { aNumber, checkRange, requestTimeoutMsMax } from '../core/arguments.js';
+import { Changes } from '../core/changes.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from '../core/connection/credentials.js';
 import { parseAddresses } from '../core/connection/gateway-url.js';
 import { anSslOption, type SslOptions } from '../core/connection/ssl.js';
@@ -39,6 +40,8 @@ interface HttpApi {
   readonly name: string;
   /** Where a gateway serves the API. A URL with a path of its own is taken as the API's base URL. */
   readonly basePath: string;
+  /** Responds with the node's time in `nowMs`. */
+  readonly timePath: string;
   errorFrom(url: URL, response: HttpResponse): MillraceError;
 }
 
@@ -46,11 +49,11 @@ interface RetryPolicy {
   /** The limit for all attempts together. */
   readonly timeoutMs: number;
   readonly attemptTimeoutMs: number;
-  readonly isRetriable?: (error: MillraceError) => boolean;
+  readonly isRetriable?: (error: MillraceError, wasSent?: boolean) => boolean;
 }
 
 export const defaultAttemptTimeoutMs = 10_000;
-export const retries = { clock: systemClock, random: Math.random, retryBackoff: { initialMs: 50, maxMs: 2_000 } };
+const retries = { clock: systemClock, random: Math.random, retryBackoff: { initialMs: 50, maxMs: 2_000 } };
 
 /** Sends requests to one of several addresses, with the client's credentials. */
 export class HttpClient {
@@ -59,6 +62,7 @@ export class HttpClient {
   readonly #send: Send;
   readonly #credentials: CredentialSource | undefined;
   readonly #timeoutMs: number;
+  readonly #changes = new Changes(retries);
   /** The index of the address to try next. It moves on after a failure. */
   #index = 0;
 
@@ -92,6 +96,25 @@ export class HttpClient {
       }
     };
     return withRetries(retries, timeoutMs, attempt, isRetriable);
+  }
+
+  /** Like `request`, for one that must not arrive late (../core/changes.ts). Another product's server gets no deadline. */
+  change<T>(method: string, path: string, json?: object, policy?: RetryPolicy): Promise<T> {
+    const { timeoutMs = this.#timeoutMs, attemptTimeoutMs = defaultAttemptTimeoutMs } = policy ?? {};
+    const once = (ms: number) => ({ timeoutMs: ms, attemptTimeoutMs: ms, isRetriable: () => false });
+    const readTime = (ms: number) => this.request<{ nowMs: number }>('GET', this.#api.timePath, undefined, undefined, once(ms));
+    return this.#changes.send(timeoutMs, {
+      readNodeTime: (ms) =>
+        readTime(Math.min(ms, defaultAttemptTimeoutMs)).then(
+          ({ nowMs }) => nowMs,
+          (error: MillraceError) => (Object(error).status === 404 ? Number.NaN : Promise.reject(error)),
+        ),
+      send: (deadlineMs, ms) => {
+        const query = Number.isNaN(deadlineMs) ? '' : `${path.includes('?') ? '&' : '?'}deadlineMs=${deadlineMs}`;
+        return this.request<T>(method, path + query, json, undefined, once(Math.min(ms, attemptTimeoutMs)));
+      },
+      isRetriable: policy?.isRetriable ?? (({ retriable }) => retriable),
+    });
   }
 
   #parse(url: URL, response: HttpResponse): unknown {

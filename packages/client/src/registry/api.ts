@@ -1,7 +1,7 @@
 import { tryParseJson } from '@millrace/common/json';
 import { aBoolean, aCount, checkOptions } from '../core/arguments.js';
 import type { GatewayAddresses } from '../core/client.js';
-import { AuthenticationError, type MillraceError } from '../core/errors.js';
+import { AuthenticationError, errorForName, type MillraceError } from '../core/errors.js';
 import { HttpClient, type HttpOptions, type HttpResponse, httpOptionsShape, type Send } from '../http/client.js';
 import { RegistryError } from './errors.js';
 import {
@@ -118,7 +118,7 @@ export class RegistryApi {
     checkOptions('delete', options, { version: aCount, permanent: aBoolean });
     const { version, permanent = false } = options;
     const path = `/subjects${segment(subject)}${version === undefined ? '' : `/versions/${version}`}?permanent=${permanent}`;
-    return [await this.#http.request<number | number[]>('DELETE', path)].flat();
+    return [await this.#http.change<number | number[]>('DELETE', path)].flat();
   }
 
   /** The level that applies to a subject or, without one, the registry's default. */
@@ -147,7 +147,7 @@ export class RegistryApi {
   }
 
   #set(path: string, setting: object | undefined): Promise<unknown> {
-    return this.#http.request(setting === undefined ? 'DELETE' : 'PUT', path, setting);
+    return this.#http.change(setting === undefined ? 'DELETE' : 'PUT', path, setting);
   }
 }
 
@@ -159,13 +159,14 @@ export interface RegistryOptions extends HttpOptions {
 export function registryHttp(addresses: GatewayAddresses, options: RegistryOptions, send: Send): HttpClient {
   checkOptions('schemaRegistry', options, { ...httpOptionsShape, standalone: aBoolean });
   const basePath = options.standalone ? '' : '/registry';
-  return new HttpClient(addresses, options, send, { name: 'the schema registry', basePath, errorFrom });
+  return new HttpClient(addresses, options, send, { name: 'the schema registry', basePath, timePath: '/time', errorFrom });
 }
 
 function errorFrom({ host, pathname }: URL, { status, text }: HttpResponse): MillraceError {
   // The gateway uses its own error format for a request that it rejects before routing it.
-  const body: { error_code?: number; message?: string; error?: { message?: string } } = Object(tryParseJson(text));
+  const body: { error_code?: number; message?: string; error?: { name?: string; message?: string } } = Object(tryParseJson(text));
   const message = body.message ?? body.error?.message ?? `${host}${pathname} returned HTTP ${status}`;
   if (status === 401) return new AuthenticationError('authentication-failed', message);
+  if (body.error?.name === 'deadline-exceeded') return errorForName('deadline-exceeded', message);
   return new RegistryError(status, body.error_code ?? status, message);
 }

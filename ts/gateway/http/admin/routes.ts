@@ -3,7 +3,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import { adminOperations } from '@millrace/protocol/admin/operations/index';
 import { type AdminOperation, type HttpMethod, type JsonSchema, object } from '@millrace/protocol/admin/operations/schema';
-import { deadlineFailure } from '../../requests/deadlines.js';
 import { type Fields, jsonBody } from '../body.js';
 import type { HttpRequest } from '../message.js';
 import { badRequest, encodedJson, failure, json } from '../responses.js';
@@ -70,8 +69,6 @@ export const adminRoutes: readonly Route[] = Object.entries(adminOperations).map
       ...Object.fromEntries(Object.entries(errors).map(([code, description]) => [code, { description }])),
     },
     handle: async (context, request, segments) => {
-      const lateness = deadlineFailure(context.operations.clock, Number(request.query.get('deadlineMs')));
-      if (lateness !== undefined) return failure(lateness);
       const given = parseParameters(operation, parameters, request, segments);
       if (!given.ok) return badRequest(given.error);
       const fields = parseBody(operation, request);

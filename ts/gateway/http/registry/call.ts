@@ -67,11 +67,13 @@ export class RegistryAccess {
 export class RegistryCall extends RegistryAccess {
   readonly request: HttpRequest;
   readonly parameters: RegistryParameters;
+  readonly nowMs: number;
   readonly #access: Access;
 
   constructor(context: RouteContext, request: HttpRequest, path: Readonly<Record<string, string>>) {
     super(context);
     this.request = request;
+    this.nowMs = context.operations.clock.wallMs();
     this.parameters = new RegistryParameters(path, request.query);
     this.#access = context.access;
   }

@@ -113,6 +113,12 @@ export const registryReadRoutes = [
   }),
   constant('', 'Check that this is a schema registry', {}),
   constant('/schemas/types', 'List the schema formats', schemaTypes),
+  endpoint('GET', '/time', {
+    summary: "Get the node's time. A request is not started after the time in its query parameter deadlineMs",
+    needs: 'login-only',
+    returns: objectOf({ nowMs: integer }),
+    handle: ({ nowMs }) => ({ nowMs }),
+  }),
   constant('/contexts', 'List the contexts; there is only the default one', ['.']),
   constant('/associations/resources/{namespace}/{resource}', 'List associations; there are none, so clients use topic names', []),
 ];
