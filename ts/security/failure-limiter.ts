@@ -1,7 +1,7 @@
 // Limits password guesses across all threads of a node, in a fixed amount of shared memory:
 //
 //   bytes 0..16   a random seed for the hash, written once, so that clients cannot aim at another's slot
-//   then          131,072 float64 slots, written by any thread: the wall-clock time at which the slot's failures are forgiven
+//   then          131,072 float64 slots, written by any thread: the monotonic time at which the slot's failures are forgiven
 //
 // Each failure moves that time forward, and a slot that is a minute ahead admits no attempt (the generic cell rate algorithm).
 // Keys that share a slot share its limit. Threads do not lock: a lost update allows one more guess.
@@ -33,9 +33,9 @@ export class FailureLimiter {
   readonly #seed: Uint8Array;
   readonly #slots: Float64Array;
   readonly #costMs: number;
-  readonly #clock: Pick<Clock, 'wallMs'>;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
 
-  constructor(memory: FailureMemory, perMinuteMax: number, clock: Pick<Clock, 'wallMs'>) {
+  constructor(memory: FailureMemory, perMinuteMax: number, clock: Pick<Clock, 'monotonicMs'>) {
     this.#seed = new Uint8Array(memory, 0, seedSize);
     this.#slots = new Float64Array(memory, seedSize);
     this.#costMs = windowMs / perMinuteMax;
@@ -43,14 +43,14 @@ export class FailureLimiter {
   }
 
   admits(host: string, name: string): boolean {
-    const nowMs = this.#clock.wallMs();
+    const nowMs = this.#clock.monotonicMs();
     const debtsMs = this.#limits(host, name).map(({ slot, costMs }) => this.#debtMs(slot, nowMs) + costMs);
     // The extra millisecond absorbs rounding.
     return Math.max(...debtsMs) <= windowMs + 1;
   }
 
   recordFailure(host: string, name: string): void {
-    const nowMs = this.#clock.wallMs();
+    const nowMs = this.#clock.monotonicMs();
     for (const { slot, costMs } of this.#limits(host, name)) this.#slots[slot] = nowMs + this.#debtMs(slot, nowMs) + costMs;
   }
 
@@ -65,10 +65,6 @@ export class FailureLimiter {
   }
 
   #debtMs(slot: number, nowMs: number): number {
-    const debtMs = Math.max(0, (this.#slots[slot] ?? 0) - nowMs);
-    if (debtMs <= 2 * windowMs) return debtMs;
-    // The clock was set back. Without this, the slot would be blocked for as long.
-    this.#slots[slot] = nowMs + windowMs;
-    return windowMs;
+    return Math.max(0, (this.#slots[slot] ?? 0) - nowMs);
   }
 }

@@ -265,6 +265,13 @@ describe('the limit on failures', () => {
     valueIn(await authenticator.password(from('2001:db8:0:1::1'), 'alice', 'secret'));
   });
 
+  test('does not begin because the clock is corrected after one failure', async () => {
+    const { authenticator, clock } = await LoginFixture.withAlice();
+    await authenticator.password(client, 'alice', 'wrong');
+    clock.behindMs = 86_400_000;
+    valueIn(await authenticator.password(client, 'alice', 'secret'));
+  });
+
   test('ends within a minute after the clock is set back by a day', async () => {
     const { authenticator, clock } = await LoginFixture.withAlice({ failuresPerMinuteMax: 1 });
     await authenticator.password(client, 'alice', 'wrong');
