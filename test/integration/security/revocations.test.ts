@@ -94,6 +94,17 @@ test('revoking one subject again displaces nothing, and revocations are deleted 
   expect(fixture.image.security.revocations.size).toBeLessThan(revocationsMax - 150);
 });
 
+test('a revocation by a clock that is two days ahead revives no revoked token', async () => {
+  const fixture = await LoginFixture.withAlice();
+  const revoked = await visit(fixture, 'ann');
+  valueIn(await revoke(fixture, 'ann'));
+  const renewed = await visit(fixture, 'ann');
+  fixture.clock.behindMs = -2 * 86_400_000;
+  for (const subject of ['bob', 'eve']) valueIn(await revoke(fixture, subject));
+  fixture.clock.behindMs = 0;
+  expect(await statesOf(revoked, renewed)).toEqual(['ended, rejected', 'open, accepted']);
+});
+
 test("a new password ends no visitor's token, whereas revoking or recreating the issuer ends all", async () => {
   const fixture = await LoginFixture.withAlice();
   const visitAll = () => Promise.all(['ann', { scope: [] }, {}].map((request) => visit(fixture, request)));

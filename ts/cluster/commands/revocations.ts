@@ -20,6 +20,7 @@ import { type Decision, securityEntry } from './decision.js';
 const deletionsMax = 100;
 const forever = Number.MAX_SAFE_INTEGER;
 const latestKey = revocationKey();
+const subjectsCutoffKey = revocationKey(null, null);
 
 const deletion = (key: string) => securityEntry('revocations', key, undefined);
 
@@ -30,9 +31,13 @@ export function revokeSubject(image: Image, { name, subject, atMs: wallMs, until
   const key = subject === '' ? revocationKey(name) : revocationKey(name, subject);
   const isFull = keys.length >= revocationsMax && !security.revocations.has(key);
   // The keys are in order of insertion, so the first ones usually expire first.
-  const expired = (isFull ? keys : keys.slice(0, deletionsMax)).filter((each) => findRevocation(security, each).untilMs < wallMs);
-  const records: MetadataRecord[] = expired.slice(0, deletionsMax).map(deletion);
-  if (isFull && expired.length === 0) records.push(...replaceOldest(security));
+  const expired = (isFull ? keys : keys.slice(0, deletionsMax))
+    .filter((each) => each !== subjectsCutoffKey && findRevocation(security, each).untilMs < wallMs)
+    .slice(0, deletionsMax);
+  const records: MetadataRecord[] = [];
+  // If `wallMs` is from a clock that is ahead, the revoked tokens have not expired. The cutoff then keeps them out.
+  if (expired.length > 0) records.push(...replace(security, expired, subjectsCutoffKey));
+  else if (isFull) records.push(...replaceOldest(security));
   const atMs = Math.max(wallMs, latestRevocationMs(security, [latestKey]) + 1);
   // A token without a subject stays valid if token.max.lifetime.ms is lowered, so its end is not known.
   records.push(raised(security, key, [{ atMs, wallMs, untilMs: subject === '' ? forever : untilMs }]));
@@ -47,6 +52,12 @@ function raised(security: SecurityTables, key: string, others: readonly Revocati
     Math.max(...all.map((each) => each[time])),
   );
   return securityEntry('revocations', key, JSON.stringify({ atMs, wallMs, untilMs }));
+}
+
+/** Replaces entries with a cutoff. */
+function replace(security: SecurityTables, keys: readonly string[], cutoff: string): readonly MetadataRecord[] {
+  const replaced = keys.map((key) => findRevocation(security, key));
+  return [...keys.map(deletion), raised(security, cutoff, replaced)];
 }
 
 /** Replaces the oldest entries of the table's largest holder with a cutoff. */
@@ -64,10 +75,11 @@ function replaceOldest(security: SecurityTables): readonly MetadataRecord[] {
   const [holder, held] = [...keysByHolder].reduce((largest, each) => (each[1].length > largest[1].length ? each : largest));
   const ownCutoff = holder === null ? revocationKey(null) : revocationKey(holder, null);
   // There may be thousands of issuers. A cutoff for each would free nothing.
-  const [cutoff, keys] = held.length >= revocationsMax / 10 ? [ownCutoff, held] : [revocationKey(null, null), subjectKeys];
+  const [cutoff, keys] = held.length >= revocationsMax / 10 ? [ownCutoff, held] : [subjectsCutoffKey, subjectKeys];
   const oldest = keys
     .map((key) => ({ key, ...findRevocation(security, key) }))
     .sort((one, other) => one.atMs - other.atMs)
-    .slice(0, deletionsMax);
-  return [...oldest.map(({ key }) => deletion(key)), raised(security, cutoff, oldest)];
+    .slice(0, deletionsMax)
+    .map(({ key }) => key);
+  return replace(security, oldest, cutoff);
 }

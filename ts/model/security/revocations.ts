@@ -7,8 +7,9 @@
 //   [null]            the cutoff for all tokens
 //   []                the cluster's latest revocation, whose `atMs` each new token carries
 //
-// A full table replaces old revocations with a cutoff, which has the time of the latest of them. A token from before a cutoff may
-// have been revoked, so it cannot log in. Open sessions stay, because they were checked against each revocation when it was made.
+// Expired revocations, and the oldest ones of a full table, are replaced with a cutoff, which has the time of the latest of them. A
+// token from before a cutoff may have been revoked, so it cannot log in. Open sessions stay, because they were checked against each
+// revocation when it was made.
 
 import type { SecurityTables } from './tables.js';
 
