@@ -46,7 +46,10 @@ export class Backups implements Workload {
     const { nodes, random } = context;
     [this.#context, this.#source] = [context, new TieredTopic(context)];
     [this.progress, this.topics] = [this.#source.progress, [...this.#source.topics, '__backups']];
-    this.#admin = adminClient(nodes.map((node) => node.address('gateway')));
+    this.#admin = adminClient(
+      nodes.map((node) => node.address('gateway')),
+      context.login,
+    );
     [this.#keep, this.#hasSchedule] = [random.pick([2, 3, 1000]), random.chance(0.5)];
   }
 

@@ -10,8 +10,12 @@ import { Progress, type Workload, type WorkloadContext } from './workload.js';
 const [topic, group, config] = ['administered', 'administered', 'retention.bytes'];
 const firstValue = 2 ** 30;
 
-export async function startChanges({ nodes, clients, random, report, isProducing, watch }: WorkloadContext): Promise<Workload> {
-  const rest = adminClient(nodes.map((node) => node.address('gateway')));
+export async function startChanges(context: WorkloadContext): Promise<Workload> {
+  const { nodes, clients, login, random, report, isProducing, watch } = context;
+  const rest = adminClient(
+    nodes.map((node) => node.address('gateway')),
+    login,
+  );
   const [{ admin }] = clients;
   await admin.createTopic(topic, { partitions: 1, configs: { [config]: String(firstValue) } });
   const progress = new Progress();

@@ -19,6 +19,7 @@ import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { attributeBits } from '@millrace/protocol/records/header';
 import { leaderOf, SourceCluster } from '../../ts/kafka-client/cluster.js';
+import type { ConnectionSettings } from '../../ts/kafka-client/connection.js';
 import { BrokerError, isRetriable } from '../../ts/load/kafka-session.js';
 import { connectSdkTransactor } from '../support/transactions/sdk-commands.mjs';
 import type { Write } from '../support/transactions/transactors.mjs';
@@ -162,9 +163,10 @@ const codeOf = (result: { readonly errorCode: number } | undefined) => result?.e
 
 export async function connectClassicTransactor(
   gateways: readonly string[],
-  bootstrap: readonly string[],
+  login: object,
+  kafka: ConnectionSettings,
 ): ReturnType<typeof connectSdkTransactor> {
-  const cluster = new SourceCluster({ bootstrap, profile }, systemClock);
+  const cluster = new SourceCluster({ ...kafka, profile }, systemClock);
   let producer = new ClassicProducer(cluster, '', 0);
   const init = async (id: string, timeoutMs: number) => {
     const [zombie, next] = [producer, new ClassicProducer(cluster, id, timeoutMs)];
@@ -174,7 +176,7 @@ export async function connectClassicTransactor(
     if (zombie.transactionalId === id) void Promise.allSettled([zombie.write(stray), zombie.end(true)]);
   };
   return {
-    ...(await connectSdkTransactor(gateways)),
+    ...(await connectSdkTransactor(gateways, login)),
     init: ({ id, timeoutMs }) => init(id, timeoutMs),
     begin: () => producer.hasLooseRequest && init(producer.transactionalId, producer.timeoutMs),
     send: ({ writes }) => producer.send(writes),

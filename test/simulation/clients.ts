@@ -11,10 +11,12 @@ import { Random } from '../fault/crash/kill/random.mjs';
 import { TransactionLoad } from '../support/transactions/load.mjs';
 import { connectSdkTransactor } from '../support/transactions/sdk-commands.mjs';
 import type { Transactor } from '../support/transactions/workload.mjs';
+import { startAccess } from './access.js';
 import { Backups } from './backups.js';
 import { startChanges } from './changes.js';
 import { connectClassicTransactor } from './classic-transactor.js';
 import { KeyReaders } from './key-readers.js';
+import { kafkaSettings, sdkLogin } from './logins.js';
 import { LossyTopic } from './lossy-topics.js';
 import { startMirrors } from './mirrors.js';
 import type { SimulatedNode } from './nodes.js';
@@ -32,6 +34,7 @@ import { patienceMs, type Workload, type WorkloadContext } from './workload.js';
 const workloadStarters = {
   tiering: (context: WorkloadContext) => new TieredTopic(context).start(),
   backups: (context: WorkloadContext) => new Backups(context).start(),
+  access: startAccess,
   queue: startQueue,
   requests: startRequests,
   schemas: startSchemas,
@@ -155,7 +158,7 @@ export class Clients {
   }
 
   connect(options: object = {}): Promise<Client> {
-    return connect(this.#addresses, { connectTimeoutMs: patienceMs, ...options });
+    return connect(this.#addresses, { connectTimeoutMs: patienceMs, ...sdkLogin(this.#plan), ...options });
   }
 
   async start(remote: SimulatedNode): Promise<void> {
@@ -164,12 +167,12 @@ export class Clients {
     const replicationFactor = Math.min(3, this.#nodes.length);
     for (const { topic, ...rest } of topics) await admin.admin.createTopic(topic, { ...rest, replicationFactor });
     await this.keyReaders.createTopic(admin, replicationFactor);
-    const brokers = this.#nodes.map((node) => node.address('kafka'));
+    const [login, kafka] = [sdkLogin(this.#plan), kafkaSettings(this.#plan, this.#nodes)];
     const onEnding = () => this.#endWaiters.splice(0).forEach((resolve) => void resolve());
     const transactors = Array.from({ length: load.transactorsCount }, (_, index) => {
       const isClassic = (seed + index) % 2 === 1;
       const connect = () =>
-        isClassic ? connectClassicTransactor(this.#addresses, brokers) : connectSdkTransactor(this.#addresses);
+        isClassic ? connectClassicTransactor(this.#addresses, login, kafka) : connectSdkTransactor(this.#addresses, login);
       const open = () => new SimulatedTransactor(connect, this.#random.between(0, 2 ** 31), load.transactionPauseMs, onEnding);
       return [isClassic ? 'classic-transactor' : 'sdk-transactor', open];
     });
@@ -197,10 +200,13 @@ export class Clients {
     }
     void watch('kafka', this.#produce('kafka', await this.#startKafkaClient()));
     if (load.hasSingleNodeReaders)
-      for (const node of this.#nodes) void watch(`reader of node ${node.id}`, this.keyReaders.readFrom(node));
+      for (const node of this.#nodes) void watch(`reader of node ${node.id}`, this.keyReaders.readFrom(node, login));
     const context: WorkloadContext = {
+      plan: this.#plan,
       nodes: this.#nodes,
       remote,
+      login,
+      kafka,
       random: new Random(seed + 3),
       report: this.#report,
       clients: clients as [Client, Client],
@@ -239,10 +245,7 @@ export class Clients {
   /** Starts a consumer on the Kafka protocol, and returns its producer. */
   async #startKafkaClient(): Promise<Send> {
     const onFailure = (message: string) => this.history.record({ kind: 'error', client: 'kafka', message });
-    const driver = new KafkaDriver(
-      { bootstrap: this.#nodes.map((node) => node.address('kafka')) },
-      { onFailure, onNote: () => undefined },
-    );
+    const driver = new KafkaDriver(kafkaSettings(this.#plan, this.#nodes), { onFailure, onNote: () => undefined });
     const writers = new Map<string, Writer>();
     for (const { topic, partitions: length } of this.#plan.topics) {
       writers.set(topic, await driver.openWriter(topic, length));

@@ -87,13 +87,14 @@ export class KeyReaders {
    * Reads the most recently written key through one node's address alone. A read may fail or hang, but must not be stale. Reads
    * overlap, so that one that hangs does not hide the seconds in which a cut-off leader still responds.
    */
-  async readFrom(node: SimulatedNode): Promise<never> {
+  async readFrom(node: SimulatedNode, login: object): Promise<never> {
     const [name, servedMs, timeoutMs] = [`the reader of ${node.address('gateway')}`, { lookup: -1, table: -1 }, 4000];
     this.#nodeServedMs.set(node, servedMs);
     const client = await connect(node.address('gateway'), {
       connectTimeoutMs: patienceMs,
       requestTimeoutMs: timeoutMs,
       directConnections: false,
+      ...login,
     });
     this.#openLastingTable(name, client, 0);
     const readers = {

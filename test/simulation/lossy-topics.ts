@@ -77,8 +77,10 @@ export class LossyTopic implements Workload {
   }
 
   async #produce(): Promise<void> {
-    const [topic, { nodes, random, isProducing }] = [this.#topic, this.#context];
-    const clusters = nodes.map((node) => new SourceCluster({ bootstrap: [node.address('kafka')], profile }, systemClock));
+    const [topic, { nodes, kafka, random, isProducing }] = [this.#topic, this.#context];
+    const clusters = nodes.map(
+      (node) => new SourceCluster({ ...kafka, bootstrap: [node.address('kafka')], profile }, systemClock),
+    );
     // After an error or a closed connection, the producer asks the next node for the leader.
     const produceUntilFailure = async (cluster: SourceCluster) => {
       const { broker } = leaderOf(await cluster.metadata([topic]), { topic, partition: 0 });

@@ -27,6 +27,7 @@ import { SafetyChecker } from '../support/control-plane/safety.js';
 import { containedBug } from '../support/node-process.mjs';
 import { bucket, tierPrefix } from './bucket.js';
 import { watch } from './invariants.js';
+import { securitySettings } from './logins.js';
 import { oneOf, type Plan, remoteNodeId } from './plan.mjs';
 import type { Report } from './report.js';
 import { type Disk, kernel } from './runtime/kernel.js';
@@ -78,7 +79,7 @@ export const uncleanRecoveryMs = 20_000;
 const restartMs = 1000;
 
 /** The lines that every start logs, which the timeline leaves out. */
-const everyStart = /^(running with --insecure|serving HTTP with)/;
+const everyStart = /^(running with --insecure|any process that can reach the peer port|serving HTTP with)/;
 /** The lines that every node logs when it applies a metadata entry. The timeline shows only the first node's. */
 const metadataChange = /^(partitions|replicas|reassignments|node|controller elected)\b/;
 
@@ -157,6 +158,7 @@ export class SimulatedNode {
       gateway: this.address('gateway'),
       kafka: this.address('kafka'),
       peer: this.address('peer'),
+      ...(plan.security && securitySettings(plan.security, this.address('kafka'))),
     };
     this.#options = Object.fromEntries(Object.entries(settings).map(([name, value]) => [name, String(value)]));
   }

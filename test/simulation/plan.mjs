@@ -86,7 +86,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {number} transactorsCount
  * @property {number} transactionPauseMs
  * @property {boolean} hasSingleNodeReaders Whether each node has a key reader that knows no other address.
- * @property {readonly (typeof workloadNames[number] | 'tiering' | 'backups' | 'updates' | 'schedule' | 'changes' | 'schemas' | 'mirror-in' | 'mirror-out')[]} workloads
+ * @property {readonly (typeof workloadNames[number] | 'access' | 'tiering' | 'backups' | 'updates' | 'schedule' | 'changes' | 'schemas' | 'mirror-in' | 'mirror-out')[]} workloads
  */
 
 /**
@@ -95,6 +95,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {readonly { shardsCount: number, drivesCount: number }[]} nodes
  * @property {number} votersCount
  * @property {Readonly<Record<string, string | number | boolean>>} settings Options of `millrace start`.
+ * @property {{ isolationMsMax: number } | undefined} [security] With this, clients must log in, and ACLs apply.
  * @property {{ latencyMs: number, sendBufferSize: number }} network
  * @property {{ diskLatencyMs: number, preemptionChance: number }} machines
  * @property {readonly { topic: string, partitions: number, configs: Record<string, string> }[]} topics
@@ -107,7 +108,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @param {number} seed @returns {Plan}
  */
 export function planOf(seed) {
-  const plan = withMirrors(withSchemas(planCluster(seed)));
+  const plan = withMirrors(withSchemas(withSecurity(planCluster(seed))));
   const random = new Random(Math.imul(seed, 0x85ebca6b));
   const nodesCount = plan.nodes.length;
   const [hasJobs, hasLateBytes] = [random.chance(0.4), random.chance(0.4)];
@@ -160,7 +161,7 @@ function withBucket(plan) {
 
 /** @param {Plan} plan @returns {Plan} */
 function withSchemas(plan) {
-  if (!new Random(Math.imul(plan.seed, 0x27d4eb2f)).chance(0.25)) return plan;
+  if (plan.security !== undefined || !new Random(Math.imul(plan.seed, 0x27d4eb2f)).chance(0.25)) return plan;
   return { ...plan, load: { ...plan.load, workloads: [...plan.load.workloads, 'schemas'] } };
 }
 
@@ -182,8 +183,8 @@ const remoteKinds = [
 
 /** @param {Plan} plan @returns {Plan} */
 function withMirrors(plan) {
-  const random = new Random(Math.imul(plan.seed, 0x165667b1));
-  if (!random.chance(0.25)) return plan;
+  const random = new Random(Math.imul(plan.seed, 0x7feb352d));
+  if (plan.security !== undefined || !random.chance(0.25)) return plan;
   const workload = random.chance(0.6) ? 'mirror-in' : 'mirror-out';
   const remoteFault = () => ({ ...planFault(random, oneOf(random, remoteKinds), 1), victim: remoteNodeId });
   const episodes = plan.episodes.map((episode) => {
@@ -191,6 +192,14 @@ function withMirrors(plan) {
     return { ...episode, faults: [...episode.faults, ...Array.from({ length }, remoteFault)] };
   });
   return { ...plan, episodes, load: { ...plan.load, workloads: [...plan.load.workloads, workload] } };
+}
+
+/** Secures a quarter of the plans. Many faults outlast the shortest isolation. @param {Plan} plan @returns {Plan} */
+function withSecurity(plan) {
+  const random = new Random(Math.imul(plan.seed, 0x165667b1));
+  if (!random.chance(0.25)) return plan;
+  const security = { isolationMsMax: random.pick([5000, 20_000, 300_000]) };
+  return { ...plan, security, load: { ...plan.load, workloads: [...plan.load.workloads, 'access'] } };
 }
 
 /** @param {number} seed @returns {Plan} */
@@ -361,6 +370,7 @@ export function* simplerPlans(plan) {
       yield withEpisodes(episodes.with(index, { ...episode, faults: episode.faults.toSpliced(at, 1) }));
   }
   for (const at of load.workloads.keys()) yield { ...plan, load: { ...load, workloads: load.workloads.toSpliced(at, 1) } };
+  if (plan.security && !load.workloads.includes('access')) yield { ...plan, security: undefined };
   if (load.hasSingleNodeReaders) yield { ...plan, load: { ...load, hasSingleNodeReaders: false } };
   if (load.transactorsCount > 0) yield { ...plan, load: { ...load, transactorsCount: 0 } };
   if (machines.preemptionChance > 0) yield { ...plan, machines: { ...machines, preemptionChance: 0 } };

@@ -11,6 +11,7 @@ import { bucket } from './bucket.js';
 import { Clients } from './clients.js';
 import { inject, injectBriefly, type Scene } from './faults.js';
 import { checkCore } from './liveness.js';
+import { prepareLogins, sdkLogin } from './logins.js';
 import { SimulatedNode, uncleanRecoveryMs } from './nodes.js';
 import { type Episode, type Plan, remoteNodeId } from './plan.mjs';
 import { compareReplicas } from './replicas.js';
@@ -94,10 +95,11 @@ class Simulation implements Scene {
     bucket.start(plan.seed);
     this.clients = new Clients(plan, this.nodes, report);
     const gateways = this.nodes.map((node) => node.address('gateway'));
-    this.admin = adminClient(gateways, { requestTimeoutMs: 4000 });
+    this.admin = adminClient(gateways, { requestTimeoutMs: 4000, ...sdkLogin(plan) });
   }
 
   async execute(): Promise<void> {
+    await prepareLogins(this.plan);
     for (const node of this.nodes) node.start();
     await this.waitFor(() => this.#findUnhealthy());
     await this.clients.start(this.remote);

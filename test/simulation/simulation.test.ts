@@ -126,3 +126,22 @@ test('the schema registry stays linearizable, and mirrors copy exactly, while no
   expect(violations).toEqual([]);
   for (const name of ['registry responses', 'mirrored records']) expect(counts[name], name).toBeGreaterThan(0);
 });
+
+test('restricted clients get only what they may, also from a node that is cut off and after all nodes have crashed', async () => {
+  const base = planOf(2062);
+  const episodeOf = (kind: FaultKind, forMs: number) => ({
+    faults: [{ kind, victim: 2, atMs: 500, forMs, choice: 1 }],
+    startsHealthy: true,
+  });
+  const { violations, counts } = await simulator.run({
+    ...base,
+    security: { isolationMsMax: 5000 },
+    nodes: base.nodes.map(() => ({ shardsCount: 1, drivesCount: 1 })),
+    load: { ...base.load, pauseMs: 1000, largeShare: 0, transactorsCount: 0, hasSingleNodeReaders: false, workloads: ['access'] },
+    episodes: [episodeOf('isolate-peers', 15_000), episodeOf('kill-all', 2000)],
+  });
+  expect(violations).toEqual([]);
+  for (const protocol of ['the SDK', 'Kafka', 'REST'])
+    for (const name of [`served over ${protocol}`, `denied over ${protocol}`]) expect(counts[name], name).toBeGreaterThan(0);
+  expect(counts['writes under a quota']).toBeGreaterThan(0);
+});

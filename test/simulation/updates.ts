@@ -14,7 +14,7 @@ const keys = ['a', 'd'];
 /** A short request timeout makes a client resend what may have been stored. */
 const [requestTimeoutMs, timeoutMs] = [4000, 240_000];
 
-export async function startUpdates({ nodes, random, report, connect, isProducing, watch }: WorkloadContext): Promise<Workload> {
+export async function startUpdates({ kafka, random, report, connect, isProducing, watch }: WorkloadContext): Promise<Workload> {
   const [history, progress] = [new StateHistory(topic), new Progress()];
   const direct = await connect({ clientId: 'direct updater', requestTimeoutMs });
   const proxied = await connect({ clientId: 'proxied updater', requestTimeoutMs, directConnections: false });
@@ -52,10 +52,7 @@ export async function startUpdates({ nodes, random, report, connect, isProducing
 
   const producer = direct.producer({ deliveryTimeoutMs: patienceMs, requestTimeoutMs });
   const onFailure = (message: string) => report.onViolation('client-error', `the Kafka writer of ${topic}: ${message}`);
-  const driver = new KafkaDriver(
-    { bootstrap: nodes.map((node) => node.address('kafka')) },
-    { onFailure, onNote: () => undefined },
-  );
+  const driver = new KafkaDriver(kafka, { onFailure, onNote: () => undefined });
   const writer = await driver.openWriter(topic, partitions);
   const writeWithSdk = (key: string) =>
     history.writePlain(

@@ -1,14 +1,21 @@
 // What the optional kinds of client have in common. A plan enables each in only a share of the seeds, to keep runs cheap.
 
 import type { Client } from '@millrace/client';
+import type { ConnectionSettings } from '../../ts/kafka-client/connection.js';
 import type { Random } from '../fault/crash/kill/random.mjs';
 import type { SimulatedNode } from './nodes.js';
+import type { Plan } from './plan.mjs';
 import type { Report } from './report.js';
 
 /** How long a client retries. It is longer than any run, so no client gives up. */
 export const patienceMs = 3_600_000;
 
 export interface WorkloadContext {
+  readonly plan: Plan;
+  /** The options that an SDK client needs unless it comes from `connect`. */
+  readonly login: object;
+  /** The brokers and the login for a Kafka client. */
+  readonly kafka: ConnectionSettings;
   readonly nodes: readonly SimulatedNode[];
   /** The only node of a second cluster. It is down until a workload starts it. */
   readonly remote: SimulatedNode;

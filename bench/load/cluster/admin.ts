@@ -40,8 +40,8 @@ const latest = -1;
 
 let login: Login | undefined;
 
-/** Makes all later requests of this process use TLS and log in. */
-export function useLogin(given: Login): void {
+/** Makes all later requests of this process log in. */
+export function useLogin(given: Login | undefined): void {
   login = given;
 }
 

@@ -9,9 +9,9 @@ import { FrameReader } from '#ts/kafka-client/frame-reader';
 
 const responseSecondsMax = 60;
 
-/** What a SASL_SSL listener needs, in the shape of the SDK's options. */
+/** What a SASL listener needs, in the shape of the SDK's options. */
 export interface Login {
-  readonly ssl: { readonly ca: string };
+  readonly ssl?: { readonly ca: string };
   readonly auth: { readonly username: string; readonly password: string };
 }
 
@@ -46,7 +46,7 @@ export class KafkaConnection {
   static async open(address: string, signal?: AbortSignal, login?: Login): Promise<KafkaConnection> {
     const [host = '', port] = address.split(':');
     const options = { host, port: Number(port) };
-    const socket = (login === undefined ? connect(options) : connectTls({ ...options, ...login.ssl })).setNoDelay();
+    const socket = (login?.ssl === undefined ? connect(options) : connectTls({ ...options, ...login.ssl })).setNoDelay();
     signal?.addEventListener('abort', () => socket.destroy(new Error(`timed out connecting to ${address}`)));
     await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject));
     // From here on, errors are reported through the close event.

@@ -86,10 +86,14 @@ function writeAt(descriptor: number, position: number, bytes: Uint8Array): void 
 
 const fsyncSync = (descriptor: number) => void checkedOn(descriptor, (file) => disk().sync(file));
 
+/** The text files that every machine has outside its simulated disk, by path. */
+export const configFiles = new Map<string, string>();
+
 function readFileSync(path: string | URL, encoding?: 'utf8'): Buffer | string {
   // The program's own files are named by URL.
   if (path instanceof URL) return readRealFile(path, encoding);
   if (path === '/proc/net/unix') return '';
+  if (configFiles.has(path)) return configFiles.get(path) as string;
   const bytes = withFile(path, 'r', (descriptor) => readAt(descriptor, 0, checked(disk().sizeOf(path), path)));
   return encoding === undefined ? bytes : bytes.toString(encoding);
 }

@@ -89,15 +89,6 @@ const randomness = {
   getRandomValues: fillRandomly,
 };
 
-/** Node runs these on its thread pool, where they would end at a real time. Only the signatures of S3 requests use them. */
-const subtleCrypto = {
-  importKey: async (_format: string, key: ArrayBuffer) => key,
-  sign: async (_algorithm: string, key: ArrayBuffer, bytes: Uint8Array) =>
-    Uint8Array.from(crypto.createHmac('sha256', new Uint8Array(key)).update(bytes).digest()).buffer,
-  digest: async (_algorithm: string, bytes: Uint8Array) =>
-    Uint8Array.from(crypto.createHash('sha256').update(bytes).digest()).buffer,
-};
-
 /** Makes the form with a callback of a synchronous function, in place of Node's, which uses the thread pool. */
 const withCallback =
   (call: (...args: never[]) => Buffer) =>
@@ -105,6 +96,23 @@ const withCallback =
     const done = args.pop() as (error: unknown, result?: Buffer) => void;
     scheduler.running.soon(() => void (async () => call(...(args as never[])))().then((result) => done(null, result), done));
   };
+
+/** The real function runs on libuv's threads. One iteration stands for any number, to save CPU time. */
+function pbkdf2(password: string, salt: Buffer, _: number, size: number, hash: string, done: (error: null, key: Buffer) => void) {
+  scheduler.running.after(2, () => done(null, crypto.pbkdf2Sync(password, salt, 1, size, hash)));
+}
+
+const afterWakeUp = <T>(result: T) => new Promise<T>((resolve) => scheduler.running.soon(() => resolve(result)));
+
+/** So do these, which jose and the S3 client use. They sign with HMAC-SHA256, and verify Ed25519. */
+const subtle = {
+  sign: (_: unknown, key: crypto.webcrypto.CryptoKey, data: Uint8Array) =>
+    afterWakeUp(Uint8Array.from(crypto.createHmac('sha256', crypto.KeyObject.from(key)).update(data).digest()).buffer),
+  digest: (_: unknown, data: Uint8Array) =>
+    afterWakeUp(Uint8Array.from(crypto.createHash('sha256').update(data).digest()).buffer),
+  verify: (_: unknown, key: crypto.webcrypto.CryptoKey, signature: Uint8Array, data: Uint8Array) =>
+    afterWakeUp(crypto.verify(null, data, crypto.KeyObject.from(key), signature)),
+};
 
 /** Keeps a native object and the memory that it uses alive until its process ends, and releases it then. */
 function releasedAtExit<Args extends unknown[], Opened>(open: (...args: Args) => Opened, release: (opened: never) => void) {
@@ -162,7 +170,7 @@ function forbidden(name: string, module: object): object {
 
 export const modules = {
   addon: { loadAddon: () => addon },
-  crypto: { ...crypto, ...randomness },
+  crypto: { ...crypto, ...randomness, pbkdf2 },
   'dns/promises': { lookup: async (address: string) => ({ address }) },
   fs: { ...forbidden('node:fs', fs), ...files },
   'fs/promises': { ...forbidden('node:fs/promises', fsPromises), ...filePromises },
@@ -208,7 +216,7 @@ Object.assign(process.memoryUsage, { rss: () => memory.residentSize });
 Object.assign(Math, { random: () => scheduler.running.random.next() });
 Object.assign(Date, { now: () => scheduler.running.wallMs });
 Object.assign(globalThis.crypto, { getRandomValues: fillRandomly, randomUUID: randomness.randomUUID });
-Object.assign(globalThis.crypto.subtle, subtleCrypto);
+Object.assign(globalThis.crypto.subtle, subtle);
 for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
 Object.assign(process.env, { AWS_ACCESS_KEY_ID: 'simulated', AWS_SECRET_ACCESS_KEY: 'simulated' });
 Object.assign(performance, {

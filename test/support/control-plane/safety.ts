@@ -17,7 +17,7 @@ export interface NodeIncarnation {
 export class SafetyChecker {
   /** The metadata at the highest index that any node has applied. */
   latestImage = emptyImage;
-  #latestIndex = 0;
+  latestIndex = 0;
   #isRecovered = false;
   readonly #onViolation: (kind: string, description: string) => void;
   readonly #images = new Map<number, Image>();
@@ -45,11 +45,11 @@ export class SafetyChecker {
     if (!isDeepStrictEqual(this.#images.get(index) ?? image, image))
       this.#onViolation('metadata-differs', `node ${run.nodeId} has other metadata at index ${index} than a node before it`);
     this.#images.set(index, image);
-    if (index <= this.#latestIndex) return;
+    if (index <= this.latestIndex) return;
     const regression = this.#isRecovered ? undefined : findRegression(this.latestImage, image);
     const problem = regression ?? findDepartureProblem(this.latestImage, image, members());
     if (problem !== undefined) this.#onViolation('metadata-rule', `at index ${index}, ${problem}`);
-    [this.latestImage, this.#latestIndex] = [image, index];
+    [this.latestImage, this.latestIndex] = [image, index];
   }
 
   checkRole(run: NodeIncarnation, { topicId, partition, leader, leaderEpoch }: PartitionRole): void {
@@ -63,7 +63,7 @@ export class SafetyChecker {
 
   /** Resets the checks after a recovery from a lost quorum, which reuses log indexes and epochs that only lost nodes knew. */
   forgetQuorum(): void {
-    [this.#latestIndex, this.#isRecovered] = [0, true];
+    [this.latestIndex, this.#isRecovered] = [0, true];
     this.#images.clear();
     this.#controllers.clear();
   }
