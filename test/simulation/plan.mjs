@@ -104,65 +104,64 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  */
 
 /**
- * Scheduled jobs, late bytes and a start with a wrong clock have their own random numbers, so that they do not change the rest.
+ * A run with every workload would take minutes. So a third of the seeds put the full load on the log, and each of the others
+ * adds one service, or security, to a light load.
  * @param {number} seed @returns {Plan}
  */
 export function planOf(seed) {
-  const plan = withMirrors(withSchemas(withSecurity(planCluster(seed))));
   const random = new Random(Math.imul(seed, 0x85ebca6b));
-  const nodesCount = plan.nodes.length;
-  const [hasJobs, hasLateBytes] = [random.chance(0.4), random.chance(0.4)];
-  /** @param {Episode} episode @returns {Episode} */
-  const withLateBytes = (episode) => {
-    const fault = { ...planFault(random, 'late-bytes', nodesCount), forMs: random.between(1000, 15_000) };
-    return hasLateBytes && episode.linkFaults === undefined ? { ...episode, faults: [...episode.faults, fault] } : episode;
-  };
-  const episodes = plan.episodes.map(withLateBytes);
-  if (hasJobs && nodesCount !== 2 && random.chance(0.4))
-    episodes.push({ faults: [{ ...planFault(random, 'start-ahead', nodesCount), forMs: 8000 }], startsHealthy: true });
-  const workloads = [...plan.load.workloads];
-  if (hasJobs) workloads.push('schedule');
-  if (random.chance(hasLateBytes ? 0.5 : 0.15)) workloads.push('changes');
-  return withBucket({ ...plan, episodes: withLateResponses(episodes, seed, nodesCount), load: { ...plan.load, workloads } });
+  const plan = withLateFaults(planCluster(seed), random);
+  if (random.chance(1 / 3)) return plan;
+  const transactorsCount = Math.min(plan.load.transactorsCount, 1);
+  const load = { ...plan.load, pauseMs: 1000, largeShare: 0, transactorsCount, hasSingleNodeReaders: false, workloads: [] };
+  const withSubject = random.pick([withJobs, withJobs, withSecurity, withSecurity, withSchemas, withMirrors, withBucket]);
+  const { episodes, ...rest } = withSubject({ ...plan, load }, random);
+  const startAhead = { ...planFault(random, 'start-ahead', plan.nodes.length), forMs: 8000 };
+  const hasWrongClock = plan.nodes.length !== 2 && random.chance(0.3);
+  return { ...rest, episodes: hasWrongClock ? [...episodes, { faults: [startAhead], startsHealthy: true }] : episodes };
 }
 
-/** In three of ten seeds. @param {readonly Episode[]} episodes @param {number} seed @param {number} nodesCount */
-function withLateResponses(episodes, seed, nodesCount) {
-  const random = new Random(Math.imul(seed, 0x27d4eb2f));
-  if (!random.chance(0.3)) return episodes;
-  return episodes.map((episode) => {
-    const fault = { ...planFault(random, 'late-responses', nodesCount), forMs: random.between(1000, 6000) };
-    return episode.linkFaults === undefined ? { ...episode, faults: [...episode.faults, fault] } : episode;
-  });
+/** @param {Plan} plan @param {Load['workloads']} added @returns {Plan} */
+const withWorkloads = (plan, added) => ({ ...plan, load: { ...plan.load, workloads: [...plan.load.workloads, ...added] } });
+
+/** Adds faults to each episode, unless it checks a core. @param {Plan} plan @param {() => Fault[]} draw @returns {Plan} */
+function withFaults(plan, draw) {
+  const episodes = plan.episodes.map((each) => (each.linkFaults ? each : { ...each, faults: [...each.faults, ...draw()] }));
+  return { ...plan, episodes };
 }
 
-/**
- * Gives a quarter of the plans a tiered topic and faults of the bucket, and most of those backups too.
- * @param {Plan} plan @returns {Plan}
- */
-function withBucket(plan) {
-  const random = new Random(Math.imul(plan.seed, 0x2545f491));
-  if (!random.chance(0.25)) return plan;
+/** @param {Plan} plan @param {Random} random @returns {Plan} */
+function withLateFaults(plan, random) {
+  const [hasLateBytes, hasLateResponses] = [random.chance(0.4), random.chance(0.3)];
+  /** @param {FaultKind} kind @param {number} msMax */
+  const draw = (kind, msMax) => ({ ...planFault(random, kind, plan.nodes.length), forMs: random.between(1000, msMax) });
+  return withFaults(plan, () => [
+    ...(hasLateBytes ? [draw('late-bytes', 15_000)] : []),
+    ...(hasLateResponses ? [draw('late-responses', 6000)] : []),
+  ]);
+}
+
+/** @param {Plan} plan @param {Random} random @returns {Plan} */
+function withJobs(plan, random) {
+  return withWorkloads(plan, ['schedule', 'changes', ...(random.chance(0.3) ? /** @type {const} */ (['requests']) : [])]);
+}
+
+/** Adds a tiered topic and faults of the bucket, and usually backups too. @param {Plan} plan @param {Random} random @returns {Plan} */
+function withBucket(plan, random) {
   const workload = random.chance(0.7) ? 'backups' : 'tiering';
   const planBucketFault = () => ({
     ...planFault(random, oneOf(random, bucketKinds), plan.nodes.length),
     forMs: random.between(1000, random.pick([6000, 25_000])),
   });
-  /** @param {Episode} episode @returns {Episode} */
-  const withFaults = (episode) => {
-    const added = Array.from({ length: episode.linkFaults === undefined ? random.between(0, 2) : 0 }, planBucketFault);
-    return { ...episode, faults: [...episode.faults, ...added] };
-  };
-  const episodes = plan.episodes.map(withFaults);
-  if (random.chance(0.2))
-    episodes.push({ faults: [], lasting: { ...planBucketFault(), kind: 'bucket-outage' }, startsHealthy: true });
-  return { ...plan, episodes, load: { ...plan.load, workloads: [...plan.load.workloads, workload] } };
+  const { episodes } = withFaults(plan, () => Array.from({ length: random.between(0, 2) }, planBucketFault));
+  /** @type {Episode} */
+  const outage = { faults: [], lasting: { ...planBucketFault(), kind: 'bucket-outage' }, startsHealthy: true };
+  return withWorkloads({ ...plan, episodes: random.chance(0.2) ? [...episodes, outage] : episodes }, [workload]);
 }
 
 /** @param {Plan} plan @returns {Plan} */
 function withSchemas(plan) {
-  if (plan.security !== undefined || !new Random(Math.imul(plan.seed, 0x27d4eb2f)).chance(0.25)) return plan;
-  return { ...plan, load: { ...plan.load, workloads: [...plan.load.workloads, 'schemas'] } };
+  return withWorkloads(plan, ['schemas']);
 }
 
 /** The node with this ID forms a second cluster, at the other end of mirrors. */
@@ -181,29 +180,21 @@ const remoteKinds = [
   'late-bytes',
 ];
 
-/** @param {Plan} plan @returns {Plan} */
-function withMirrors(plan) {
-  const random = new Random(Math.imul(plan.seed, 0x7feb352d));
-  if (plan.security !== undefined || !random.chance(0.25)) return plan;
-  const workload = random.chance(0.6) ? 'mirror-in' : 'mirror-out';
+/** @param {Plan} plan @param {Random} random @returns {Plan} */
+function withMirrors(plan, random) {
   const remoteFault = () => ({ ...planFault(random, oneOf(random, remoteKinds), 1), victim: remoteNodeId });
-  const episodes = plan.episodes.map((episode) => {
-    const length = episode.linkFaults === undefined ? random.between(0, 2) : 0;
-    return { ...episode, faults: [...episode.faults, ...Array.from({ length }, remoteFault)] };
-  });
-  return { ...plan, episodes, load: { ...plan.load, workloads: [...plan.load.workloads, workload] } };
+  const faulty = withFaults(plan, () => Array.from({ length: random.between(0, 2) }, remoteFault));
+  return withWorkloads(faulty, [random.chance(0.6) ? 'mirror-in' : 'mirror-out']);
 }
 
-/** Secures a quarter of the plans. Many faults outlast the shortest isolation. @param {Plan} plan @returns {Plan} */
-function withSecurity(plan) {
-  const random = new Random(Math.imul(plan.seed, 0x165667b1));
-  if (!random.chance(0.25)) return plan;
-  const security = { isolationMsMax: random.pick([5000, 20_000, 300_000]) };
-  return { ...plan, security, load: { ...plan.load, workloads: [...plan.load.workloads, 'access'] } };
+/** Many faults outlast the shortest isolation. @param {Plan} plan @param {Random} random @returns {Plan} */
+function withSecurity(plan, random) {
+  const secured = { ...plan, security: { isolationMsMax: random.pick([5000, 20_000, 300_000]) } };
+  return withWorkloads(random.chance(0.2) ? withJobs(secured, random) : secured, ['access']);
 }
 
-/** @param {number} seed @returns {Plan} */
-function planCluster(seed) {
+/** The cluster, its load on the log, and its faults. @param {number} seed @returns {Plan} */
+export function planCluster(seed) {
   const random = new Random(Math.imul(seed, 0x9e3779b1));
   const nodesCount = random.pick([1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 6, 7]);
   const drivesCount = random.pick([1, 1, 1, 2]);

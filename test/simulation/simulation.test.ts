@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type FaultKind, planOf, remoteNodeId } from './plan.mjs';
+import { type FaultKind, planCluster, planOf, remoteNodeId } from './plan.mjs';
 import { Simulator } from './simulator.mjs';
 
 let simulator: Simulator;
@@ -25,7 +25,7 @@ test('short seeds lose nothing and recover, and a seed repeats its trace exactly
 });
 
 test('late requests undo no later job or change, and jobs go on after a start with a wrong clock', async () => {
-  const base = planOf(2062);
+  const base = planCluster(2062);
   const episodeOf = (kind: FaultKind, victim: number, choice: number) => ({
     faults: [{ kind, victim, atMs: 500, forMs: 14_000, choice }],
     startsHealthy: true,
@@ -48,7 +48,7 @@ test('late requests undo no later job or change, and jobs go on after a start wi
 });
 
 test('a live table is never behind, a node that starts on a hung drive hands over, and no request is skipped early', async () => {
-  const base = planOf(2062);
+  const base = planCluster(2062);
   const fault = (kind: FaultKind, victim: number, atMs: number, forMs: number, choice = 1) => ({
     kind,
     victim,
@@ -79,7 +79,7 @@ test('a live table is never behind, a node that starts on a hung drive hands ove
 });
 
 test('tiered records stay readable and backups restore whole, through a crash and a bucket that applies requests late', async () => {
-  const base = planOf(2062);
+  const base = planCluster(2062);
   const { violations, counts } = await simulator.run({
     ...base,
     nodes: base.nodes.map(() => ({ shardsCount: 1, drivesCount: 1 })),
@@ -107,7 +107,7 @@ test('tiered records stay readable and backups restore whole, through a crash an
 });
 
 test('the schema registry stays linearizable, and mirrors copy exactly, while nodes on both sides fail', async () => {
-  const base = planOf(2062);
+  const base = planCluster(2062);
   const faultOf = (kind: FaultKind, victim: number, atMs: number) => ({ kind, victim, atMs, forMs: 3000, choice: 1 });
   const faults = [faultOf('kill', 1, 500), faultOf('restart', remoteNodeId, 2000), faultOf('isolate-peers', 2, 5000)];
   const { violations, counts } = await simulator.run({
@@ -128,7 +128,7 @@ test('the schema registry stays linearizable, and mirrors copy exactly, while no
 });
 
 test('restricted clients get only what they may, also from a node that is cut off and after all nodes have crashed', async () => {
-  const base = planOf(2062);
+  const base = planCluster(2062);
   const episodeOf = (kind: FaultKind, forMs: number) => ({
     faults: [{ kind, victim: 2, atMs: 500, forMs, choice: 1 }],
     startsHealthy: true,
