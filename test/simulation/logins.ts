@@ -3,7 +3,6 @@
 import { useLogin } from '../../bench/load/cluster/admin.js';
 import type { ConnectionSettings } from '../../ts/kafka-client/connection.js';
 import { formatInitialUsers } from '../../ts/security/initial-users.js';
-import type { SimulatedNode } from './nodes.js';
 import type { Plan } from './plan.mjs';
 import { configFiles } from './runtime/files.js';
 
@@ -38,7 +37,10 @@ export function sdkLogin({ security }: Plan): { readonly auth?: typeof superUser
   return security ? { auth: superUser } : {};
 }
 
-export function kafkaSettings({ security, seed }: Plan, nodes: readonly SimulatedNode[]): ConnectionSettings {
+export function kafkaSettings(
+  { security, seed }: Plan,
+  nodes: readonly { address(listener: 'kafka'): string }[],
+): ConnectionSettings {
   const bootstrap = nodes.map((node) => node.address('kafka'));
   return security ? { bootstrap, sasl: { mechanism: seed % 2 === 0 ? 'PLAIN' : 'SCRAM-SHA-512', ...superUser } } : { bootstrap };
 }

@@ -17,7 +17,7 @@ import { scheduler } from './runtime/scheduler.js';
 import { Progress, patienceMs, type Workload, type WorkloadContext } from './workload.js';
 
 export const topic = 'archive';
-export const partitions = [0, 1];
+const partitions = [0, 1];
 /** Each transaction commits, for this group, the offset after its record in partition 0. */
 export const group = 'archivist';
 

@@ -11,7 +11,7 @@ import { sleep } from '@millrace/common/async';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Body, Reply } from './connection/connection.js';
-import { type Context, type RetryContext, withRetries } from './context.js';
+import { type Context, withRetries } from './context.js';
 import type { MillraceError } from './errors.js';
 
 /** The time that a request has to reach the node. It doubles each time that a slow link makes the request miss it. */
@@ -19,7 +19,7 @@ const firstTransitMs = 2_000;
 /** With default settings, a node waits 5 s for a controller, which drops the node's link after 3 s of silence. */
 const forwardingMs = 8_000;
 
-export interface Change<T> {
+interface Change<T> {
   readNodeTime(timeoutMs: number): Promise<number>;
   /** `deadlineMs` is in the node's time. */
   send(deadlineMs: number, timeoutMs: number): Promise<T>;
@@ -31,54 +31,44 @@ export interface Change<T> {
 const isUnanswered = ({ code, status = 0 }: MillraceError & { readonly status?: number }) =>
   ['timed-out', 'connection-lost', 'connection-failed', 'unknown-error'].includes(code) || [502, 504].includes(status);
 
-export class Changes {
-  readonly #context: RetryContext;
-  /** The monotonic time at which all unanswered attempts are void. */
-  #voidAtMs = Number.NEGATIVE_INFINITY;
-
-  constructor(context: RetryContext) {
-    this.#context = context;
-  }
-
-  /** A call ends at its timeout even if an attempt is not void yet. The next change then waits, before its own timeout starts. */
-  async send<T>(timeoutMs: number, { readNodeTime, send, isRetriable }: Change<T>): Promise<T> {
-    const { clock } = this.#context;
-    const sleepUntil = (atMs: number) => atMs > clock.monotonicMs() && sleep(clock, atMs - clock.monotonicMs());
-    await sleepUntil(this.#voidAtMs);
-    const endMs = clock.monotonicMs() + timeoutMs;
-    let transitMs = firstTransitMs;
-    let wasSent = false;
-    const attempt = async (remainingMs: number) => {
-      wasSent = false;
-      const deadlineMs = (await readNodeTime(remainingMs)) + transitMs;
-      const voidAtMs = clock.monotonicMs() + transitMs + forwardingMs;
-      wasSent = true;
-      return send(deadlineMs, Math.max(1, endMs - clock.monotonicMs())).catch(async (error: MillraceError) => {
-        if (error.code === 'deadline-exceeded') transitMs *= 2;
-        if (!isUnanswered(error)) throw error;
-        this.#voidAtMs = Math.max(this.#voidAtMs, voidAtMs);
-        await sleepUntil(Math.min(voidAtMs, endMs));
-        throw error;
-      });
-    };
-    return withRetries(
-      this.#context,
-      timeoutMs,
-      attempt,
-      (error) => error.code === 'deadline-exceeded' || isRetriable(error, wasSent),
-    );
-  }
+/** A call ends at its timeout even if an attempt is not void yet. The next change then waits, before its own timeout starts. */
+export async function sendWithDeadline<T>(
+  context: Pick<Context, 'clock' | 'random' | 'retryBackoff' | 'unansweredChanges'>,
+  timeoutMs: number,
+  { readNodeTime, send, isRetriable }: Change<T>,
+): Promise<T> {
+  const { clock, unansweredChanges: unanswered } = context;
+  const sleepUntil = (atMs: number) => atMs > clock.monotonicMs() && sleep(clock, atMs - clock.monotonicMs());
+  await sleepUntil(unanswered.voidAtMs);
+  const endMs = clock.monotonicMs() + timeoutMs;
+  let transitMs = firstTransitMs;
+  let wasSent = false;
+  const attempt = async (remainingMs: number) => {
+    wasSent = false;
+    const deadlineMs = (await readNodeTime(remainingMs)) + transitMs;
+    const voidAtMs = clock.monotonicMs() + transitMs + forwardingMs;
+    wasSent = true;
+    return send(deadlineMs, Math.max(1, endMs - clock.monotonicMs())).catch(async (error: MillraceError) => {
+      if (error.code === 'deadline-exceeded') transitMs *= 2;
+      if (!isUnanswered(error)) throw error;
+      unanswered.voidAtMs = Math.max(unanswered.voidAtMs, voidAtMs);
+      await sleepUntil(Math.min(voidAtMs, endMs));
+      throw error;
+    });
+  };
+  return withRetries(context, timeoutMs, attempt, (error) => error.code === 'deadline-exceeded' || isRetriable(error, wasSent));
 }
 
 /** Sends a change on the client's WebSocket. By default it is repeated only if the node has not started it. */
 export function sendChange<Name extends Body>(
-  { changes, connection }: Context,
+  context: Context,
   body: Draft<ClientMessage>,
   responseType: Name,
   timeoutMs: number,
   isRepeatable = ({ code }: MillraceError) => code === 'shutting-down',
 ): Promise<Reply<Name>> {
-  return changes.send(timeoutMs, {
+  const { connection } = context;
+  return sendWithDeadline(context, timeoutMs, {
     readNodeTime: async (ms) => (await connection.call({ ping: {} }, 'pong', ms)).nowMs,
     send: (deadlineMs, ms) => connection.request({ deadlineMs, ...body }, responseType, ms),
     isRetriable: (error, wasSent) => (wasSent ? isRepeatable(error) : error.retriable),

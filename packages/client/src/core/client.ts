@@ -20,7 +20,6 @@ import {
   timerMsMax,
 } from './arguments.js';
 import { invokeCallback, warn } from './callbacks.js';
-import { Changes } from './changes.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { type Body, Connection, type Reply } from './connection/connection.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
@@ -203,7 +202,7 @@ export class Client {
     this.#context = {
       connection,
       subscriptions,
-      changes: new Changes({ clock, random, retryBackoff }),
+      unansweredChanges: { voidAtMs: 0 },
       clock,
       random,
       codecs,

@@ -1,7 +1,6 @@
 import { type Backoff, backoffMs, retry } from '@millrace/common/async';
 import type { Clock, Random } from '@millrace/common/clock';
 import type { Crc32c } from '@millrace/protocol/records/crc32c';
-import type { Changes } from './changes.js';
 import type { Codecs } from './compression/codec.js';
 import type { Connection } from './connection/connection.js';
 import type { Subscriptions } from './consumer/subscriptions.js';
@@ -11,11 +10,17 @@ import type { Observer } from './observer.js';
 import type { RecentTopics } from './recent-topics.js';
 import type { Tracing } from './tracing.js';
 
+export interface UnansweredChanges {
+  /** The monotonic time at which they are all void. */
+  voidAtMs: number;
+}
+
 /** Dependencies shared by a client's producers, consumers and admin client. */
 export interface Context {
   readonly connection: Connection;
   readonly subscriptions: Subscriptions;
-  readonly changes: Changes;
+  /** See changes.ts. */
+  readonly unansweredChanges: UnansweredChanges;
   readonly clock: Clock;
   readonly random: Random;
   readonly codecs: Codecs;
@@ -31,7 +36,7 @@ export interface Context {
   readonly closeTimeoutMs: number;
 }
 
-export type RetryContext = Pick<Context, 'clock' | 'random' | 'retryBackoff'>;
+type RetryContext = Pick<Context, 'clock' | 'random' | 'retryBackoff'>;
 
 /** The delay before retrying after `error`. `attempt` counts the earlier consecutive failures. */
 export function retryDelayMs({ retryBackoff, random }: RetryContext, error: MillraceError, attempt: number): number {

@@ -3,7 +3,7 @@
 import { systemClock } from '@millrace/common/clock';
 import { tryParseJson } from '@millrace/common/json';
 import { aNumber, checkRange, requestTimeoutMsMax } from '../core/arguments.js';
-import { Changes } from '../core/changes.js';
+import { sendWithDeadline } from '../core/changes.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from '../core/connection/credentials.js';
 import { parseAddresses } from '../core/connection/gateway-url.js';
 import { anSslOption, type SslOptions } from '../core/connection/ssl.js';
@@ -62,7 +62,7 @@ export class HttpClient {
   readonly #send: Send;
   readonly #credentials: CredentialSource | undefined;
   readonly #timeoutMs: number;
-  readonly #changes = new Changes(retries);
+  readonly #changeContext = { ...retries, unansweredChanges: { voidAtMs: 0 } };
   /** The index of the address to try next. It moves on after a failure. */
   #index = 0;
 
@@ -103,7 +103,7 @@ export class HttpClient {
     const { timeoutMs = this.#timeoutMs, attemptTimeoutMs = defaultAttemptTimeoutMs } = policy ?? {};
     const once = (ms: number) => ({ timeoutMs: ms, attemptTimeoutMs: ms, isRetriable: () => false });
     const readTime = (ms: number) => this.request<{ nowMs: number }>('GET', this.#api.timePath, undefined, undefined, once(ms));
-    return this.#changes.send(timeoutMs, {
+    return sendWithDeadline(this.#changeContext, timeoutMs, {
       readNodeTime: (ms) =>
         readTime(Math.min(ms, defaultAttemptTimeoutMs)).then(
           ({ nowMs }) => nowMs,
