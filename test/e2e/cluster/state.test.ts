@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { type Client, ConflictError, connect, defineTopic, partitionForKey, text } from '@millrace/client';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { z } from 'zod';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -184,6 +185,44 @@ describe('update', () => {
     await meanwhile(key);
     link.reset();
     expect([(await updating)?.value, callsCount, await stockOf(key)]).toEqual([1, 1, expected]);
+  });
+
+  test('is uncertain if it is aborted after its write was sent, and certainly not applied if earlier', async () => {
+    const link = await startLossyLink(cluster.node(2).gateway);
+    const client = await connect(link.address, { auth: userAuth('admin'), directConnections: false });
+    onTestFinished(() => client.destroy());
+    const [early, late] = [new AbortController(), new AbortController()];
+    const abortEarly = () => {
+      early.abort();
+      return 1;
+    };
+    await expect(client.update(stock, 'aborted', abortEarly, { signal: early.signal })).rejects.toMatchObject({
+      name: 'AbortError',
+    });
+    const loseResponse = (old = 10) => {
+      link.dropsResponses = true;
+      return old + 1;
+    };
+    const updating = client.update(stock, 'aborted', loseResponse, { signal: late.signal });
+    await expect.poll(() => stockOf('aborted'), patience).toBe(11);
+    late.abort();
+    await expect(updating).rejects.toMatchObject({ code: 'delivery-uncertain', cause: late.signal.reason });
+  });
+
+  test('keeps the fields that an older schema lacks, and takes an offset from a table', async () => {
+    const before = z.object({ status: z.enum(['open', 'closed']) });
+    const oldTickets = defineTopic('tickets', { kind: 'state', schema: before });
+    const tickets = defineTopic('tickets', { kind: 'state', schema: before.extend({ tags: z.array(z.string()) }) });
+    await create(tickets);
+    await admin.update(tickets, 'a', () => ({ status: 'open', tags: ['urgent'] }));
+    await admin.update(oldTickets, 'a', (ticket) => ticket && { ...ticket, status: 'closed' });
+    const table = admin.table(tickets);
+    onTestFinished(() => table.close());
+    await table.ready();
+    const shown = table.rows.get('a') ?? expect.unreachable();
+    expect(shown.value).toEqual({ status: 'closed', tags: ['urgent'] });
+    const save = () => codeOf(admin.producer().send({ topic: tickets, key: 'a', value: shown.value, ifOffset: shown.offset }));
+    expect([await save(), await save()]).toEqual(['stored', 'conflict']);
   });
 
   test("works for a visitor within the keys that it may both read and write, and reveals nothing about others'", async () => {

@@ -422,10 +422,17 @@ export class Client {
    * Reads a key of a state topic, and writes what `change` returns unless the key has changed meanwhile. In that case it starts
    * again, so `change` should have no side effects. If it throws, nothing is written. Resolves with the key's record, as `get` does.
    */
-  update<Key = Uint8Array, Value = Uint8Array, Next = Bytes, T extends Topic = string>(
+  update<
+    Key = Uint8Array,
+    Value = Uint8Array,
+    Next = Bytes,
+    T extends Topic = string,
+    // Without this parameter, `status: 'closed'` in the function's result would be widened to a string.
+    const Result extends TypeOf<T, 'input', NoInfer<Next>> = TypeOf<T, 'input', NoInfer<Next>>,
+  >(
     topic: T,
     key: string | Uint8Array,
-    change: Updater<TypeOf<T, 'value', NoInfer<Value>>, TypeOf<T, 'input', NoInfer<Next>>>,
+    change: Updater<TypeOf<T, 'value', NoInfer<Value>>, Result>,
     options?: UpdateOptions<Key, Value, Next>,
   ): Promise<ConsumerRecord<T extends string ? Key : string, TypeOf<T, 'value', Value>> | undefined>;
   async update(

@@ -116,7 +116,7 @@ export {
 export type { GetOptions } from './state/get.js';
 export type { UpdateOptions, Updater } from './state/update.js';
 export type { FetchBatchesOptions, ImportOptions, OpenTransaction, StoredBatches } from './stored-batches.js';
-export type { TableChange } from './table/entries.js';
+export type { TableChange, TableRow } from './table/entries.js';
 export type { TableKey, TableOptions } from './table/options.js';
 export type { Table, TableEvents, TableStatus } from './table/table.js';
 export type { DeclaredTopic, StandardSchema, Topic } from './topic.js';

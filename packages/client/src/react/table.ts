@@ -1,5 +1,5 @@
 import { useEffect } from 'react';
-import type { Client, KeyFilter, Table, TableKey, TableOptions } from '../core/index.js';
+import type { Client, KeyFilter, Table, TableKey, TableOptions, TableRow } from '../core/index.js';
 import { type Topic, withNames } from '../core/topic.js';
 import {
   type Source,
@@ -20,6 +20,8 @@ export interface UseTableOptions<Key extends TableKey, Value>
 export interface TableResult<Key, Value> extends SubscriptionState {
   /** A new map whenever a row has changed. Unchanged rows keep their value objects. */
   readonly data: ReadonlyMap<Key, Value>;
+  /** The values of `data` with their offsets, for `ifOffset`. It lacks those of `initialData`. */
+  readonly rows: ReadonlyMap<Key, TableRow<Value>>;
   readonly lagMs: number;
 }
 
@@ -32,6 +34,8 @@ export interface KeyOptions<Value>
 export interface KeyResult<Value> extends SubscriptionState {
   /** Undefined while loading without `initialData`, and if the key does not exist. */
   readonly value: Value | undefined;
+  /** The offset of the value's record, for `ifOffset`. Undefined while loading, and if the key does not exist. */
+  readonly offset: number | undefined;
   readonly lagMs: number;
 }
 
@@ -40,7 +44,8 @@ interface TableState<Key, Value> extends TableResult<Key, Value> {
   readonly filterJson?: string;
 }
 
-const loading: TableState<never, never> = { data: new Map<never, never>(), status: 'loading', lagMs: 0, error: undefined };
+const noRows = new Map<never, never>();
+const loading: TableState<never, never> = { data: noRows, rows: noRows, status: 'loading', lagMs: 0, error: undefined };
 /** A table's lag also grows while nothing arrives, and no event reports that. */
 const lagCheckMs = 1000;
 
@@ -57,8 +62,12 @@ export function useTable<Key extends TableKey = string, Value = Uint8Array>(
 /** The latest value of one key. Each call has a subscription of its own, so use `useTable` for a list. */
 export function useKey<Value = Uint8Array>(topic: Topic<Value>, key: string, options: KeyOptions<Value> = {}): KeyResult<Value> {
   const initialData = options.initialData === undefined ? undefined : [[key, options.initialData] as const];
-  const { data, ...state } = useTableState<string, Value>([key], topic, { ...options, initialData, filter: { keys: [key] } });
-  return { ...state, value: data.get(key) };
+  const { data, rows, ...state } = useTableState<string, Value>([key], topic, {
+    ...options,
+    initialData,
+    filter: { keys: [key] },
+  });
+  return { ...state, value: data.get(key), offset: rows.get(key)?.offset };
 }
 
 function useTableState<Key extends TableKey, Value>(
@@ -91,7 +100,7 @@ class TableSource<Key extends TableKey, Value> implements Source<TableState<Key,
   #filterJson = '';
   #error: Error | undefined;
   /** The copy that `read` returned last, unless a row has changed since. */
-  #data: ReadonlyMap<Key, Value> | undefined;
+  #data: Pick<TableResult<Key, Value>, 'data' | 'rows'> | undefined;
   #readLagMs = 0;
 
   constructor(client: Client, topic: Topic<Value>, options: TableOptions<Key, Value>, onChange: () => void) {
@@ -118,10 +127,10 @@ class TableSource<Key extends TableKey, Value> implements Source<TableState<Key,
   }
 
   read(): TableState<Key, Value> {
-    this.#data ??= new Map(this.#table);
+    this.#data ??= { data: new Map(this.#table), rows: new Map(this.#table?.rows) };
     this.#readLagMs = this.#lagMs;
     const status = this.#table?.status ?? 'closed';
-    return { data: this.#data, status, lagMs: this.#readLagMs, error: this.#error, filterJson: this.#filterJson };
+    return { ...this.#data, status, lagMs: this.#readLagMs, error: this.#error, filterJson: this.#filterJson };
   }
 
   close(): void {

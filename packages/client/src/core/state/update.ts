@@ -19,9 +19,10 @@ import { headersOf, type ProducerRecord, serializeValue } from '../producer/reco
 import { findOrCreate } from '../producer/topics.js';
 import { topicWaitMs } from '../recent-topics.js';
 import { headerDecoder, type Serializer } from '../serde.js';
-import { type Topic, withNames } from '../topic.js';
+import { isDeclared, type Topic, withNames } from '../topic.js';
 import { deserialized, type GetOptions, getShape, readKey, recordOf } from './get.js';
-import { writeIf } from './write.js';
+import { findUnknownFields } from './unknown-fields.js';
+import { rejectWrite, type WriteProgress, writeIf } from './write.js';
 
 /** Returns the key's next value, `null` to delete the key, or `undefined` to leave it as it is. It may be called several times. */
 export type Updater<Old, Next> = (old: Old | undefined) => Next | null | undefined | PromiseLike<Next | null | undefined>;
@@ -61,13 +62,14 @@ export class Updates {
     const { promise: ended, resolve: end } = deferred();
     this.#last.set(name, ended);
     void ended.then(() => this.#last.get(name) === ended && this.#last.delete(name));
+    const progress: WriteProgress = { mayBeStored: false, signal: options.signal };
     const run = async () => {
       await previous;
       // A function that never returns must not block the key forever.
       const cancel = this.#context.clock.after(turnMs.max, end);
-      return this.#run(topic, bytes, change, options, timeoutMs).finally(cancel);
+      return this.#run(topic, bytes, change, options, timeoutMs, progress).finally(cancel);
     };
-    return unlessAborted(run().finally(end), options.signal);
+    return unlessAborted(run().finally(end), options.signal).catch((error) => rejectWrite(progress, error));
   }
 
   /** Waits for the updates that have been started, unless the connection stays lost. */
@@ -75,7 +77,14 @@ export class Updates {
     if (this.#last.size > 0) await unlessDisconnected(this.#context, Promise.all(this.#last.values()));
   }
 
-  async #run(given: Topic, key: Uint8Array, change: Updater<never, unknown>, options: Options, timeoutMs: number) {
+  async #run(
+    given: Topic,
+    key: Uint8Array,
+    change: Updater<never, unknown>,
+    options: Options,
+    timeoutMs: number,
+    progress: WriteProgress,
+  ) {
     const context = this.#context;
     const { clock, connection } = context;
     const { signal, valueSerializer, onError } = options;
@@ -101,13 +110,16 @@ export class Updates {
           onError(new RecordError('corrupt-data', stored, 'the value cannot be updated', { cause: transformedAgain(topic) }));
           old = undefined;
         }
+        const unchecked =
+          old && isDeclared(given) && given.schema && withDeserializers(options, [{ ...given, schema: undefined }]);
+        const restore = unchecked && findUnknownFields((await deserialized(stored, unchecked))?.value, old?.value);
         const next = await change(old?.value as never);
         signal?.throwIfAborted();
         // `change` may have modified the old value.
         if (next === undefined || (next === null && stored === undefined))
           return old && (await deserialized(stored, readOptions));
         if (next !== null && isTransformed && !onError) throw transformedAgain(topic);
-        const bytes = serializeValue(given, next, valueSerializer);
+        const bytes = serializeValue(given, restore ? restore(next) : next, valueSerializer);
         // If the replacement is no better, the schema is at fault, and every update would start again from no value.
         if (stored && isTransformed && bytes !== null) {
           const replacement = await deserialized({ ...stored, value: bytes }, readOptions);
@@ -124,6 +136,7 @@ export class Updates {
           write,
           { ifOffset: stored?.offset, position: read.position },
           remainingMs(),
+          progress,
         );
         if (value === null) return undefined;
         const named = headers.map((header) => ({ name: headerDecoder.decode(header.name), value: header.value }));

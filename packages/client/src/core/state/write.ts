@@ -6,7 +6,15 @@
 import { type AckedDurability, durabilities, durabilityNameOf } from '@millrace/protocol/proto/enums';
 import type { ReadPosition } from '@millrace/protocol/proto/generated/messages';
 import { type Context, withRetries } from '../context.js';
-import { ConflictError, deliveryUncertain, errorForName, isErrorName, type MillraceError } from '../errors.js';
+import {
+  ConflictError,
+  DeliveryUncertainError,
+  deliveryUncertain,
+  errorForName,
+  isErrorName,
+  type MillraceError,
+  toMillraceError,
+} from '../errors.js';
 import type { EncodedRecord, RecordMetadata } from '../producer/record.js';
 import { randomId } from '../random-id.js';
 import { readKey } from './get.js';
@@ -22,6 +30,20 @@ export interface Condition {
   readonly position?: ReadPosition | null;
 }
 
+/** What has become of a write, for a caller that may stop waiting for it. */
+export interface WriteProgress {
+  /** True while an attempt is in flight, and after one that was stored or has an unknown outcome. */
+  mayBeStored: boolean;
+  /** No attempt starts after this has aborted. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Any other error than a `DeliveryUncertainError` promises that the record was not stored. That includes a signal's reason. */
+export function rejectWrite({ mayBeStored }: WriteProgress, error: unknown): never {
+  if (!mayBeStored || error instanceof DeliveryUncertainError) throw error;
+  throw Object.assign(deliveryUncertain(toMillraceError(error)), { cause: error });
+}
+
 const leavesDoubt = ({ code }: MillraceError) => !isErrorName(code) || code === 'timed-out' || code === 'internal';
 
 export async function writeIf(
@@ -29,17 +51,20 @@ export async function writeIf(
   { topic, key, value, headers, timestamp, minDurability = 'none' }: KeyWrite,
   condition: Condition,
   timeoutMs: number,
+  progress: WriteProgress = { mayBeStored: false },
 ): Promise<RecordMetadata & { readonly offset: number }> {
   const { connection, clock, recentTopics, requestTimeoutMs } = context;
   const startMs = clock.monotonicMs();
   const terms = { ...condition, writeId: randomId(), minDurability: durabilities[minDurability] };
-  let mayBeStored = false;
   const attempt = async (remainingMs: number) => {
     await connection.opened(remainingMs);
-    const resentAfterMs = mayBeStored ? Math.ceil(clock.monotonicMs() - startMs) : undefined;
+    progress.signal?.throwIfAborted();
+    const isResent = progress.mayBeStored;
+    const resentAfterMs = isResent ? Math.ceil(clock.monotonicMs() - startMs) : undefined;
     const body = { writeRecord: { topic, key, change: { ...terms, value, headers, timestampMs: timestamp, resentAfterMs } } };
+    progress.mayBeStored = true;
     return connection.request(body, 'writeRecord', Math.min(remainingMs, requestTimeoutMs)).catch((error: MillraceError) => {
-      mayBeStored ||= leavesDoubt(error) || connection.isClosed;
+      progress.mayBeStored = !(error instanceof ConflictError) && (isResent || leavesDoubt(error) || connection.isClosed);
       throw error;
     });
   };
@@ -49,7 +74,7 @@ export async function writeIf(
     const acked = durabilityNameOf(durability) ?? 'none';
     return { topic, partition, offset, timestamp: appendTimeMs ?? timestamp, durability: acked, isDuplicate };
   } catch (error) {
-    throw mayBeStored && !(error instanceof ConflictError) ? deliveryUncertain(error as MillraceError) : error;
+    return rejectWrite(progress, error);
   }
 }
 

@@ -8,6 +8,11 @@ export interface Row<Value> extends Pick<ConsumerRecord, 'partition' | 'offset' 
   readonly checksum: number;
 }
 
+/** A key's value, and the record that it comes from. `offset` is what `ifOffset` takes. */
+export interface TableRow<Value> extends Pick<ConsumerRecord, 'partition' | 'offset' | 'timestamp'> {
+  readonly value: Value;
+}
+
 export interface TableChange<Key, Value> {
   readonly key: Key;
   /** Undefined if the key was deleted. */

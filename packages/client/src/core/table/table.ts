@@ -6,7 +6,7 @@ import { retryDelayMs } from '../context.js';
 import { AuthorizationError, closedError, invalidArgument, MillraceError, RecordError, UnknownTopicError } from '../errors.js';
 import { type OnInvalid, unlessInvalid } from '../invalid-records.js';
 import { bytes, type Deserializers, deserializePart, type RecordPart, text } from '../serde.js';
-import { Entries, type Row, type TableChange } from './entries.js';
+import { Entries, type TableChange, type TableRow } from './entries.js';
 import type { TableLink } from './link.js';
 import { encodeKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
 import { RecentRows } from './recent.js';
@@ -110,24 +110,25 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     return Math.round(Math.max(nowMs - sinceMs, this.#link.lagMs));
   }
 
-  get #rows(): ReadonlyMap<Key, Row<Value>> {
-    return this.#recent?.shown ?? this.#entries.current;
+  /** Each key's value with its offset and timestamp. The map changes with the table. */
+  get rows(): ReadonlyMap<Key, TableRow<Value>> {
+    return (this.#recent?.shown ?? this.#entries.current) as ReadonlyMap<Key, TableRow<Value>>;
   }
 
   get size(): number {
-    return this.#rows.size;
+    return this.rows.size;
   }
 
   get(key: Key): Value | undefined {
-    return this.#rows.get(key)?.value;
+    return this.rows.get(key)?.value;
   }
 
   has(key: Key): boolean {
-    return this.#rows.has(key);
+    return this.rows.has(key);
   }
 
   keys(): IterableIterator<Key> {
-    return this.#rows.keys();
+    return this.rows.keys();
   }
 
   *values(): IterableIterator<Value> {
@@ -135,7 +136,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   *[Symbol.iterator](): IterableIterator<[Key, Value]> {
-    for (const [key, { value }] of this.#rows) yield [key, value as Value];
+    for (const [key, { value }] of this.rows) yield [key, value];
   }
 
   /**

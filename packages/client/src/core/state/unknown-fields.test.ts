@@ -1,0 +1,53 @@
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { findUnknownFields } from './unknown-fields.js';
+
+const ticket = z.object({
+  status: z.string(),
+  owner: z.object({ name: z.string() }).optional(),
+  steps: z.array(z.object({ id: z.number() })),
+});
+type Ticket = z.infer<typeof ticket>;
+
+const [first, second] = [
+  { id: 1, note: 'a' },
+  { id: 2, note: 'b' },
+];
+const stored = { status: 'open', tags: ['x'], owner: { name: 'ann', phone: '1' }, steps: [first, second] };
+
+function updated(change: (old: Ticket) => Ticket): typeof stored {
+  const output = ticket.parse(stored);
+  const restore = findUnknownFields(stored, output) ?? expect.unreachable();
+  return JSON.parse(JSON.stringify(restore(change(output))));
+}
+
+test('a value without unknown fields needs nothing restored', () => {
+  expect(findUnknownFields(ticket.parse(stored), ticket.parse(stored))).toBeUndefined();
+});
+
+test.for<[string, (old: Ticket) => Ticket]>([
+  ['spread', (old) => ({ ...old, status: 'closed' })],
+  ['modified in place', (old) => Object.assign(old, { status: 'closed' })],
+  ['cloned', (old) => ({ ...structuredClone(old), status: 'closed' })],
+  ['built anew', () => ({ status: 'closed', owner: { name: 'ann' }, steps: [{ id: 1 }, { id: 2 }] })],
+])('unknown fields stay at every depth if the value is %s', ([, change]) => {
+  expect(updated(change)).toEqual({ ...stored, status: 'closed' });
+});
+
+test('a known field can be removed, with the unknown ones inside it', () => {
+  expect(updated(({ owner: _, ...rest }) => rest)).not.toHaveProperty('owner');
+});
+
+test.for<[string, (old: Ticket['steps']) => Ticket['steps'], readonly object[]]>([
+  ['reordered', (old) => old.reverse(), [second, first]],
+  ['filtered and spread', (old) => old.slice(1).map((step) => ({ ...step, id: 3 })), [{ ...second, id: 3 }]],
+  ['shifted', (old) => [...old.slice(1), { id: 3 }], [second, { id: 3 }]],
+  ['extended at the front', (old) => [{ id: 0 }, ...old], [{ id: 0 }, first, second]],
+  ['emptied', () => [], []],
+])('unknown fields follow their elements if an array is %s', ([, change, steps]) => {
+  expect(updated((old) => ({ ...old, steps: change(old.steps) })).steps).toEqual(steps);
+});
+
+test('an array whose elements cannot be recognized is refused', () => {
+  expect(() => updated((old) => ({ ...old, steps: [{ id: 2 }] }))).toThrow('value.steps has fields');
+});
