@@ -148,6 +148,7 @@ export class GatewaySubsystem {
         memory.shard === wiring.gateway ? options.transactions : new ThreadChannel<TransactionCoordinator>(transactions).send,
       ),
       shardHosts: wiring.links.map(({ host }) => new ThreadChannel<ShardHost>(host).send),
+      keyStore: shard.store.binding,
       commands,
       nodeCommands: commands,
       services: this.services,
@@ -184,8 +185,12 @@ export class GatewaySubsystem {
   }
 
   get shardHost(): ShardHost {
-    const { sharePartitions, operations } = this.#gateway;
-    return { send: (call, done) => sharePartitions.send(call, done), turn: (call, done) => operations.turns.turn(call, done) };
+    const { sharePartitions, operations, keys } = this.#gateway;
+    return {
+      send: (call, done) => sharePartitions.send(call, done),
+      turn: (call, done) => operations.turns.turn(call, done),
+      readKey: (led, question, done) => keys.readKey(led, question, done),
+    };
   }
 
   get skippedRecords(): readonly SkippedTotal[] {

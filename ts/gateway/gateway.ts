@@ -12,6 +12,7 @@ import {
   createProxyServer,
   createSharePartitions,
   createSubscriptions,
+  createTables,
   type ServerContext,
 } from './assembly/servers.js';
 import { WebClients } from './assembly/web-clients.js';
@@ -20,6 +21,7 @@ import type { KafkaServer } from './kafka/server.js';
 import { gatewayMetricDefinitions } from './metrics/definitions.js';
 import { MetricsSampler } from './metrics/sampler.js';
 import type { Operations } from './operations/operations.js';
+import type { KeyHost } from './partitions/remote-calls.js';
 import type { ProxyServer } from './proxy/server.js';
 import { RequestScheduler } from './requests/scheduler.js';
 import { type GatewaySettings, membersDrainMs } from './settings.js';
@@ -27,7 +29,7 @@ import { QueueEvents } from './share/queue-events.js';
 import type { SharePartitions } from './share/share-partitions.js';
 import { TrafficSampler } from './sockets/traffic.js';
 import type { Subscriptions } from './subscriptions/subscriptions.js';
-import { Tables } from './tables/tables.js';
+import type { Tables } from './tables/tables.js';
 
 /**
  * The time between sweeps. The slack lets a sweep share a wake-up with a request, such as a queue worker's keep-alive every 850
@@ -74,8 +76,8 @@ export class Gateway {
     this.queueEvents = new QueueEvents({ clock, log, countWriteFailure: () => metrics.each.deadLetterFailures.add() });
     this.sharePartitions = createSharePartitions(context, this.queueEvents);
     this.#subscriptions = createSubscriptions(context);
-    this.#tables = new Tables(this.#subscriptions, log);
-    this.#proxyServer = createProxyServer(context, this.#tables.reads.ends);
+    this.#tables = createTables(context, this.#subscriptions);
+    this.#proxyServer = createProxyServer(context, this.#tables);
     this.kafkaServer = createKafkaServer(context, this.#proxyServer);
     this.web = new WebClients(context, this.#tables, this.kafkaServer.fastPath, () => this.#metricsSampler.sample());
     this.#traffic = new TrafficSampler(clock, () => [this.kafkaServer, this.web.server]);
@@ -103,6 +105,11 @@ export class Gateway {
     this.#tables.onTopicsChanged(changed.map(({ name }) => name));
     this.operations.leaders.wake();
     this.#proxyServer.onViewChanged();
+  }
+
+  /** The owner of the keys of this thread's shard, exposed for the gateways of other threads. */
+  get keys(): KeyHost {
+    return this.#tables.keys;
   }
 
   /** Takes over a proxy connection from a gateway of another node. */

@@ -483,12 +483,12 @@ export interface TransactionContext {
 }
 
 /**
- * An import is several batches that keep their offsets, and is stored only if the log ends at `offset`. Any other batch with a
- * condition is stored only if its key has no record from `offset` on.
+ * An import is several batches that keep their offsets, and is stored only if the log ends at `offset`. The other kinds are for
+ * one record, whose key must have no record from `offset` on, or its latest one at `offset`.
  */
 export interface AppendCondition {
   readonly offset: Offset;
-  readonly isImport: boolean;
+  readonly kind: 'import' | 'unchanged-from' | 'latest-at';
 }
 
 export type AppendContext = TransactionContext | AppendCondition;

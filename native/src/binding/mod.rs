@@ -23,6 +23,7 @@ pub mod handover;
 pub mod history;
 pub mod inspection;
 pub mod key_index;
+pub mod keys;
 pub mod net;
 pub mod net_abi;
 mod partition;

@@ -28,6 +28,7 @@ use crate::fast_path::is_fast_path;
 use crate::io::{descriptors_max, AlignedBuffer};
 use crate::latency_histogram::LatencyHistogram;
 use crate::ring::{RingReader, RingWriter};
+use crate::storage::log::latest_offsets::KeyCondition;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::transactions::aborted::AbortedList;
 use crate::storage::types::{Acks, Offset, RequestId};
@@ -43,7 +44,8 @@ use std::sync::Arc;
 #[napi(object)]
 pub struct AppendCondition {
     pub offset: f64,
-    pub is_import: bool,
+    #[napi(ts_type = "'import' | 'unchanged-from' | 'latest-at'")]
+    pub kind: String,
 }
 
 /// Numbers per producer.
@@ -229,9 +231,10 @@ impl BindingStore {
     ) -> Option<BindingFailure> {
         guarded(|| {
             let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
-            let origin = match condition {
-                Some(AppendCondition { offset, is_import: true }) => AppendOrigin::Import { expected_end: Offset(offset as u64) },
-                Some(AppendCondition { offset, .. }) => AppendOrigin::Conditional { unchanged_from: Offset(offset as u64) },
+            let origin = match condition.as_ref().map(|condition| (condition.kind.as_str(), Offset(condition.offset as u64))) {
+                Some(("import", expected_end)) => AppendOrigin::Import { expected_end },
+                Some(("latest-at", offset)) => AppendOrigin::Conditional(KeyCondition::LatestAt(offset)),
+                Some((_, from)) => AppendOrigin::Conditional(KeyCondition::UnchangedFrom(from)),
                 None if is_coordinator => AppendOrigin::Coordinator,
                 None => AppendOrigin::Leader,
             };

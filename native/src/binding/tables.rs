@@ -49,14 +49,15 @@ pub struct BindingLatestRecord {
 
 #[napi]
 impl BindingCursors {
-    /// `replicas` has three numbers for each partition: its index, shard and handle. The result has four for each that this node
-    /// leads: its index, leader epoch, log start and last stable offset.
+    /// `replicas` has three numbers for each partition: its index, shard and handle. The result has five for each that this node
+    /// leads: its index, leader epoch, log start, last stable offset, and the end of its committed records.
     #[napi]
     pub fn leader_ends(&self, replicas: &[u32]) -> Vec<f64> {
         let ends = self.with_feeds(|_, _, env| {
             let ends = replicas.as_chunks().0.iter().filter_map(|&[partition, shard, handle]| {
                 let offsets = leader_offsets(env, PartitionKey { shard, handle })?;
-                Some([partition.into(), offsets.leader_epoch.into(), offsets.log_start.0 as f64, offsets.last_stable.0 as f64])
+                let [start, stable, end] = [offsets.log_start, offsets.last_stable, offsets.committed_end].map(|at| at.0 as f64);
+                Some([partition.into(), offsets.leader_epoch.into(), start, stable, end])
             });
             Some(ends.flatten().collect())
         });
@@ -94,12 +95,10 @@ impl BindingCursors {
         self.with(|cursors| cursors.end_barrier(ViewId(view as u64), checkpoint::fingerprint(0, &logs), &ends));
     }
 
-    /// `ends` has the partition's log start and last stable offset.
+    /// See `Barriers::backdate`.
     #[napi]
-    pub fn row_at(&mut self, view: i64, logs: String, partition: u32, key: &[u8], ends: &[f64]) -> Option<Uint8Array> {
-        let ends = PartitionEnds { log_start: at(ends[0] as i64), last_stable: at(ends[1] as i64) };
-        let logs = checkpoint::fingerprint(0, &logs);
-        self.with(|cursors| cursors.tables().row_at(ViewId(view as u64), logs, partition, key, ends)).map(Uint8Array::new)
+    pub fn backdate_barrier(&mut self, view: i64, to_ms: f64) {
+        self.with(|cursors| cursors.tables().backdate_barrier(ViewId(view as u64), to_ms as u64));
     }
 
     #[napi]

@@ -21,6 +21,7 @@ use crate::protocol::records::batch::{stamp_assigned, stamp_log_append_time, val
 use crate::protocol::records::marker::Marker;
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
+use crate::storage::log::latest_offsets::KeyCondition;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{
     Ack, AppendOrigin, BatchMemory, HotBatch, NewBatch, Partition, PendingAppend, UnwrittenBatch,
@@ -63,8 +64,9 @@ pub const FLAG_ACKS_LEADER: u32 = 4;
 pub const FLAG_IMPORT: u32 = 8;
 /// The slot flag for `PendingAppend::has_valid_records`.
 pub const FLAG_VALID_RECORDS: u32 = 16;
-/// The slot flag of a conditional write, whose payload also starts with an offset.
-const FLAG_CONDITIONAL: u32 = 32;
+/// The slot flags of the two kinds of `KeyCondition`. Their payload also starts with an offset.
+const FLAG_UNCHANGED_FROM: u32 = 32;
+const FLAG_LATEST_AT: u32 = 64;
 
 enum Decision {
     Appended,
@@ -93,7 +95,30 @@ pub struct Context<'a> {
     pub checkpointer: &'a mut Checkpointer,
 }
 
+/// Bounds the `LatestOffsets` of a shard's partitions. Each of their two generations may take half of `size_max`.
+pub struct LatestOffsetsMemory {
+    pub size_max: usize,
+    young_size: usize,
+}
+
+impl LatestOffsetsMemory {
+    /// Counts what a partition's map has gained.
+    pub fn charge(&mut self, partitions: &mut Partitions, handle: u32) {
+        let Some(offsets) = partitions.live(handle).started_latest_offsets() else { return };
+        self.young_size += offsets.take_added_size();
+        if self.young_size <= self.size_max / 2 {
+            return;
+        }
+        self.young_size = 0;
+        for (_, state) in partitions.iter_mut() {
+            let end = state.end();
+            state.started_latest_offsets().into_iter().for_each(|offsets| offsets.forget_oldest(end));
+        }
+    }
+}
+
 pub struct AppendPath {
+    pub latest_offsets: LatestOffsetsMemory,
     /// The largest batch that the journal accepts, whatever the topic's settings.
     pub batch_size_max: u32,
     /// Appends read from the rings and not yet offered to their partitions. The allocation is reused across ticks.
@@ -107,6 +132,7 @@ pub struct AppendPath {
 impl AppendPath {
     pub fn new(batch_size_max: u32, decompression_size_per_tick: usize) -> Self {
         Self {
+            latest_offsets: LatestOffsetsMemory { size_max: 0, young_size: 0 },
             batch_size_max,
             group: Vec::new(),
             retry: VecDeque::new(),
@@ -199,11 +225,14 @@ impl AppendPath {
         while group.len() < count_max {
             let Some(slot) = ring.reader.next() else { break };
             let memory = BatchMemory::Ring { ring: index, slot: ring.add(&slot, slot.target) };
-            let (origin, slice) = match slot.flags & (3 | FLAG_IMPORT | FLAG_CONDITIONAL) {
+            let (origin, slice) = match slot.flags & (3 | FLAG_IMPORT | FLAG_UNCHANGED_FROM | FLAG_LATEST_AT) {
                 FLAG_COORDINATOR => (AppendOrigin::Coordinator, slot.payload),
                 FLAG_STRICT_MARKER => (AppendOrigin::StrictMarker, slot.payload),
                 FLAG_IMPORT => split_offset(&slot.payload, |expected_end| AppendOrigin::Import { expected_end }),
-                FLAG_CONDITIONAL => split_offset(&slot.payload, |unchanged_from| AppendOrigin::Conditional { unchanged_from }),
+                FLAG_UNCHANGED_FROM => {
+                    split_offset(&slot.payload, |from| AppendOrigin::Conditional(KeyCondition::UnchangedFrom(from)))
+                }
+                FLAG_LATEST_AT => split_offset(&slot.payload, |offset| AppendOrigin::Conditional(KeyCondition::LatestAt(offset))),
                 _ => (AppendOrigin::Leader, slot.payload),
             };
             let acks = if slot.flags & FLAG_ACKS_LEADER == 0 { Acks::All } else { Acks::Leader };
@@ -233,7 +262,7 @@ impl AppendPath {
         // Checking here is enough, because a change of role rejects the appends that wait.
         let has_role = match append.origin {
             // The gateway's view and this role disagree for a moment. The gateway decides again when the client retries.
-            AppendOrigin::Leader | AppendOrigin::Conditional { .. } => state.replica().is_leader() && !state.is_read_only(),
+            AppendOrigin::Leader | AppendOrigin::Conditional(_) => state.replica().is_leader() && !state.is_read_only(),
             AppendOrigin::Coordinator | AppendOrigin::StrictMarker => state.replica().is_leader(),
             AppendOrigin::Follower { leader_epoch, .. } => state.replica().is_following_in(leader_epoch),
             AppendOrigin::Import { .. } => state.replica().is_leader() && state.is_read_only(),
@@ -317,8 +346,9 @@ impl AppendPath {
             Ok(plan) => plan,
             Err(decision) => return decision,
         };
-        if let AppendOrigin::Conditional { unchanged_from } = append.origin {
-            if !state.are_keys_unchanged(append.slice.bytes(), unchanged_from, now.monotonic_ms) {
+        if let AppendOrigin::Conditional(condition) = append.origin {
+            let log = state.positions().earliest_offset()..state.end();
+            if !state.latest_offsets().meets(append.slice.bytes(), condition, log, now.monotonic_ms) {
                 return Decision::Rejected(AppendError::KeyMayHaveChanged);
             }
         }
@@ -394,6 +424,7 @@ impl AppendPath {
         cx.checkpointer.note_change();
         cx.writeback.add_unwritten(cx.env, cx.partitions, handle, stamped.size as usize);
         self.reservations.reserve_ahead(cx, handle);
+        self.latest_offsets.charge(cx.partitions, handle);
     }
 
     /// Handles a finished preallocation. An error means that the disk has failed.
@@ -471,7 +502,7 @@ fn plan(
     // The store's size limit applies regardless of topic settings and origin, because recovery searches only that far past
     // the journal's end.
     let rules = match append.origin {
-        AppendOrigin::Leader | AppendOrigin::Conditional { .. } => {
+        AppendOrigin::Leader | AppendOrigin::Conditional(_) => {
             BatchRules::client(state.config().batch_size_max.min(batch_size_max))
         }
         AppendOrigin::Coordinator | AppendOrigin::StrictMarker => {

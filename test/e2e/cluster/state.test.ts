@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { z } from 'zod';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
 import { password, securityOptions } from '../../support/security/secured-node.js';
 import { userAuth } from '../../support/security/web-clients.js';
@@ -241,6 +242,62 @@ describe('update', () => {
       expect(outcomes).toEqual(Array(3).fill('topic-authorization-failed'));
     }
   });
+});
+
+test('an open transaction hides only its own records from get and update, and makes tables stale', async () => {
+  const accounts = defineTopic<number>('accounts', { kind: 'state', partitions: 1 });
+  await create(accounts);
+  const producer = admin.producer();
+  const valuesOf = (...keys: string[]) => Promise.all(keys.map((key) => stockOf(key, accounts)));
+  const fail = () => Promise.reject(new Error('abort'));
+  await producer.send({ topic: accounts, key: 'held', value: 1 });
+  const table = admin.table(accounts);
+  onTestFinished(() => table.close());
+  await admin.producer({ transactionalId: 'stuck' }).transaction(async (tx) => {
+    await tx.send({ topic: accounts, key: 'held', value: 2 });
+    // The leader has not been asked about a key yet, so it has to search for these.
+    await producer.send({ topic: accounts, key: 'plain', value: 1 });
+    const other = admin.producer({ transactionalId: 'other' });
+    await other.transaction((inner) => inner.send({ topic: accounts, key: 'committed', value: 1 }));
+    await other
+      .transaction((inner) => inner.send({ topic: accounts, key: 'plain', value: -1 }).then(fail))
+      .catch(() => undefined);
+    await expect.poll(() => valuesOf('held', 'plain', 'committed', 'absent'), patience).toEqual([1, 1, 1, undefined]);
+    for (const [index, client] of clients.entries()) {
+      await client.update(accounts, 'updated', (old = 0) => old + 1);
+      expect(await valuesOf('updated')).toEqual([index + 1]);
+    }
+    await expect.poll(() => [table.status, [...table]], patience).toEqual(['stale', [['held', 1]]]);
+  });
+  await expect.poll(() => [table.status, table.size], patience).toEqual(['live', 4]);
+  expect(await valuesOf('held', 'plain')).toEqual([2, 1]);
+});
+
+test('a conditional write of a key that its leader knows reads nothing, and an update without a rival takes no turn', async () => {
+  const counted = defineTopic<number>('counted', { kind: 'state', partitions: 1 });
+  await create(counted);
+  const leaderId = (await admin.admin.describeTopic(counted)).partitions[0]?.leaderId ?? expect.fail();
+  const client = await connect(cluster.node((leaderId % 4) + 1).gateway, { auth: userAuth('admin'), directConnections: false });
+  onTestFinished(() => client.destroy());
+  const names = ['gateway_key_reads', 'gateway_filter_scanned_bytes', 'shard_key_index_read_bytes', 'gateway_proxy_requests'];
+  const costOf = async (work: () => Promise<unknown>) => {
+    const read = () => currentMetricsOf(cluster.node(leaderId).url, `admin:${password}`);
+    const [before, , after] = [await read(), await work(), await read()];
+    return names.map((name) => totalOf(`millrace_${name}_total`, after) - totalOf(`millrace_${name}_total`, before));
+  };
+  let { offset } = (await client.update(counted, 'a', () => 0)) ?? expect.fail();
+  const producer = client.producer();
+  const writes = await costOf(async () => {
+    for (let value = 1; value <= 20; value++)
+      offset = (await producer.send({ topic: counted, key: 'a', value, ifOffset: offset })).offset ?? -1;
+  });
+  expect(writes.slice(0, 3)).toEqual([0, 0, 0]);
+  const [readsCount, , indexSize, callsCount] = await costOf(async () => {
+    for (let count = 0; count < 20; count++) await client.update(counted, 'a', (old = 0) => old + 1);
+  });
+  expect([readsCount, indexSize]).toEqual([20, 0]);
+  // Each update is a read and an append. A turn would add two calls.
+  expect(callsCount).toBeLessThan(60);
 });
 
 test('updates whose requests time out while they wait for their turn get through afterwards', async () => {

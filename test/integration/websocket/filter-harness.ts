@@ -17,6 +17,7 @@ import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js
 import { ScannedRecord } from '../../../ts/gateway/subscriptions/scanner.js';
 import { selectionOf } from '../../../ts/gateway/subscriptions/selection.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
+import type { KeyOwnerPorts } from '../../../ts/gateway/tables/key-owner.js';
 import { Tables } from '../../../ts/gateway/tables/tables.js';
 import type { KeyQuery, KeyRead, ShardPort } from '../../../ts/model/ports.js';
 import { crc32c } from '../../../ts/native/codec.js';
@@ -26,6 +27,9 @@ import { type ManualClock, MemoryCluster } from '../../support/gateway/memory-cl
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { recordsIn, storeMarker, storeValues } from '../../support/gateway/transactional-batches.js';
 import { type SparseRecord, sparseBatch } from './sparse-batch.js';
+
+/** Only a state topic's keys have an owner. */
+export const withoutStateTopics = { recordsSizeMax: 0 } as KeyOwnerPorts;
 
 // Filtered subscriptions and tables on one in-memory partition, checked against a list of everything that was written.
 
@@ -239,11 +243,11 @@ export class FilterHarness {
       turns,
       frame: (...push) => framer.push(...push),
     });
-    this.tables = new Tables(this.subscriptions, quietLog);
+    this.tables = new Tables(this.subscriptions, quietLog, withoutStateTopics);
     // A shard in memory publishes no offsets to native code.
     this.subscriptions.cursors.native.leaderEnds = () => {
       const { leaderEpoch, logStart, lastStable } = this.partition;
-      return [0, leaderEpoch, logStart, lastStable];
+      return [0, leaderEpoch, logStart, lastStable, lastStable];
     };
   }
 

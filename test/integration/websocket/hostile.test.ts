@@ -37,6 +37,7 @@ import { newProduce } from '../../support/gateway/produce-operation.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 import { defaultLimits } from '../../support/gateway/settings.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
+import { withoutStateTopics } from './filter-harness.js';
 
 // Fuzzes a WebSocket connection with arbitrary messages. Nothing may throw, all output must be valid messages, each request
 // gets one response, a connection error is the last message, and no state remains after the close.
@@ -137,7 +138,7 @@ class Harness implements Socket {
       routePortsFor: () => ({ operations: this.connection.operations, sizeMax: 1 << 20 }) as never,
       // Only a connection with a native socket uses this.
       fastPath: undefined as never,
-      tables: new Tables(this.subscriptions, { debug: () => undefined, info: () => undefined }),
+      tables: new Tables(this.subscriptions, { debug: () => undefined, info: () => undefined }, withoutStateTopics),
       heldMessages: new Semaphore(0),
       scheduler: quietScheduler({ cluster, clock }),
       operations: {

@@ -10,7 +10,7 @@ import { FilterHarness } from './filter-harness.js';
 function lookUp(harness: FilterHarness, changes: Partial<LookupRequest> = {}) {
   const access = { checkFiltered: (_, filter) => ok(filter), recheck: (_topic, _filter) => undefined } as Access;
   const request = { topic: 't', key: Buffer.from('k'), access, flow: new RequestFlow(), ...changes };
-  return new Promise((resolve) => lookUpKey(harness.tables.reads, request, resolve));
+  return new Promise((resolve) => lookUpKey(harness.tables, request, resolve));
 }
 
 test('a lookup finds a record whose tail has not arrived yet, and leaves nothing charged to the send budget', async () => {

@@ -126,6 +126,7 @@ export class TestGateway {
       coordinators: [],
       transactionCoordinators: [],
       shardHosts: [],
+      keyStore: this.thread.shard.store.binding,
       commands: this.cluster.commands,
       nodeCommands: {
         listConnections: async () => ok([]),

@@ -32,7 +32,7 @@ export const controllerResponse = typed<ControllerResponse>({
  * The request that asks a node how far it has applied the metadata log, and which controller epoch it knows. A node responds
  * even if it is not the controller.
  */
-export const probeCall = { name: 'describeQuorum', request: anything, response: controllerResponse };
+export const probeCall = { name: 'readIndex', request: anything, response: controllerResponse };
 
 /**
  * Sends this node's requests to the controller, whether that is this node or another. Requests wait during an election. One

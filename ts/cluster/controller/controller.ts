@@ -84,6 +84,7 @@ export class Controller {
   handle(request: ControllerRequest, respond: Respond<unknown>): void {
     if (!this.#raft.isActiveLeader) this.#respond(respond, failed(notController));
     else if (request.name === 'admit') this.#admit(request.body, respond);
+    else if (request.name === 'readIndex') this.#respond(respond, ok(undefined));
     else if (request.name === 'describeQuorum') this.#respond(respond, ok(this.#describeQuorum()));
     else if (request.name === 'chooseVoters')
       this.submit((image) => chooseVoters({ ...this.#quorumState, image }, request.body), respond, request.name);

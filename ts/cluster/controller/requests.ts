@@ -82,11 +82,18 @@ export const requests = {
   admit: { body: joiner, isRepeatable: false },
   chooseVoters: { body: voterRequest, isRepeatable: true },
   describeQuorum: { body: object({}), isRepeatable: true },
+  /** Asks only for the index and the epoch that every response has. */
+  readIndex: { body: object({}), isRepeatable: true },
 };
 
 type Results = {
   readonly [N in CommandName]: ReturnType<(typeof commands)[N]['decide']> extends Decision<infer Response> ? Response : never;
-} & { readonly admit: Admission | Offer; readonly chooseVoters: readonly number[]; readonly describeQuorum: QuorumDescription };
+} & {
+  readonly admit: Admission | Offer;
+  readonly chooseVoters: readonly number[];
+  readonly describeQuorum: QuorumDescription;
+  readonly readIndex: undefined;
+};
 
 export type RequestName = keyof typeof requests;
 export type CommandName = keyof typeof commands;

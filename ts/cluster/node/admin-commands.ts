@@ -1,5 +1,4 @@
 import { assert } from '@millrace/common/assert';
-import { coalesced } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
@@ -11,6 +10,7 @@ import type { NewTopic, QuorumDescription } from '../../model/cluster.js';
 import { allNodes } from '../../model/config/node-configs.js';
 import type { LocalSettings } from '../../model/config/node-settings.js';
 import type { Assignments, ConfigChange } from '../../model/config/topic-changes.js';
+import { overlapping } from '../../model/overlapping.js';
 import { PacedQueue } from '../../model/paced-queue.js';
 import type { Random, TopicRoute } from '../../model/ports.js';
 import type { InitialUser, UserChange } from '../../model/security/users.js';
@@ -183,7 +183,7 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     describeQuorum: (): Outcome<QuorumDescription> =>
       new Promise((resolve) => client.call('describeQuorum', {}, ({ result }) => resolve(result))),
     /** Brings the caller's view up to date. The view changes arrive before the response, because both use one thread channel. */
-    syncMetadata: coalesced(() => syncMetadata(ports)) as () => Outcome<undefined>,
+    syncMetadata: overlapping(ports.clock, () => syncMetadata(ports)) as () => Outcome<undefined>,
     /** Resolves with the future voters once the choice is recorded. */
     chooseVoters: (request: BodyOf<'chooseVoters'>) => sender.run('chooseVoters', request),
     checkStop: (request: StopRequest) => stopChecker.check(request),

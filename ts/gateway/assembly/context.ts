@@ -18,6 +18,7 @@ import type {
 import type { AuditLog } from '../../model/security/audit.js';
 import type { ServiceCaller } from '../../model/services.js';
 import type { TransactionCoordinator } from '../../model/transactions.js';
+import type { KeyStore } from '../../native/keys.js';
 import type { RecordViews, StaticFiles } from '../http/ports.js';
 import type { HttpLibrary } from '../http/uws-server.js';
 import type { KafkaSockets } from '../kafka/server.js';
@@ -40,6 +41,8 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly transactionCoordinators: readonly TransactionCoordinator[];
   /** The share partitions of other threads, indexed by shard number. This thread's own entry is ignored. */
   readonly shardHosts: readonly ShardHost[];
+  /** The store of this thread's shard. */
+  readonly keyStore: KeyStore;
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly services?: ServiceCaller;

@@ -1,7 +1,6 @@
 import { KafkaFastPath } from '../kafka/fast-path.js';
 import { KafkaServer } from '../kafka/server.js';
 import type { Operations } from '../operations/operations.js';
-import type { EndLookups } from '../partitions/ends.js';
 import { ProxyServer } from '../proxy/server.js';
 import { nodeQueue } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
@@ -14,6 +13,7 @@ import { Cursors } from '../subscriptions/cursors.js';
 import { Framer } from '../subscriptions/framer.js';
 import { Scanner } from '../subscriptions/scanner.js';
 import { Subscriptions } from '../subscriptions/subscriptions.js';
+import { Tables } from '../tables/tables.js';
 import { type GatewayContext, proxyPortsOf } from './context.js';
 import type { PartitionAccess } from './partition-access.js';
 
@@ -23,6 +23,9 @@ export interface ServerContext extends GatewayContext {
   readonly operations: Operations;
   readonly scheduler: RequestScheduler;
 }
+
+/** A key must stay in its leader's memory from an update's read to its write. */
+const latestOffsetsSizeMin = 4096;
 
 /** Creates the share partitions of this thread's shard, and the writer of their dead letters. */
 export function createSharePartitions(context: ServerContext, events: QueueEvents): SharePartitions {
@@ -76,7 +79,16 @@ export function createSubscriptions({ settings, ports, metrics, deadlines, parti
   });
 }
 
-export function createProxyServer(context: ServerContext, ends: EndLookups): ProxyServer {
+export function createTables({ settings, ports, metrics, operations }: ServerContext, subscriptions: Subscriptions): Tables {
+  const { keyStore: store, shardHosts: hosts, gateway, log } = ports;
+  const { turns, keyReads } = operations;
+  const recordsSizeMax = settings.latestValuesSizeMax / 4 / ports.shards.length;
+  store.limitLatestOffsets(Math.max(latestOffsetsSizeMin, recordsSizeMax));
+  const keyPorts = { store, hosts, gateway, recordsSizeMax, turns, keyReads, count: metrics.keyRead };
+  return new Tables(subscriptions, log, keyPorts);
+}
+
+export function createProxyServer(context: ServerContext, { keys, reads: { ends } }: Tables): ProxyServer {
   const { settings, operations, onException } = context;
   const { routing, tails } = context.partitions;
   return new ProxyServer(settings, {
@@ -89,6 +101,7 @@ export function createProxyServer(context: ServerContext, ends: EndLookups): Pro
     groupOffsets: operations.groupOffsets,
     shares: operations.localShares,
     turns: operations.turns,
+    keys,
     ends,
     tails,
   });

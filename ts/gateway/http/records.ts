@@ -181,7 +181,7 @@ async function storeIf(context: RouteContext, request: HttpRequest, name: string
   const write = { topic: topic.value, record: { ...record, key }, ifOffset: offset === undefined ? null : Number(offset) };
   const client = { access, requests, flow: new RequestFlow(), isAbandoned: request.isAbandoned };
   const written = await new Promise<Result<Written, Failure>>((resolve) =>
-    writeIfUnchanged(operations, tables.reads, { ...write, ...client, writeId: randomBytes(12).toString('base64url') }, resolve),
+    writeIfUnchanged(operations, tables, { ...write, ...client, writeId: randomBytes(12).toString('base64url') }, resolve),
   );
   if (!written.ok) return failure(written.error);
   return withEtag(json(200, { results: [resultOf(written.value.partition, 0, written)] }), written.value.base);
@@ -397,7 +397,7 @@ export const getLatestRecord: Route = {
     if (!decoder.ok) return failure(decoder.error);
     const flow = new RequestFlow();
     const found = await new Promise<Result<KeyState, Failure>>((resolve) =>
-      lookUpKey(tables.reads, { topic, key: decoder.value(key), access, flow, isAbandoned: request.isAbandoned }, resolve),
+      lookUpKey(tables, { topic, key: decoder.value(key), access, flow, isAbandoned: request.isAbandoned }, resolve),
     );
     const { scannedSize } = flow;
     const record = found.ok ? found.value.record : undefined;

@@ -20,6 +20,8 @@ export const deniedResourceTypes = ['topic', 'group', 'cluster', 'transactional-
 
 export const redirectTargets = ['follower', 'leader'] as const;
 
+export const keyReadSources = ['known', 'searched'] as const;
+
 export const proxyRoles = ['sent', 'served'] as const;
 export const proxyDirections = ['sent', 'received'] as const;
 
@@ -145,6 +147,11 @@ export const gatewayMetricDefinitions = {
   filterScanned: counter(
     'gateway_filter_scanned_bytes',
     'Bytes of records decoded for filters, latest values, key lookups and searches.',
+  ),
+  keyReads: counter(
+    'gateway_key_reads',
+    'Keys of state topics that this node has looked up as their leader. It had to search the key index for those that it did not know; see --latest-values-memory.',
+    valuesOf('source', keyReadSources),
   ),
   latestValues: gauge('gateway_latest_values_bytes', 'Memory of the rows in the views from which tables are served.'),
   completeViews: gauge('gateway_complete_views', 'Topics whose tables are served from memory.'),

@@ -25,6 +25,7 @@ import {
   copySites,
   deniedResourceTypes,
   gatewayMetricDefinitions,
+  keyReadSources,
   proxyDirections,
   proxyRoles,
   redirectTargets,
@@ -57,6 +58,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly rejected: (by: Rejection['by']) => void;
   readonly denied: (resourceType: ResourceType) => void;
   readonly schemaValidated: (verdict: (typeof schemaVerdicts)[number]) => void;
+  readonly keyRead: (source: (typeof keyReadSources)[number]) => void;
   readonly produce: ProduceCounts;
   readonly kafka: KafkaServerMetrics;
   readonly logins: LoginCounts;
@@ -80,6 +82,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.rejected = labeledCounter(writer, 'connectionsRejected', rejectionKinds);
     this.denied = labeledCounter<ResourceType>(writer, 'authorizationDenials', deniedResourceTypes);
     this.schemaValidated = labeledCounter(writer, 'schemaValidations', schemaVerdicts);
+    this.keyRead = labeledCounter(writer, 'keyReads', keyReadSources);
     this.shareRecords = labeledCounter(writer, 'shareRecords', recordEvents);
     this.produce = { recordLatency: (ms) => each.produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
     this.kafka = kafkaServerMetrics(writer, each);

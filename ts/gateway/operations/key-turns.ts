@@ -1,7 +1,8 @@
 // Lets the clients that update one key take turns (decision 0192).
 //
 // Turns are only advice. The condition of each write keeps it correct, so a turn that is lost or that ends early costs a retry.
-// Without turns, each update of a hot key would fail all others, and the client nearest to the leader would always win.
+// Without turns, each update of a hot key would fail all others, and the client nearest to the leader would always win. An update
+// takes a turn only after a conflict, or if its read shows that another client has one.
 //
 // A client first queues on its own gateway thread. Only the first of each thread queues at the partition's leader, so that queue
 // is short, and a node that dies delays a key by one turn for each of its threads.
@@ -16,7 +17,7 @@
 
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import { byteString } from '@millrace/protocol/record-filter';
+import { type ByteString, byteString } from '@millrace/protocol/record-filter';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { DebugLog, TopicRoute } from '../../model/ports.js';
 import { type Leaders, remoteShard } from '../partitions/leaders.js';
@@ -55,6 +56,10 @@ class TurnQueues {
     const queue = this.#queues.get(key) ?? { turns: [] };
     this.#queues.set(key, queue);
     if (queue.turns.push(turn) === 1) this.#startFirst(key);
+  }
+
+  has(key: string): boolean {
+    return this.#queues.has(key);
   }
 
   find(key: string, holder: unknown): Turn | undefined {
@@ -146,6 +151,11 @@ export class KeyTurns implements TurnHost {
   /** Ends the connection's turn, if it has one. */
   end(topic: TopicRoute, key: Uint8Array, connection: RequestQueue): void {
     this.#ofClients.end(nameOf(topic, key), connection);
+  }
+
+  /** Runs on the thread of the leader's shard. */
+  isTaken(topicId: string, key: ByteString): boolean {
+    return this.#ofThreads.has(topicId + key);
   }
 
   hostOf(routed: RoutedPartition): TurnHost {

@@ -38,7 +38,7 @@ export interface Operations {
   readonly routing: Routing;
   readonly leaders: Leaders;
   readonly followerReads: FollowerReads;
-  readonly keyReads: Pick<KeyReads, 'select' | 'step'>;
+  readonly keyReads: Pick<KeyReads, 'select' | 'step' | 'atLeader'>;
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly services: ServiceCaller;

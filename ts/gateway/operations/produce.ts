@@ -2,11 +2,11 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import { runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
-import type { Offset } from '@millrace/protocol/offset';
 import type { TopicCompression } from '@millrace/protocol/produce-rules';
 import { attributeBits, isTransactionalBatch, layout } from '@millrace/protocol/records/header';
 import type { Durability } from '../../model/config/topic-settings.js';
 import type {
+  AppendCondition,
   Appended,
   DebugLog,
   NodeView,
@@ -78,8 +78,8 @@ export interface ProduceRequest {
   readonly isFromNode?: boolean;
   /** Makes the only entry an import. Its `batch` then holds several batches, to which the topic's rules do not apply. */
   readonly asImport?: ImportTerms | undefined;
-  /** The only entry is stored only if its key has no record from this offset on. Otherwise it fails with `offset-conflict`. */
-  readonly unchangedFrom?: Offset | undefined;
+  /** The only entry is stored only if its key is known to meet this. Otherwise it fails with `offset-conflict`. */
+  readonly keyCondition?: AppendCondition | undefined;
   /** How many invalid records the results may name in total, besides the first of each batch. The default is 0. */
   readonly furtherRecordsMax?: number;
   readonly entries: readonly ProduceEntry[];
@@ -407,9 +407,8 @@ class PendingProduce implements Deadline {
   }
 
   #send(index: number, { topic, route, calls }: RoutedPartition, batch: Uint8Array): void {
-    const { acks, minDurability, entries, forwards, transaction, asImport, unchangedFrom, visitorCheck } = this.#request;
-    const offset = asImport?.expectedEnd ?? unchangedFrom;
-    const context = offset === undefined ? transaction : { offset, isImport: asImport !== undefined };
+    const { acks, minDurability, entries, forwards, transaction, asImport, keyCondition, visitorCheck } = this.#request;
+    const context = asImport ? ({ kind: 'import', offset: asImport.expectedEnd } as const) : (keyCondition ?? transaction);
     const hasNodeTime = topic.isLogAppendTime || visitorCheck !== undefined;
     const done = (result: Result<Appended, Failure>) => {
       if (acks === 'none') this.#onAcksNoneResult(index, result);

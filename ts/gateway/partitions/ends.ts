@@ -22,14 +22,15 @@ import type { RoutedPartition } from './routing.js';
 
 export interface TopicEnds {
   readonly topic: TopicRoute;
-  /** The first partition in `offsets`. It is 0 unless a single partition was asked for. */
-  readonly first: number;
   /** The log start and the last stable offset of each partition. Both are -1 if its leader has not reported them. */
   readonly offsets: Float64Array;
+  /** The partitions in which an open transaction hides committed records, and the end of those. */
+  readonly hiddenEnds: Map<number, number>;
 }
 
-/** Four numbers for each partition: its index, leader epoch, log start and last stable offset. */
+/** Five numbers for each partition: its index, leader epoch, log start, last stable offset, and the end of its committed records. */
 type LeaderEnds = readonly number[];
+const endsLength = 5;
 
 interface Leadership {
   /** The number, shard and handle of each partition that this node leads. */
@@ -58,7 +59,7 @@ export class EndLookups {
   readonly #native: Pick<NativeCursors, 'leaderEnds'>;
   readonly #leaderships = new WeakMap<TopicRoute | PartitionRoute, Leadership>();
   readonly #unexpired = new WeakMap<PartitionRoute, Unexpired>();
-  #unsent = new Map<TopicRoute | PartitionRoute, Lookup>();
+  #unsent = new Map<TopicRoute, Lookup>();
 
   constructor(leaders: Leaders, native: Pick<NativeCursors, 'leaderEnds'>) {
     this.#leaders = leaders;
@@ -69,14 +70,13 @@ export class EndLookups {
    * The ends include every acknowledged write if this is called within `Leaders.readCurrent`. Lookups that start together share
    * their calls.
    */
-  lookUp(topic: TopicRoute, done: (ends: TopicEnds) => void, partition?: number): void {
+  lookUp(topic: TopicRoute, done: (ends: TopicEnds) => void): void {
     if (this.#unsent.size === 0) queueMicrotask(() => this.#send());
-    const scope = scopeOf(topic, partition);
-    const known = this.#unsent.get(scope);
+    const known = this.#unsent.get(topic);
     if (known !== undefined) return void known.callbacks.push(done);
-    const offsets = new Float64Array(partition === undefined ? 2 * topic.partitions.length : 2).fill(-1);
-    const query = { topicId: topic.topicId, partition, keyTtlMs: topic.keyTtlMs };
-    this.#unsent.set(scope, { topic, first: partition ?? 0, offsets, query, callbacks: [done], unansweredCount: 1 });
+    const offsets = new Float64Array(2 * topic.partitions.length).fill(-1);
+    const query = { topicId: topic.topicId, keyTtlMs: topic.keyTtlMs };
+    this.#unsent.set(topic, { topic, offsets, hiddenEnds: new Map(), query, callbacks: [done], unansweredCount: 1 });
   }
 
   /** Answers another node, with the ends of the partitions that this one leads. */
@@ -128,10 +128,11 @@ export class EndLookups {
     const ends = this.#native.leaderEnds(this.#leadershipOf(topic, partition).own);
     if (keyTtlMs === undefined) return ends;
     const fromMs = Math.max(0, Math.floor((expiryTimeOf(this.#leaders.clock) - keyTtlMs) / expiryStepMs) * expiryStepMs);
-    const rows = Array.from({ length: ends.length / 4 }, async (_, index) => {
-      const [partition = 0, leaderEpoch = 0, logStart = 0, end = 0] = ends.slice(4 * index, 4 * index + 4);
+    const rows = Array.from({ length: ends.length / endsLength }, async (_, index) => {
+      const row = ends.slice(endsLength * index, endsLength * (index + 1));
+      const [partition = 0, , logStart = 0, end = 0] = row;
       const start = await this.#findUnexpired(topic, partition, fromMs, end);
-      return start === undefined ? [] : [partition, leaderEpoch, Math.max(logStart, Math.min(start, end)), end];
+      return start === undefined ? [] : row.with(2, Math.max(logStart, Math.min(start, end)));
     });
     return (await Promise.all(rows)).flat();
   }
@@ -203,11 +204,13 @@ function scopeOf(topic: TopicRoute, partition: number | undefined): TopicRoute |
 }
 
 function addAnswer(lookup: Lookup, nodeId: number, ends: LeaderEnds): void {
-  for (let at = 0; at < ends.length; at += 4) {
+  for (let at = 0; at < ends.length; at += endsLength) {
     const route = lookup.topic.partitions[ends[at] as number];
     if (route?.leader !== nodeId || route.leaderEpoch !== ends[at + 1]) continue;
-    lookup.offsets[2 * (route.partition - lookup.first)] = ends[at + 2] as number;
-    lookup.offsets[2 * (route.partition - lookup.first) + 1] = ends[at + 3] as number;
+    const [lastStable, committedEnd] = [ends[at + 3] as number, ends[at + 4] as number];
+    lookup.offsets[2 * route.partition] = ends[at + 2] as number;
+    lookup.offsets[2 * route.partition + 1] = lastStable;
+    if (committedEnd > lastStable) lookup.hiddenEnds.set(route.partition, committedEnd);
   }
   if (--lookup.unansweredCount === 0) for (const done of lookup.callbacks) done(lookup);
 }

@@ -28,9 +28,14 @@ export interface KeyReadsPorts {
   markReadByKey(topic: { readonly topicId: TopicId }): Promise<unknown>;
 }
 
-type Done = (result: Result<KeyRead | undefined, Failure>) => void;
+type Done<T = KeyRead | undefined> = (result: Result<T, Failure>) => void;
+type Timed = { readonly durationMs: number } | undefined;
 
-const stepsInFlightMax = 8;
+interface Turns {
+  readonly inFlightMax: number;
+  readonly byShard: WeakMap<ShardCalls, { readonly visitors: FairQueue; readonly others: FairQueue }>;
+}
+
 const waitingMax = 16_384;
 const waitingPerSenderMax = 4096;
 /** The log names the heaviest client of a window once it has used this much time, or less if it is then over its quota. */
@@ -46,7 +51,9 @@ const tooMany: Failure = { error: 'overloaded', message: 'too many reads by key 
 export class KeyReads {
   readonly #ports: KeyReadsPorts;
   readonly #marking = new Set<TopicId>();
-  readonly #turns = new WeakMap<ShardCalls, { readonly visitors: FairQueue; readonly others: FairQueue }>();
+  readonly #stepTurns: Turns = { inFlightMax: 8, byShard: new WeakMap() };
+  /** Most questions cost the leader little, and spend their time on the network. */
+  readonly #questionTurns: Turns = { inFlightMax: 64, byShard: new WeakMap() };
   readonly #visitorSteps = new SerialTasks(waitingPerSenderMax);
   /** The selects that wait for their sender's quota. */
   readonly #throttled = new SerialTasks(waitingPerSenderMax);
@@ -81,14 +88,28 @@ export class KeyReads {
    */
   step(routed: RoutedPartition, query: KeyQuery, done: Done): void {
     if (!this.#mayHaveIndex(routed.route.topicId)) return void done(ok(undefined));
+    const { calls, route } = routed;
+    const sender = runningQueue()?.sender ?? '';
+    const select = (finish: Done) =>
+      calls.call((port, respond) => port.select(route.handle, { ...query, sender }, respond), finish);
+    this.#inTurn(routed, this.#stepTurns, select, done);
+  }
+
+  /** Like `step`, for a question to a key's leader, which may have to use the key index. */
+  atLeader<T extends Timed>(routed: RoutedPartition, ask: (done: Done<T>) => void, done: Done<T>): void {
+    this.#inTurn(routed, this.#questionTurns, ask, done);
+  }
+
+  #inTurn<T extends Timed>(routed: RoutedPartition, all: Turns, start: (done: Done<T>) => void, done: Done<T>): void {
     const queue = runningQueue();
     const { sender = '', principal } = queue ?? {};
     const { calls, route } = routed;
-    const turns = this.#turns.get(calls) ?? { visitors: newTurns(), others: newTurns() };
-    this.#turns.set(calls, turns);
-    const call = inRequest((resolve: Done) => this.#call(routed, { ...query, sender }, queue, resolve));
-    const finish = inRequest((result?: Parameters<Done>[0]) => done(result ?? failed(tooMany)));
-    const run = (among: FairQueue) => among.run(sender, () => new Promise<Parameters<Done>[0]>(call)).then(finish);
+    const newTurns = () => new FairQueue(all.inFlightMax, waitingMax);
+    const turns = all.byShard.get(calls) ?? { visitors: newTurns(), others: newTurns() };
+    all.byShard.set(calls, turns);
+    const call = inRequest((resolve: Done<T>) => this.#call(routed, start, queue, resolve));
+    const finish = inRequest((result?: Result<T, Failure>) => done(result ?? failed(tooMany)));
+    const run = (among: FairQueue) => among.run(sender, () => new Promise<Result<T, Failure>>(call)).then(finish);
     const lane = `${route.leader} ${route.partition % 2} ${sender}`;
     if (principal?.visitor === undefined) void run(turns.others);
     else if (!this.#visitorSteps.add(lane, (next) => void run(turns.visitors).finally(next))) finish();
@@ -104,15 +125,20 @@ export class KeyReads {
     return setting !== 'off';
   }
 
-  #call(routed: RoutedPartition, query: KeyQuery, queue: RequestQueue | undefined, done: Done): void {
-    const finish: Done = (result) => {
+  #call<T extends Timed>(
+    routed: RoutedPartition,
+    start: (done: Done<T>) => void,
+    queue: RequestQueue | undefined,
+    done: Done<T>,
+  ) {
+    const finish: Done<T> = (result) => {
       if (result.ok && queue !== undefined) this.#charge(queue, routed.topic.name, result.value?.durationMs ?? 0);
       done(result);
     };
     if (queue?.isClosed === true) done(failed({ error: 'overloaded', message: 'the connection has closed' }));
     else if ((queue?.throttleMs ?? 0) > 0) done(failed(overQuota));
     else if (this.#hasLeft(routed)) done(failed({ error: 'not-leader' }));
-    else routed.calls.call((port, respond) => port.select(routed.route.handle, query, respond), finish);
+    else start(finish);
   }
 
   /** Whether the replica has left its shard while the read waited. Its handle may then belong to another partition. */
@@ -139,8 +165,4 @@ export class KeyReads {
     const fields = { principal, subject, address, topic, usedMs: Math.round(usedMs) };
     this.#ports.log.info(fields, text, `reads by key of ${queue.sender}`);
   }
-}
-
-function newTurns(): FairQueue {
-  return new FairQueue(stepsInFlightMax, waitingMax);
 }

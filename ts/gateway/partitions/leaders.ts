@@ -4,6 +4,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import { noNode } from '../../model/cluster.js';
 import { isIsolated } from '../../model/cluster-health.js';
+import { overlapping } from '../../model/overlapping.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import { inRequest, runningQueue } from '../requests/queue.js';
@@ -55,12 +56,12 @@ const viewMayBeBehind: Failure = {
   error: 'offset-not-available',
   message: 'the position is not in the log that this node knows, and the node may lack the latest metadata',
 };
-const unconfirmed: Failure = {
+export const unconfirmed: Failure = {
   error: 'leader-not-available',
   message:
     'the node cannot confirm who leads the partition: it has no controller, is overloaded or is stopping; retry, or use another node',
 };
-/** How long `syncView` waits. A metadata sync normally takes two round trips. */
+/** How long `syncView` waits. A metadata sync normally takes one round trip. */
 const syncWaitMs = 1000;
 /** On average, visitors ask the leaders at most once per interval on each thread. */
 const round = { intervalMs: 50, burstMs: 5000 };
@@ -77,13 +78,14 @@ export class Leaders {
   readonly reads: LeaderWaits;
   readonly clock: Clock;
   readonly #remotes: RemoteRouting;
-  readonly #commands: LeadersOptions['commands'];
   #drainingSinceMs = Number.POSITIVE_INFINITY;
   /** The sequence number of the latest `syncMetadata` call. The first call is number 1. */
   #startedSync = 0;
   /** The sequence number of the latest `syncMetadata` call that has succeeded. */
   #completedSync = 0;
-  #isSyncing = false;
+  /** The number of the latest sync, unless that has failed. */
+  #hopefulSync = 0;
+  readonly #sync: () => Promise<void>;
   /** The time at which the rounds so far would have ended at the average rate. */
   #roundsEndMs = 0;
   #nextRound: (() => void)[] | undefined;
@@ -94,7 +96,7 @@ export class Leaders {
     this.reads = new LeaderWaits(deadlines, waitingSizeMax);
     this.clock = clock;
     this.#remotes = remotes;
-    this.#commands = commands;
+    this.#sync = overlapping(clock, () => this.#runSync(commands));
   }
 
   /** The fields of `Welcome` and `Pong` that tell a client to prefer another node. */
@@ -137,7 +139,11 @@ export class Leaders {
    * Returns a `ViewCheck` for the current view. The check passes if a metadata sync that began after `syncMark` has succeeded.
    */
   viewCheck(syncMark: number): ViewCheck {
-    return this.#completedSync > syncMark || this.routing.view.nodes.length === 1 ? isViewCurrent : this.#startSync;
+    if (this.#completedSync > syncMark || this.routing.view.nodes.length === 1) return isViewCurrent;
+    return () => {
+      if (this.#hopefulSync <= syncMark) void this.#sync();
+      return viewMayBeBehind;
+    };
   }
 
   /** Waits briefly until the view includes every change that was committed before this call. */
@@ -148,11 +154,30 @@ export class Leaders {
 
   /**
    * Runs a read that promises every acknowledged write. A leader that is cut off does not know that it has a successor, so the
-   * view is synced first. All reads that arrive during one sync share the next.
+   * view is synced first.
    */
   readCurrent<T>(read: () => void, done: Done<T>, size = 0): void {
     const onSynced = inRequest((isSynced: boolean) => (isSynced ? read() : done(failed(unconfirmed))));
     this.inRound(() => this.#awaitSync(leaderWaitMs, onSynced, size));
+  }
+
+  /** Like `readCurrent`, but it reads during the sync. The result is current only if `isCurrent` holds for its leader afterwards. */
+  whileSyncing<T>(read: (done: Done<T>) => void, done: Done<T>, size: number): void {
+    let [result, isSynced]: [Result<T, Failure> | undefined, boolean | undefined] = [undefined, undefined];
+    const finish = inRequest(
+      () => result !== undefined && isSynced !== undefined && done(isSynced ? result : failed(unconfirmed)),
+    );
+    const onSynced = (outcome: boolean) => {
+      isSynced = outcome;
+      finish();
+    };
+    this.inRound(() => {
+      this.#awaitSync(leaderWaitMs, onSynced, size);
+      read((outcome) => {
+        result = outcome;
+        finish();
+      });
+    });
   }
 
   /**
@@ -184,18 +209,14 @@ export class Leaders {
     if (!resume() && this.reads.add('', { resume, limit }) === undefined) done(false);
   }
 
-  readonly #startSync: ViewCheck = () => {
-    if (this.#isSyncing) return viewMayBeBehind;
-    this.#isSyncing = true;
+  async #runSync(commands: LeadersOptions['commands']): Promise<void> {
     const number = ++this.#startedSync;
-    void this.#commands.syncMetadata().then((synced) => {
-      this.#isSyncing = false;
-      if (!synced.ok) return;
-      this.#completedSync = number;
+    this.#hopefulSync = number;
+    if ((await commands.syncMetadata()).ok) {
+      this.#completedSync = Math.max(this.#completedSync, number);
       this.reads.wake();
-    });
-    return viewMayBeBehind;
-  };
+    } else if (this.#hopefulSync === number) this.#hopefulSync = 0;
+  }
 
   /**
    * Runs `attempt` against the partition's leader, and again whenever it fails with a leader failure. `done` is called

@@ -1,11 +1,14 @@
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
+import type { ByteString } from '@millrace/protocol/record-filter';
 import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import type { GroupCall } from '../../model/groups/group-calls.js';
 import type { ShareCall, ShareHost } from '../../model/groups/share-records.js';
 import type { ShardPort, SubmitStatus } from '../../model/ports.js';
 import type { TransactionCall } from '../../model/transactions.js';
+import type { LatestRecord } from '../../native/cursors.js';
+import type { LedPartition } from '../../native/keys.js';
 import type { RoutedPartition } from './routing.js';
 
 export interface EndsQuery {
@@ -27,8 +30,37 @@ export interface TurnHost {
   turn(call: TurnCall, done: (result: Result<unknown, Failure>) => void): void;
 }
 
+/** Asks a partition's leader for a key's latest committed record. See ../tables/key-owner.ts. */
+export interface KeyQuestion {
+  readonly key: ByteString;
+  readonly keyTtlMs?: number | undefined;
+  /** Set if the record's batch and timestamp are not needed. */
+  readonly skipsValue?: boolean | undefined;
+  /** Looks only for the record of this conditional write, from the offset `from` on. */
+  readonly writeId?: string | undefined;
+  readonly from?: number | undefined;
+}
+
+export interface KeyAnswer {
+  readonly record?: (Omit<LatestRecord, 'batch'> & { readonly batch?: Uint8Array | undefined }) | undefined;
+  /** Expired records count as deleted. */
+  readonly logStart: number;
+  readonly highWatermark: number;
+  /** The key has no later record below this offset, not even one that may still commit. It is usually the high watermark. */
+  readonly position: number;
+  /** Whether a client has a turn to update the key. */
+  readonly isContended: boolean;
+  /** The leader's work, for the client's quotas. */
+  readonly scannedSize: number;
+  readonly durationMs: number;
+}
+
+export interface KeyHost {
+  readKey(led: LedPartition, question: KeyQuestion, done: (result: Result<KeyAnswer, Failure>) => void): void;
+}
+
 /** What the gateway on a shard's thread does for the node's other gateways. */
-export type ShardHost = ShareHost & TurnHost;
+export type ShardHost = ShareHost & TurnHost & KeyHost;
 
 /** The calls for groups, share partitions and transactions that a gateway forwards to the node that leads a partition. */
 export type ForwardedCall =
@@ -40,6 +72,7 @@ export type ForwardedCall =
   /** See `EndLookups.serve`. */
   | { readonly method: 'ends'; readonly queries: readonly EndsQuery[] }
   | ({ readonly method: 'turn' } & TurnCall)
+  | ({ readonly method: 'readKey' } & KeyQuestion)
   /** Lists the open transactions of the whole node. */
   | { readonly method: 'openTransactions' };
 

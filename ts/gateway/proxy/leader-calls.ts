@@ -66,7 +66,7 @@ export function appendForwarded(
 ): void {
   const entries = [{ topic: topic.name, partition: route.partition, batch }];
   const request = { acks: 'all', timeoutMs: appendTimeoutMs, minDurability: undefined, createsTopics: false, entries } as const;
-  const terms = condition?.isImport ? { asImport: { expectedEnd: condition.offset } } : { unchangedFrom: condition?.offset };
+  const terms = condition?.kind === 'import' ? { asImport: { expectedEnd: condition.offset } } : { keyCondition: condition };
   // The other node has already rejected its clients' writes to internal topics. Only acks=none gives a result without a value.
   produce.start({ ...request, isFromNode: true, transaction, ...terms }, ([result]) => done(result as Result<Appended, Failure>));
 }

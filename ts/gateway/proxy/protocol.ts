@@ -43,7 +43,7 @@ import {
   union,
 } from '../../rpc/schema.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
-import type { EndsQuery, ForwardedCall } from '../partitions/remote-calls.js';
+import type { EndsQuery, ForwardedCall, KeyQuestion } from '../partitions/remote-calls.js';
 import { groupCalls, groupOperationCalls } from './group-calls.js';
 import { fetchedSize, shareCalls } from './share-calls.js';
 import { coordinatorCalls, marker, openTransaction, transactionContext } from './transaction-calls.js';
@@ -135,11 +135,27 @@ const keyReadHeader = object({
 });
 export type KeyReadHeader = TypeOf<typeof keyReadHeader>;
 const endsQuery = typed<EndsQuery>({ topicId: partitionName.topicId, partition: optional(count), keyTtlMs: optional(count) });
+const keyQuestion = typed<KeyQuestion>({
+  key: text as Schema<ByteString>,
+  keyTtlMs: optional(count),
+  skipsValue: optional(boolean),
+  writeId: optional(text),
+  from: optional(count),
+});
+/** The record's batch follows the header. */
+const keyAnswer = object({
+  record: optional(object({ offset: count, timestamp: number, isTombstone: boolean })),
+  ...{ logStart: count, highWatermark: count, position: count },
+  ...{ isContended: boolean, scannedSize: count, durationMs: number },
+});
 const noArguments = object({});
 
 /** The transaction or the condition of an append, if it has one. */
 export const appendContext = refine(
-  object({ transaction: optional(transactionContext), condition: optional(object({ offset, isImport: boolean })) }),
+  object({
+    transaction: optional(transactionContext),
+    condition: optional(object({ offset, kind: oneOf('import', 'unchanged-from', 'latest-at') })),
+  }),
   ({ transaction, condition }) => transaction === undefined || condition === undefined,
 );
 export type AppendFields = TypeOf<typeof appendContext>;
@@ -178,6 +194,7 @@ const calls = {
   // Checking each number would cost a call for each partition. One that is not a number leaves its partition unavailable.
   ends: { request: object({ queries: array(endsQuery) }), response: array(refine(anything, Array.isArray)) },
   turn: { request: object({ key: text, holder: text, holdMs: count }), response: anything },
+  readKey: { request: keyQuestion, response: keyAnswer },
   openTransactions: { request: noArguments, response: array(openTransaction) },
 } satisfies Record<Exclude<Method['method'], keyof typeof operationCalls>, CallSchemas<unknown, unknown>>;
 

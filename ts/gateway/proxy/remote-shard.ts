@@ -23,7 +23,7 @@ import type { PeerShard } from '../../native/replication.js';
 import { PendingRequests } from '../../rpc/pending-requests.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
 import { offsetsOf } from '../partitions/isolation.js';
-import type { ForwardedCall, RemoteShardPort } from '../partitions/remote-calls.js';
+import type { ForwardedCall, KeyAnswer, RemoteShardPort } from '../partitions/remote-calls.js';
 import { formerLeaderWaitMs, type LeaderLink } from './leader-link.js';
 import {
   headerSizeMax,
@@ -163,7 +163,7 @@ export class RemoteShard implements RemoteShardPort {
   }
 
   append(handle: number, batch: Uint8Array, done: Done<Appended>, _acks?: Acks, context?: AppendContext): SubmitStatus {
-    const fields = context !== undefined && 'isImport' in context ? { condition: context } : { transaction: context };
+    const fields = context !== undefined && 'kind' in context ? { condition: context } : { transaction: context };
     const window = this.#connection?.window;
     const target = this.#targets.get(handle);
     if (target === undefined || window === undefined) return reject(done, target === undefined ? moved : disconnected);
@@ -311,6 +311,8 @@ function resultOf(call: Method, value: unknown, batches: Uint8Array): unknown {
   // The channel reuses the memory of a message.
   if (call.method === 'select')
     return value ? { ...value, batches: batchesOf(value as KeyReadHeader, Buffer.from(batches)) } : undefined;
+  if (call.method === 'readKey' && batches.length > 0)
+    return { ...(value as KeyAnswer), record: { ...(value as KeyAnswer).record, batch: Buffer.from(batches) } };
   return call.method === 'share' && call.call.operation === 'acquire' ? joinFetched(value, batches) : value;
 }
 

@@ -1,5 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { filterLimits } from '@millrace/protocol/record-filter';
 import type { FetchedShare, ShareCall, ShareHost } from '../../model/groups/share-records.js';
 import type { KeyRead, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import type { PeerSocket } from '../../rpc/peer/transport.js';
@@ -9,8 +10,10 @@ import type { KeyTurns } from '../operations/key-turns.js';
 import { listOpenHere, writeMarker } from '../operations/partition-transactions.js';
 import type { TransactionRouting } from '../operations/transaction-routing.js';
 import type { EndLookups } from '../partitions/ends.js';
+import type { KeyAnswer } from '../partitions/remote-calls.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import type { Tails } from '../partitions/tails.js';
+import type { KeyOwner } from '../tables/key-owner.js';
 import { Channel, type ChannelPorts, idleMsMax } from './channel.js';
 import { forOtherNode, type LeaderPorts, whenLeading } from './leader-calls.js';
 import { type Call, type Header, headerSizeMax, isToLeader, type ProxyLimits, type ToGateway } from './protocol.js';
@@ -23,6 +26,7 @@ export interface ServedGatewayPorts extends ChannelPorts, LeaderPorts {
   readonly groupOffsets: GroupOffsets;
   readonly shares: { hostOf(routed: RoutedPartition): ShareHost };
   readonly turns: Pick<KeyTurns, 'hostOf'>;
+  readonly keys: Pick<KeyOwner, 'ask'>;
   readonly tails: Tails;
   readonly ends: Pick<EndLookups, 'serve'>;
   onException(fields: Readonly<Record<string, unknown>>, error: unknown): void;
@@ -61,7 +65,7 @@ export class ServedGateway {
     this.#ports = ports;
     const frameSizeMax = window.batchSizeMax + headerSizeMax;
     // Batches are held back well below this limit, so only a gateway that ignores its responses reaches it.
-    const unsentSizeMax = 4 * window.readSizeMax + frameSizeMax;
+    const unsentSizeMax = 4 * window.readSizeMax + frameSizeMax + filterLimits.recordSizeMax;
     this.#channel = new Channel(socket, { frameSizeMax, unsentSizeMax }, ports, {
       onMessage: (header, batch) => this.#guard(header, () => this.#onMessage(header, batch)),
       onFrame: () => this.#channel.resume(),
@@ -136,6 +140,7 @@ export class ServedGateway {
       this.#ports.coordinators.send(call.call, call.call.operation === 'list' ? respondIfSendable : respond);
     else if (call.method === 'share') this.#share(call, call.call, routed);
     else if (call.method === 'turn') this.#ports.turns.hostOf(routed).turn(call, respond);
+    else if (call.method === 'readKey') this.#ports.keys.ask(routed, call, (result) => this.#onKeyRead(call, result));
     else if (call.method === 'openTransactions') listOpenHere(this.#ports.routing, respond);
     else if (call.method === 'groupOperation' || call.method === 'listGroups')
       this.#ports.groupRouting.serve(call, respondIfSendable);
@@ -181,6 +186,13 @@ export class ServedGateway {
       const { header, batches } = splitFetched(result.value as readonly FetchedShare[]);
       this.#respond(call, { ok: true, value: header }, batches);
     });
+  }
+
+  #onKeyRead(call: Call, result: Result<KeyAnswer, Failure>): void {
+    const record = result.ok ? result.value.record : undefined;
+    if (!result.ok || record?.batch === undefined) this.#respond(call, result);
+    else if (this.#channel.unsentSize > 3 * this.#window.readSizeMax) this.#respond(call, failed(unread));
+    else this.#respond(call, ok({ ...result.value, record: { ...record, batch: undefined } }), [record.batch]);
   }
 
   #onRead<T extends ReadResult | KeyRead | undefined>(

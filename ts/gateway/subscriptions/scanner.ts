@@ -7,6 +7,7 @@ import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import type { Batches, Decompressed, KeyRead, PartitionOffsets, ReadResult, RecordProcessor } from '../../model/ports.js';
 import type { NativeScan } from '../../native/cursors.js';
+import type { UncommittedRange } from '../../native/keys.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import { type Steps, waitFor, waitForRelease } from './steps.js';
@@ -36,6 +37,10 @@ type ReadStep = { readonly kind: 'read'; readonly from: Offset; readonly until: 
 export interface ScanSource {
   readonly routed: RoutedPartition;
   readonly isolation: Isolation;
+  /** With `read_uncommitted`, the batches in these ranges count as aborted. */
+  readonly uncommitted?: readonly UncommittedRange[] | undefined;
+  /** The bytes of each read of the log. A read returns at least one batch. */
+  readonly readSize?: number | undefined;
   /** Absent if the key index cannot help. */
   readonly select?: ((range: Omit<ReadStep, 'kind'>) => Steps<Result<KeyRead | undefined, Failure>>) | undefined;
   /** Sees each read before its records are used. If it returns false, the scan ends as `rejected`. */
@@ -110,12 +115,18 @@ export class Scanner {
     from: Offset,
     sizeMax: number,
     isolation: Isolation,
+    uncommitted: readonly UncommittedRange[] = [],
   ): Steps<Result<ChunkRead, Failure>> {
+    const hidden = uncommitted
+      .filter(({ end }) => end >= from)
+      .map(({ producerId, firstOffset }) => ({ producerId, firstOffset: firstOffset as Offset }))
+      .sort((a, b) => a.firstOffset - b.firstOffset);
+    const hide = (read: ReadResult) => (hidden.length === 0 ? read : { ...read, aborted: hidden });
     for (;;) {
       const result = yield* waitFor<Result<ChunkRead, Failure> | undefined>((done) =>
         calls.call<ReadResult>(
           (port, callback) => port.read(route.handle, from, sizeMax, callback, false, isolation),
-          (read) => done(read.ok ? this.#tryCopy(read.value) : read),
+          (read) => done(read.ok ? this.#tryCopy(hide(read.value)) : read),
         ),
       );
       if (result !== undefined) return result;
@@ -162,7 +173,8 @@ export class Scanner {
     if (selected.value?.isUnfinished === true) return { kind: 'unfinished' };
     if (!isWanted()) return { kind: 'cancelled' };
     const { batches, purgedBelow = 0, replacedBelow = 0, isIsolated, indexEnd = 0 } = selected.value ?? {};
-    if (batches === undefined) return yield* this.#runOnLog(scan, step.from, isIsolated ? 1 : readSize, source, isWanted);
+    if (batches === undefined)
+      return yield* this.#runOnLog(scan, step.from, isIsolated ? 1 : (source.readSize ?? readSize), source, isWanted);
     if (source.accepts?.(step.from, purgedBelow) === false) return { kind: 'rejected' };
     scan.onRead(step.from, batches, purgedBelow, replacedBelow);
     const next = yield* this.#runOn(scan, { base: batches.base, bytes: batches.parts[0] ?? noBytes }, isWanted);
@@ -179,7 +191,7 @@ export class Scanner {
     source: ScanSource,
     isWanted: () => boolean,
   ): Steps<ScanEnd | ReadStep> {
-    const read = yield* this.read(source.routed, from, sizeMax, source.isolation);
+    const read = yield* this.read(source.routed, from, sizeMax, source.isolation, source.uncommitted);
     if (!read.ok) return { kind: 'failed', failure: read.error };
     const { chunk, purgedBelow = 0, replacedBelow = 0, ...offsets } = read.value;
     try {

@@ -1,10 +1,7 @@
-// Writes a record to a state topic if its key is still as the client saw it (decision 0192).
+// Writes a record to a state topic if its key is still as the client saw it (docs/internals/keys.md).
 //
-// 1. Read the key's partition up to some position, and check the client's condition. A client that has just read the key gives
-//    that position itself, which skips this step.
-// 2. Append the record with the condition "this key has no record from that position on". The leader's store decides that
-//    (native/src/storage/log/recent_keys.rs).
-// 3. If the store is not sure, read on from the position, and repeat.
+// The leader's store decides the condition as it appends (native/src/storage/log/latest_offsets.rs). It refuses the record if the key
+// has changed, and also if it does not know the key. A lookup then tells which it was, and the store learns the key from that.
 //
 // Invariants:
 //
@@ -22,15 +19,18 @@ import { batchOf, type NewRecord } from '@millrace/protocol/records/build';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import { actions } from '@millrace/protocol/security/actions';
 import type { Durability } from '../../model/config/topic-settings.js';
-import type { PartitionDescription, StoredBatch, TopicRoute } from '../../model/ports.js';
+import type { AppendCondition, StoredBatch, TopicRoute } from '../../model/ports.js';
 import type { Access } from '../authorization/access.js';
 import { checkRecordKeys, visitorCheckOf } from '../authorization/visitor-writes.js';
 import type { Operations } from '../operations/operations.js';
 import type { ProduceResult } from '../operations/produce.js';
+import type { KeyAnswer } from '../partitions/remote-calls.js';
 import type { RequestQueue } from '../requests/queue.js';
 import { runSteps, type Steps, waitFor, waitMs } from '../subscriptions/steps.js';
-import { isTemporary, type LatestReads } from './latest-reads.js';
-import { checkReadable, type KeyState, type LookupRequest, lookUpKey, writeIdHeader } from './lookup.js';
+import { writeIdHeader } from './key-owner.js';
+import { isTemporary } from './latest-reads.js';
+import { checkReadable, type KeyState, type LookupRequest, lookUpKey } from './lookup.js';
+import type { Tables } from './tables.js';
 
 export interface ConditionalWriteRequest extends Pick<LookupRequest, 'access' | 'flow' | 'isAbandoned'> {
   readonly topic: TopicRoute;
@@ -62,7 +62,8 @@ const inDoubt: readonly ErrorName[] = [
 ];
 const isBusy: Failure = {
   error: 'overloaded',
-  message: "the record was not stored, because a transaction is open in the key's partition, or its replicas lag; retry later",
+  message:
+    'the record was not stored, because an open transaction has written its key, or its replicas lag; `millrace txn list` shows transactions',
 };
 const isForgotten: Failure = {
   error: 'timed-out',
@@ -92,17 +93,17 @@ export function findUpdatable(
 /** The request must have passed `findUpdatable`. */
 export function writeIfUnchanged(
   operations: Operations,
-  reads: LatestReads,
+  tables: Tables,
   request: ConditionalWriteRequest,
   done: (outcome: Outcome) => void,
 ): void {
-  const write = new ConditionalWrite(operations, reads, request);
+  const write = new ConditionalWrite(operations, tables, request);
   runSteps(request.requests, write.run(done), () => done(failed({ error: 'internal' })));
 }
 
 class ConditionalWrite {
   readonly #operations: Operations;
-  readonly #reads: LatestReads;
+  readonly #tables: Tables;
   readonly #request: ConditionalWriteRequest;
   readonly #partition: number;
   readonly #startMs: number;
@@ -111,10 +112,10 @@ class ConditionalWrite {
   /** Set once an attempt may have been stored: the lowest offset that it can have. */
   #storedFrom: number | undefined;
 
-  constructor(operations: Operations, reads: LatestReads, request: ConditionalWriteRequest) {
+  constructor(operations: Operations, tables: Tables, request: ConditionalWriteRequest) {
     const { topic, record, position, ifOffset, resentAfterMs } = request;
     this.#operations = operations;
-    this.#reads = reads;
+    this.#tables = tables;
     this.#request = request;
     this.#partition = partitionOfKey(record.key, topic.partitions.length);
     this.#startMs = operations.clock.monotonicMs();
@@ -128,10 +129,10 @@ class ConditionalWrite {
 
   *run(done: (outcome: Outcome) => void): Steps {
     const { clock, leaders } = this.#operations;
-    const { topic, topicId = topic.topicId, requests, isAbandoned } = this.#request;
+    const { topic, topicId = topic.topicId, ifOffset, requests, isAbandoned } = this.#request;
     if (topicId !== topic.topicId) return done(failed(this.#storedFrom === undefined ? { error: 'conflict' } : isForgotten));
     // The store knows nothing of expiry.
-    const mustRead = this.#position === undefined || this.#storedFrom !== undefined || topic.keyTtlMs !== undefined;
+    const mustRead = (this.#position ?? ifOffset) === null || this.#storedFrom !== undefined || topic.keyTtlMs !== undefined;
     let outcome = mustRead ? yield* this.#readAndAppend() : yield* this.#append();
     for (let attempt = 0; !outcome.ok && isTemporary(outcome.error); attempt++) {
       if (this.#elapsedMs >= timeoutMs || leaders.isDraining || requests.isClosed || isAbandoned?.() === true) break;
@@ -152,39 +153,33 @@ class ConditionalWrite {
   }
 
   *#readAndAppend(): Steps<Outcome> {
-    const { ifOffset } = this.#request;
-    const state = yield* this.#lookUp({ from: this.#position });
+    const state = yield* this.#lookUp({});
     if (!state.ok) return state;
     if (this.#isMet(state.value)) {
       this.#position = state.value.position;
       return yield* this.#append();
-    }
-    // The client may know of a record that an open transaction hides from this read.
-    if (ifOffset !== null && ifOffset >= state.value.position) {
-      const log = yield* this.#describe();
-      if (!log.ok || ifOffset < log.value.highWatermark) return failed(isBusy);
     }
     return this.#storedFrom === undefined
       ? failed(this.#conflict(state.value))
       : yield* this.#findOwn(this.#storedFrom, state.value);
   }
 
-  #isMet({ record, from, logStart, position }: KeyState): boolean {
+  #isMet({ record, logStart, highWatermark }: KeyAnswer): boolean {
     const { ifOffset } = this.#request;
     const known = this.#position;
-    if (known !== undefined && (known > position || (record?.offset ?? -1) >= known)) return false;
+    if (known !== undefined && (known > highWatermark || (record?.offset ?? -1) >= known)) return false;
     // Below the log start, the key may have been created and have expired since.
     if (ifOffset === null) return (record?.isTombstone ?? true) && (known ?? logStart) >= logStart;
-    return record === undefined ? from > logStart && ifOffset >= logStart : record.offset === ifOffset;
+    return record?.offset === ifOffset;
   }
 
-  #conflict({ record }: KeyState): Failure {
+  #conflict({ record }: KeyAnswer): Failure {
     const expected = this.#request.ifOffset === null ? 'no value' : `offset ${this.#request.ifOffset}`;
     const actual = record === undefined || record.isTombstone ? 'no value' : `offset ${record.offset}`;
     return { error: 'conflict', message: `the write expected its key to have ${expected}, but it has ${actual}` };
   }
 
-  *#findOwn(from: number, state: KeyState): Steps<Outcome> {
+  *#findOwn(from: number, state: KeyAnswer): Steps<Outcome> {
     const { topic, writeId, resentAfterMs = 0 } = this.#request;
     const found = yield* this.#lookUp({ from, writeId });
     if (!found.ok) return found;
@@ -203,21 +198,20 @@ class ConditionalWrite {
     });
   }
 
-  #lookUp(query: Pick<LookupRequest, 'from' | 'writeId'>): Steps<Result<KeyState, Failure>> {
+  *#lookUp(query: Pick<LookupRequest, 'from' | 'writeId'>): Steps<Result<KeyAnswer, Failure>> {
     const { topic, record, access, flow, isAbandoned } = this.#request;
     const request = { topic: topic.name, key: record.key, access, flow, isAbandoned, skipsValue: true, ...query };
-    return waitFor((done) => lookUpKey(this.#reads, request, done));
-  }
-
-  #describe(): Steps<Result<PartitionDescription, Failure>> {
-    const found = this.#operations.leaders.find(this.#request.topic.name, this.#partition);
-    return waitFor((done) => (found.ok ? found.value.calls.describe(found.value.route.handle, done) : done(found)));
+    const found = yield* waitFor<Result<KeyState, Failure>>((done) => lookUpKey(this.#tables, request, done));
+    if (!found.ok) return found;
+    const { answer, topicId } = found.value;
+    return answer !== undefined && topicId === topic.topicId ? ok(answer) : failed({ error: 'stale-topic-id' });
   }
 
   *#append(): Steps<Outcome> {
-    const { topic, record, writeId, access, minDurability } = this.#request;
-    const partition = this.#partition;
-    const position = this.#position as Offset;
+    const { topic, record, ifOffset, writeId, access, minDurability } = this.#request;
+    const [partition, position] = [this.#partition, this.#position];
+    const kind = position === undefined ? 'latest-at' : 'unchanged-from';
+    const keyCondition: AppendCondition = { kind, offset: (position ?? ifOffset) as Offset };
     // The ID comes first, because a filter sees only so many headers.
     const headers = [{ name: Buffer.from(writeIdHeader), value: Buffer.from(writeId) }, ...(record.headers ?? [])];
     const entries = [{ topic: topic.name, partition, batch: batchOf([{ ...record, headers }]) }];
@@ -232,10 +226,10 @@ class ConditionalWrite {
       visitorCheck,
     } as const;
     const result = yield* waitFor<ProduceResult>((done) =>
-      this.#operations.produce.start({ ...request, unchangedFrom: position }, ([first]) => done(first as ProduceResult)),
+      this.#operations.produce.start({ ...request, keyCondition }, ([first]) => done(first as ProduceResult)),
     );
     if (result.ok) return ok({ ...(result.value as StoredBatch), partition });
-    if (inDoubt.includes(result.error.error)) this.#storedFrom ??= position;
+    if (inDoubt.includes(result.error.error)) this.#storedFrom ??= position ?? keyCondition.offset + 1;
     return result.error.error === 'offset-conflict' ? failed(isBusy) : result;
   }
 }

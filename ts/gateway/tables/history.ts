@@ -118,7 +118,7 @@ class Page {
     const listed = new Set(partitions);
     const isRead = (partition: number) =>
       (listed.size === 0 || listed.has(partition)) && (before.length === 0 || (before[partition] ?? 0) > 0);
-    const found = yield* this.#read.findEnds({ isNeeded: isRead });
+    const found = yield* this.#read.findEnds(isRead);
     if (!found.ok) return found;
     const { topic, offsets } = found.value;
     if (before.length > 0 && topicId !== topic.topicId)

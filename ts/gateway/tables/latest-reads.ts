@@ -4,17 +4,17 @@
 import { ok, type Result } from '@millrace/common/result';
 import { type Failure, retryOf } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Row } from '@millrace/protocol/proto/generated/messages';
 import type { KeySet } from '@millrace/protocol/record-filter';
 import type { KeyRead, PartitionDescription } from '../../model/ports.js';
 import type { NativeScan } from '../../native/cursors.js';
-import { EndLookups, type TopicEnds } from '../partitions/ends.js';
+import { EndLookups } from '../partitions/ends.js';
 import { isAtFollower } from '../partitions/follower-reads.js';
 import { overQuota } from '../partitions/key-reads.js';
 import { isLeaderFailure } from '../partitions/leader-waits.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import { runningQueue } from '../requests/queue.js';
 import type { ScanEnd, ScanSource } from '../subscriptions/scanner.js';
+import { nativeSelection, type Selection } from '../subscriptions/selection.js';
 import { type Steps, waitFor, waitMs } from '../subscriptions/steps.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
 
@@ -45,7 +45,7 @@ export class PartitionPass {
   }
 }
 
-export interface LatestQuery {
+export interface LatestQuery extends Pick<ScanSource, 'readSize'> {
   readonly topic: string;
   readonly keys: KeySet | undefined;
   /** Set if the scan may want a record that is not its key's latest. */
@@ -54,7 +54,10 @@ export interface LatestQuery {
   readonly sizeMax: number;
   /** Set if the result is still right after compaction has removed a tombstone that the scan has not read. */
   readonly ignoresTombstones?: boolean;
+  /** Set to read beyond the last stable offset, where there is no key index. The records in these ranges are left out. */
+  readonly uncommitted?: ScanSource['uncommitted'];
   isWanted(): boolean;
+  onIndexRead?(durationMs: number): void;
 }
 
 /** After `missed-tombstones`, the reader must forget the partition's records and start again. */
@@ -63,19 +66,16 @@ export type LatestEnd = 'done' | 'missed-tombstones' | Failure;
 /** A read may have been made this long before its result arrives. */
 const slowReadMs = 30_000;
 const retryMs = { tiered: 10, other: 100 };
-const isolation = 'read_committed';
+export const keyReadSize = 64 << 10;
 
 export const isTemporary = (failure: Failure) => retryOf(failure) !== 'never';
 
 export class LatestReads {
   readonly all: Subscriptions;
   readonly ends: EndLookups;
-  /** `TopicView.rowAt` of the topic's view, if it has one. */
-  readonly rowAt: (ends: TopicEnds, key: Uint8Array) => Row | null | undefined;
 
-  constructor(all: Subscriptions, rowAt: LatestReads['rowAt']) {
+  constructor(all: Subscriptions) {
     this.all = all;
-    this.rowAt = rowAt;
     this.ends = new EndLookups(all.leaders, all.cursors.native);
   }
 
@@ -102,8 +102,8 @@ export class LatestReads {
         scan.skipTo(0, 0);
       } else if (end.kind === 'failed') return end.failure;
       else if (end.kind === 'no-batches') {
-        const { logStart, lastStable } = end.offsets;
-        const next = logStart > end.from ? logStart : lastStable;
+        const { logStart, lastStable, highWatermark } = end.offsets;
+        const next = logStart > end.from ? logStart : query.uncommitted ? highWatermark : lastStable;
         if (next <= end.from) return { error: 'offset-not-available' };
         pass.logStart = Math.max(pass.logStart, logStart);
         scan.skipTo(logStart, next);
@@ -113,21 +113,42 @@ export class LatestReads {
     return found.ok ? { error: 'not-leader' } : found.error;
   }
 
+  /** Scans the start of a range for the last record of the selection's only key. The next scan continues at `next`. */
+  *scanForKey(selection: Selection, from: number, until: number, query: Omit<LatestQuery, 'keys' | 'sizeMax'>) {
+    const { keys, headers } = selection.filter;
+    const scan = this.all.cursors.native.scanForLatest(nativeSelection(selection), from, until, keyReadSize);
+    let indexMs = 0;
+    const onIndexRead = (durationMs: number) => {
+      indexMs += durationMs;
+    };
+    try {
+      const end = yield* this.run(scan, { keys, needsHistory: headers.length > 0, sizeMax: keyReadSize, onIndexRead, ...query });
+      return { end, indexMs, found: scan.found() ?? undefined, ...scan.progress() };
+    } finally {
+      scan.close();
+    }
+  }
+
   *#runAt(
     routed: RoutedPartition,
     scan: NativeScan,
-    { keys, needsHistory, ignoresTombstones, pass, sizeMax, isWanted }: LatestQuery,
+    { keys, needsHistory, ignoresTombstones, pass, sizeMax, uncommitted, readSize, isWanted, onIndexRead }: LatestQuery,
   ): Steps<ScanEnd> {
     const { scanner, keyReads } = this.all.feedPorts;
     let lastFrom = 0 as Offset;
+    const isolation = uncommitted === undefined ? 'read_committed' : 'read_uncommitted';
     const source: ScanSource = {
       routed,
       isolation,
+      uncommitted,
+      readSize,
       *select({ from, until }) {
         lastFrom = from;
-        if (needsHistory && keys === undefined) return ok(undefined);
+        if (uncommitted !== undefined || (needsHistory && keys === undefined)) return ok(undefined);
         const query = { keys, isolation, isLatest: needsHistory !== true, from, until, sizeMax } as const;
-        return yield* waitFor<Result<KeyRead | undefined, Failure>>((done) => keyReads.step(routed, query, done));
+        const selected = yield* waitFor<Result<KeyRead | undefined, Failure>>((done) => keyReads.step(routed, query, done));
+        if (selected.ok) onIndexRead?.(selected.value?.durationMs ?? 0);
+        return selected;
       },
       accepts: (from, purgedBelow) =>
         ignoresTombstones || pass.accepts(routed, from, purgedBelow, this.all.leaders.clock.monotonicMs()),

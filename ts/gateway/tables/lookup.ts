@@ -1,65 +1,109 @@
-// Looks up the latest record of one key. It finds the ends of the partitions as a barrier does, and reads each up to there. On a
-// state topic, only the key's own partition takes part, and the topic's view answers if it has reached that end.
+// Looks up the latest record of one key (docs/internals/keys.md).
+//
+// On a state topic, it asks the leader of the key's partition. That node may have been replaced without knowing it, so the metadata
+// is synced at the same time. The answer counts only if the synced metadata still has the leader epoch that gave it.
+//
+// Any other topic may have the key in any partition. The lookup finds their ends as a barrier does, and reads each up to there.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset } from '@millrace/protocol/offset';
-import { filterLimits, parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
-import { batchOf } from '@millrace/protocol/records/build';
+import { byteString, filterLimits, parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { TopicRoute } from '../../model/ports.js';
-import type { LatestRecord } from '../../native/cursors.js';
 import type { Access } from '../authorization/access.js';
 import type { TopicEnds } from '../partitions/ends.js';
+import { overQuota } from '../partitions/key-reads.js';
+import { mustWait, unconfirmed } from '../partitions/leaders.js';
+import type { KeyAnswer, KeyQuestion } from '../partitions/remote-calls.js';
 import { Flow, type SocketWriter } from '../subscriptions/backpressure.js';
-import { nativeSelection, newSelection, type Selection } from '../subscriptions/selection.js';
-import type { Steps } from '../subscriptions/steps.js';
-import { isTemporary, type LatestEnd, type LatestReads, PartitionPass } from './latest-reads.js';
-import { TopicRead, type TopicRequest, timedOut } from './topic-read.js';
+import { filterSize, newSelection, type Selection } from '../subscriptions/selection.js';
+import { type Steps, waitFor } from '../subscriptions/steps.js';
+import { isTemporary, keyReadSize, type LatestEnd, PartitionPass } from './latest-reads.js';
+import type { Tables } from './tables.js';
+import { noLeader, TopicRead, type TopicRequest, timedOut } from './topic-read.js';
 
-interface PartitionRecord extends LatestRecord {
-  readonly partition: number;
-}
+type PartitionRecord = NonNullable<KeyAnswer['record']> & { readonly partition: number };
 
 export interface KeyState {
   readonly topicId: TopicId;
   /** The key's latest record, which may be a tombstone. Its batch is uncompressed, and has only that record. */
   readonly record: PartitionRecord | undefined;
-  /** On a state topic: the start of the key's partition, and the offsets from which and up to which it was read. */
-  readonly logStart: number;
-  readonly from: number;
-  readonly position: number;
+  /** Only a state topic has this. */
+  readonly answer?: KeyAnswer;
 }
 
-export interface LookupRequest extends TopicRequest {
+export interface LookupRequest extends TopicRequest, Pick<KeyQuestion, 'skipsValue' | 'writeId' | 'from'> {
   readonly key: Uint8Array;
-  /** On a state topic, the records below this offset may be left out. */
-  readonly from?: number | undefined;
-  /** Looks only for the record of this conditional write. */
-  readonly writeId?: string | undefined;
-  /** Set if the record's batch will not be sent. */
-  readonly skipsValue?: boolean;
 }
 
-type Done = (result: Result<KeyState, Failure>) => void;
+type Outcome = Result<KeyState, Failure>;
 
-export const writeIdHeader = 'write-id';
-
-const readSize = 64 << 10;
 const partitionsPerTurn = 16;
 
 /** Returns the filter for a key that the client may read. */
-export function checkReadable(access: Access, topic: string, key: Uint8Array, writeId?: string): Result<RecordFilter, Failure> {
-  const headers = writeId === undefined ? [] : [{ name: writeIdHeader, value: writeId }];
-  const requested = parseFilter({ keys: { keys: [key], prefixes: [] }, headers });
+export function checkReadable(access: Access, topic: string, key: Uint8Array): Result<RecordFilter, Failure> {
+  const requested = parseFilter({ keys: { keys: [key], prefixes: [] }, headers: [] });
   return requested.ok ? access.checkFiltered(topic, requested.value, { isCurrentOnly: true }) : requested;
 }
 
-export function lookUpKey(reads: LatestReads, request: LookupRequest, done: Done): void {
-  const { topic, key, access, writeId } = request;
-  const filter = checkReadable(access, topic, key, writeId);
-  TopicRead.start(reads, { ...request, isCurrentOnly: true }, filter, (read) => new Lookup(read, request).run(), done);
+export function lookUpKey(tables: Tables, request: LookupRequest, done: (outcome: Outcome) => void): void {
+  const filter = checkReadable(request.access, request.topic, request.key);
+  TopicRead.start(tables.reads, { ...request, isCurrentOnly: true }, filter, (read) => lookUp(tables, read, request), done);
+}
+
+function* lookUp(tables: Tables, read: TopicRead<KeyState>, request: LookupRequest): Steps<Outcome> {
+  const found = yield* findLatest(tables, read, request);
+  const record = found.ok ? found.value.record : undefined;
+  if (record === undefined || record.isTombstone || request.skipsValue === true) return found;
+  if (record.batch === undefined) {
+    const message = `the record at offset ${record.offset} has more than ${filterLimits.recordSizeMax} bytes; read it with a consumer`;
+    return failed({ error: 'limit-exceeded', message });
+  }
+  request.flow.quota?.chargeSent(record.batch.length, 0);
+  return found;
+}
+
+function* findLatest(tables: Tables, read: TopicRead<KeyState>, request: LookupRequest): Steps<Outcome> {
+  const { leaders } = read.reads.all;
+  if (leaders.routing.topic(request.topic) === undefined) {
+    const synced = yield* waitFor<Result<undefined, Failure>>((done) => leaders.readCurrent(() => done(ok(undefined)), done));
+    if (!synced.ok) return synced;
+  }
+  while (read.isWanted()) {
+    const topic = leaders.routing.topic(request.topic);
+    if (topic === undefined) return failed({ error: 'unknown-topic' });
+    if (!topic.rules.isStateTopic) return yield* new ScanOfPartitions(read, request).run();
+    const isInDebt = request.flow.quota?.mayPush(true) === false;
+    const outcome = isInDebt ? failed(overQuota) : yield* askLeader(tables, read, topic, request);
+    if (outcome === undefined) continue;
+    if (outcome.ok || (outcome.error !== overQuota && !mustWait(outcome)) || outcome.error === unconfirmed) return outcome;
+    if (leaders.isDraining) return failed(noLeader);
+    yield* read.reads.pauseAfter(outcome.error);
+  }
+  return failed(timedOut);
+}
+
+/** Returns `undefined` if the sync has shown that the question was out of date. */
+function* askLeader(
+  { keys }: Tables,
+  read: TopicRead<KeyState>,
+  { name, topicId, partitions, keyTtlMs }: TopicRoute,
+  { key, flow, skipsValue, writeId, from }: LookupRequest,
+): Steps<Outcome | undefined> {
+  const { leaders } = read.reads.all;
+  const partition = partitionOfKey(key, partitions.length);
+  const routed = leaders.find(name, partition);
+  const question = { key: byteString(key), keyTtlMs, skipsValue, writeId, from };
+  const ask = (done: (result: Result<KeyAnswer, Failure>) => void) =>
+    routed.ok ? keys.askInTurn(routed.value, question, done) : done(routed);
+  const result = yield* waitFor<Result<KeyAnswer, Failure>>((done) => leaders.whileSyncing(ask, done, filterSize(read.filter)));
+  if (!result.ok || !routed.ok) return result.ok ? undefined : result;
+  const answer = result.value;
+  flow.quota?.chargeSent(0, answer.scannedSize);
+  if (!leaders.isCurrent(routed.value) || leaders.routing.topic(name)?.keyTtlMs !== keyTtlMs) return undefined;
+  read.hold(answer.record?.batch?.length ?? 0);
+  return ok({ topicId, record: answer.record && { ...answer.record, partition }, answer });
 }
 
 const nothing = () => undefined;
@@ -85,7 +129,7 @@ export class RequestFlow extends Flow {
   }
 }
 
-class Lookup {
+class ScanOfPartitions {
   readonly #read: TopicRead<KeyState>;
   readonly #request: LookupRequest;
   readonly #selection: Selection;
@@ -96,55 +140,39 @@ class Lookup {
   #isOvertaken = false;
   #pass = new PartitionPass(-1, 0);
   #next = 0;
-  #from: number;
 
   constructor(read: TopicRead<KeyState>, request: LookupRequest) {
     this.#read = read;
     this.#request = request;
     this.#selection = newSelection(read.filter);
-    this.#from = request.from ?? 0;
   }
 
-  *run(): Steps<Result<KeyState, Failure>> {
-    const { flow, skipsValue } = this.#request;
+  *run(): Steps<Outcome> {
     let ends = yield* this.#readToEnds(undefined);
     // A record beyond the first ends was written during the lookup, so it is new enough.
     const first = this.#newest;
     while (ends.ok && this.#isOvertaken && this.#newest === first) ends = yield* this.#readToEnds(ends.value);
     if (!ends.ok) return ends;
-    const { topic, offsets } = ends.value;
-    const record = this.#newest;
-    const state = { topicId: topic.topicId, record, logStart: this.#pass.logStart, from: this.#from, position: offsets[1] ?? 0 };
-    const failure = this.#read.checkTopic(topic);
-    if (failure !== undefined) return failed(failure);
-    if (record === undefined || record.isTombstone || skipsValue === true) return ok(state);
-    if (record.batch === undefined) {
-      const message = `the record at offset ${record.offset} has more than ${filterLimits.recordSizeMax} bytes; read it with a consumer`;
-      return failed({ error: 'limit-exceeded', message });
-    }
-    flow.quota?.chargeSent(record.batch.length, 0);
-    return ok(state);
+    const failure = this.#read.checkTopic(ends.value.topic);
+    return failure === undefined ? ok({ topicId: ends.value.topic.topicId, record: this.#newest }) : failed(failure);
   }
 
   /** Reads each partition from the end that it had `earlier`, or else from its start. */
   *#readToEnds(earlier: TopicEnds | undefined): Steps<Result<TopicEnds, Failure>> {
-    const partitionOf = ({ rules, partitions }: TopicRoute) =>
-      rules.isStateTopic ? partitionOfKey(this.#request.key, partitions.length) : undefined;
     this.#isOvertaken = false;
-    const ends = yield* this.#read.findEnds({ partitionOf });
+    const ends = yield* this.#read.findEnds();
     if (!ends.ok) return ends;
-    const { topic, first, offsets } = ends.value;
+    const { topic, offsets } = ends.value;
     if (earlier !== undefined && earlier.topic.topicId !== topic.topicId) return ok(earlier);
-    const startPass = (index: number) => {
+    const startPass = (partition: number) => {
       this.#last = undefined;
-      this.#pass = new PartitionPass(first + index, offsets[2 * index] ?? 0);
-      this.#next = Math.max(this.#pass.logStart, this.#from, earlier?.offsets[2 * index + 1] ?? 0);
+      this.#pass = new PartitionPass(partition, offsets[2 * partition] ?? 0);
+      this.#next = Math.max(this.#pass.logStart, earlier?.offsets[2 * partition + 1] ?? 0);
     };
     startPass(0);
-    if (this.#readView(ends.value)) return ends;
     for (let end: LatestEnd | 'all-read' | undefined; this.#read.isWanted(); ) {
       const read = () => this.#readSome(ends.value, startPass);
-      end = yield* this.#read.reads.all.readScheduler.inTurn(this.#request.flow, readSize, this.#read.isWanted, read);
+      end = yield* this.#read.reads.all.readScheduler.inTurn(this.#request.flow, keyReadSize, this.#read.isWanted, read);
       if (end === 'all-read') return ends;
       if (typeof end === 'object' && !isTemporary(end)) return failed(end);
       yield* this.#read.reads.pauseAfter(end);
@@ -152,55 +180,33 @@ class Lookup {
     return failed(timedOut);
   }
 
-  /** Returns false if the log must be read. A conditional write always reads it, because a view forgets tombstones. */
-  #readView(ends: TopicEnds): boolean {
-    const { key, skipsValue } = this.#request;
-    if (!ends.topic.rules.isStateTopic || skipsValue === true) return false;
-    const row = this.#read.reads.rowAt(ends, key);
-    if (!row || row.isTooLarge) return row === null;
-    const { partition, offset, value, headers } = row;
-    const timestamp = row.timestampMs ?? -1;
-    const batch = batchOf([{ key, value, headers, timestamp }], { baseOffset: offset as Offset });
-    this.#newest = { partition, offset, timestamp, batch, isTombstone: false };
-    return true;
-  }
-
   /** Reads on until a partition needs more than one scan, or the turn is over. */
-  *#readSome({ first, offsets }: TopicEnds, startPass: (index: number) => void): Steps<LatestEnd | 'all-read'> {
+  *#readSome({ offsets }: TopicEnds, startPass: (partition: number) => void): Steps<LatestEnd | 'all-read'> {
     for (let count = 0; count < partitionsPerTurn && this.#read.isWanted(); count++) {
-      const index = this.#pass.partition - first;
-      const until = offsets[2 * index + 1] ?? 0;
+      const { partition } = this.#pass;
+      const until = offsets[2 * partition + 1] ?? 0;
       const end = this.#next < until ? yield* this.#scan(until) : 'done';
       if (end !== 'done' || this.#next < until) return end;
       // Adding partitions moves keys, and only timestamps can compare the records of different partitions.
       const [last, newest] = [this.#last, this.#newest];
       if (last && (!newest || last.partition === newest.partition || last.timestamp >= newest.timestamp)) this.#newest = last;
-      if (2 * (index + 1) === offsets.length) return 'all-read';
-      startPass(index + 1);
+      if (2 * (partition + 1) === offsets.length) return 'all-read';
+      startPass(partition + 1);
     }
     return 'done';
   }
 
   *#scan(until: number): Steps<LatestEnd> {
     const { topic, flow } = this.#request;
-    const pass = this.#pass;
-    const scan = this.#read.reads.all.cursors.native.scanForLatest(nativeSelection(this.#selection), this.#next, until, readSize);
-    try {
-      const { keys, headers } = this.#selection.filter;
-      const query = { topic, keys, needsHistory: headers.length > 0, pass, sizeMax: readSize, isWanted: this.#read.isWanted };
-      const end = yield* this.#read.reads.run(scan, query);
-      const { next, scannedSize, replacedBelow } = scan.progress();
-      this.#isOvertaken ||= replacedBelow > until;
-      const found = scan.found();
-      flow.quota?.chargeSent(0, scannedSize);
-      this.#next = end === 'missed-tombstones' ? pass.logStart : next;
-      if (end === 'missed-tombstones') this.#from = 0;
-      if (found !== null) this.#keep({ ...found, partition: pass.partition });
-      if (end === 'missed-tombstones' || (this.#last?.offset ?? 0) < pass.logStart) this.#last = undefined;
-      return end;
-    } finally {
-      scan.close();
-    }
+    const [pass, { reads, isWanted }] = [this.#pass, this.#read];
+    const scanned = yield* reads.scanForKey(this.#selection, this.#next, until, { topic, pass, isWanted });
+    const { end, found } = scanned;
+    this.#isOvertaken ||= scanned.replacedBelow > until;
+    flow.quota?.chargeSent(0, scanned.scannedSize);
+    this.#next = end === 'missed-tombstones' ? pass.logStart : scanned.next;
+    if (found !== undefined) this.#keep({ ...found, partition: pass.partition });
+    if (end === 'missed-tombstones' || (this.#last?.offset ?? 0) < pass.logStart) this.#last = undefined;
+    return end;
   }
 
   /** A large value is held until the other partitions have been read, or until a later record replaces it. */

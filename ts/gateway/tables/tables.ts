@@ -1,17 +1,15 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { DebugLog, TopicRoute } from '../../model/ports.js';
-import type { TopicEnds } from '../partitions/ends.js';
 import { runningQueue } from '../requests/queue.js';
 import { filterSize } from '../subscriptions/selection.js';
 import type { ConnectionSubscriptions, Subscriptions } from '../subscriptions/subscriptions.js';
+import { KeyOwner, type KeyOwnerPorts } from './key-owner.js';
 import { LatestReads } from './latest-reads.js';
 import { Table, type TableRequest } from './table.js';
 import { TopicView, type ViewPorts } from './view.js';
 
 /** The time between the barriers of a view that has tables. A table is stale once the last one is 2 s old. */
 const tickMs = 500;
-/** This many lookups in a state topic within one tick open its view. Fewer would not repay following all its writes. */
-const frequentLookupsCount = 50;
 /** The memory of a table apart from its filter. */
 const tableSize = 512;
 /** The charge for each of a table's `last` rows. Equal tables share that memory, and a user may well open thousands. */
@@ -21,17 +19,17 @@ const rankSizes = { visitor: 128, user: 32 };
 export class Tables implements ViewPorts {
   readonly subscriptions: Subscriptions;
   readonly reads: LatestReads;
+  readonly keys: KeyOwner;
   readonly log: DebugLog;
   /** By topic name. */
   readonly #views = new Map<string, TopicView>();
-  /** The lookups since the last tick, by topic name. */
-  readonly #lookupCounts = new Map<string, number>();
   #awaitingBarrier: TopicView[] = [];
   #cancelTick: (() => void) | undefined;
 
-  constructor(subscriptions: Subscriptions, log: DebugLog) {
+  constructor(subscriptions: Subscriptions, log: DebugLog, keyPorts: KeyOwnerPorts) {
     this.subscriptions = subscriptions;
-    this.reads = new LatestReads(subscriptions, (ends, key) => this.#rowAt(ends, key));
+    this.reads = new LatestReads(subscriptions);
+    this.keys = new KeyOwner(this.reads, keyPorts);
     this.log = log;
   }
 
@@ -73,17 +71,6 @@ export class Tables implements ViewPorts {
     return view;
   }
 
-  #rowAt(ends: TopicEnds, key: Uint8Array) {
-    const { routing, clock } = this.subscriptions.leaders;
-    const { name } = ends.topic;
-    const count = (this.#lookupCounts.get(name) ?? 0) + 1;
-    this.#lookupCounts.set(name, count);
-    this.#scheduleTick();
-    const current = count === frequentLookupsCount ? routing.topic(name) : undefined;
-    if (current !== undefined) this.#openView(current).neededUntilMs = clock.monotonicMs() + 4 * tickMs;
-    return this.#views.get(name)?.rowAt(ends, key);
-  }
-
   onTopicsChanged(names: readonly string[]): void {
     for (const name of names) this.#views.get(name)?.onTopicChanged();
   }
@@ -97,7 +84,6 @@ export class Tables implements ViewPorts {
     const { clock } = this.subscriptions.leaders;
     this.#cancelTick ??= clock.after(tickMs, () => {
       this.#cancelTick = undefined;
-      this.#lookupCounts.clear();
       for (const view of [...this.#views.values()]) view.onTick(clock.monotonicMs());
       if (this.#views.size > 0) this.#scheduleTick();
     });

@@ -22,15 +22,6 @@ export interface TopicRequest {
   readonly flow: Flow;
   /** Whether the client has stopped waiting for the result. */
   readonly isAbandoned?: (() => boolean) | undefined;
-  /** Delays the first read. It is called after the metadata sync, so that the sync does not lengthen a turn. */
-  readonly awaitTurn?: ((start: () => void) => void) | undefined;
-}
-
-interface EndsWanted {
-  /** The only partition to ask for, if there is one. */
-  partitionOf?(topic: TopicRoute): number | undefined;
-  /** Whether to wait for this partition. */
-  isNeeded?(partition: number): boolean;
 }
 
 /** Below the 30 s after which the SDK gives up. The key index is built meanwhile, so a retry has less to scan. */
@@ -45,7 +36,7 @@ const tooManyValues: Failure = {
   error: 'overloaded',
   message: "the records of this client's requests take too much memory; retry",
 };
-const noLeader: Failure = { error: 'leader-not-available' };
+export const noLeader: Failure = { error: 'leader-not-available' };
 
 export class TopicRead<T> {
   readonly reads: LatestReads;
@@ -57,7 +48,6 @@ export class TopicRead<T> {
   /** These cancel the timeout, and release what the request holds. */
   readonly #cleanUps: ((() => void) | undefined)[] = [];
   #reservedSize = countedSizeMin;
-  #awaitTurn: TopicRequest['awaitTurn'];
 
   /** Runs `steps` for the result, unless `Access.checkFiltered` has rejected the filter. */
   static start<T>(
@@ -86,7 +76,6 @@ export class TopicRead<T> {
     this.reads = reads;
     this.filter = filter;
     this.#request = request;
-    this.#awaitTurn = request.awaitTurn;
     this.#done = done;
   }
 
@@ -97,21 +86,18 @@ export class TopicRead<T> {
   };
 
   /** Waits until the leaders of the needed partitions have reported their ends. */
-  *findEnds({ partitionOf, isNeeded = () => true }: EndsWanted): Steps<Result<TopicEnds, Failure>> {
+  *findEnds(isNeeded = (_partition: number) => true): Steps<Result<TopicEnds, Failure>> {
     const { all, ends } = this.reads;
     const lookUp = (done: (result: Result<TopicEnds, Failure>) => void) => {
       const topic = all.leaders.routing.topic(this.#request.topic);
       if (topic === undefined) done(failed({ error: 'unknown-topic' }));
-      else ends.lookUp(topic, (value) => done(ok(value)), partitionOf?.(topic));
+      else ends.lookUp(topic, (value) => done(ok(value)));
     };
     while (this.isWanted()) {
-      const awaitTurn = this.#awaitTurn ?? ((start) => start());
-      this.#awaitTurn = undefined;
       const found = yield* waitFor<Result<TopicEnds, Failure>>((done) =>
-        all.leaders.readCurrent(() => awaitTurn(() => lookUp(done)), done, filterSize(this.filter)),
+        all.leaders.readCurrent(() => lookUp(done), done, filterSize(this.filter)),
       );
-      if (!found.ok || !found.value.offsets.some((offset, at) => offset < 0 && isNeeded(found.value.first + (at >> 1))))
-        return found;
+      if (!found.ok || !found.value.offsets.some((offset, at) => offset < 0 && isNeeded(at >> 1))) return found;
       if (all.leaders.isDraining) return failed(noLeader);
       yield* this.reads.pauseAfter(noLeader);
     }

@@ -2,8 +2,6 @@ import { clockSkewMsMax } from '@millrace/common/clock';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Row } from '@millrace/protocol/proto/generated/messages';
-import { decodeServerMessage } from '@millrace/protocol/proto/messages';
 import type { DebugLog, PartitionOffsets, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { CursorEvent } from '../../native/cursors.js';
 import type { CancelHandle } from '../partitions/call-queue.js';
@@ -41,6 +39,36 @@ const reopen: Failure = {
 const logEpochOf = ({ replicas, uncleanEpoch = -1, leaderEpoch }: PartitionRoute) =>
   replicas.length > 1 ? uncleanEpoch : leaderEpoch;
 
+/** A table is stale once it is this far behind (native/src/push/table/). */
+const staleMs = 2000;
+
+/**
+ * Finds the time as of which a view is current while open transactions hide records. Say a transaction began at offset 50, and
+ * another client's write was acknowledged at 60. A barrier can only ask for offset 50, and so proves nothing new until the last
+ * stable offset has passed 60.
+ */
+class HiddenRecords {
+  /** The oldest barrier whose hidden records are not readable yet. */
+  #waiting: { readonly startMs: number; readonly ends: TopicEnds['hiddenEnds']; isReported: boolean } | undefined;
+  #currentMs: number | undefined;
+
+  /** `stuck` is set once for each transaction that makes the tables stale. */
+  review({ offsets, hiddenEnds }: TopicEnds, startMs: number) {
+    const stableOf = (partition: number) => offsets[2 * partition + 1] as number;
+    const findBlocked = () =>
+      [...(this.#waiting?.ends ?? [])].find(([each, end]) => hiddenEnds.has(each) && stableOf(each) < end);
+    if (findBlocked() === undefined) {
+      this.#currentMs = hiddenEnds.size === 0 ? startMs : (this.#waiting?.startMs ?? this.#currentMs);
+      this.#waiting = hiddenEnds.size === 0 ? undefined : { startMs, ends: hiddenEnds, isReported: false };
+    }
+    const [waiting, [partition] = []] = [this.#waiting, findBlocked()];
+    const isStuck = waiting?.isReported === false && partition !== undefined && startMs - waiting.startMs >= staleMs;
+    if (isStuck) waiting.isReported = true;
+    const stuck = isStuck ? { partition, transactionStartOffset: stableOf(partition) } : undefined;
+    return { currentMs: this.#currentMs ?? Math.max(0, startMs - staleMs), stuck };
+  }
+}
+
 /** One partition of a view, on its host. */
 interface Partition {
   readonly pass: PartitionPass;
@@ -63,14 +91,14 @@ export class TopicView implements CursorEventTarget {
   readonly readSlots = new Semaphore(readsMax);
   /** The partitions that cannot be read at present. */
   readonly failing = new Set<number>();
-  /** Frequent lookups on this thread keep the view open until then, as a table would. */
-  neededUntilMs = Number.NEGATIVE_INFINITY;
   readonly #keyTtlMs: number | undefined;
   readonly #isStateTopic: boolean;
   readonly #partitions: Partition[] = [];
   /** The route that `#partitions` were last compared with. */
   #checkedTopic: TopicRoute | undefined;
   #barrier: 'none' | 'running' | 'running-and-wanted' = 'none';
+  #barrierStartMs = 0;
+  readonly #hidden = new HiddenRecords();
   #outageSinceMs: number | undefined;
   #usedAtMs: number;
   #incompleteSinceMs: number | undefined;
@@ -100,7 +128,7 @@ export class TopicView implements CursorEventTarget {
 
   /** Called twice a second. */
   onTick(nowMs: number): void {
-    if (!this.isHost && this.tables.size === 0 && nowMs >= this.neededUntilMs) this.close();
+    if (!this.isHost && this.tables.size === 0) this.close();
     if (!this.isHost) return;
     // A clock that was ahead has expired rows that are still there.
     const wallMs = this.#all.leaders.clock.wallMs();
@@ -113,17 +141,9 @@ export class TopicView implements CursorEventTarget {
         'the rows of a topic are not kept in memory, so each new table reads the key index; see --latest-values-memory';
       this.ports.log.info({ topic: this.name }, text);
     }
-    const isUsed = hasTables || nowMs < this.neededUntilMs;
-    if (isUsed) this.#usedAtMs = nowMs;
+    if (hasTables) this.#usedAtMs = nowMs;
     if (nowMs >= keptMs + Math.min(this.#usedAtMs, mayFit ? (this.#incompleteSinceMs ?? nowMs) : nowMs)) this.close();
-    else if (isUsed && this.#barrier === 'none') this.#wantBarrier();
-  }
-
-  /** Returns the row that a key had at these ends of its partition, `null` if it had no value, or `undefined` if that is unknown. */
-  rowAt({ topic, first, offsets }: TopicEnds, key: Uint8Array): Row | null | undefined {
-    const bytes = this.#all.cursors.native.rowAt(this.id, nameOfLogs(topic), first, key, offsets);
-    const message = bytes && decodeServerMessage(bytes);
-    return message?.ok && message.value.body === 'rows' ? (message.value.rows.rows[0] ?? null) : undefined;
+    else if (hasTables && this.#barrier === 'none') this.#wantBarrier();
   }
 
   onTopicChanged(): void {
@@ -158,6 +178,7 @@ export class TopicView implements CursorEventTarget {
 
   startBarrier(nowMs: number): void {
     this.#barrier = 'running';
+    this.#barrierStartMs = nowMs;
     if (!this.#isClosed) this.#all.cursors.native.startBarrier(this.id, nowMs);
   }
 
@@ -181,7 +202,14 @@ export class TopicView implements CursorEventTarget {
     if (isWanted) this.#wantBarrier();
   }
 
-  #setEnds({ topic, offsets }: TopicEnds): void {
+  #setEnds(ends: TopicEnds): void {
+    const { topic, offsets } = ends;
+    const { currentMs, stuck } = this.#hidden.review(ends, this.#barrierStartMs);
+    if (currentMs < this.#barrierStartMs) this.#all.cursors.native.backdateBarrier(this.id, currentMs);
+    if (stuck !== undefined) {
+      const text = 'the tables of this topic are stale until an open transaction ends; `millrace txn list` shows it';
+      this.ports.log.info({ topic: this.name, ...stuck }, text);
+    }
     this.#all.cursors.change().endBarrier(this.id, nameOfLogs(topic), offsets);
     for (const { pass } of this.#partitions) pass.logStart = Math.max(pass.logStart, offsets[2 * pass.partition] ?? 0);
     for (const route of topic.partitions.slice(this.#partitions.length)) {

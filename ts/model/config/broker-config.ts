@@ -149,7 +149,7 @@ export const brokerSettings = {
   'latest-values-memory': {
     kind: 'size',
     min: 2 ** 10,
-    help: 'Memory for the latest rows of the topics that have tables, about 200 bytes for each row plus its size. It comes on top of --memory. Tables of a topic that does not fit read the key index. Defaults to one eighth of --memory.',
+    help: 'Memory for the latest rows of the topics that have tables, about 200 bytes for each row plus its size. It comes on top of --memory. Tables of a topic that does not fit read the key index. The leaders of state topics use up to half as much again, for the latest offsets and records of their keys. Defaults to one eighth of --memory.',
   },
   journal: {
     kind: 'size',

@@ -145,7 +145,7 @@ export interface Addon {
 /** See `AppendCondition` in ts/model/ports.ts. */
 export interface AppendCondition {
   readonly offset: number
-  readonly isImport: boolean
+  readonly kind: 'import' | 'unchanged-from' | 'latest-at'
 }
 
 /** A partition in one leader epoch. */
@@ -283,8 +283,8 @@ export interface BindingCursors {
   takeCounters(): CursorCounters
   scanForHistory(selection: SelectionSpec, spec: HistorySpec): BindingScan
   /**
-   * `replicas` has three numbers for each partition: its index, shard and handle. The result has four for each that this node
-   * leads: its index, leader epoch, log start and last stable offset.
+   * `replicas` has three numbers for each partition: its index, shard and handle. The result has five for each that this node
+   * leads: its index, leader epoch, log start, last stable offset, and the end of its committed records.
    */
   leaderEnds(replicas: Uint32Array): ReadonlyArray<number>
   openView(id: number, topicId: string): boolean
@@ -293,8 +293,8 @@ export interface BindingCursors {
   startBarrier(view: number, nowMs: number): void
   /** `ends` has two numbers for each partition: its log start and last stable offset, or -1 if it is unavailable. */
   endBarrier(view: number, logs: string, ends: Float64Array): void
-  /** `ends` has the partition's log start and last stable offset. */
-  rowAt(view: number, logs: string, partition: number, key: Uint8Array, ends: Float64Array): Uint8Array | null
+  /** See `Barriers::backdate`. */
+  backdateBarrier(view: number, toMs: number): void
   reloadPartition(view: number, partition: number, givesUp: boolean): void
   /** A table has the id of its subscription. */
   openTable(id: number, view: number, checkpoint: Uint8Array): void
@@ -781,6 +781,13 @@ export interface BindingStore {
   /** Must be called before the partition's handle can be reused. */
   closeKeyIndex(partition: number, deletesFiles: boolean): void
   keyIndexCounters(): KeyIndexCounters
+  limitLatestOffsets(sizeMax: number): void
+  /** See `Store::latest_of`. */
+  latestOf(led: LedPartition, key: Uint8Array): KnownKey | null
+  /** See `LatestOffsets::learn`. */
+  learnLatest(led: LedPartition, key: Uint8Array, found: LatestOffset, readUntil: number): void
+  /** See `Transactions::uncommitted`. It covers the records from the last stable offset to the high watermark. */
+  uncommittedRanges(led: LedPartition): ReadonlyArray<UncommittedRange> | null
   /** Starts to verify about `size_max` bytes of a segment. Returns false if the store is closed. */
   checkSegment(partition: number, requestId: number, from: ScrubCursor, sizeMax: number): boolean
   /** Starts to read batches for another replica. Returns false if the store is closed. */
@@ -1349,6 +1356,19 @@ export interface KeyRead {
   readonly durationMs: number
 }
 
+export interface KnownKey {
+  readonly latest: LatestOffset
+  readonly logStart: number
+  readonly lastStable: number
+  readonly highWatermark: number
+}
+
+/** The key has no record from `end` on. Unless its kind is `unknown`, its latest record is just below. */
+export interface LatestOffset {
+  readonly kind: 'value' | 'tombstone' | 'unknown'
+  readonly end: number
+}
+
 /** How far a scan for latest records has come. */
 export interface LatestProgress {
   readonly next: number
@@ -1364,6 +1384,13 @@ export interface LatestRecord {
   readonly isTombstone: boolean
   /** Absent if the record is too large to send. */
   readonly batch?: Uint8Array
+}
+
+/** A partition in one leader epoch. */
+export interface LedPartition {
+  readonly topicId: string
+  readonly partition: number
+  readonly leaderEpoch: number
 }
 
 /** See `LinkThrottle` in ts/model/replication.ts. */
@@ -1860,6 +1887,13 @@ export interface TopicUsage {
   readonly lastStableLagMax: number
   /** An estimate of the memory that the state of idempotent and transactional producers takes, in bytes. */
   readonly producersSize: number
+}
+
+/** The producer's records from `first_offset` up to `end` are not committed. */
+export interface UncommittedRange {
+  readonly producerId: number
+  readonly firstOffset: number
+  readonly end: number
 }
 
 export interface ViewStatus {

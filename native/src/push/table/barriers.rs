@@ -73,6 +73,12 @@ impl Barriers {
         self.started = Barrier { number: self.started.number + 1, started_ms: now_ms, sequence: Sequence::default() };
     }
 
+    /// The barrier that started last proves only that the view was current at an earlier time, because an open transaction hides
+    /// records that were committed since.
+    pub fn backdate(&mut self, to_ms: u64) {
+        self.started.started_ms = to_ms;
+    }
+
     /// Takes the ends of the barrier that started last, apart from those that the view has reached already.
     pub fn set_ends(&mut self, ends: FxHashMap<u32, Offset>, unavailable: Vec<u32>) {
         self.pending.truncate(1);

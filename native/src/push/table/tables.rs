@@ -167,10 +167,8 @@ impl Tables {
         self.members[&id].view.with(|view| env.hub.views.status_of(view, env.settings.latest_values_size_max))
     }
 
-    /// `View::row_at`, as a ServerMessage.
-    pub fn row_at(&self, id: ViewId, logs: u64, partition: u32, key: &[u8], ends: PartitionEnds) -> Option<Vec<u8>> {
-        let message_of = |row: &[u8]| [&encode_rows_head(&RowsHead::default(), row.len()), row].concat();
-        self.members[&id].view.with(|view| view.row_at(logs, partition, key, ends).map(message_of))
+    pub fn backdate_barrier(&self, id: ViewId, to_ms: u64) {
+        self.members[&id].view.with(|view| view.barriers.backdate(to_ms));
     }
 
     pub fn start_barrier(&self, id: ViewId, now_ms: u64) {

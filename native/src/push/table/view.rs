@@ -200,21 +200,6 @@ impl View {
         self.is_complete() && self.partitions.iter().zip(offsets.iter()).all(|(state, offset)| *offset >= state.tombstones_from)
     }
 
-    /// The encoded row that a key had at these ends of its partition, or no bytes if it had no value. Returns `None` if the view
-    /// cannot tell.
-    pub fn row_at(&self, logs: u64, partition: u32, key: &[u8], ends: PartitionEnds) -> Option<&[u8]> {
-        let state = self.partitions.get(partition as usize)?;
-        if logs != self.logs || !self.is_complete() || self.is_loading() || state.settled()? < ends.last_stable {
-            return None;
-        }
-        let row = self.rows.get(key).iter().find(|row| row.partition == partition && row.sequence > state.cleared_at);
-        match row {
-            Some(row) if row.offset >= ends.last_stable => None,
-            Some(row) if row.offset >= ends.log_start && !row.is_tombstone => Some(&row.encoded),
-            _ => Some(&[]),
-        }
-    }
-
     /// Appends the log starts that have removed rows since this change, or else all of them.
     pub fn write_log_starts(&self, since: Option<Sequence>, body: &mut Vec<u8>) {
         if since.is_some_and(|since| since >= self.last_trimmed_at) {

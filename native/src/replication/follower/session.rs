@@ -94,6 +94,7 @@ impl Session {
         if header.base != self.next {
             return Err(LinkError::Protocol("sent batches that do not continue the log"));
         }
+        cx.store.before_copy(self.partition, header.base, header.offsets.high_watermark);
         let mut at = range.start;
         while at < range.end {
             let batch = BatchHeader::parse(buffer.io_slice(at, range.end - at).bytes()).ok();

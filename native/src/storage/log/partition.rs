@@ -18,9 +18,9 @@ use segments::Segments;
 
 use super::config::LogConfig;
 use super::inherited_batches::InheritedBatches;
+use super::latest_offsets::LatestOffsets;
 use super::leader_epochs::{is_read_only_epoch, EpochEnd};
 use super::producer_state::{ProducerState, SequenceCheck};
-use super::recent_keys::RecentKeys;
 use super::rejected_batches::RejectedBatches;
 use super::segment::Segment;
 use super::transactions::verifications::Verifications;
@@ -43,8 +43,12 @@ pub struct Partition {
     rejected_batches: RejectedBatches,
     inherited_batches: InheritedBatches,
     verifications: Verifications,
-    /// Present while this replica leads and gets conditional writes.
-    recent_keys: Option<Box<RecentKeys>>,
+    /// Present while this replica leads, and is asked about its keys.
+    latest_offsets: Option<Box<LatestOffsets>>,
+    /// No plain record and no commit marker is at or above this offset.
+    committed_end: Offset,
+    /// The leader's high watermark when this replica last copied records from below it, which may have been compacted.
+    copied_below: Offset,
     /// Appends waiting for a segment roll, a preallocation or a partition operation, in arrival order.
     waiting: VecDeque<PendingAppend>,
     /// Acknowledgements for duplicates whose original batch is not durable yet.
@@ -100,7 +104,9 @@ impl Partition {
             rejected_batches: RejectedBatches::default(),
             inherited_batches: InheritedBatches::default(),
             verifications: Verifications::default(),
-            recent_keys: None,
+            latest_offsets: None,
+            committed_end: Offset(0),
+            copied_below: Offset(0),
             waiting: VecDeque::new(),
             duplicates: Vec::new(),
             readers: Readers::default(),
@@ -111,7 +117,8 @@ impl Partition {
     #[must_use]
     pub fn recovered(id: PartitionId, ownership: u64, log: LocalLog, replica: Replica, segments_with_holes: Vec<Offset>) -> Self {
         let empty = Self::new(id, *log.config(), Lifecycle::default());
-        Self { ownership, log, replica, damage: Damage { segments_with_holes, is_being_replaced: false }, ..empty }
+        let damage = Damage { segments_with_holes, is_being_replaced: false };
+        Self { ownership, committed_end: log.end(), log, replica, damage, ..empty }
     }
 
     pub fn id(&self) -> PartitionId {
@@ -184,7 +191,14 @@ impl Partition {
     /// Compaction may have removed a record because one below this offset replaces it.
     #[must_use]
     pub fn replaced_below(&self) -> Offset {
-        self.compaction().surveyed_to.max(self.compaction().progress.cleaned_to).min(self.last_stable())
+        let compaction = self.compaction();
+        compaction.surveyed_to.max(compaction.progress.cleaned_to).max(self.copied_below).min(self.last_stable())
+    }
+
+    /// Every committed record is below this offset. It exceeds `last_stable` only if an open transaction hides such records.
+    #[must_use]
+    pub fn committed_end(&self) -> Offset {
+        self.committed_end.min(self.high_watermark())
     }
 
     /// Whether a committed reader may take the batches in this range without a list of aborted transactions.
@@ -317,16 +331,31 @@ impl Partition {
         assert!(is_own || origin.keeps_leader_epoch(), "only the leader of an epoch writes new batches in it (rule 15)");
         self.inherited_batches.before_append(leader_epoch, self.log.producers(), self.log.epochs(), batch.now_ms);
         self.rejected_batches.on_stored(batch.header);
-        if let Some(keys) = &mut self.recent_keys {
-            keys.add(batch.append.slice.bytes(), batch.header.next());
+        if let Some(offsets) = &mut self.latest_offsets {
+            offsets.add(batch.append.slice.bytes(), batch.header);
+        }
+        if batch.marker.map_or(!batch.header.attributes.is_transactional(), |marker| marker.is_commit) {
+            self.committed_end = batch.header.next();
         }
         self.log.append(batch)
     }
 
-    /// See `RecentKeys::are_unchanged`.
-    pub fn are_keys_unchanged(&mut self, batch: &[u8], from: Offset, now_ms: u64) -> bool {
+    /// Called on a follower before it appends batches from `base` on. The leader's cleaner has used no record at or above its high
+    /// watermark.
+    pub fn before_copy(&mut self, base: Offset, leader_high_watermark: Offset) {
+        if base < leader_high_watermark && self.compaction().config.is_some() {
+            self.copied_below = leader_high_watermark;
+        }
+    }
+
+    /// Only a leader may use this. The first call starts the map.
+    pub fn latest_offsets(&mut self) -> &mut LatestOffsets {
         let end = self.end();
-        self.recent_keys.get_or_insert_with(|| Box::new(RecentKeys::new(end))).are_unchanged(batch, from, now_ms) && from <= end
+        self.latest_offsets.get_or_insert_with(|| Box::new(LatestOffsets::new(end)))
+    }
+
+    pub fn started_latest_offsets(&mut self) -> Option<&mut LatestOffsets> {
+        self.latest_offsets.as_deref_mut()
     }
 
     /// Holds the acknowledgement of a duplicate until `take_duplicates` returns it (rule 14).
@@ -350,7 +379,7 @@ impl Partition {
         self.rejected_batches.expire(now_ms);
         self.inherited_batches.expire(now_ms);
         self.verifications.expire(now_ms);
-        self.recent_keys.take_if(|keys| keys.is_idle(now_ms));
+        self.latest_offsets.take_if(|offsets| offsets.is_idle(now_ms));
     }
 
     // Roles.
@@ -362,7 +391,7 @@ impl Partition {
             assert!(is_unused || assignment.leader != node, "a leader epoch is used only once (rule 15)");
             // Another leader may end the transactions, and its markers would not void these.
             self.verifications.clear();
-            self.recent_keys = None;
+            self.latest_offsets = None;
         }
         self.replica.assign(node, assignment, self.log_ends(), now_ms, release);
         if !self.replica.is_replicated() {

@@ -17,6 +17,7 @@ use crate::storage::types::Offset;
 use aborted::{AbortedEntry, AbortedIndex};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 /// A leader opens at most this many transactions in one partition.
 pub const OPEN_TRANSACTIONS_MAX: usize = 4096;
@@ -76,6 +77,17 @@ impl Transactions {
         let uncommitted = self.ended.get(self.ended.partition_point(|ended| ended.marker < high_watermark));
         let oldest = uncommitted.map(|ended| ended.oldest_before).or_else(|| self.oldest_open());
         oldest.map_or(high_watermark, |oldest| oldest.min(high_watermark))
+    }
+
+    /// The producer and the offsets of each transaction between these offsets that had not committed at `high_watermark`, which
+    /// must be the present one. Returns `None` if there are too many, or if a file would have to be read.
+    #[must_use]
+    pub fn uncommitted(&self, from: Offset, high_watermark: Offset) -> Option<Vec<(i64, Range<Offset>)>> {
+        let aborted =
+            self.aborted.list(from, high_watermark, OPEN_TRANSACTIONS_MAX).filter(|list| list.until >= high_watermark)?;
+        let aborted = aborted.transactions.into_iter().map(|entry| (entry.producer_id, entry.first..entry.marker));
+        let ending = self.ended.iter().filter(|ended| ended.marker >= high_watermark).map(|ended| &ended.transaction);
+        Some(self.open().chain(ending).map(|open| (open.producer_id, open.first..high_watermark)).chain(aborted).collect())
     }
 
     fn oldest_open(&self) -> Option<Offset> {

@@ -12,6 +12,8 @@ pub struct ServedOffsets {
     pub local_start: Offset,
     pub high_watermark: Offset,
     pub last_stable: Offset,
+    /// See `Partition::committed_end`.
+    pub committed_end: Offset,
     /// No aborted transaction has a batch at or above this offset.
     pub aborted_end: Offset,
     pub is_leader: bool,
@@ -33,6 +35,7 @@ impl ServedOffsets {
             local_start: state.log_start(),
             high_watermark: state.high_watermark(),
             last_stable: state.last_stable(),
+            committed_end: state.committed_end(),
             aborted_end: state.producers().transactions.aborted.end(),
             is_leader: state.replica().is_leader(),
             is_high_watermark_known: state.replica().is_high_watermark_known(),

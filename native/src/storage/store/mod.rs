@@ -1,6 +1,7 @@
 //! The store's public API. Each method hands its request to the part that does the work; `tick.rs` drives the parts.
 
 mod cleaning;
+mod keys;
 mod repair;
 mod replication;
 #[cfg(test)]

@@ -177,6 +177,11 @@ impl Store {
         self.env.events.extract_if(.., |event| is_wanted(event)).collect()
     }
 
+    /// See `Partition::before_copy`.
+    pub fn before_copy(&mut self, partition: u32, base: Offset, leader_high_watermark: Offset) {
+        self.partitions.get_mut(partition).into_iter().for_each(|state| state.before_copy(base, leader_high_watermark));
+    }
+
     /// On a follower whose log is known to be a prefix of the leader's: takes over the leader's high watermark and log start, as
     /// far as this log has come.
     pub fn on_leader_offsets(&mut self, partition: u32, leader_epoch: i32, high_watermark: Offset, log_start: Offset) {

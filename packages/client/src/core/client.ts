@@ -53,7 +53,7 @@ import type { RequestHandler, ServeOptions } from './request/serve-options.js';
 import { RequestServer } from './request/server.js';
 import type { Bytes } from './serde.js';
 import { type GetOptions, getRecord } from './state/get.js';
-import { type UpdateOptions, type Updater, Updates } from './state/update.js';
+import { type OrReadonly, type UpdateOptions, type Updater, Updates } from './state/update.js';
 import { TableLink } from './table/link.js';
 import type { TableKey, TableOptions } from './table/options.js';
 import { Table } from './table/table.js';
@@ -428,7 +428,7 @@ export class Client {
     Next = Bytes,
     T extends Topic = string,
     // Without this parameter, `status: 'closed'` in the function's result would be widened to a string.
-    const Result extends TypeOf<T, 'input', NoInfer<Next>> = TypeOf<T, 'input', NoInfer<Next>>,
+    const Result extends OrReadonly<TypeOf<T, 'input', NoInfer<Next>>> = OrReadonly<TypeOf<T, 'input', NoInfer<Next>>>,
   >(
     topic: T,
     key: string | Uint8Array,

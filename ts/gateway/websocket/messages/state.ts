@@ -1,6 +1,7 @@
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { durabilityNameOf } from '@millrace/protocol/proto/enums';
-import { type RequestQueue, runningQueue } from '../../requests/queue.js';
+import type { TopicRoute } from '../../../model/ports.js';
+import { inRequest, type RequestQueue, runningQueue } from '../../requests/queue.js';
 import { findUpdatable, writeIfUnchanged } from '../../tables/conditional-write.js';
 import { lookUpKey } from '../../tables/lookup.js';
 import { type MessageHandler, tooMuchUnread } from './handler.js';
@@ -12,22 +13,33 @@ const writeIdLengthMax = 64;
 
 export const getRecord: MessageHandler<'getRecord'> = (context, requestId, body, access) => {
   const { operations, tables, subscriptions } = context;
-  const { topic, turnMs } = body;
+  const { topic, turnMs, hasConflicted } = body;
   const key = new Uint8Array(body.key);
   const connection = runningQueue() as RequestQueue;
   const updated = turnMs === 0 ? undefined : findUpdatable(operations, access, topic, key);
   if (updated?.ok === false) return context.fail(requestId, updated.error);
-  const awaitTurn = updated && ((start: () => void) => operations.turns.take(updated.value, key, connection, turnMs, start));
-  lookUpKey(tables.reads, { topic, key, access, flow: subscriptions.flow, awaitTurn }, (result) => {
-    const { partition, batch } = (result.ok && result.value.record?.isTombstone === false && result.value.record) || {};
-    if (!result.ok || !context.canSend(batch?.length ?? 0)) {
-      if (updated !== undefined) operations.turns.end(updated.value, key, connection);
-      return context.fail(requestId, result.ok ? tooMuchUnread : result.error);
-    }
-    const { topicId, position: offset } = result.value;
-    const position = operations.routing.topic(topic)?.rules.isStateTopic ? { topicId: topicIdBytes(topicId), offset } : undefined;
-    context.respondImmediately(requestId, { getRecord: { partition, batch, position } });
-  });
+  const read = (hasTurn: boolean) =>
+    lookUpKey(tables, { topic, key, access, flow: subscriptions.flow }, (result) => {
+      if (updated && !hasTurn && result.ok && result.value.answer?.isContended) return readInTurn(updated.value);
+      const { partition, batch } = (result.ok && result.value.record?.isTombstone === false && result.value.record) || {};
+      if (!result.ok || !context.canSend(batch?.length ?? 0)) {
+        if (updated && hasTurn) operations.turns.end(updated.value, key, connection);
+        return context.fail(requestId, result.ok ? tooMuchUnread : result.error);
+      }
+      const { topicId, answer } = result.value;
+      const position = answer && { topicId: topicIdBytes(topicId), offset: answer.position };
+      context.respondImmediately(requestId, { getRecord: { partition, batch, position, hasTurn } });
+    });
+  const readInTurn = (route: TopicRoute): void =>
+    operations.turns.take(
+      route,
+      key,
+      connection,
+      turnMs,
+      inRequest(() => read(true)),
+    );
+  if (updated && hasConflicted) readInTurn(updated.value);
+  else read(false);
 };
 
 export const writeRecord: MessageHandler<'writeRecord'> = (context, requestId, body, access) => {
@@ -55,7 +67,7 @@ export const writeRecord: MessageHandler<'writeRecord'> = (context, requestId, b
     resentAfterMs: change.resentAfterMs ?? undefined,
     minDurability: durability === 'none' ? undefined : durability,
   };
-  writeIfUnchanged(operations, tables.reads, { ...request, access, flow: subscriptions.flow, requests }, (outcome) => {
+  writeIfUnchanged(operations, tables, { ...request, access, flow: subscriptions.flow, requests }, (outcome) => {
     operations.turns.end(topic.value, key, requests);
     if (outcome.ok)
       context.respond(requestId, { writeRecord: { partition: outcome.value.partition, result: wireResult(outcome) } });

@@ -54,7 +54,7 @@ export class Appends {
 
   /** All the batches of an import share one slot and one acknowledgement. */
   appendIf(handle: number, batches: Uint8Array, done: Done, condition: AppendCondition): AppendSubmitStatus {
-    return this.#submit(handle, batches, done, 'all', condition.isImport ? conditionFlag.import : conditionFlag.key, condition);
+    return this.#submit(handle, batches, done, 'all', conditionFlag[condition.kind], condition);
   }
 
   #submit(

@@ -158,7 +158,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
     context?: AppendContext,
   ): AppendSubmitStatus {
     if (this.#isClosed) return 'closed';
-    if (context !== undefined && 'isImport' in context) return this.#appends.appendIf(handle, batch, done, context);
+    if (context !== undefined && 'kind' in context) return this.#appends.appendIf(handle, batch, done, context);
     return this.#appends.append(handle, batch, done, acks);
   }
 

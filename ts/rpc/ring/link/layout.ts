@@ -81,7 +81,7 @@ export const acksLeaderFlag = 4;
 /** The slot flags of a transaction marker. A strict one has transaction version 2 or later. */
 export const markerFlag = { classic: 1, strict: 3 } as const;
 /** The slot flags of an `AppendCondition`. The payload is its offset as a little-endian u64, and then the batches. */
-export const conditionFlag = { import: 8, key: 32 } as const;
+export const conditionFlag = { import: 8, 'unchanged-from': 32, 'latest-at': 64 } as const;
 
 /**
  * A description: log start offset, high watermark, last stable offset, leader epoch, size, segment count, log end, and flags. The

@@ -3,6 +3,7 @@
 
 use super::positions::LogPosition;
 use crate::io::{AlignedBuffer, IoError, SharedSlice};
+use crate::storage::log::latest_offsets::KeyCondition;
 use crate::storage::types::{Ack, Acks, FilePosition, Offset, RequestId};
 use std::collections::VecDeque;
 use std::ops::Deref;
@@ -55,8 +56,8 @@ pub struct PendingAppend {
 pub enum AppendOrigin {
     /// This node assigns the offsets and the leader epoch.
     Leader,
-    /// Same as `Leader`, if the log has no record with the batch's key at or after `unchanged_from`.
-    Conditional { unchanged_from: Offset },
+    /// Same as `Leader`, if the key of the batch's only record is known to meet the condition.
+    Conditional(KeyCondition),
     /// A coordinator on this node. Same as `Leader`, but control batches are allowed.
     Coordinator,
     /// Same as `Coordinator`, for a marker of transaction version 2, which ends only a transaction of an older producer epoch.
@@ -70,7 +71,7 @@ pub enum AppendOrigin {
 impl AppendOrigin {
     #[must_use]
     pub fn is_from_client(self) -> bool {
-        matches!(self, Self::Leader | Self::Conditional { .. })
+        matches!(self, Self::Leader | Self::Conditional(_))
     }
 
     /// Whether the batch comes from another log, and so already has its offsets and timestamps.

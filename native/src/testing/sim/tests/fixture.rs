@@ -574,6 +574,6 @@ fn flags_of(origin: AppendOrigin) -> u32 {
         AppendOrigin::StrictMarker => 3,
         AppendOrigin::Import { .. } => crate::storage::FLAG_IMPORT,
         AppendOrigin::Follower { .. } => unreachable!("a follower's batches do not come through a ring"),
-        AppendOrigin::Conditional { .. } => unreachable!("the simulated store has no conditional writer"),
+        AppendOrigin::Conditional(_) => unreachable!("the simulated store has no conditional writer"),
     }
 }

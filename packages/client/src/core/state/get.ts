@@ -1,5 +1,6 @@
 import { unlessAborted } from '@millrace/common/async';
-import type { GetRecordResponse } from '@millrace/protocol/proto/generated/messages';
+import type { GetRecordRequest, GetRecordResponse } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { aFunction, aSignal, checkArgument, checkOptions, checkTopicName, type Shape } from '../arguments.js';
 import {
   type ConsumerRecord,
@@ -43,14 +44,14 @@ export async function getRecord<Key, Value>(
 
 export function readKey(
   context: Context,
-  { topic, key, turnMs }: { readonly topic: string; readonly key: Uint8Array; readonly turnMs?: number },
+  { topic, key, turnMs, hasConflicted }: Draft<GetRecordRequest> & { readonly topic: string },
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<GetRecordResponse> {
   const { connection, recentTopics, requestTimeoutMs } = context;
   return withRetries(context, timeoutMs, (ms) => {
     signal?.throwIfAborted();
-    const body = { getRecord: { topic, key, turnMs } };
+    const body = { getRecord: { topic, key, turnMs, hasConflicted } };
     return recentTopics.request(topic, () => connection.call(body, 'getRecord', Math.min(ms, requestTimeoutMs)));
   });
 }

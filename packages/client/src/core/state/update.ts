@@ -27,6 +27,17 @@ import { rejectWrite, type WriteProgress, writeIf } from './write.js';
 /** Returns the key's next value, `null` to delete the key, or `undefined` to leave it as it is. It may be called several times. */
 export type Updater<Old, Next> = (old: Old | undefined) => Next | null | undefined | PromiseLike<Next | null | undefined>;
 
+/** `T`, in which arrays may be readonly, as those of a `const` type parameter are. */
+export type OrReadonly<T> =
+  | T
+  | (T extends readonly (infer Element)[]
+      ? number extends T['length']
+        ? readonly OrReadonly<Element>[]
+        : Readonly<T>
+      : T extends object
+        ? { [Field in keyof T]: OrReadonly<T[Field]> }
+        : never);
+
 export interface UpdateOptions<Key, Value, Next> extends GetOptions<Key, Value>, Pick<ProducerRecord, 'headers'> {
   readonly valueSerializer?: Serializer<Next>;
   /** How long to keep trying, not counting the wait for this client's earlier updates of the key. Default: 2 minutes. */
@@ -94,7 +105,7 @@ export class Updates {
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const remainingMs = () => Math.max(1, deadlineMs - clock.monotonicMs());
     for (let attempt = 0; ; attempt++) {
-      const request = { topic, key, turnMs: Math.min(turnMs.initial * 2 ** attempt, turnMs.max) };
+      const request = { topic, key, turnMs: Math.min(turnMs.initial * 2 ** attempt, turnMs.max), hasConflicted: attempt > 0 };
       const read = await readKey(context, request, remainingMs(), signal).catch(async (error: unknown) => {
         if (!(error instanceof UnknownTopicError) || typeof given === 'string') throw error;
         await withRetries(context, Math.min(remainingMs(), topicWaitMs), (ms) => findOrCreate(context, given, ms));
@@ -127,7 +138,8 @@ export class Updates {
         }
         value = bytes;
       } finally {
-        if (value === undefined) connection.request({ writeRecord: { topic, key } }, 'writeRecord').catch(() => undefined);
+        if (value === undefined && read.hasTurn)
+          connection.request({ writeRecord: { topic, key } }, 'writeRecord').catch(() => undefined);
       }
       try {
         const write = { topic, key, value, headers, timestamp: clock.wallMs() };

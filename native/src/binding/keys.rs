@@ -1,0 +1,95 @@
+//! Exports what a shard's leaders know of their keys, for ts/gateway/keys/key-owner.ts on the same thread.
+
+use super::data_directory::partition_id;
+use super::guarded;
+use super::store::BindingStore;
+use crate::storage::log::latest_offsets::Latest;
+use crate::storage::types::Offset;
+use napi_derive::napi;
+
+/// A partition in one leader epoch.
+#[napi(object)]
+pub struct LedPartition {
+    pub topic_id: String,
+    pub partition: u32,
+    pub leader_epoch: i32,
+}
+
+/// The key has no record from `end` on. Unless its kind is `unknown`, its latest record is just below.
+#[napi(object)]
+pub struct LatestOffset {
+    #[napi(ts_type = "'value' | 'tombstone' | 'unknown'")]
+    pub kind: String,
+    pub end: i64,
+}
+
+#[napi(object)]
+pub struct KnownKey {
+    pub latest: LatestOffset,
+    pub log_start: i64,
+    pub last_stable: i64,
+    pub high_watermark: i64,
+}
+
+/// The producer's records from `first_offset` up to `end` are not committed.
+#[napi(object)]
+pub struct UncommittedRange {
+    pub producer_id: i64,
+    pub first_offset: i64,
+    pub end: i64,
+}
+
+#[napi]
+impl BindingStore {
+    #[napi]
+    pub fn limit_latest_offsets(&mut self, size_max: f64) {
+        self.change(|store| store.limit_latest_offsets(size_max as usize));
+    }
+
+    /// See `Store::latest_of`.
+    #[napi]
+    pub fn latest_of(&mut self, led: LedPartition, key: &[u8]) -> Option<KnownKey> {
+        guarded(|| {
+            let id = partition_id(&led.topic_id, led.partition).ok()?;
+            let (latest, offsets) = self.enter_now()?.latest_of(&id, led.leader_epoch, key)?;
+            let kind = match latest {
+                Latest::At { is_tombstone: false, .. } => "value",
+                Latest::At { is_tombstone: true, .. } => "tombstone",
+                Latest::Below(_) => "unknown",
+            };
+            Some(KnownKey {
+                latest: LatestOffset { kind: kind.to_owned(), end: latest.end().signed() },
+                log_start: offsets.log_start.signed(),
+                last_stable: offsets.last_stable.signed(),
+                high_watermark: offsets.high_watermark.signed(),
+            })
+        })
+    }
+
+    /// See `LatestOffsets::learn`.
+    #[napi]
+    pub fn learn_latest(&mut self, led: LedPartition, key: &[u8], found: LatestOffset, read_until: i64) {
+        let Ok(id) = partition_id(&led.topic_id, led.partition) else { return };
+        let found = match found.kind.as_str() {
+            "unknown" => Latest::Below(Offset(found.end as u64)),
+            kind => Latest::At { offset: Offset(found.end as u64 - 1), is_tombstone: kind == "tombstone" },
+        };
+        self.change(|store| store.learn_latest(&id, led.leader_epoch, key, found, Offset(read_until as u64)));
+    }
+
+    /// See `Transactions::uncommitted`. It covers the records from the last stable offset to the high watermark.
+    #[napi]
+    pub fn uncommitted_ranges(&mut self, led: LedPartition) -> Option<Vec<UncommittedRange>> {
+        guarded(|| {
+            let store = self.enter()?;
+            let state = store.partition(store.handle(&partition_id(&led.topic_id, led.partition).ok()?)?)?;
+            let ranges = state.producers().transactions.uncommitted(state.last_stable(), state.high_watermark())?;
+            let convert = |(producer_id, range): (i64, std::ops::Range<Offset>)| UncommittedRange {
+                producer_id,
+                first_offset: range.start.signed(),
+                end: range.end.signed(),
+            };
+            Some(ranges.into_iter().map(convert).collect())
+        })
+    }
+}
