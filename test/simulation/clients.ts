@@ -22,6 +22,7 @@ import { startMirrors } from './mirrors.js';
 import type { SimulatedNode } from './nodes.js';
 import { oneOf, type Plan } from './plan.mjs';
 import type { Report } from './report.js';
+import { startRoundTrips } from './round-trips.js';
 import { network } from './runtime/network.js';
 import { Process, scheduler } from './runtime/scheduler.js';
 import { startSchedule } from './scheduled-jobs.js';
@@ -43,6 +44,7 @@ const workloadStarters = {
   updates: startUpdates,
   schedule: startSchedule,
   changes: startChanges,
+  'round-trips': startRoundTrips,
   'acks-1': (context: WorkloadContext) => new LossyTopic('acks-1', context).start(),
   unclean: (context: WorkloadContext) => new LossyTopic('unclean', context).start(),
 };
@@ -166,7 +168,7 @@ export class Clients {
     const admin = await this.connect();
     const replicationFactor = Math.min(3, this.#nodes.length);
     for (const { topic, ...rest } of topics) await admin.admin.createTopic(topic, { ...rest, replicationFactor });
-    await this.keyReaders.createTopic(admin, replicationFactor);
+    await this.keyReaders.createTopic(admin, replicationFactor, seed % 4 < 2);
     const [login, kafka] = [sdkLogin(this.#plan), kafkaSettings(this.#plan, this.#nodes)];
     const onEnding = () => this.#endWaiters.splice(0).forEach((resolve) => void resolve());
     const transactors = Array.from({ length: load.transactorsCount }, (_, index) => {

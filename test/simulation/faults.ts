@@ -414,7 +414,7 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
       : request(target, 'the preferred leaders are elected', () => target.admin.electLeaders({})),
   reassign(target) {
     const { clients, nodes, random, admin } = target;
-    const internal = { topic: random.pick(['__consumer_offsets', '__transaction_state', 'table']), partition: 0 };
+    const internal = { topic: random.pick(['__consumer_offsets', '__transaction_state', 'table', 'keyed']), partition: 0 };
     const replicas = someOf(nodes, 3, random).map(({ id }) => id);
     const partition = oneOf(random, [...clients.partitions, internal]);
     return request(target, `${partition.topic}-${partition.partition} moves to nodes ${replicas}`, () =>

@@ -1,4 +1,5 @@
-// Clients that read a compacted topic by key. One producer counts upwards, so a value says how recent it is.
+// Clients that read a compacted topic by key. One producer counts upwards, so a value says how recent it is. In half of
+// the seeds it is a state topic.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, json, MillraceError, type Table } from '@millrace/client';
@@ -31,11 +32,11 @@ export class KeyReaders {
     [this.#random, this.#report] = [random, report];
   }
 
-  async createTopic({ admin }: Client, replicationFactor: number): Promise<void> {
+  async createTopic({ admin }: Client, replicationFactor: number, isStateTopic: boolean): Promise<void> {
     await admin.createTopic(topic, {
       partitions: 2,
       replicationFactor,
-      configs: { 'cleanup.policy': 'compact', 'segment.bytes': '4096' },
+      configs: { 'cleanup.policy': 'compact', 'segment.bytes': '4096', ...(isStateTopic && { 'key.partitioner': 'murmur2' }) },
     });
   }
 

@@ -86,7 +86,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {number} transactorsCount
  * @property {number} transactionPauseMs
  * @property {boolean} hasSingleNodeReaders Whether each node has a key reader that knows no other address.
- * @property {readonly (typeof workloadNames[number] | 'access' | 'tiering' | 'backups' | 'updates' | 'schedule' | 'changes' | 'schemas' | 'mirror-in' | 'mirror-out')[]} workloads
+ * @property {readonly (typeof workloadNames[number] | 'access' | 'round-trips' | 'tiering' | 'backups' | 'updates' | 'schedule' | 'changes' | 'schemas' | 'mirror-in' | 'mirror-out')[]} workloads
  */
 
 /**
@@ -96,7 +96,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {number} votersCount
  * @property {Readonly<Record<string, string | number | boolean>>} settings Options of `millrace start`.
  * @property {{ isolationMsMax: number } | undefined} [security] With this, clients must log in, and ACLs apply.
- * @property {{ latencyMs: number, sendBufferSize: number }} network
+ * @property {{ latencyMs: number, sendBufferSize: number, isSteady?: boolean }} network Delays vary unless it is steady.
  * @property {{ diskLatencyMs: number, preemptionChance: number }} machines
  * @property {readonly { topic: string, partitions: number, configs: Record<string, string> }[]} topics
  * @property {Load} load

@@ -145,3 +145,18 @@ test('restricted clients get only what they may, also from a node that is cut of
     for (const name of [`served over ${protocol}`, `denied over ${protocol}`]) expect(counts[name], name).toBeGreaterThan(0);
   expect(counts['writes under a quota']).toBeGreaterThan(0);
 });
+
+test('a get through any node takes one round trip between nodes, also for a key that its leader does not know', async () => {
+  const base = planCluster(2062);
+  const { violations, counts } = await simulator.run({
+    ...base,
+    nodes: Array.from({ length: 5 }, () => ({ shardsCount: 2, drivesCount: 1 })),
+    network: { ...base.network, latencyMs: 15, isSteady: true },
+    machines: { diskLatencyMs: 0.1, preemptionChance: 0 },
+    load: { ...base.load, pauseMs: 2000, transactorsCount: 0, hasSingleNodeReaders: false, workloads: ['round-trips'] },
+    episodes: [],
+  });
+  expect(violations).toEqual([]);
+  expect(counts['timed gets']).toBe(400);
+  expect(counts['most round trips of a get']).toBeLessThan(1.5);
+});

@@ -2,19 +2,27 @@
 // acknowledged write once, directly after the value that it saw, and no rejected write.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Client, partitionForKey } from '@millrace/client';
+import { type Client, type MillraceError, partitionForKey } from '@millrace/client';
 import { KafkaDriver } from '../../ts/load/kafka-driver.js';
 import { findLogViolations, StateHistory, stateConfigs } from '../support/state/history.js';
 import { oneOf } from './plan.mjs';
 import { Progress, patienceMs, type Workload, type WorkloadContext } from './workload.js';
 
-const [topic, partitions] = ['state', 2];
+const [topic, partitions, crowd] = ['state', 2, 'crowd'];
 /** One key for each partition. */
 const keys = ['a', 'd'];
 /** A short request timeout makes a client resend what may have been stored. */
 const [requestTimeoutMs, timeoutMs] = [4000, 240_000];
 
-export async function startUpdates({ kafka, random, report, connect, isProducing, watch }: WorkloadContext): Promise<Workload> {
+export async function startUpdates({
+  plan,
+  kafka,
+  random,
+  report,
+  connect,
+  isProducing,
+  watch,
+}: WorkloadContext): Promise<Workload> {
   const [history, progress] = [new StateHistory(topic), new Progress()];
   const direct = await connect({ clientId: 'direct updater', requestTimeoutMs });
   const proxied = await connect({ clientId: 'proxied updater', requestTimeoutMs, directConnections: false });
@@ -71,6 +79,21 @@ export async function startUpdates({ kafka, random, report, connect, isProducing
       'plain writer',
       repeat(1500, () => write(oneOf(random, keys))),
     );
+
+  // The smallest memory holds about 40 keys. Ten times as many push the updated ones out of it.
+  if (plan.settings['latest-values-memory'] === '1KiB') {
+    await direct.admin.createTopic(crowd, { partitions: 3, kind: 'state' });
+    const writeCrowd = async () => {
+      const some = Array.from({ length: 60 }, () => `${random.between(0, 400)}`);
+      await Promise.all(some.map((key) => producer.send({ topic: crowd, key, value: key })));
+      const [key = ''] = some;
+      const found = await direct
+        .get(crowd, key)
+        .catch((error: MillraceError) => (error.retriable ? null : Promise.reject(error)));
+      if (found === undefined) report.onViolation('wrong-value', `a lookup has no value for ${key} in ${crowd}`);
+    };
+    watch('writer of many keys', repeat(1500, writeCrowd));
+  }
 
   const findUnfinished = async () => {
     if (runningCount > 0) return `${runningCount} writers of ${topic} have not finished`;

@@ -19,8 +19,8 @@ beforeAll(async () => {
   await network.create(nodeIds);
 });
 
-async function startLoad(main?: string): Promise<StateLoad> {
-  const cluster = new NamespacedCluster(await newDirectory(), network, { size: nodeIds.length, votersCount: 3 });
+async function startLoad(main?: string, options: readonly string[] = []): Promise<StateLoad> {
+  const cluster = new NamespacedCluster(await newDirectory(), network, { size: nodeIds.length, votersCount: 3, options });
   cluster.main = main;
   onTestFinished(async () => {
     killAll();
@@ -55,6 +55,29 @@ test.for(Object.entries(faults))('a history with %s is linearizable', async ([na
   await annotate(JSON.stringify(load.counts()));
   expect(findings).toEqual({ porcupine: [], log: [] });
   expect(load.counts()['uncertain']).toBeLessThanOrEqual(25);
+});
+
+test('a history is linearizable when leaders forget their keys, and they and the controller are isolated', async ({
+  annotate,
+}) => {
+  // Each shard then holds about 40 keys, and leads about 500.
+  const load = await startLoad(undefined, ['--latest-values-memory', '1KiB']);
+  await load.startCrowd();
+  for (const role of ['controller', 'leader', 'controller'] as const) await load.endure(role, isolate);
+  await load.untilEachOccurred(15);
+  const findings = await load.finish('forgetful leaders');
+  await annotate(JSON.stringify(load.counts()));
+  expect(findings).toEqual({ porcupine: [], log: [] });
+  expect(load.counts()['uncertain']).toBeLessThanOrEqual(25);
+});
+
+test('both checks reject the history of nodes on which a deposed leader answers', async () => {
+  const load = await startLoad(await buildMutantProgram('a get does not wait for the metadata sync to succeed'));
+  await load.endure('leader', isolate);
+  await load.endure('leader', load.freeze);
+  const { porcupine, log } = await load.finish('deposed leader');
+  expect(porcupine).toContainEqual(expect.stringMatching(/^Illegal/));
+  expect(log).not.toEqual([]);
 });
 
 test.for([

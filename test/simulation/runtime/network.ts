@@ -21,6 +21,7 @@ export interface LinkFault {
 export interface NetworkSettings {
   readonly latencyMs: number;
   readonly sendBufferSize: number;
+  readonly isSteady?: boolean;
 }
 
 type Segment = Buffer | 'syn' | 'syn-ack' | 'fin' | 'reset';
@@ -183,7 +184,7 @@ class Network {
     let maxMs = from === to ? 0.01 : this.settings.latencyMs;
     for (const fault of this.faults)
       if (typeof fault.effect === 'number' && this.#applies(fault, from, to)) maxMs += fault.effect;
-    return maxMs * (0.25 + 0.75 * this.process.random.next());
+    return this.settings.isSteady ? maxMs : maxMs * (0.25 + 0.75 * this.process.random.next());
   }
 
   /** The longest time that a packet can take at present, on a link that delivers it. */

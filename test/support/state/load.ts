@@ -119,6 +119,19 @@ export class StateLoad {
     });
   }
 
+  /** Writes 4,000 other keys again and again, so that leaders with little memory keep forgetting the contended ones. */
+  async startCrowd(): Promise<void> {
+    const client = await this.#connect(this.#cluster.gateways, { requestTimeoutMs: timeoutMs });
+    await client.admin.createTopic('crowd', { partitions: 16, replicationFactor: 3, configs: stateConfigs });
+    const producer = client.producer({ deliveryTimeoutMs: timeoutMs, requestTimeoutMs });
+    this.#repeat(100, () => {
+      const some = Array.from({ length: 200 }, () => `${this.#random.between(0, 3999)}`);
+      // A leader keeps the keys only of a partition that it is asked about.
+      const reads = some.slice(0, 16).map((key) => client.get('crowd', key));
+      return Promise.allSettled([...reads, ...some.map((key) => producer.send({ topic: 'crowd', key, value: key }))]);
+    });
+  }
+
   /** Without retries, kafkajs writes each record at most once. */
   async #startKafkaWriter(): Promise<void> {
     const { Kafka, logLevel, Partitioners } = createRequire(join(await installedPackages('clients'), 'package.json'))('kafkajs');
@@ -171,13 +184,14 @@ export class StateLoad {
   }
 
   /**
-   * Applies a fault to a leader, or to a node that leads nothing and so only serves its clients. The fault lasts until the other
-   * nodes have served writes to every key.
+   * Applies a fault to a leader, to the controller, or to a node that leads nothing and so only serves its clients. The fault lasts
+   * until the other nodes have served writes to every key.
    */
-  async endure(role: 'leader' | 'gateway', inject: (nodeId: number) => Promise<Heal>): Promise<void> {
+  async endure(role: 'leader' | 'controller' | 'gateway', inject: (nodeId: number) => Promise<Heal>): Promise<void> {
     const leaders = (await this.#partitions()).map(({ leaderId }) => leaderId);
     const candidates = this.#cluster.nodeIds.filter((nodeId) => leaders.includes(nodeId) === (role === 'leader'));
-    const heal = await inject(this.#random.pick(candidates as [number]));
+    const { controllerId } = await this.#admin.describeCluster();
+    const heal = await inject(role === 'controller' ? (controllerId as number) : this.#random.pick(candidates as [number]));
     await this.progress();
     await heal();
     await this.#untilInSync();
