@@ -20,6 +20,7 @@ import type { LogLevel } from './config/log-level.js';
 import type { ClusterNodeConfigs } from './config/node-configs.js';
 import type { Durability, KeyIndexSetting } from './config/topic-settings.js';
 import type { DriveStatus, ReplicaDrives } from './drives.js';
+import type { CompactionBounds, PartitionOffsets, ReadBounds } from './read-bounds.js';
 import type { SecurityView } from './security/tables.js';
 import type { ReplicaShards } from './shard-moves.js';
 
@@ -140,12 +141,7 @@ export interface Batches {
   readonly generation?: number | undefined;
 }
 
-export interface PartitionOffsets {
-  readonly logStart: Offset;
-  readonly highWatermark: Offset;
-  /** The last stable offset: every transaction that began below it has ended. At most the high watermark. */
-  readonly lastStable: Offset;
-}
+export type { PartitionOffsets };
 
 /** The producer's transactional batches from `firstOffset` up to its next marker are aborted. */
 export interface AbortedTransaction {
@@ -153,7 +149,7 @@ export interface AbortedTransaction {
   readonly firstOffset: Offset;
 }
 
-export interface ReadResult extends PartitionOffsets {
+export interface ReadResult extends ReadBounds {
   /** Absent if there is no data between the offset and the end of what the isolation level may read. */
   readonly batches?: Batches | undefined;
   /**
@@ -161,10 +157,6 @@ export interface ReadResult extends PartitionOffsets {
    * Batches that have any are never returned as a file region.
    */
   readonly aborted?: readonly AbortedTransaction[] | undefined;
-  /** Compaction may have removed tombstones below this offset from the replica that was read. Absent or 0 if it has not. */
-  readonly purgedBelow?: number | undefined;
-  /** The batches may lack a record because one below this offset has replaced it. Absent or 0 if compaction has not run. */
-  readonly replacedBelow?: number | undefined;
 }
 
 /** Which records a read of the key index wants. The result may have others too, so the caller filters it again. */
@@ -183,12 +175,9 @@ export interface KeyQuery {
   readonly sender?: string | undefined;
 }
 
-export interface KeyRead {
+export interface KeyRead extends CompactionBounds {
   /** Every wanted record below their `next`, in memory that stays valid. If absent, the caller must read the log at `from`. */
   readonly batches?: Batches | undefined;
-  /** See `ReadResult` for these two. */
-  readonly purgedBelow: number;
-  readonly replacedBelow: number;
   /** Without batches: the record at `from` is wanted, and no other near it. */
   readonly isIsolated: boolean;
   /** Without batches: the read has taken one step of a long pass over the index, and the same query takes the next. */

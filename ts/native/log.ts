@@ -4,6 +4,7 @@ import { expiryTimeOf } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { CompactionSettings, TopicSettings } from '../model/config/topic-settings.js';
 import type { Acks, AppendCondition } from '../model/ports.js';
+import { boundsAt, boundsWords, type StoreBounds } from '../model/read-bounds.js';
 import { StoreCleaning } from './cleaning.js';
 import { type Failure, resultOf } from './failure.js';
 import type {
@@ -144,27 +145,14 @@ export class DataDirectory {
 export type ReadOutcome = 'pending' | 'empty' | readonly HotSlice[];
 
 export interface ReadResult<Outcome> {
-  readonly logStart: number;
-  readonly highWatermark: number;
-  readonly lastStable: number;
-  readonly purgedBelow: number;
-  readonly replacedBelow: number;
+  readonly bounds: StoreBounds;
   readonly found: Outcome;
 }
 
-export interface Extent {
-  readonly logStart: number;
+export interface Extent extends StoreBounds {
   /** Total size of the segments, in bytes. */
   readonly size: number;
   readonly segmentsCount: number;
-  /** Readers may be served below this offset. */
-  readonly highWatermark: number;
-  /** Committed readers may be served below this offset. */
-  readonly lastStable: number;
-  /** Compaction may have removed tombstones below this offset. */
-  readonly purgedBelow: number;
-  /** Compaction has used the records below this offset to remove older ones. */
-  readonly replacedBelow: number;
   /** False on a follower, and on a new leader until its high watermark has reached the start of its epoch. */
   readonly isHighWatermarkKnown: boolean;
   /** The highest position that a consumer can have reached. With a single replica, this is the high watermark. */
@@ -178,21 +166,8 @@ const fileRegionResult = -100;
 
 /** Numbers per producer: id, epoch, last sequence, timestamp, coordinator epoch, and first offset of its open transaction. */
 const producerWords = 6;
-/** Numbers that precede the result of a read: log start offset, high watermark, last stable offset, `purgedBelow`, `replacedBelow`. */
-const readHeadWords = 5;
 const eventsPerCall = 512;
 const slicesMax = 256;
-
-function readResultOf<Outcome>(words: Float64Array, found: Outcome): ReadResult<Outcome> {
-  return {
-    logStart: words[0] ?? 0,
-    highWatermark: words[1] ?? 0,
-    lastStable: words[2] ?? 0,
-    purgedBelow: words[3] ?? 0,
-    replacedBelow: words[4] ?? 0,
-    found,
-  };
-}
 
 /**
  * One shard's store. Errors are returned as values, and results arrive as events, in one N-API call per wake-up.
@@ -212,7 +187,7 @@ export class LogStore {
   readonly #clock: LogClock;
   #mayExpire = true;
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
-  readonly #readWords = new Float64Array(readHeadWords + slicesMax * logSliceWords);
+  readonly #readWords = new Float64Array(boundsWords + slicesMax * logSliceWords);
   readonly #tails: TailReader;
   #isDelivering = false;
   /** Keeps the memory of attached rings alive, because native code uses it until `release`. */
@@ -265,19 +240,15 @@ export class LogStore {
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;
     if (!this.binding.extent(handle, words)) return undefined;
-    const followersCount = words[9] ?? -1;
-    return {
-      logStart: words[0] ?? 0,
-      size: words[1] ?? 0,
-      segmentsCount: words[2] ?? 0,
-      highWatermark: words[3] ?? 0,
-      isHighWatermarkKnown: words[4] === 1,
-      logEnd: words[5] ?? 0,
-      lastStable: words[6] ?? 0,
-      purgedBelow: words[7] ?? 0,
-      replacedBelow: words[8] ?? 0,
-      followers: followersCount < 0 ? undefined : Array.from(words.subarray(10, 10 + 2 * followersCount)),
-    };
+    const followersCount = words[boundsWords + 4] ?? -1;
+    const followersAt = boundsWords + 5;
+    return Object.assign(boundsAt(words, 0), {
+      size: words[boundsWords] ?? 0,
+      segmentsCount: words[boundsWords + 1] ?? 0,
+      isHighWatermarkKnown: words[boundsWords + 2] === 1,
+      logEnd: words[boundsWords + 3] ?? 0,
+      followers: followersCount < 0 ? undefined : Array.from(words.subarray(followersAt, followersAt + 2 * followersCount)),
+    });
   }
 
   /**
@@ -445,7 +416,7 @@ export class LogStore {
     const words = this.#readWords;
     const result = this.binding.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, true, words);
     if (result !== fileRegionResult) return this.#decodeRead(result);
-    return ok(readResultOf(words, decodeFileRegion(words, readHeadWords)));
+    return ok({ bounds: boundsAt(words, 0), found: decodeFileRegion(words, boundsWords) });
   }
 
   /** Like `read`, in the log as it was in an earlier generation. It fails as out of range once those files are deleted. */
@@ -463,9 +434,9 @@ export class LogStore {
 
   #decodeRead(result: number): Result<ReadResult<ReadOutcome>, StoreFailure> {
     const words = this.#readWords;
-    const at = readHeadWords;
+    const at = boundsWords;
     if (result < -1) return failed(storeFailureOf(-1 - result, words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0));
-    return ok(readResultOf(words, this.#found(result)));
+    return ok({ bounds: boundsAt(words, 0), found: this.#found(result) });
   }
 
   #found(result: number): ReadOutcome {
@@ -476,7 +447,7 @@ export class LogStore {
   #slices(count: number): readonly HotSlice[] {
     assert(count <= slicesMax, 'the read returned more slices than fit in the buffer');
     const slices: HotSlice[] = [];
-    for (let index = 0; index < count; index++) slices.push(decodeSlice(this.#readWords, readHeadWords + index * logSliceWords));
+    for (let index = 0; index < count; index++) slices.push(decodeSlice(this.#readWords, boundsWords + index * logSliceWords));
     return slices;
   }
 

@@ -44,12 +44,8 @@ class Harness {
     read: (_handle, requestId, from, limit, sizeMax) => {
       this.reads.push({ requestId, from, limit, sizeMax });
       return ok({
-        logStart: this.logStart,
-        highWatermark: this.highWatermark,
-        lastStable: 0,
-        purgedBelow: 0,
-        replacedBelow: 0,
-        found: 'pending' as const,
+        bounds: { logStart: this.logStart, highWatermark: this.highWatermark, lastStable: 0 },
+        found: 'pending',
       });
     },
     takeRead: (_handle, _requestId, target) => {

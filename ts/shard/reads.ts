@@ -2,9 +2,10 @@ import { assert } from '@millrace/common/assert';
 import type { Result } from '@millrace/common/result';
 import { layout } from '@millrace/protocol/records/header';
 import type { AbortedTransaction } from '../model/ports.js';
+import type { StoreBounds } from '../model/read-bounds.js';
 import type { StableBatches } from '../model/tiering.js';
 import { copierOf } from '../native/copy.js';
-import type { Extent, FileRead, FileRegion, HotSlice, LogStore, StoreFailure, TimestampMatch } from '../native/log.js';
+import type { FileRead, FileRegion, HotSlice, LogStore, StoreFailure, TimestampMatch } from '../native/log.js';
 import type { CommittedRange } from '../native/transactions.js';
 import { slicesMax } from '../rpc/ring/link/layout.js';
 import { freeBuffer } from '../rpc/ring/link/reply-buffer-pool.js';
@@ -41,8 +42,6 @@ interface Read {
   /** The generation of the log when the read began. */
   readonly generation: number;
 }
-
-type Offsets = Pick<Extent, 'logStart' | 'highWatermark' | 'lastStable'> & Pick<ReadHead, 'purgedBelow' | 'replacedBelow'>;
 
 interface Search {
   readonly gateway: ShardEnd;
@@ -136,19 +135,19 @@ export class Reads {
       this.#onStoreFailure(request, read.error);
       return;
     }
-    const { logStart, found } = read.value;
-    partition.logStart = logStart;
+    const { bounds, found } = read.value;
+    partition.logStart = bounds.logStart;
     if (found === 'pending') {
       this.#pending.set(storeRequestId, request);
       return;
     }
     if (typeof found === 'object' && 'lease' in found) {
-      this.#replyWithFileRegion(request, read.value, found);
+      this.#replyWithFileRegion(request, bounds, found);
       return;
     }
     const slices = found === 'empty' ? noSlices : found;
     const limited = slices.length > slicesMax ? slices.slice(0, slicesMax) : slices;
-    const head = headOf(read.value, partition, limited, this.#rings);
+    const head = headOf(bounds, partition, limited, this.#rings);
     if (range.allowPooledBuffer && limited.length > 0) this.#replyWithCopy(request, head, limited);
     else gateway.slices(handle, requestId, head, limited, abortedBelow(allowed, head.next));
   }
@@ -195,17 +194,12 @@ export class Reads {
     const aborted = range.isCommitted && batches.aborted.length > 0 ? batches.aborted : undefined;
     gateway.bytes(partition.handle, requestId, { size: bytes.length, reservedSize, allowPooledBuffer, aborted }, (target) => {
       copy(target, 0, bytes);
-      const { logStart, highWatermark, lastStable, purgedBelow, replacedBelow } = this.#offsetsAfter(partition, next);
-      return { logStart, highWatermark, lastStable, purgedBelow, replacedBelow, next, generation, ...endsOfBatches(bytes) };
+      return { bounds: this.#boundsAfter(partition, next), next, generation, ...endsOfBatches(bytes) };
     });
     freeBuffer(bytes);
   }
 
-  #replyWithFileRegion(
-    read: Read,
-    { logStart, highWatermark, lastStable, purgedBelow, replacedBelow }: Offsets,
-    slice: FileRegion,
-  ): void {
+  #replyWithFileRegion(read: Read, bounds: StoreBounds, slice: FileRegion): void {
     const { gateway, partition, requestId } = read;
     const { base, next, leaderEpoch } = slice;
     // A reply with aborted transactions goes by message port, where the recall of its lease could overtake it.
@@ -215,37 +209,22 @@ export class Reads {
       return;
     }
     this.#leaseHolders.set(slice.lease, gateway);
-    gateway.fileRegion(
-      partition.handle,
-      requestId,
-      {
-        logStart,
-        highWatermark,
-        lastStable,
-        purgedBelow,
-        replacedBelow,
-        base,
-        next,
-        leaderEpoch,
-        generation: partition.generation,
-      },
-      slice,
-    );
+    gateway.fileRegion(partition.handle, requestId, { bounds, base, next, leaderEpoch, generation: partition.generation }, slice);
   }
 
   /** Completes a pending read with a zero-copy file region. */
   onFileRegion(storeRequestId: number, slice: FileRegion): void {
     const read = take(this.#pending, storeRequestId);
     if (!isOvertaken(read)) {
-      this.#replyWithFileRegion(read, this.#offsetsAfter(read.partition, slice.next), slice);
+      this.#replyWithFileRegion(read, this.#boundsAfter(read.partition, slice.next), slice);
       return;
     }
     this.#store.binding.releaseLease(slice.lease);
     this.read(read.gateway, read.partition, read.requestId, read.range);
   }
 
-  /** The partition's current offsets, once a read has returned the batches up to `next`. It may have been deleted since. */
-  #offsetsAfter({ handle, logStart }: Partition, next: number): Offsets {
+  /** The partition's current bounds, once a read has returned the batches up to `next`. It may have been deleted since. */
+  #boundsAfter({ handle, logStart }: Partition, next: number): StoreBounds {
     return this.#store.extent(handle) ?? { logStart, highWatermark: next, lastStable: next, purgedBelow: next };
   }
 
@@ -289,8 +268,7 @@ export class Reads {
     const aborted = size > 0 ? abortedBelow(allowed, next) : undefined;
     gateway.bytes(handle, requestId, { size, reservedSize, allowPooledBuffer, aborted }, (target) => {
       assert(this.#store.takeRead(handle, storeRequestId, target), 'the bytes of a completed read can be taken once');
-      const { logStart, highWatermark, lastStable, purgedBelow, replacedBelow } = this.#offsetsAfter(partition, next);
-      return { logStart, highWatermark, lastStable, purgedBelow, replacedBelow, next, generation, ...endsOfBatches(target) };
+      return { bounds: this.#boundsAfter(partition, next), next, generation, ...endsOfBatches(target) };
     });
   }
 
@@ -379,37 +357,18 @@ function bytesOf({ ring, offset, size }: HotSlice, rings: readonly Uint8Array[])
 
 /** Builds the header of a reply with slices. The leader epoch is read from the last batch itself. */
 export function headOf(
-  { logStart, highWatermark, lastStable, purgedBelow, replacedBelow }: Offsets,
+  bounds: StoreBounds,
   { leaderEpoch, generation }: Partition,
   slices: readonly HotSlice[],
   rings: readonly Uint8Array[],
 ) {
-  const first = slices[0];
   const last = slices.at(-1);
-  if (first === undefined || last === undefined)
-    return {
-      logStart,
-      highWatermark,
-      lastStable,
-      purgedBelow,
-      replacedBelow,
-      isCommitted: false,
-      generation,
-      base: 0,
-      next: 0,
-      leaderEpoch,
-    };
-  const ends = endsOfBatches(bytesOf(last, rings));
   return {
-    logStart,
-    highWatermark,
-    lastStable,
-    purgedBelow,
-    replacedBelow,
+    bounds,
     isCommitted: false,
     generation,
-    base: first.base,
-    next: last.next,
-    leaderEpoch: ends.leaderEpoch,
+    base: slices[0]?.base ?? 0,
+    next: last?.next ?? 0,
+    leaderEpoch: last === undefined ? leaderEpoch : endsOfBatches(bytesOf(last, rings)).leaderEpoch,
   };
 }

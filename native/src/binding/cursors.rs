@@ -130,6 +130,13 @@ pub struct BindingBatchRange {
     pub leader_epoch: i32,
 }
 
+/// See ts/model/read-bounds.ts.
+#[napi(object, js_name = "CompactionBounds")]
+pub struct BindingCompactionBounds {
+    pub purged_below: Option<i64>,
+    pub replaced_below: Option<i64>,
+}
+
 #[napi(object, js_name = "CursorPush")]
 pub struct BindingPush {
     pub range: BindingBatchRange,
@@ -476,13 +483,13 @@ impl BindingScan {
     }
 
     #[napi]
-    pub fn on_read(&mut self, from: i64, range: BindingBatchRange, purged_below: i64, replaced_below: i64) {
+    pub fn on_read(&mut self, from: i64, range: BindingBatchRange, bounds: BindingCompactionBounds) {
         let chunk = Chunk {
             base: at(range.base),
             next: at(range.next),
             leader_epoch: range.leader_epoch,
-            purged_below: at(purged_below),
-            replaced_below: at(replaced_below),
+            purged_below: at(bounds.purged_below.unwrap_or(0)),
+            replaced_below: at(bounds.replaced_below.unwrap_or(0)),
         };
         self.with(|scan| scan.on_read(at(from), chunk));
     }

@@ -1,4 +1,4 @@
-//! Exports what a shard's leaders know of their keys, for ts/gateway/keys/key-owner.ts on the same thread.
+//! Exports what a shard's leaders know of their keys, for ts/gateway/tables/key-owner.ts on the same thread.
 
 use super::data_directory::partition_id;
 use super::guarded;

@@ -3,7 +3,6 @@
 
 use super::event_abi::{encode_file_region, exact, index_of, read_failure, FILE_REGION_WORDS, STORE_CODES};
 use crate::storage::log::partition::Partition;
-use crate::storage::types::Offset;
 use crate::storage::{HotSlice, ReadOutcome, Store, Tail};
 
 /// Numbers per batch that a read finds in ring memory: ring, high and low half of the slot position (which can exceed a
@@ -13,20 +12,20 @@ const SLICE_WORDS: usize = 7;
 const FILE_REGION_RESULT: i32 = -100;
 /// Numbers that precede the slices of a tail.
 const TAIL_WORDS: usize = 5;
+/// Numbers in the bounds of a read.
+const BOUNDS_WORDS: usize = 5;
+
+/// What a read says about its replica, beside the batches. ts/model/read-bounds.ts explains the numbers, and is their only decoder.
+fn bounds_of(state: &Partition) -> [f64; BOUNDS_WORDS] {
+    let purged_below = state.compaction().progress.purged_below;
+    [state.positions().earliest_offset(), state.high_watermark(), state.last_stable(), purged_below, state.replaced_below()]
+        .map(|offset| exact(offset.0))
+}
 
 /// Fills `words` and returns the result of `BindingStore::read`, which describes both.
 pub fn encode_read(store: &Store, partition: u32, outcome: ReadOutcome, words: &mut [f64]) -> i32 {
-    let (head, rest) = words.split_at_mut(5);
-    let offsets = store.partition(partition).map(|state| {
-        [
-            state.positions().earliest_offset(),
-            state.high_watermark(),
-            state.last_stable(),
-            state.compaction().progress.purged_below,
-            state.replaced_below(),
-        ]
-    });
-    head.copy_from_slice(&offsets.unwrap_or_default().map(|offset: Offset| exact(offset.0)));
+    let (bounds, rest) = words.split_at_mut(BOUNDS_WORDS);
+    bounds.copy_from_slice(&store.partition(partition).map(bounds_of).unwrap_or_default());
     match outcome {
         ReadOutcome::FileRegion(slice) => {
             rest[..FILE_REGION_WORDS].copy_from_slice(&encode_file_region(&slice));
@@ -51,23 +50,20 @@ pub fn failed_read(code: &'static str) -> i32 {
     -1 - index_of(&STORE_CODES, code) as i32
 }
 
-/// Encodes the log start, size, segment count, high watermark, 1 if that is known, the highest position of a consumer, the
-/// last stable offset, `purged_below`, `replaced_below`, and the number of followers that have reported (-1 if there are no other
-/// replicas), followed by the node id and end of each.
+/// Encodes the bounds of a read, the log's size, its segment count, 1 if the high watermark is known, the highest position of a
+/// consumer, and the number of followers that have reported (-1 if there are no other replicas), followed by the node id and end of
+/// each.
 pub fn put_extent(state: &Partition, words: &mut [f64]) {
-    let (head, rest) = words.split_at_mut(10);
+    let (bounds, rest) = words.split_at_mut(BOUNDS_WORDS);
+    bounds.copy_from_slice(&bounds_of(state));
+    let (head, rest) = rest.split_at_mut(5);
     let reported = state.replica().followers().filter_map(|(node, end)| Some([f64::from(node), exact(end?.0)]));
     let count = reported.zip(rest.as_chunks_mut::<2>().0).map(|(follower, target)| *target = follower).count();
     head.copy_from_slice(&[
-        exact(state.positions().earliest_offset().0),
         exact(state.segments().size()),
         state.segments().len() as f64,
-        exact(state.high_watermark().0),
         f64::from(state.replica().is_leader() && state.replica().is_high_watermark_known()),
         exact(state.position_max().0),
-        exact(state.last_stable().0),
-        exact(state.compaction().progress.purged_below.0),
-        exact(state.replaced_below().0),
         if state.replica().is_replicated() { count as f64 } else { -1.0 },
     ]);
 }

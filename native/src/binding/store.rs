@@ -423,8 +423,8 @@ impl BindingStore {
         header[3] = f64::from(u8::from(!self.events.is_empty()));
     }
 
-    /// Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark, the
-    /// last stable offset, `purged_below` and `replaced_below`, followed by the result. The return value is:
+    /// Reads batches from `offset` up to `limit`. `words` receives the read's bounds (`read_abi.rs`), followed by the result.
+    /// The return value is:
     ///
     /// - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
     /// - 0: no records yet

@@ -268,6 +268,8 @@ test('an open transaction hides only its own records from get and update, and ma
       expect(await valuesOf('updated')).toEqual([index + 1]);
     }
     await expect.poll(() => [table.status, [...table]], patience).toEqual(['stale', [['held', 1]]]);
+    const logs = () => cluster.nodeIds.flatMap((nodeId) => cluster.node(nodeId).log);
+    await expect.poll(() => logs().find((line) => line.includes('are stale until')), patience).toContain('stuck');
   });
   await expect.poll(() => [table.status, table.size], patience).toEqual(['live', 4]);
   expect(await valuesOf('held', 'plain')).toEqual([2, 1]);

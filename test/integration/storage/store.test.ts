@@ -41,7 +41,7 @@ test('a batch in a ring is acknowledged, read from the ring, and read from its f
   ]);
   expect(again.store.read(again.handle, 9, 0, 3, 1 << 20)).toEqual({
     ok: true,
-    value: { logStart: 0, highWatermark: 3, lastStable: 3, purgedBelow: 0, replacedBelow: 0, found: 'pending' },
+    value: { bounds: { logStart: 0, highWatermark: 3, lastStable: 3, purgedBelow: 0, replacedBelow: 0 }, found: 'pending' },
   });
   tickUntil(again.store, again.events, () => again.events.reads.length === 1);
   expect(again.events.reads).toEqual([{ ok: true, value: { size: batch.length, next: 3, requiredSize: 0 } }]);
@@ -150,7 +150,7 @@ test('partition operations succeed or report why they failed', async () => {
   });
   expect(store.read(handle, 1, 6, 99, 100)).toEqual({
     ok: true,
-    value: { logStart: 2, highWatermark: 6, lastStable: 6, purgedBelow: 0, replacedBelow: 0, found: 'empty' },
+    value: { bounds: { logStart: 2, highWatermark: 6, lastStable: 6, purgedBelow: 0, replacedBelow: 0 }, found: 'empty' },
   });
   expect(store.find(handle, 1, 1_002)).toBeUndefined();
   expect(store.find(handle, 2, 5_000)).toBeUndefined();

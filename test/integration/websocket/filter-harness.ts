@@ -17,8 +17,7 @@ import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js
 import { ScannedRecord } from '../../../ts/gateway/subscriptions/scanner.js';
 import { selectionOf } from '../../../ts/gateway/subscriptions/selection.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
-import type { KeyOwnerPorts } from '../../../ts/gateway/tables/key-owner.js';
-import { Tables } from '../../../ts/gateway/tables/tables.js';
+import { Tables, type TablesPorts } from '../../../ts/gateway/tables/tables.js';
 import type { KeyQuery, KeyRead, ShardPort } from '../../../ts/model/ports.js';
 import { crc32c } from '../../../ts/native/codec.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
@@ -29,7 +28,7 @@ import { recordsIn, storeMarker, storeValues } from '../../support/gateway/trans
 import { type SparseRecord, sparseBatch } from './sparse-batch.js';
 
 /** Only a state topic's keys have an owner. */
-export const withoutStateTopics = { recordsSizeMax: 0 } as KeyOwnerPorts;
+export const withoutStateTopics = { recordsSizeMax: 0 } as TablesPorts;
 
 // Filtered subscriptions and tables on one in-memory partition, checked against a list of everything that was written.
 

@@ -1,6 +1,7 @@
 import { KafkaFastPath } from '../kafka/fast-path.js';
 import { KafkaServer } from '../kafka/server.js';
 import type { Operations } from '../operations/operations.js';
+import { transactionalIdAt } from '../operations/transaction-admin.js';
 import { ProxyServer } from '../proxy/server.js';
 import { nodeQueue } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
@@ -85,7 +86,7 @@ export function createTables({ settings, ports, metrics, operations }: ServerCon
   const recordsSizeMax = settings.latestValuesSizeMax / 4 / ports.shards.length;
   store.limitLatestOffsets(Math.max(latestOffsetsSizeMin, recordsSizeMax));
   const keyPorts = { store, hosts, gateway, recordsSizeMax, turns, keyReads, count: metrics.keyRead };
-  return new Tables(subscriptions, log, keyPorts);
+  return new Tables(subscriptions, log, { ...keyPorts, transactionalIdAt: (start) => transactionalIdAt(operations, start) });
 }
 
 export function createProxyServer(context: ServerContext, { keys, reads: { ends } }: Tables): ProxyServer {

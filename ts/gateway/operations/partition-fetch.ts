@@ -6,7 +6,8 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { KeySet } from '@millrace/protocol/record-filter';
-import type { Batches, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
+import type { Batches, PartitionDescription } from '../../model/ports.js';
+import type { ReadBounds } from '../../model/read-bounds.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
 import { offsetsOf } from '../partitions/isolation.js';
 import { leaderWaitMs } from '../partitions/leader-waits.js';
@@ -31,7 +32,7 @@ export interface PartitionFetchRequest extends Position, Pick<FetchRequest, 'siz
   readonly wanted?: { readonly keys: KeySet; readonly until: number } | undefined;
 }
 
-export interface Fetched extends PartitionOffsets {
+export interface Fetched extends ReadBounds {
   readonly routed: RoutedPartition;
   /** Valid only while `done` runs. In a committed read, the batches of aborted transactions are empty. */
   readonly batches: Batches | undefined;

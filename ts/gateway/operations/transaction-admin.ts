@@ -201,3 +201,11 @@ function untrackedStatuses(
 function byAge(a: TransactionStatus, b: TransactionStatus): number {
   return (b.ageMs ?? -1) - (a.ageMs ?? -1) || (a.transactionalId ?? '').localeCompare(b.transactionalId ?? '');
 }
+
+/** Names the open transaction that begins at an offset, if the coordinators know it. */
+export async function transactionalIdAt(ports: Ports, start: HangingTransaction): Promise<string | undefined> {
+  const open = await listTransactions(ports, false);
+  const isStart = ({ topic, partition, firstOffset }: TransactionPartition) =>
+    topic === start.topic && partition === start.partition && firstOffset === start.firstOffset;
+  return open.ok ? open.value.find(({ partitions }) => partitions.some(isStart))?.transactionalId : undefined;
+}

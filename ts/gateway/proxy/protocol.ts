@@ -77,6 +77,7 @@ export interface ReadHeader extends Omit<ReadResult, 'batches'>, Pick<Tail, 'isC
 }
 
 const offsets = { logStart: offset, highWatermark: offset, lastStable: offset };
+const compactionBounds = { purgedBelow: optional(count), replacedBelow: optional(count) };
 const batchRange = optional(
   refine(
     typed<NonNullable<ReadHeader['batches']>>({ base: offset, next: offset, leaderEpoch: number }),
@@ -88,8 +89,7 @@ const readHeader = typed<ReadHeader>({
   batches: batchRange,
   aborted: optional(array(typed({ producerId: count, firstOffset: offset }))),
   isCommitted: optional(boolean),
-  purgedBelow: optional(count),
-  replacedBelow: optional(count),
+  ...compactionBounds,
 });
 const description = typed<PartitionDescription>({
   ...offsets,
@@ -125,8 +125,7 @@ const keyQuery = typed<KeyQuery>({
 });
 const keyReadHeader = object({
   batches: batchRange,
-  purgedBelow: count,
-  replacedBelow: count,
+  ...compactionBounds,
   isIsolated: boolean,
   isUnfinished: optional(boolean),
   indexStart: count,

@@ -341,11 +341,9 @@ function batchesOf({ batches }: Pick<ReadHeader, 'batches'>, bytes: Uint8Array):
 
 function withBatches(header: ReadHeader, bytes: Uint8Array): ReadResult {
   const batches = batchesOf(header, bytes);
-  const { purgedBelow, replacedBelow } = header;
-  return { ...offsetsOf(header), batches, aborted: batches && header.aborted, purgedBelow, replacedBelow };
+  return { ...header, batches, aborted: batches && header.aborted };
 }
 
 function tailOf(header: ReadHeader, bytes: Uint8Array): Tail {
-  const { batches } = withBatches(header, bytes);
-  return { ...offsetsOf(header), batches, isCommitted: header.isCommitted };
+  return { ...offsetsOf(header), batches: batchesOf(header, bytes), isCommitted: header.isCommitted };
 }

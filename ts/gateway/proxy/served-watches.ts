@@ -107,10 +107,6 @@ export class ServedWatches {
 }
 
 export function readHeaderOf(read: ReadResult & Pick<Tail, 'isCommitted'>): ReadHeader {
-  const { batches, aborted, isCommitted } = read;
-  const purgedBelow = read.purgedBelow || undefined;
-  const replacedBelow = read.replacedBelow || undefined;
-  if (batches === undefined) return { ...offsetsOf(read), purgedBelow, replacedBelow };
-  const { base, next, leaderEpoch } = batches;
-  return { ...offsetsOf(read), batches: { base, next, leaderEpoch }, aborted, isCommitted, purgedBelow, replacedBelow };
+  const { batches } = read;
+  return { ...read, batches: batches && { base: batches.base, next: batches.next, leaderEpoch: batches.leaderEpoch } };
 }

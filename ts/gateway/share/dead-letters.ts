@@ -197,7 +197,7 @@ export class DeadLetterWriter {
       } else if (!read.ok) return read.error;
       else if (read.value.chunk === undefined) {
         // A new leader's high watermark can still be below records that its predecessor delivered.
-        if (read.value.highWatermark <= from) return { error: 'offset-not-available' };
+        if (read.value.bounds.highWatermark <= from) return { error: 'offset-not-available' };
         letters.addHeadersOnly(from + 1, compacted);
       } else {
         const scanned = yield* scanner.scan(read.value.chunk, { from, visit, pause });

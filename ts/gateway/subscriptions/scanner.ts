@@ -6,6 +6,7 @@ import type { ByteString } from '@millrace/protocol/record-filter';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import type { Batches, Decompressed, KeyRead, PartitionOffsets, ReadResult, RecordProcessor } from '../../model/ports.js';
+import type { CompactionBounds, ReadBounds } from '../../model/read-bounds.js';
 import type { NativeScan } from '../../native/cursors.js';
 import type { UncommittedRange } from '../../native/keys.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
@@ -19,7 +20,8 @@ export interface Chunk extends Pick<Batches, 'base' | 'next' | 'leaderEpoch'> {
   release(): void;
 }
 
-export interface ChunkRead extends Omit<ReadResult, 'batches' | 'aborted'> {
+export interface ChunkRead {
+  readonly bounds: ReadBounds;
   readonly chunk: Chunk | undefined;
 }
 
@@ -44,7 +46,7 @@ export interface ScanSource {
   /** Absent if the key index cannot help. */
   readonly select?: ((range: Omit<ReadStep, 'kind'>) => Steps<Result<KeyRead | undefined, Failure>>) | undefined;
   /** Sees each read before its records are used. If it returns false, the scan ends as `rejected`. */
-  readonly accepts?: (from: Offset, purgedBelow: number) => boolean;
+  readonly accepts?: (from: Offset, bounds: CompactionBounds) => boolean;
 }
 
 export interface ScanOptions {
@@ -136,8 +138,8 @@ export class Scanner {
 
   /** Copies batches out of the shard's memory. Returns `undefined` if too many copies exist. */
   #tryCopy(read: ReadResult): Result<ChunkRead, Failure> | undefined {
-    const { batches, logStart, highWatermark, lastStable, purgedBelow, replacedBelow } = read;
-    if (batches === undefined) return ok({ logStart, highWatermark, lastStable, purgedBelow, replacedBelow, chunk: undefined });
+    const { batches, aborted: _, ...bounds } = read;
+    if (batches === undefined) return ok({ bounds, chunk: undefined });
     const stored = Buffer.concat(batches.parts);
     const visible = withoutAborted({ ...read, batches: { ...batches, parts: [stored] } });
     if (!visible.ok) return visible;
@@ -150,7 +152,7 @@ export class Scanner {
       bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
       release: () => this.#chunks.release(batches.size),
     };
-    return ok({ logStart, highWatermark, lastStable, purgedBelow, replacedBelow, chunk });
+    return ok({ bounds, chunk });
   }
 
   /** Makes the reads that a native scan asks for, and runs its steps, while `isWanted`. */
@@ -172,11 +174,12 @@ export class Scanner {
     if (!selected.ok) return { kind: 'failed', failure: selected.error };
     if (selected.value?.isUnfinished === true) return { kind: 'unfinished' };
     if (!isWanted()) return { kind: 'cancelled' };
-    const { batches, purgedBelow = 0, replacedBelow = 0, isIsolated, indexEnd = 0 } = selected.value ?? {};
-    if (batches === undefined)
-      return yield* this.#runOnLog(scan, step.from, isIsolated ? 1 : (source.readSize ?? readSize), source, isWanted);
-    if (source.accepts?.(step.from, purgedBelow) === false) return { kind: 'rejected' };
-    scan.onRead(step.from, batches, purgedBelow, replacedBelow);
+    const read = selected.value;
+    if (read?.batches === undefined)
+      return yield* this.#runOnLog(scan, step.from, read?.isIsolated ? 1 : (source.readSize ?? readSize), source, isWanted);
+    const { batches, indexEnd } = read;
+    if (source.accepts?.(step.from, read) === false) return { kind: 'rejected' };
+    scan.onRead(step.from, batches, read);
     const next = yield* this.#runOn(scan, { base: batches.base, bytes: batches.parts[0] ?? noBytes }, isWanted);
     if (next.kind !== 'read') return next;
     if (next.from >= indexEnd) return yield* this.#runOnLog(scan, next.from, readSize, source, isWanted);
@@ -193,12 +196,12 @@ export class Scanner {
   ): Steps<ScanEnd | ReadStep> {
     const read = yield* this.read(source.routed, from, sizeMax, source.isolation, source.uncommitted);
     if (!read.ok) return { kind: 'failed', failure: read.error };
-    const { chunk, purgedBelow = 0, replacedBelow = 0, ...offsets } = read.value;
+    const { chunk, bounds } = read.value;
     try {
       if (!isWanted()) return { kind: 'cancelled' };
-      if (offsets.logStart <= from && source.accepts?.(from, purgedBelow) === false) return { kind: 'rejected' };
-      if (chunk === undefined || offsets.logStart > from) return { kind: 'no-batches', from, offsets };
-      scan.onRead(from, chunk, purgedBelow, replacedBelow);
+      if (bounds.logStart <= from && source.accepts?.(from, bounds) === false) return { kind: 'rejected' };
+      if (chunk === undefined || bounds.logStart > from) return { kind: 'no-batches', from, offsets: bounds };
+      scan.onRead(from, chunk, bounds);
       return yield* this.#runOn(scan, chunk, isWanted);
     } finally {
       chunk?.release();

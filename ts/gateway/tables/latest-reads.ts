@@ -150,7 +150,7 @@ export class LatestReads {
         if (selected.ok) onIndexRead?.(selected.value?.durationMs ?? 0);
         return selected;
       },
-      accepts: (from, purgedBelow) =>
+      accepts: (from, { purgedBelow = 0 }) =>
         ignoresTombstones || pass.accepts(routed, from, purgedBelow, this.all.leaders.clock.monotonicMs()),
     };
     const end = yield* scanner.run(scan, source, isWanted);

@@ -1,3 +1,4 @@
+import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
 import type { Failure } from '@millrace/protocol/errors';
 import type { DebugLog, TopicRoute } from '../../model/ports.js';
 import { runningQueue } from '../requests/queue.js';
@@ -15,21 +16,27 @@ const tableSize = 512;
 /** The charge for each of a table's `last` rows. Equal tables share that memory, and a user may well open thousands. */
 const rankSizes = { visitor: 128, user: 32 };
 
+export interface TablesPorts extends KeyOwnerPorts {
+  transactionalIdAt(start: HangingTransaction): Promise<string | undefined>;
+}
+
 /** The tables of one gateway thread, and the views that serve them (decision 0189). */
 export class Tables implements ViewPorts {
   readonly subscriptions: Subscriptions;
   readonly reads: LatestReads;
   readonly keys: KeyOwner;
   readonly log: DebugLog;
+  readonly #ports: TablesPorts;
   /** By topic name. */
   readonly #views = new Map<string, TopicView>();
   #awaitingBarrier: TopicView[] = [];
   #cancelTick: (() => void) | undefined;
 
-  constructor(subscriptions: Subscriptions, log: DebugLog, keyPorts: KeyOwnerPorts) {
+  constructor(subscriptions: Subscriptions, log: DebugLog, ports: TablesPorts) {
     this.subscriptions = subscriptions;
     this.reads = new LatestReads(subscriptions);
-    this.keys = new KeyOwner(this.reads, keyPorts);
+    this.keys = new KeyOwner(this.reads, ports);
+    this.#ports = ports;
     this.log = log;
   }
 
@@ -69,6 +76,12 @@ export class Tables implements ViewPorts {
     this.#views.set(topic.name, view);
     this.#scheduleTick();
     return view;
+  }
+
+  async reportTransaction(start: HangingTransaction): Promise<void> {
+    const transactionalId = await this.#ports.transactionalIdAt(start);
+    const text = 'the tables of this topic are stale until this open transaction ends; `millrace txn abort` ends it';
+    this.log.info({ ...start, transactionalId }, text);
   }
 
   onTopicsChanged(names: readonly string[]): void {

@@ -1,5 +1,6 @@
 import { clockSkewMsMax } from '@millrace/common/clock';
 import { Semaphore } from '@millrace/common/semaphore';
+import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { DebugLog, PartitionOffsets, PartitionRoute, TopicRoute } from '../../model/ports.js';
@@ -19,6 +20,8 @@ export interface ViewPorts {
   readonly log: DebugLog;
   /** Calls `startBarrier` and then `endBarrier` of the view, together with those of others. */
   runBarrier(view: TopicView): void;
+  /** Logs which open transaction makes a topic's tables stale. */
+  reportTransaction(start: HangingTransaction): void;
   onClosed(view: TopicView): void;
 }
 
@@ -64,7 +67,7 @@ class HiddenRecords {
     const [waiting, [partition] = []] = [this.#waiting, findBlocked()];
     const isStuck = waiting?.isReported === false && partition !== undefined && startMs - waiting.startMs >= staleMs;
     if (isStuck) waiting.isReported = true;
-    const stuck = isStuck ? { partition, transactionStartOffset: stableOf(partition) } : undefined;
+    const stuck = isStuck ? { partition, firstOffset: stableOf(partition) } : undefined;
     return { currentMs: this.#currentMs ?? Math.max(0, startMs - staleMs), stuck };
   }
 }
@@ -206,10 +209,7 @@ export class TopicView implements CursorEventTarget {
     const { topic, offsets } = ends;
     const { currentMs, stuck } = this.#hidden.review(ends, this.#barrierStartMs);
     if (currentMs < this.#barrierStartMs) this.#all.cursors.native.backdateBarrier(this.id, currentMs);
-    if (stuck !== undefined) {
-      const text = 'the tables of this topic are stale until an open transaction ends; `millrace txn list` shows it';
-      this.ports.log.info({ topic: this.name, ...stuck }, text);
-    }
+    if (stuck !== undefined) this.ports.reportTransaction({ topic: this.name, ...stuck });
     this.#all.cursors.change().endBarrier(this.id, nameOfLogs(topic), offsets);
     for (const { pass } of this.#partitions) pass.logStart = Math.max(pass.logStart, offsets[2 * pass.partition] ?? 0);
     for (const route of topic.partitions.slice(this.#partitions.length)) {

@@ -706,7 +706,7 @@ export interface BindingRingWriter {
 export interface BindingScan {
   /** Returns `None` for a pause. `decompressed` matters only after the step that asked for it. */
   step(batches: Uint8Array, decompressed: Uint8Array): ScanStep | null
-  onRead(from: number, range: BatchRange, purgedBelow: number, replacedBelow: number): void
+  onRead(from: number, range: BatchRange, bounds: CompactionBounds): void
   finish(): CaughtUp
   /** Frees the scan's memory without waiting for the garbage collector. */
   close(): void
@@ -861,8 +861,8 @@ export interface BindingStore {
   /** Returns the events that did not fit in the last call, or that `close` produced. */
   takeEvents(words: BorrowedArray): void
   /**
-   * Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark, the
-   * last stable offset, `purged_below` and `replaced_below`, followed by the result. The return value is:
+   * Reads batches from `offset` up to `limit`. `words` receives the read's bounds (`read_abi.rs`), followed by the result.
+   * The return value is:
    *
    * - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
    * - 0: no records yet
@@ -1040,6 +1040,12 @@ export interface CleaningPlan {
   /** Bytes in all planned segments, and in the dirty ones. */
   readonly inputSize: number
   readonly dirtySize: number
+}
+
+/** See ts/model/read-bounds.ts. */
+export interface CompactionBounds {
+  readonly purgedBelow?: number
+  readonly replacedBelow?: number
 }
 
 /** See `CompactionSettings` in ts/model/config/topic-settings.ts. */

@@ -61,9 +61,7 @@ export class Restorer {
   async catchUp(awaitsTransactions: boolean): Promise<void> {
     while (!this.#signal.aborted) {
       try {
-        // During a long load, compaction may remove an unread record in favor of a new one. A second pass reads that.
-        const needsSecondPass = !this.isComplete && !awaitsTransactions;
-        this.isComplete = (await this.#attempt(awaitsTransactions)) && (!needsSecondPass || (await this.#attempt(false)));
+        this.isComplete = await this.#attempt(awaitsTransactions);
         if (this.isComplete) return;
       } catch (error) {
         if (this.#signal.aborted) return;
@@ -134,19 +132,19 @@ export class Restorer {
 
   /**
    * Reads one feed up to `end`. The first call always fetches, because only that shows whether the checkpoint is still in
-   * the log.
+   * the log. If compaction removes an unread record in favor of one beyond `end`, this reads on to that one.
    */
   async #read(feed: Feed, end: number, startedAtMs: number, onProgress: () => void): Promise<boolean> {
     const { client, metrics } = this.#context;
     const { topic, partition } = feed;
     const table = this.database.table(feed.table);
     const valueDeserializer = watchedPrepareOnly(this.#context.stuckCalls, feed.prepare);
-    for (;;) {
+    for (let until = end; ; ) {
       const checkpoint = this.#checkpointOf(feed);
       const offset = checkpoint?.offset ?? 0;
-      if (this.isComplete && offset === end && startedAtMs - (checkpoint?.currentAtMs ?? 0) < checkpointRenewalMs) return true;
+      if (this.isComplete && offset === until && startedAtMs - (checkpoint?.currentAtMs ?? 0) < checkpointRenewalMs) return true;
       const from = checkpoint ? ({ topicId: checkpoint.topicId, offset, leaderEpoch: undefined } as Position) : 0;
-      const { records, next, event } = await client.fetch({
+      const { records, next, event, replacedBelow } = await client.fetch({
         topic,
         partition,
         offset: from,
@@ -161,7 +159,8 @@ export class Restorer {
         if (key !== null) table.set(storeKeyOf(key), value);
         count++;
       }
-      const isDone = next.offset >= end;
+      until = Math.max(until, replacedBelow);
+      const isDone = next.offset >= until;
       const currentAtMs = isDone || offset === 0 ? startedAtMs : (checkpoint?.currentAtMs ?? 0);
       this.database.setCheckpoint(feed.table, partition, { topicId: next.topicId, offset: next.offset, currentAtMs });
       this.database.commit();

@@ -51,7 +51,7 @@ export const fetch: MessageHandler<'fetch'> = (context, requestId, body, access)
 
 function replyTo(
   { offset }: FetchRequest,
-  { routed, logStart, highWatermark, lastStable, batches, divergence }: Fetched,
+  { routed, logStart, highWatermark, lastStable, replacedBelow = 0, batches, divergence }: Fetched,
 ): Draft<FetchResponse> {
   const topicId = topicIdBytes(routed.topic.topicId);
   const reply = {
@@ -59,6 +59,7 @@ function replyTo(
     logStartOffset: logStart,
     highWatermark,
     lastStableOffset: lastStable,
+    replacedBelow,
     nextOffset: batches?.next ?? divergence?.offset ?? offset,
     leaderEpoch: batches?.leaderEpoch ?? routed.route.leaderEpoch,
   };

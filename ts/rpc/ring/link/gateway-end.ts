@@ -190,13 +190,13 @@ export class GatewayEnd implements ShardPort, Sleeper {
 
   #readInPlace(slot: ReplySlot, words: Float64Array): ReadResult {
     const { handle } = slot;
-    const { lease, location, size, ...read } = decodeFileRegionReply(slot, words);
-    const file = new FileRegionChunk(location, size, () => {
+    const { lease, location, bounds, batches } = decodeFileRegionReply(slot, words);
+    const file = new FileRegionChunk(location, batches.size, () => {
       this.#fileRegions.delete(lease);
       this.#sendRelease(requestKind.releaseLease, handle, lease);
     });
     this.#fileRegions.set(lease, file);
-    return { ...read, batches: { ...read.batches, parts: [], file, size } };
+    return { ...bounds, batches: { ...batches, file } };
   }
 
   #deliverRead(slot: ReplySlot, words: Float64Array, done: Done<ReadResult>): boolean {

@@ -15,6 +15,7 @@
 
 import { assert } from '@millrace/common/assert';
 import type { Isolation } from '@millrace/protocol/offset';
+import { boundsWords } from '../../../model/read-bounds.js';
 import { layout as ringLayout } from '../layout.js';
 
 /** `largeRead` is a read whose bytes arrive by message port, so they take no space in the reply ring. */
@@ -106,11 +107,16 @@ export const appendedWords = 7;
 /** Bits of an acknowledgement's flags. */
 export const appendedFlag = { buffered: 1, duplicate: 2 } as const;
 
-/**
- * The read header: log start offset, high watermark, last stable offset, base offset, next offset, leader epoch, 1 if a
- * notification's batches are committed, the log's generation, `purgedBelow`, `replacedBelow`, and slice count or byte count.
- */
-export const readWords = 11;
+/** The words of a read header that follow its bounds. `count` is a number of slices, or of bytes. */
+export const readWord = {
+  base: boundsWords,
+  next: boundsWords + 1,
+  leaderEpoch: boundsWords + 2,
+  isCommitted: boundsWords + 3,
+  generation: boundsWords + 4,
+  count: boundsWords + 5,
+} as const;
+export const readWords = readWord.count + 1;
 /** Ring, high half of the position, low half, byte offset in the ring's data area, size. */
 export const sliceWords = 5;
 /** Lease, file, position. */

@@ -2,8 +2,9 @@ import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { offset as offsetOf } from '@millrace/protocol/offset';
 import type { AbortedTransaction, Batches, HeldRead, PartitionOffsets, ReadResult, Tail } from '../../../model/ports.js';
+import { boundsAt } from '../../../model/read-bounds.js';
 import type { HotMemory, Slice } from './hot-memory.js';
-import { readWords, replyKind, sliceWords, wordSize } from './layout.js';
+import { readWord, readWords, replyKind, sliceWords, wordSize } from './layout.js';
 import { freeBuffer } from './reply-buffer-pool.js';
 
 /** A slot of the reply ring. Valid until the ring is freed. */
@@ -24,14 +25,6 @@ export interface ReplySlot {
   readonly aborted?: readonly AbortedTransaction[] | undefined;
 }
 
-/** Indexes of words in the read header. */
-const baseWord = 3;
-const isCommittedWord = 6;
-const generationWord = 7;
-const purgedBelowWord = 8;
-const replacedBelowWord = 9;
-const countWord = 10;
-
 /** Decodes the three words with which a read header, a description and the reply to a watch begin. */
 export function offsetsAt({ word }: ReplySlot, words: Float64Array): PartitionOffsets {
   return {
@@ -43,12 +36,12 @@ export function offsetsAt({ word }: ReplySlot, words: Float64Array): PartitionOf
 
 export function decodeTail(slot: ReplySlot, words: Float64Array, hot: HotMemory): Tail {
   const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
-  const isCommitted = words[slot.word + isCommittedWord] === 1;
+  const isCommitted = words[slot.word + readWord.isCommitted] === 1;
   return { logStart, highWatermark, lastStable, batches: hotBatches(hot, slot, words), isCommitted };
 }
 
 function countOf(slot: ReplySlot, words: Float64Array): number {
-  return words[slot.word + countWord] ?? 0;
+  return words[slot.word + readWord.count] ?? 0;
 }
 
 const noSlices: readonly Slice[] = [];
@@ -57,7 +50,7 @@ const noSlices: readonly Slice[] = [];
 export function decodeSlices(kind: number, word: number, words: Float64Array): readonly Slice[] {
   if (kind !== replyKind.slices && kind !== replyKind.tail) return noSlices;
   const slices: Slice[] = [];
-  const count = words[word + countWord] ?? 0;
+  const count = words[word + readWord.count] ?? 0;
   for (let at = word + readWords; slices.length < count; at += sliceWords) slices.push(sliceAt(words, at));
   return slices;
 }
@@ -83,49 +76,31 @@ function hotBatches(hot: HotMemory, slot: ReplySlot, words: Float64Array): Batch
 }
 
 function batchesOf(slot: ReplySlot, words: Float64Array, parts: readonly Uint8Array[]): Batches {
-  const at = slot.word + baseWord;
-  const base = offsetOf(words[at] ?? 0);
-  const next = offsetOf(words[at + 1] ?? 0);
+  const { word } = slot;
+  const base = offsetOf(words[word + readWord.base] ?? 0);
+  const next = offsetOf(words[word + readWord.next] ?? 0);
   let size = 0;
   for (const part of parts) size += part.length;
-  return { parts, size, base, next, leaderEpoch: words[at + 2] ?? 0, generation: words[slot.word + generationWord] };
+  const leaderEpoch = words[word + readWord.leaderEpoch] ?? 0;
+  return { parts, size, base, next, leaderEpoch, generation: words[word + readWord.generation] };
+}
+
+function readOf<B extends Batches>({ word, aborted }: ReplySlot, words: Float64Array, batches: B | undefined) {
+  return Object.assign(boundsAt(words, word), { batches, aborted: batches && aborted });
 }
 
 /** Decodes the reply to `hold`. Its batches, if any, are in a buffer of their own. */
 export function decodeHeldRead(slot: ReplySlot, words: Float64Array, release: () => void): HeldRead {
-  const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
-  const { bytes, aborted } = slot;
-  const purgedBelow = words[slot.word + purgedBelowWord];
-  const replacedBelow = words[slot.word + replacedBelowWord];
-  if (bytes === undefined || bytes.length === 0)
-    return { logStart, highWatermark, lastStable, purgedBelow, replacedBelow, batches: undefined };
-  return {
-    logStart,
-    highWatermark,
-    lastStable,
-    purgedBelow,
-    replacedBelow,
-    batches: { ...batchesOf(slot, words, [bytes]), release },
-    aborted,
-  };
+  const { bytes } = slot;
+  return readOf(slot, words, bytes?.length ? { ...batchesOf(slot, words, [bytes]), release } : undefined);
 }
 
 /** Decodes a read reply that holds a file region. */
-export function decodeFileRegionReply({ word }: ReplySlot, words: Float64Array) {
-  const at = (index: number) => words[word + index] ?? 0;
+export function decodeFileRegionReply(slot: ReplySlot, words: Float64Array) {
+  const at = (index: number) => words[slot.word + index] ?? 0;
   return {
-    logStart: offsetOf(at(0)),
-    highWatermark: offsetOf(at(1)),
-    lastStable: offsetOf(at(2)),
-    purgedBelow: at(purgedBelowWord),
-    replacedBelow: at(replacedBelowWord),
-    batches: {
-      base: offsetOf(at(baseWord)),
-      next: offsetOf(at(baseWord + 1)),
-      leaderEpoch: at(baseWord + 2),
-      generation: at(generationWord),
-    },
-    size: at(countWord),
+    bounds: boundsAt(words, slot.word),
+    batches: { ...batchesOf(slot, words, []), size: at(readWord.count) },
     lease: at(readWords),
     location: { file: at(readWords + 1), position: at(readWords + 2) },
   };
@@ -139,17 +114,14 @@ export function completeRead(
   hot: HotMemory,
   done: (result: Result<ReadResult, Failure>) => void,
 ): boolean {
-  const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
-  const purgedBelow = words[slot.word + purgedBelowWord];
-  const replacedBelow = words[slot.word + replacedBelowWord];
   if (countOf(slot, words) === 0) {
-    done(ok({ logStart, highWatermark, lastStable, purgedBelow, replacedBelow, batches: undefined }));
+    done(ok(readOf(slot, words, undefined)));
     return true;
   }
   const batches =
     slot.kind === replyKind.bytes ? batchesOf(slot, words, [bytesOf(slot, words, data)]) : hotBatches(hot, slot, words);
   if (batches === undefined) return false;
-  done(ok({ logStart, highWatermark, lastStable, purgedBelow, replacedBelow, batches, aborted: slot.aborted }));
+  done(ok(readOf(slot, words, batches)));
   freeBuffer(slot.bytes);
   return true;
 }

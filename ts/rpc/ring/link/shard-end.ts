@@ -1,6 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import type { Failure } from '@millrace/protocol/errors';
 import type { AbortedTransaction } from '../../../model/ports.js';
+import { putBounds, type StoreBounds } from '../../../model/read-bounds.js';
 import type { RingReader, RingSlot } from '../reader.js';
 import type { RingWriter } from '../writer.js';
 import type { Slice } from './hot-memory.js';
@@ -10,6 +11,7 @@ import {
   failureSizeMax,
   fileRegionWords,
   inRingSizeMax,
+  readWord,
   readWords,
   replyKind,
   slicesMax,
@@ -36,9 +38,7 @@ export interface LeasedRegion {
 
 /** The header that precedes the batches in a read reply. */
 export interface ReadHead {
-  readonly logStart: number;
-  readonly highWatermark: number;
-  readonly lastStable: number;
+  readonly bounds: StoreBounds;
   readonly base: number;
   readonly next: number;
   readonly leaderEpoch: number;
@@ -46,9 +46,6 @@ export interface ReadHead {
   readonly isCommitted?: boolean;
   /** See `Batches.generation`. */
   readonly generation?: number;
-  /** See `ReadResult` for these two. */
-  readonly purgedBelow?: number | undefined;
-  readonly replacedBelow?: number | undefined;
 }
 
 export interface AppendedReply {
@@ -332,17 +329,13 @@ function putSlices(words: Float64Array, start: number, head: ReadHead, batches: 
 }
 
 function putHead(words: Float64Array, at: number, head: ReadHead, count: number): void {
-  words[at] = head.logStart;
-  words[at + 1] = head.highWatermark;
-  words[at + 2] = head.lastStable;
-  words[at + 3] = head.base;
-  words[at + 4] = head.next;
-  words[at + 5] = head.leaderEpoch;
-  words[at + 6] = head.isCommitted === true ? 1 : 0;
-  words[at + 7] = head.generation ?? 0;
-  words[at + 8] = head.purgedBelow ?? 0;
-  words[at + 9] = head.replacedBelow ?? 0;
-  words[at + 10] = count;
+  putBounds(words, at, head.bounds);
+  words[at + readWord.base] = head.base;
+  words[at + readWord.next] = head.next;
+  words[at + readWord.leaderEpoch] = head.leaderEpoch;
+  words[at + readWord.isCommitted] = head.isCommitted === true ? 1 : 0;
+  words[at + readWord.generation] = head.generation ?? 0;
+  words[at + readWord.count] = count;
 }
 
 /** The reply's size in words. */

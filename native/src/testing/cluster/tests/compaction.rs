@@ -84,6 +84,18 @@ fn a_wiped_follower_copies_a_compacted_log_with_its_epochs_and_producers_and_can
 }
 
 #[test]
+fn a_new_follower_tells_its_readers_how_far_the_leader_had_replaced_records() {
+    let mut world = compacted(Durability::Fsync);
+    delete(&mut world);
+    clean(&mut world, 1);
+    copy_only_the_start(&mut world);
+    await_sync(&mut world);
+    let [leader, follower] = [0, 2].map(|index| world.nodes[index].log(0).unwrap().replaced_below());
+    assert!(leader > Offset(30));
+    assert!(follower >= leader, "a reader that stops at {follower:?} would miss the records that replace the gaps");
+}
+
+#[test]
 fn a_follower_that_copied_a_value_starts_again_if_its_next_leader_has_removed_the_tombstone() {
     let mut world = compacted(Durability::Fsync);
     delete(&mut world);

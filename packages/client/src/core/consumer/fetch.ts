@@ -56,6 +56,11 @@ export interface FetchResult<Key = Uint8Array | null, Value = Uint8Array | null>
   readonly highWatermark: number;
   /** Where the oldest open transaction begins, or else the high watermark. */
   readonly lastStableOffset: number;
+  /**
+   * Compaction may have left a record out because one below this offset replaces it. To have the latest record of each key, read
+   * at least to here.
+   */
+  readonly replacedBelow: number;
   /** Set if the requested position is not in the log. `records` is then empty, and `next` is the position to resume from. */
   readonly event: Extract<ConsumerEvent, { readonly type: 'offset-out-of-range' | 'truncated' | 'topic-recreated' }> | undefined;
 }
@@ -121,9 +126,9 @@ async function resultOf<Key, Value>(
 ): Promise<FetchResult<Key, Value>> {
   const topicId = topicIdOf(reply.topicId);
   if (topicId === undefined) throw new ProtocolError('unexpected-reply', 'the fetch response has no topic id');
-  const { logStartOffset, highWatermark, lastStableOffset, nextOffset: offset, leaderEpoch } = reply;
+  const { logStartOffset, highWatermark, lastStableOffset, replacedBelow, nextOffset: offset, leaderEpoch } = reply;
   const event = eventOf(reply, options, topicId);
-  const status = { logStartOffset, highWatermark, lastStableOffset, event };
+  const status = { logStartOffset, highWatermark, lastStableOffset, replacedBelow, event };
   if (event !== undefined || reply.batches.length === 0) {
     // A position's epoch comes from the last batch read. None was read here, so keep the previous epoch unless the log has
     // diverged.
