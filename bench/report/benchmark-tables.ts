@@ -248,6 +248,17 @@ export const sdkTables: readonly Table[] = [
     },
   },
   {
+    title: 'Writes with `ifOffset`, against the same writes without it',
+    description: 'The same keys and cluster, and no conflicts. CPU is that of all nodes, in seconds per million writes.',
+    columns: {
+      'CPU ratio': 'cpu_ratio',
+      'Rate ratio': 'rate_ratio',
+      CPU: 'ours_cpu_per_million',
+      'Without: CPU': 'plain_cpu_per_million',
+    },
+    rows: { 'conditional-write/1 in flight': 'One write at a time', 'conditional-write/32 in flight': '32 writes at a time' },
+  },
+  {
     title: 'Jobs, against BullMQ',
     description: 'One process adds empty jobs, and another finishes them. Millrace’s node and Redis both sync every write.',
     rows: { 'jobs/10 in flight': '10 jobs at a time', 'jobs/100 in flight': '100 jobs at a time' },

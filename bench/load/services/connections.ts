@@ -21,7 +21,8 @@ export interface Endpoint {
 }
 
 export interface Connection {
-  send(key: string | undefined, value: Uint8Array): Promise<unknown>;
+  /** Only Millrace takes a condition, and returns an offset. */
+  send(key: string | undefined, value: Uint8Array, ifOffset?: number): Promise<object>;
   /** Resolves when all later records will be delivered. */
   subscribe(keyPrefix: string | undefined, onValue: (value: Uint8Array) => void): Promise<unknown>;
   request(value: Uint8Array): Promise<Uint8Array | null>;
@@ -43,7 +44,8 @@ async function millrace({ address, topic, login, directConnections }: Endpoint):
   const client = await sdk.connect(`${login ? 'wss' : 'ws'}://${address}`, { ...login, directConnections });
   const producer = client.producer({ lingerMs: 0 });
   return {
-    send: (key, value) => producer.send({ topic, key: key ?? null, value }),
+    send: (key, value, ifOffset) =>
+      producer.send({ topic, key: key ?? null, value, ...(ifOffset !== undefined && { ifOffset }) }),
     subscribe(keyPrefix, onValue) {
       const filter = keyPrefix === undefined ? undefined : { keyPrefixes: [keyPrefix] };
       const consumer = client.consumer({ topics: [topic], from: 'end', filter });

@@ -37,6 +37,8 @@ export class ServiceClient {
   /** The number of the next record that this connection sends or expects. */
   #sequence = 0;
   #latenciesMs: number[] = [];
+  /** The counters that `overwrite` is not writing, in the order of their next writes, and their latest offsets. */
+  readonly #idle = counters.map((counter) => ({ counter, offset: undefined as number | undefined }));
 
   async connect(endpoint: Endpoint): Promise<void> {
     this.#connection = await connect(endpoint);
@@ -126,6 +128,16 @@ export class ServiceClient {
     return this.#callRepeatedly(seconds, inFlightCount, () => {
       const counter = randomInt(counters.length);
       return this.#connection.update(`key-${counter}`, (old) => encodeValue(countIn(old, counter) + 1, counter));
+    });
+  }
+
+  /** Writes the counters in turn. A conditional write names the offset of the one before. */
+  overwrite(seconds: number, inFlightCount: number, isConditional: boolean): Promise<readonly number[]> {
+    return this.#callRepeatedly(seconds, inFlightCount, async () => {
+      const { counter, offset } = this.#idle.shift() ?? assert.fail('there are more callers than counters');
+      const stored = await this.#connection.send(`key-${counter}`, encodeValue(0, counter), isConditional ? offset : undefined);
+      assert('offset' in stored && typeof stored.offset === 'number');
+      this.#idle.push({ counter, offset: stored.offset });
     });
   }
 
