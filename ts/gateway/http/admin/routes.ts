@@ -93,7 +93,8 @@ function parseParameters(
   const { properties = {} } = schema;
   if (isQueryStrict) {
     const known = Object.keys(properties);
-    const names = [...query.keys()];
+    // Every request may have a deadline, which the server has checked already.
+    const names = [...query.keys()].filter((name) => name !== 'deadlineMs');
     const unknown = names.find((name) => !known.includes(name));
     if (unknown !== undefined)
       return failed(`unknown parameter ${unknown.slice(0, 100)}; the parameters are ${known.join(', ')}`);
