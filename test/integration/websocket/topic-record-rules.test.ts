@@ -62,6 +62,15 @@ test('a node whose time is not confirmed accepts any timestamp, and still requir
   expect(errorOf(batch, compacted)?.error).toBe('invalid-batch');
 });
 
+test('while a node ignores a jump of its system clock, it accepts the timestamps of both times', () => {
+  const rawWallMs = vi.spyOn(clock, 'rawWallMs');
+  onTestFinished(() => rawWallMs.mockRestore());
+  for (const systemMs of [now - 86_400_000, now + 86_400_000]) {
+    rawWallMs.mockReturnValue(systemMs);
+    expect(errorOf(batchAt(now, systemMs), recent)).toBeUndefined();
+  }
+});
+
 test('a compacted topic requires a key on every record, and accepts an empty key', () => {
   expect(errorOf(batchOf(key, new Uint8Array(0)), compacted)).toBeUndefined();
   expect(errorOf(batchOf(key, null, null), compacted)).toEqual({

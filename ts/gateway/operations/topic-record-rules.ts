@@ -1,4 +1,4 @@
-import { isTimeConfirmed } from '@millrace/common/clock';
+import { clockSkewMsMax, expiryTimeOf } from '@millrace/common/clock';
 import type { Failure, RecordError } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
@@ -97,7 +97,10 @@ export class RecordErrorBudget {
   }
 }
 
-/** A node whose time is not confirmed may be the one that is wrong, and would then reject every correct record for good. */
+/**
+ * A node whose time is not confirmed may be the one that is wrong, and would then reject every correct record for good. A node that
+ * still ignores a jump of its system clock would reject its own timestamps, and drop the jobs that are due.
+ */
 const anyTimestamp = { timestampBeforeMaxMs: Number.POSITIVE_INFINITY, timestampAfterMaxMs: Number.POSITIVE_INFINITY };
 
 interface ValidationPorts {
@@ -117,9 +120,9 @@ export function validateRecords(
   expansion: ExpansionBudget,
   recordErrors: RecordErrorBudget,
 ): Failure | undefined {
-  const rules = isTimeConfirmed(clock) ? topic.rules : { ...topic.rules, ...anyTimestamp };
-  const { schemaIds, compression } = rules;
   const nowMs = clock.rawWallMs();
+  const rules = Math.abs(expiryTimeOf(clock) - nowMs) > clockSkewMsMax ? { ...topic.rules, ...anyTimestamp } : topic.rules;
+  const { schemaIds, compression } = rules;
   // If the header's timestamp is too far ahead, the records are read only to name the invalid ones.
   const verdict = recordWork.checkHeader(batch, rules, nowMs);
   const headerFailure: Failure | undefined =
