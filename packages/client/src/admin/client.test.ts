@@ -90,3 +90,16 @@ test('a change without a response fails only once it is void, or else delays the
   await admin.deleteMirror({ mirror: 'east' });
   expect(deadlinesIn(sent)).toEqual([12_000, Number.NaN, 22_000]);
 });
+
+test('a change of scheduled jobs has a deadline, because no sequence number orders it', async () => {
+  const { admin, sent } = clientWith([]);
+  await admin.changeSchedule({ topic: 't', cancel: ['a'] });
+  expect(deadlinesIn(sent)).toEqual([2000]);
+});
+
+test('a lost connection is reported as an unknown outcome only if a change may have been sent', async () => {
+  const once = (outcome: Error) => clientWith([outcome], { retry: false }).admin;
+  await expect(once(new Error('reset')).deleteTopic('t')).rejects.toThrow('reset; the request may have been applied');
+  await expect(once(refused).deleteTopic('t')).rejects.toThrow('refused (check');
+  await expect(once(new Error('reset')).describeNode()).rejects.toThrow('reset (check');
+});

@@ -76,9 +76,11 @@ export function restTransport(addresses: string | readonly string[], options: Ad
     const isRetriable = (error: MillraceError, wasSent = true) =>
       retry && (route.isRepeatable || !wasSent ? isTransient(error) : wasNotSent(error));
     const policy = { timeoutMs, attemptTimeoutMs: retry && route.isRepeatable ? attemptTimeoutMs : timeoutMs, isRetriable };
-    const response = route.needsDeadline
-      ? http.change(route.method, path, body, policy)
-      : http.request(route.method, path, body, undefined, policy);
+    // Only `client.schedule` and `client.cancel` number their requests.
+    const response =
+      route.needsDeadline || name === 'changeSchedule'
+        ? http.change(route.method, path, body, policy)
+        : http.request(route.method, path, body, undefined, policy);
     return response.catch((error: MillraceError) => {
       const isMissing = error.code === 'unknown-topic' && route.method === 'GET' && 'topic' in request;
       throw isMissing ? Object.assign(topicNotFound(String(request['topic'])), { cause: error.cause }) : error;

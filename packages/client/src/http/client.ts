@@ -139,7 +139,8 @@ export class HttpClient {
       if (response.status === 401) this.#credentials?.discard(credentials);
       return response;
     } catch (cause) {
-      const message = `cannot reach ${this.#api.name} at ${new URL(url).host}: ${reasonOf(cause)}`;
+      const doubt = method === 'GET' || Object(cause).isUnsent ? '' : '; the request may have been applied';
+      const message = `cannot reach ${this.#api.name} at ${new URL(url).host}: ${reasonOf(cause)}${doubt}`;
       const hint = 'check that the gateway is running at that address';
       throw Object.assign(new ConnectionError('connection-failed', message, true, hint), { cause });
     }
