@@ -37,6 +37,11 @@ test('settles for an isolated node, and otherwise says why each address failed',
   ]);
 });
 
+test('a node that does not respond in time is not taken for a foreign service', async () => {
+  const address = await node('frozen');
+  expect(await findGateway([address])).toEqual([[address, { kind: 'silent' }]]);
+}, 15_000);
+
 test.each([
   ['application/json', '{"error":{"message":"no controller"}}', 'no controller'],
   ['text/plain', 'starting\n', 'starting'],

@@ -14,6 +14,7 @@ export async function explainMissingGateway(
   const at = formatAddress(address);
   if (found.kind === 'rejected') return `${at} rejected the request: ${found.text}`;
   if (found.kind === 'unavailable') return `the node at ${at} is not ready; ${found.text}`;
+  if (found.kind === 'silent') return `${at} did not respond within 3 s; check the address, the network and the node's load`;
   if (found.kind === 'tls') return `${at} uses TLS; use --bootstrap https://${at}`;
   if (found.kind === 'tls-failed') return `TLS with ${at} failed (${found.code}); ${tlsHint(found.code, address)}`;
   const alternative = await findOtherGateway(address, found.kind === 'kafka' ? await findGatewayViaKafka(address) : undefined);

@@ -26,6 +26,8 @@ export type ProbeResult =
   | { readonly kind: 'tls' }
   /** The TLS handshake failed. `code` is Node's error code. */
   | { readonly kind: 'tls-failed'; readonly code: string }
+  /** It accepted the connection and sent nothing, as a frozen node does. */
+  | { readonly kind: 'silent' }
   /** Some other HTTP server, or a service with an unknown protocol. */
   | { readonly kind: 'http' | 'unknown' };
 
@@ -60,10 +62,10 @@ export async function probe(address: GatewayAddress, signal?: AbortSignal): Prom
   const response = await getIdentity({ ...address, auth: undefined }, signal);
   if (typeof response === 'string') {
     if (connectErrorCodes.has(response) || signal?.aborted) return { kind: 'unreachable', code: response };
-    if (address.ssl !== undefined)
-      return tlsErrorPattern.test(response) ? { kind: 'tls-failed', code: response } : { kind: 'unknown' };
+    const kind = response === 'silent' ? response : 'unknown';
+    if (address.ssl !== undefined) return tlsErrorPattern.test(response) ? { kind: 'tls-failed', code: response } : { kind };
     if (await speaksKafka(address, signal)) return { kind: 'kafka' };
-    return { kind: response !== 'silent' && (await speaksTls(address)) ? 'tls' : 'unknown' };
+    return { kind: kind === 'unknown' && (await speaksTls(address)) ? 'tls' : kind };
   }
   const info = parseGatewayInfo(response);
   if (info !== undefined && 'outage' in info) return { kind: 'unavailable', text: String(info.outage), hasStatus: true };

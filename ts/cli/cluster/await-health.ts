@@ -43,7 +43,7 @@ function healthProblems({ controllerId, nodes, counts }: ClusterStatus): string 
 function mayBeStarting([, result]: ProbeFailure): boolean {
   return result.kind === 'tls-failed'
     ? result.code === 'ECONNRESET'
-    : ['unreachable', 'unavailable', 'unknown'].includes(result.kind);
+    : ['unreachable', 'unavailable', 'silent', 'unknown'].includes(result.kind);
 }
 
 type RequestReport = (address: GatewayAddress) => Promise<StatusReport>;
