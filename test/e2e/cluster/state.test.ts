@@ -210,6 +210,12 @@ describe('update', () => {
     await expect(updating).rejects.toMatchObject({ code: 'delivery-uncertain', cause: late.signal.reason });
   });
 
+  test('writes nothing if its function outlasts its timeout', async () => {
+    const slow = () => new Promise<number>((resolve) => setTimeout(resolve, 400, 1));
+    await expect(admin.update(stock, 'slow', slow, { timeoutMs: 300 })).rejects.toMatchObject({ code: 'timed-out' });
+    expect(await stockOf('slow')).toBeUndefined();
+  });
+
   test('keeps the fields that an older schema lacks, and takes an offset from a table', async () => {
     const before = z.object({ status: z.enum(['open', 'closed']) });
     const oldTickets = defineTopic('tickets', { kind: 'state', schema: before });

@@ -14,7 +14,7 @@ import { unlessDisconnected } from '../connection/disconnect-timeout.js';
 import { aKey, bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
 import { isTransformedAgain, withDeserializers } from '../declaration.js';
-import { ConflictError, invalidArgument, RecordError, UnknownTopicError } from '../errors.js';
+import { ConflictError, invalidArgument, RecordError, TimeoutError, UnknownTopicError } from '../errors.js';
 import { headersOf, type ProducerRecord, serializeValue } from '../producer/record.js';
 import { findOrCreate } from '../producer/topics.js';
 import { topicWaitMs } from '../recent-topics.js';
@@ -129,6 +129,7 @@ export class Updates {
         // `change` may have modified the old value.
         if (next === undefined || (next === null && stored === undefined))
           return old && (await deserialized(stored, readOptions));
+        if (remainingMs() === 1) throw new TimeoutError('timed-out', `update: nothing was written within ${timeoutMs} ms`, true);
         if (next !== null && isTransformed && !onError) throw transformedAgain(topic);
         const bytes = serializeValue(given, restore ? restore(next) : next, valueSerializer);
         // If the replacement is no better, the schema is at fault, and every update would start again from no value.
