@@ -269,6 +269,7 @@ test('an open transaction hides only its own records from get and update, and ma
       .transaction((inner) => inner.send({ topic: accounts, key: 'plain', value: -1 }).then(fail))
       .catch(() => undefined);
     await expect.poll(() => valuesOf('held', 'plain', 'committed', 'absent'), patience).toEqual([1, 1, 1, undefined]);
+    await admin.update(accounts, 'plain', (old) => old, { timeoutMs: 10_000 });
     for (const [index, client] of clients.entries()) {
       await client.update(accounts, 'updated', (old = 0) => old + 1);
       expect(await valuesOf('updated')).toEqual([index + 1]);

@@ -202,7 +202,8 @@ class KeySearch {
   *#searchUnstable(from: number, until: number): Steps<Found> {
     if (from >= until) return ok(undefined);
     const uncommitted = this.#ports.store.uncommittedRanges(this.#led);
-    const last = yield* this.#scan(from, until, { uncommitted: [] });
+    // Only the range of an aborted transaction ends below the high watermark, which is still the position.
+    const last = yield* this.#scan(from, until, { uncommitted: uncommitted?.filter(({ end }) => end < this.#position) ?? [] });
     if (!last.ok || last.value === undefined) return last;
     if (uncommitted === null) return failed(this.#hiddenFrom(from));
     const found = yield* this.#scan(from, until, { uncommitted });
