@@ -11,7 +11,7 @@ import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
 import { password, securityOptions } from '../../support/security/secured-node.js';
 import { userAuth } from '../../support/security/web-clients.js';
-import { smallInternalTopics } from '../../support/transactions.js';
+import { holdOpen, smallInternalTopics } from '../../support/transactions.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -280,6 +280,22 @@ test('an open transaction hides only its own records from get and update, and ma
   });
   await expect.poll(() => [table.status, table.size], patience).toEqual(['live', 4]);
   expect(await valuesOf('held', 'plain')).toEqual([2, 1]);
+});
+
+test('on a topic that is only compacted, a get of a key that an open transaction hides fails or waits', async () => {
+  const topic = defineTopic<number>('prices', { partitions: 1, configs: { 'cleanup.policy': 'compact' } });
+  await create(topic);
+  const producer = admin.producer();
+  for (const key of ['changed', 'same']) await producer.send({ topic, key, value: 1 });
+  const open = await holdOpen(admin.producer({ transactionalId: 'slow' }), [{ topic: 'prices', key: 'held', value: '1' }]);
+  await producer.send({ topic, key: 'changed', value: 2 });
+  const waiting = admin.get(topic, 'changed');
+  const headers = { authorization: `Basic ${btoa(`admin:${password}`)}` };
+  const response = await fetch(`${cluster.node(4).url}/api/v1/topics/prices/latest?key=changed`, { headers });
+  expect(await response.text()).toContain('the transaction that began at offset 2 of partition 0');
+  expect((await admin.get(topic, 'same'))?.value).toBe(1);
+  await open.commit();
+  expect((await waiting)?.value).toBe(2);
 });
 
 test('a conditional write of a key that its leader knows reads nothing, and an update without a rival takes no turn', async () => {

@@ -45,6 +45,17 @@ test('a lookup does not return an old record, if the latest one is replaced and 
   expect(await found).toMatchObject({ value: { record: { offset: 3 } } });
 });
 
+test('a lookup that compaction has overtaken catches up in the same turn, so it cannot be overtaken in every turn', async () => {
+  const harness = new FilterHarness({ readSizeMax: 1, isCompacted: true });
+  for (const key of ['a', 'k', 'b']) harness.write([{ key }]);
+  harness.replaceBeforeRead(1, 'k', async () => undefined);
+  const inTurn = vi.spyOn(harness.tables.reads.all.readScheduler, 'inTurn');
+  const found = lookUp(harness);
+  await harness.settle();
+  expect(await found).toMatchObject({ value: { record: { offset: 3 } } });
+  expect(inTurn).toHaveBeenCalledOnce();
+});
+
 /** Writes a large value, and then as many other batches as one catch-up reads. */
 function writeOnePush(harness: FilterHarness): void {
   harness.write([{ key: 'k', size: 5000 }]);

@@ -45,6 +45,11 @@ const searchMsMax = 20_000;
 const scannedSizePerMs = 1 << 20;
 const askAgain: Failure = { error: 'offset-not-available' };
 
+export const hiddenByTransaction = (partition: number, offset: number): Failure => ({
+  error: 'overloaded',
+  message: `the key is hidden by the transaction that began at offset ${offset} of partition ${partition}; find it with \`millrace txn list\``,
+});
+
 /** The records that were read last, by their place in the log. A committed record never changes, so none becomes outdated. */
 class RecordCache {
   readonly #records = new Map<string, KeyRecord>();
@@ -205,16 +210,11 @@ class KeySearch {
     // Only the range of an aborted transaction ends below the high watermark, which is still the position.
     const last = yield* this.#scan(from, until, { uncommitted: uncommitted?.filter(({ end }) => end < this.#position) ?? [] });
     if (!last.ok || last.value === undefined) return last;
-    if (uncommitted === null) return failed(this.#hiddenFrom(from));
+    if (uncommitted === null) return failed(hiddenByTransaction(this.#led.partition, from));
     const found = yield* this.#scan(from, until, { uncommitted });
     // The key's last record may still commit, so no write may rely on the key being unchanged up to here.
     if (found.ok && found.value?.offset !== last.value.offset) this.#position = Math.max(from, (found.value?.offset ?? -1) + 1);
     return found;
-  }
-
-  #hiddenFrom(offset: number): Failure {
-    const message = `the key is hidden by the transaction that began at offset ${offset} of partition ${this.#led.partition}; find it with \`millrace txn list\``;
-    return { error: 'overloaded', message };
   }
 
   /** Returns the key's last record in the range. */

@@ -19,7 +19,8 @@ import type { KeyAnswer, KeyQuestion } from '../partitions/remote-calls.js';
 import { Flow, type SocketWriter } from '../subscriptions/backpressure.js';
 import { filterSize, newSelection, type Selection } from '../subscriptions/selection.js';
 import { type Steps, waitFor } from '../subscriptions/steps.js';
-import { isTemporary, keyReadSize, type LatestEnd, PartitionPass } from './latest-reads.js';
+import { hiddenByTransaction } from './key-owner.js';
+import { isTemporary, keyReadSize, type LatestEnd, type LatestQuery, PartitionPass } from './latest-reads.js';
 import type { Tables } from './tables.js';
 import { noLeader, TopicRead, type TopicRequest, timedOut } from './topic-read.js';
 
@@ -40,6 +41,8 @@ export interface LookupRequest extends TopicRequest, Pick<KeyQuestion, 'skipsVal
 type Outcome = Result<KeyState, Failure>;
 
 const partitionsPerTurn = 16;
+/** With 100 ms for each, a lookup waits about 2 s for a transaction that hides its key. */
+const hiddenWaitsMax = 20;
 
 /** Returns the filter for a key that the client may read. */
 export function checkReadable(access: Access, topic: string, key: Uint8Array): Result<RecordFilter, Failure> {
@@ -136,10 +139,12 @@ class ScanOfPartitions {
   /** The newest record of the partitions that have been read, and the last one so far of the partition that is being read. */
   #newest: PartitionRecord | undefined;
   #last: PartitionRecord | undefined;
-  /** Whether compaction has used records beyond the ends, and so may have removed the key's latest one before that was read. */
-  #isOvertaken = false;
   #pass = new PartitionPass(-1, 0);
   #next = 0;
+  /** The end of the pass. Compaction raises it (ts/model/read-bounds.ts), and so does a record that a transaction hides. */
+  #until = 0;
+  /** The hidden records below this offset have been searched. */
+  #hiddenNext = 0;
 
   constructor(read: TopicRead<KeyState>, request: LookupRequest) {
     this.#read = read;
@@ -148,65 +153,81 @@ class ScanOfPartitions {
   }
 
   *run(): Steps<Outcome> {
-    let ends = yield* this.#readToEnds(undefined);
-    // A record beyond the first ends was written during the lookup, so it is new enough.
-    const first = this.#newest;
-    while (ends.ok && this.#isOvertaken && this.#newest === first) ends = yield* this.#readToEnds(ends.value);
-    if (!ends.ok) return ends;
-    const failure = this.#read.checkTopic(ends.value.topic);
-    return failure === undefined ? ok({ topicId: ends.value.topic.topicId, record: this.#newest }) : failed(failure);
-  }
-
-  /** Reads each partition from the end that it had `earlier`, or else from its start. */
-  *#readToEnds(earlier: TopicEnds | undefined): Steps<Result<TopicEnds, Failure>> {
-    this.#isOvertaken = false;
     const ends = yield* this.#read.findEnds();
     if (!ends.ok) return ends;
-    const { topic, offsets } = ends.value;
-    if (earlier !== undefined && earlier.topic.topicId !== topic.topicId) return ok(earlier);
-    const startPass = (partition: number) => {
-      this.#last = undefined;
-      this.#pass = new PartitionPass(partition, offsets[2 * partition] ?? 0);
-      this.#next = Math.max(this.#pass.logStart, earlier?.offsets[2 * partition + 1] ?? 0);
-    };
-    startPass(0);
-    for (let end: LatestEnd | 'all-read' | undefined; this.#read.isWanted(); ) {
-      const read = () => this.#readSome(ends.value, startPass);
-      end = yield* this.#read.reads.all.readScheduler.inTurn(this.#request.flow, keyReadSize, this.#read.isWanted, read);
-      if (end === 'all-read') return ends;
+    const { topic, hiddenEnds } = ends.value;
+    const { reads, isWanted } = this.#read;
+    this.#startPass(ends.value, 0);
+    for (let waitsCount = 0; isWanted(); ) {
+      const end = yield* reads.all.readScheduler.inTurn(this.#request.flow, keyReadSize, isWanted, () =>
+        this.#readSome(ends.value),
+      );
+      if (end === 'all-read') {
+        const failure = this.#read.checkTopic(topic);
+        return failure === undefined ? ok({ topicId: topic.topicId, record: this.#newest }) : failed(failure);
+      }
       if (typeof end === 'object' && !isTemporary(end)) return failed(end);
-      yield* this.#read.reads.pauseAfter(end);
+      const { partition } = this.#pass;
+      const isHidden = typeof end === 'object' && end.error === 'offset-not-available' && hiddenEnds.has(partition);
+      if (isHidden && ++waitsCount > hiddenWaitsMax) return failed(hiddenByTransaction(partition, this.#next));
+      yield* reads.pauseAfter(end);
     }
     return failed(timedOut);
   }
 
+  #startPass({ offsets }: TopicEnds, partition: number): void {
+    this.#last = undefined;
+    this.#pass = new PartitionPass(partition, offsets[2 * partition] ?? 0);
+    this.#next = this.#pass.logStart;
+    this.#until = this.#hiddenNext = offsets[2 * partition + 1] ?? 0;
+  }
+
   /** Reads on until a partition needs more than one scan, or the turn is over. */
-  *#readSome({ offsets }: TopicEnds, startPass: (partition: number) => void): Steps<LatestEnd | 'all-read'> {
+  *#readSome(ends: TopicEnds): Steps<LatestEnd | 'all-read'> {
     for (let count = 0; count < partitionsPerTurn && this.#read.isWanted(); count++) {
-      const { partition } = this.#pass;
-      const until = offsets[2 * partition + 1] ?? 0;
-      const end = this.#next < until ? yield* this.#scan(until) : 'done';
+      const [{ partition }, until] = [this.#pass, this.#until];
+      const committedEnd = ends.hiddenEnds.get(partition) ?? ends.offsets[2 * partition + 1] ?? 0;
+      if (this.#hiddenNext < committedEnd) return yield* this.#scanHidden(committedEnd);
+      const end = this.#next < until ? yield* this.#scan(committedEnd) : 'done';
       if (end !== 'done' || this.#next < until) return end;
+      // By the connection's next turn, compaction could have overtaken the pass again.
+      if (this.#next < this.#until) continue;
       // Adding partitions moves keys, and only timestamps can compare the records of different partitions.
       const [last, newest] = [this.#last, this.#newest];
-      if (last && (!newest || last.partition === newest.partition || last.timestamp >= newest.timestamp)) this.#newest = last;
-      if (2 * (partition + 1) === offsets.length) return 'all-read';
-      startPass(partition + 1);
+      if (last && (!newest || last.timestamp >= newest.timestamp)) this.#newest = last;
+      if (2 * (partition + 1) === ends.offsets.length) return 'all-read';
+      this.#startPass(ends, partition + 1);
     }
     return 'done';
   }
 
-  *#scan(until: number): Steps<LatestEnd> {
-    const { topic, flow } = this.#request;
-    const [pass, { reads, isWanted }] = [this.#pass, this.#read];
-    const scanned = yield* reads.scanForKey(this.#selection, this.#next, until, { topic, pass, isWanted });
-    const { end, found } = scanned;
-    this.#isOvertaken ||= scanned.replacedBelow > until;
-    flow.quota?.chargeSent(0, scanned.scannedSize);
-    this.#next = end === 'missed-tombstones' ? pass.logStart : scanned.next;
+  /** If the key has a record after the start of an open transaction, the pass must wait until it can read that far. */
+  *#scanHidden(committedEnd: number): Steps<LatestEnd> {
+    const { end, found, next, replacedBelow } = yield* this.#scanRange(this.#hiddenNext, committedEnd, {
+      uncommitted: [],
+      ignoresTombstones: true,
+    });
+    this.#hiddenNext = next;
+    this.#until = Math.max(this.#until, replacedBelow, (found?.offset ?? -1) + 1);
+    return end;
+  }
+
+  *#scan(committedEnd: number): Steps<LatestEnd> {
+    const pass = this.#pass;
+    const { end, found, next, replacedBelow } = yield* this.#scanRange(this.#next, this.#until, {});
+    this.#next = end === 'missed-tombstones' ? pass.logStart : next;
     if (found !== undefined) this.#keep({ ...found, partition: pass.partition });
     if (end === 'missed-tombstones' || (this.#last?.offset ?? 0) < pass.logStart) this.#last = undefined;
+    // A record from that end on was written during the lookup, so it is new enough.
+    if ((this.#last?.offset ?? -1) < committedEnd) this.#until = Math.max(this.#until, replacedBelow);
     return end;
+  }
+
+  *#scanRange(from: number, until: number, how: Pick<LatestQuery, 'uncommitted' | 'ignoresTombstones'>) {
+    const [{ topic, flow }, { reads, isWanted }] = [this.#request, this.#read];
+    const scanned = yield* reads.scanForKey(this.#selection, from, until, { topic, pass: this.#pass, isWanted, ...how });
+    flow.quota?.chargeSent(0, scanned.scannedSize);
+    return scanned;
   }
 
   /** A large value is held until the other partitions have been read, or until a later record replaces it. */
