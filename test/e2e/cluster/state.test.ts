@@ -232,6 +232,14 @@ describe('update', () => {
     expect([await save(), await save()]).toEqual(['stored', 'conflict']);
   });
 
+  test('rejects if a field that the schema has stripped would count in the new value', async () => {
+    const placed = z.object({ state: z.literal('placed'), isPaid: z.boolean().default(false) });
+    const orders = defineTopic('orders', { kind: 'state', schema: z.union([z.object({ state: z.literal('draft') }), placed]) });
+    await create(orders);
+    await admin.producer().send({ topic: 'orders', key: 'a', value: '{"state":"draft","isPaid":true}' });
+    await expect(admin.update(orders, 'a', () => ({ state: 'placed' }))).rejects.toThrow('would change the new value');
+  });
+
   test("works for a visitor within the keys that it may both read and write, and reveals nothing about others'", async () => {
     const { token } = await admin.admin.issueToken({
       subject: 'ann',

@@ -97,13 +97,23 @@ export function serializeDeclared(topic: DeclaredTopic, value: unknown): Uint8Ar
   return encodeUtf8(document);
 }
 
+const document = (value: unknown) => JSON.stringify(value, (_, each) => (typeof each === 'bigint' ? String(each) : each));
+
+/** The schema's output for a value that has been stored, as JSON. */
+const readBack = (topic: DeclaredTopic, value: unknown) =>
+  document(validated(topic, topic.valueSerializer ? value : JSON.parse(document(value) ?? 'null'), false));
+
+/** Whether the schema has different outputs for two values. A default that is random, or is the time, does not count. */
+export function isReadDifferently(topic: DeclaredTopic, value: unknown, other: unknown): boolean {
+  const [before, between, after] = [value, other, value].map((each) => readBack(topic, each));
+  return before === after && before !== between;
+}
+
 /** Whether writing back a value that was read would change it, as with a transform that multiplies by 100. */
 export function isTransformedAgain(topic: Topic, output: unknown): boolean {
   if (!isDeclared(topic) || topic.schema === undefined) return false;
-  const document = (value: unknown) => JSON.stringify(value, (_, each) => (typeof each === 'bigint' ? String(each) : each));
   try {
-    const again = validated(topic, topic.valueSerializer ? output : JSON.parse(document(output) ?? 'null'), false);
-    return document(again) !== document(output);
+    return readBack(topic, output) !== document(output);
   } catch {
     // Such a value cannot be written back at all, and `update` must still be able to replace it.
     return false;

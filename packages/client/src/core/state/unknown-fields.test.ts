@@ -48,6 +48,14 @@ test.for<[string, (old: Ticket['steps']) => Ticket['steps'], readonly object[]]>
   expect(updated((old) => ({ ...old, steps: change(old.steps) })).steps).toEqual(steps);
 });
 
+test.for([[[]], [[second]]])('unknown fields follow an element into another array, which was %j', ([done]) => {
+  const board = { todo: [first], done };
+  const output = z.object({ todo: ticket.shape.steps, done: ticket.shape.steps }).parse(board);
+  const restore = findUnknownFields(board, output) ?? expect.unreachable();
+  const next = { todo: [], done: [output.done, output.todo].flat() };
+  expect(restore(next)).toEqual({ todo: [], done: [done, first].flat() });
+});
+
 test('an array whose elements cannot be recognized is refused', () => {
   expect(() => updated((old) => ({ ...old, steps: [{ id: 2 }] }))).toThrow('value.steps has fields');
 });

@@ -4,7 +4,7 @@
 // function never sees them, and writing its result would delete them. So `update` puts each stripped field back where it was.
 //
 // In an array, the fields follow their element. That is marked with a symbol, which a spread copies. An element without the mark
-// takes the fields of the one that it has replaced, if the array has kept its length.
+// takes the fields of the one that it has replaced, if the array has kept its length. The mark also works in another array.
 
 import { invalidArgument } from '../errors.js';
 
@@ -13,22 +13,32 @@ type Restore = (next: unknown) => unknown;
 
 /** Another writer can nest a value deeply enough to overflow the stack. */
 const depthMax = 100;
-const origin = Symbol('the index of this element in the stored array');
+const origin = Symbol('restores the unknown fields of this element');
 
 /** An instance of a class is left alone, because a copy would lose its `toJSON`. */
 const isRecord = (value: unknown): value is object =>
   Object(value) === value && Object.getPrototypeOf(value) === Object.prototype;
 
 /** Compares a stored value with the schema's output for it. Returns `undefined` if the schema has stripped nothing. */
-export function findUnknownFields(stored: unknown, output: unknown, path = ['value']): Restore | undefined {
+export function findUnknownFields(stored: unknown, output: unknown): Restore | undefined {
+  const restore = compare(stored, output, ['value']);
+  return restore && ((next) => restoreMoved(restore(next)));
+}
+
+/** Restoring an element removes its mark, so those that still have one have left their array. */
+function restoreMoved(value: unknown): unknown {
+  const next: unknown = Object(value)[origin]?.(value) ?? value;
+  if (Array.isArray(next)) return next.map(restoreMoved);
+  return isRecord(next) ? Object.fromEntries(Object.entries(next).map(([name, each]) => [name, restoreMoved(each)])) : next;
+}
+
+function compare(stored: unknown, output: unknown, path: string[]): Restore | undefined {
   if (path.length > depthMax) return undefined;
   if (Array.isArray(stored) && Array.isArray(output) && stored.length === output.length) return inArray(stored, output, path);
   if (!isRecord(stored) || !isRecord(output)) return undefined;
   const known = new Map(Object.entries(output));
   const unknown = Object.entries(stored).filter(([name]) => !known.has(name));
-  const inner = new Map(
-    Object.entries(stored).map(([name, each]) => [name, findUnknownFields(each, known.get(name), [...path, name])]),
-  );
+  const inner = new Map(Object.entries(stored).map(([name, each]) => [name, compare(each, known.get(name), [...path, name])]));
   if (unknown.length === 0 && ![...inner.values()].some(Boolean)) return undefined;
   return (next) => {
     if (!isRecord(next)) return next;
@@ -38,14 +48,18 @@ export function findUnknownFields(stored: unknown, output: unknown, path = ['val
 }
 
 function inArray(stored: readonly unknown[], output: readonly unknown[], path: string[]): Restore | undefined {
-  const restores = stored.map((each, index) => findUnknownFields(each, output[index], [...path, `${index}`]));
+  const restores = stored.map((each, index) => compare(each, output[index], [...path, `${index}`]));
   if (!restores.some(Boolean)) return undefined;
   // A frozen element takes no mark, and is recognized only as long as it is not copied.
   const indexes = new Map(output.map((each, index) => [each, index]));
-  for (const [each, index] of indexes) Reflect.set(Object(each), origin, index);
+  for (const [index, each] of output.entries()) {
+    const mark: Restore = (next) => restores[index]?.(next);
+    Reflect.set(Object(each), origin, mark);
+    indexes.set(mark, index);
+  }
   return (next) => {
     if (!Array.isArray(next)) return next;
-    const origins = next.map((each): number | undefined => indexes.get(each) ?? Object(each)[origin]);
+    const origins = next.map((each) => indexes.get(Object(each)[origin] ?? each));
     const kept = new Set(origins.filter((index) => index !== undefined));
     const hasSameLength = next.length === restores.length;
     if (!hasSameLength && next.length > 0 && kept.size === 0)
@@ -53,7 +67,7 @@ function inArray(stored: readonly unknown[], output: readonly unknown[], path: s
         `update: ${path.join('.')} has fields that this client's schema lacks, and they would be lost; update the client, or copy the elements with a spread`,
       );
     return next.map((each, index) => {
-      const from = origins[index] ?? (hasSameLength && !kept.has(index) ? index : -1);
+      const from = origins[index] ?? (hasSameLength && !kept.has(index) && !(origin in Object(each)) ? index : -1);
       return restores[from]?.(each) ?? each;
     });
   };

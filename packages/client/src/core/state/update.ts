@@ -13,7 +13,7 @@ import {
 import { unlessDisconnected } from '../connection/disconnect-timeout.js';
 import { aKey, bytesOf } from '../consumer/filter.js';
 import { type Context, withRetries } from '../context.js';
-import { isTransformedAgain, withDeserializers } from '../declaration.js';
+import { isReadDifferently, isTransformedAgain, withDeserializers } from '../declaration.js';
 import { ConflictError, invalidArgument, RecordError, TimeoutError, UnknownTopicError } from '../errors.js';
 import { headersOf, type ProducerRecord, serializeValue } from '../producer/record.js';
 import { findOrCreate } from '../producer/topics.js';
@@ -131,7 +131,10 @@ export class Updates {
           return old && (await deserialized(stored, readOptions));
         if (remainingMs() === 1) throw new TimeoutError('timed-out', `update: nothing was written within ${timeoutMs} ms`, true);
         if (next !== null && isTransformed && !onError) throw transformedAgain(topic);
-        const bytes = serializeValue(given, restore ? restore(next) : next, valueSerializer);
+        const whole = restore ? restore(next) : next;
+        const bytes = serializeValue(given, whole, valueSerializer);
+        // A field that one variant of a union strips may count in another, and a writer may have planted it for that.
+        if (whole !== next && isDeclared(given) && isReadDifferently(given, next, whole)) throw changedByUnknown(topic);
         // If the replacement is no better, the schema is at fault, and every update would start again from no value.
         if (stored && isTransformed && bytes !== null) {
           const replacement = await deserialized({ ...stored, value: bytes }, readOptions);
@@ -162,6 +165,11 @@ export class Updates {
     }
   }
 }
+
+const changedByUnknown = (topic: string) =>
+  invalidArgument(
+    `update: stored fields that the schema of topic '${topic}' has stripped would change the new value; add them to the schema as optional`,
+  );
 
 const transformedAgain = (topic: string) =>
   invalidArgument(
