@@ -13,12 +13,12 @@
 
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::decode::Records;
-use crate::protocol::records::scan::INLINE_SIZE_MAX;
+use crate::protocol::records::scan::{DECOMPRESSED_SIZE_MAX, INLINE_SIZE_MAX};
 use crate::storage::types::{BatchOffsets, Offset};
 use std::collections::HashMap;
 
-/// A batch with more records would delay the shard's other partitions.
-const RECORDS_MAX: i32 = 8192;
+/// More keyed records than fit in an uncompressed MiB. A larger batch could take hundreds of MiB of entries.
+const RECORDS_MAX: i32 = 1 << 17;
 /// The memory of an entry apart from its key.
 const ENTRY_SIZE: usize = 96;
 /// The map is dropped after this long without a question, so that plain writes stop paying for it.
@@ -100,9 +100,9 @@ impl LatestOffsets {
         }
     }
 
-    /// Returns `None` if the batch is too large to decode on the shard's thread.
+    /// Returns `None` if the batch has too many records, or is damaged.
     fn try_add(&mut self, batch: &[u8], header: &BatchHeader) -> Option<()> {
-        let records = (header.records_count <= RECORDS_MAX).then(|| Records::open(batch, INLINE_SIZE_MAX).ok())??;
+        let records = (header.records_count <= RECORDS_MAX).then(|| Records::open(batch, DECOMPRESSED_SIZE_MAX).ok())??;
         for record in records.iter() {
             let record = record.ok()?;
             let offset = Offset(u64::try_from(record.offset).ok()?);
@@ -185,6 +185,18 @@ mod tests {
     }
 
     #[test]
+    fn only_a_batch_of_very_many_records_makes_it_forget_other_keys() {
+        let mut offsets = LatestOffsets::new(Offset(0));
+        let mut end = append(&mut offsets, &batch_of(Offset(0), 0..1, 1));
+        for (count, value_size) in [(1, 2 << 20), (20_000, 1)] {
+            end = append(&mut offsets, &batch_of(end, 1..=count, value_size));
+            assert_eq!(offsets.get(&0u32.to_le_bytes(), 0), at(0));
+        }
+        end = append(&mut offsets, &batch_of(end, 0..=RECORDS_MAX.unsigned_abs(), 0));
+        assert_eq!(offsets.get(&0u32.to_le_bytes(), 0), Latest::Below(end));
+    }
+
+    #[test]
     fn a_used_key_outlives_the_others() {
         let mut offsets = LatestOffsets::new(Offset(0));
         let end = append(&mut offsets, &batch_of(Offset(0), 0..2, 1));
@@ -210,7 +222,7 @@ mod tests {
                     let until = Offset(end.0.saturating_sub(delay));
                     offsets.learn(&key.to_le_bytes(), latest_below(&log, key, until).map_or(Latest::Below(Offset(0)), at), until, 0);
                 } else {
-                    let (others_count, value_size) = [(0, 1), (0, 1), (2, 1), (9000, 0), (0, 2 << 20)][step - 7];
+                    let (others_count, value_size) = [(0, 1), (0, 1), (2, 1), (200, 0), (0, 2 << 20)][step - 7];
                     log.push((key, end));
                     end = append(&mut offsets, &batch_of(end, [key].into_iter().chain(100..100 + others_count), value_size));
                 }
