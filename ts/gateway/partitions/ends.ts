@@ -130,9 +130,12 @@ export class EndLookups {
     const fromMs = Math.max(0, Math.floor((expiryTimeOf(this.#leaders.clock) - keyTtlMs) / expiryStepMs) * expiryStepMs);
     const rows = Array.from({ length: ends.length / endsLength }, async (_, index) => {
       const row = ends.slice(endsLength * index, endsLength * (index + 1));
-      const [partition = 0, , logStart = 0, end = 0] = row;
-      const start = await this.#findUnexpired(topic, partition, fromMs, end);
-      return start === undefined ? [] : row.with(2, Math.max(logStart, Math.min(start, end)));
+      const [each = 0, , logStart = 0, lastStable = 0, committedEnd = 0] = row;
+      const end = Math.max(lastStable, committedEnd);
+      const start = await this.#findUnexpired(topic, each, fromMs, end);
+      // Only a `get` asks for a single partition, and reads beyond an open transaction.
+      const startMax = partition === undefined ? lastStable : end;
+      return start === undefined ? [] : row.with(2, Math.max(logStart, Math.min(start, startMax)));
     });
     return (await Promise.all(rows)).flat();
   }
@@ -148,7 +151,7 @@ export class EndLookups {
     const result = await new Promise<Result<FoundOffset | undefined, Failure>>((done) =>
       calls.share(
         `unexpired ${route.handle} ${fromMs}`,
-        (port, respond) => port.find(route.handle, fromMs, respond, 'read_committed'),
+        (port, respond) => port.find(route.handle, fromMs, respond, 'read_uncommitted'),
         done,
       ),
     );
