@@ -210,6 +210,21 @@ describe('update', () => {
     await expect(updating).rejects.toMatchObject({ code: 'delivery-uncertain', cause: late.signal.reason });
   });
 
+  test('starts again if its key is trimmed from the log meanwhile', async () => {
+    const trimmed = defineTopic<number>('trimmed', {
+      kind: 'state',
+      partitions: 1,
+      configs: { 'cleanup.policy': 'compact,delete' },
+    });
+    await create(trimmed);
+    await admin.update(trimmed, 'a', () => 100);
+    const updated = await admin.update(trimmed, 'a', async (old = 0) => {
+      await admin.admin.deleteRecords('trimmed', [{ partition: 0, offset: 1 }]);
+      return old + 1;
+    });
+    expect(updated?.value).toBe(1);
+  });
+
   test('writes nothing if its function outlasts its timeout', async () => {
     const slow = () => new Promise<number>((resolve) => setTimeout(resolve, 400, 1));
     await expect(admin.update(stock, 'slow', slow, { timeoutMs: 300 })).rejects.toMatchObject({ code: 'timed-out' });
@@ -238,6 +253,9 @@ describe('update', () => {
     await create(orders);
     await admin.producer().send({ topic: 'orders', key: 'a', value: '{"state":"draft","isPaid":true}' });
     await expect(admin.update(orders, 'a', () => ({ state: 'placed' }))).rejects.toThrow('would change the new value');
+    const errors: unknown[] = [];
+    const order = await admin.update(orders, 'a', () => ({ state: 'placed' }), { onError: (error) => void errors.push(error) });
+    expect([order?.value, errors.length]).toEqual([{ state: 'placed', isPaid: false }, 1]);
   });
 
   test("works for a visitor within the keys that it may both read and write, and reveals nothing about others'", async () => {
@@ -376,6 +394,16 @@ test('keys expire together for open tables, new tables, get and conditions, and 
   expect([...logged.records][0]?.key).toBe('gone');
   await setTtl(3_600_000);
   await expect.poll(keysOf, patience).toEqual(Array(4).fill('gone,here,left'));
+});
+
+test('a key that was written after the start of an open transaction expires too', async () => {
+  const brief = defineTopic<number>('brief', { kind: 'state', partitions: 1, configs: { 'key.ttl.ms': '1000' } });
+  await create(brief);
+  await admin.producer({ transactionalId: 'slow' }).transaction(async (tx) => {
+    await tx.send({ topic: brief, key: 'held', value: 1 });
+    await admin.producer().send({ topic: brief, key: 'a', value: 1 });
+    await expect.poll(() => stockOf('a', brief), patience).toBeUndefined();
+  });
 });
 
 /** A TCP proxy that can drop what the node sends. */

@@ -97,11 +97,12 @@ export function serializeDeclared(topic: DeclaredTopic, value: unknown): Uint8Ar
   return encodeUtf8(document);
 }
 
-const document = (value: unknown) => JSON.stringify(value, (_, each) => (typeof each === 'bigint' ? String(each) : each));
+export const documentOf = (value: unknown) =>
+  JSON.stringify(value, (_, each) => (typeof each === 'bigint' ? String(each) : each));
 
 /** The schema's output for a value that has been stored, as JSON. */
 const readBack = (topic: DeclaredTopic, value: unknown) =>
-  document(validated(topic, topic.valueSerializer ? value : JSON.parse(document(value) ?? 'null'), false));
+  documentOf(validated(topic, topic.valueSerializer ? value : JSON.parse(documentOf(value) ?? 'null'), false));
 
 /** Whether the schema has different outputs for two values. A default that is random, or is the time, does not count. */
 export function isReadDifferently(topic: DeclaredTopic, value: unknown, other: unknown): boolean {
@@ -113,7 +114,7 @@ export function isReadDifferently(topic: DeclaredTopic, value: unknown, other: u
 export function isTransformedAgain(topic: Topic, output: unknown): boolean {
   if (!isDeclared(topic) || topic.schema === undefined) return false;
   try {
-    return readBack(topic, output) !== document(output);
+    return readBack(topic, output) !== documentOf(output);
   } catch {
     // Such a value cannot be written back at all, and `update` must still be able to replace it.
     return false;

@@ -40,6 +40,7 @@ test('a known field can be removed, with the unknown ones inside it', () => {
 
 test.for<[string, (old: Ticket['steps']) => Ticket['steps'], readonly object[]]>([
   ['reordered', (old) => old.reverse(), [second, first]],
+  ['cloned and reordered', (old) => structuredClone(old).reverse(), [second, first]],
   ['filtered and spread', (old) => old.slice(1).map((step) => ({ ...step, id: 3 })), [{ ...second, id: 3 }]],
   ['shifted', (old) => [...old.slice(1), { id: 3 }], [second, { id: 3 }]],
   ['extended at the front', (old) => [{ id: 0 }, ...old], [{ id: 0 }, first, second]],

@@ -4,8 +4,10 @@
 // function never sees them, and writing its result would delete them. So `update` puts each stripped field back where it was.
 //
 // In an array, the fields follow their element. That is marked with a symbol, which a spread copies. An element without the mark
-// takes the fields of the one that it has replaced, if the array has kept its length. The mark also works in another array.
+// takes the fields of an equal one, or else of the one that it has replaced, if the array has kept its length. The mark also works in
+// another array.
 
+import { documentOf } from '../declaration.js';
 import { invalidArgument } from '../errors.js';
 
 /** Adds the unknown fields to what has become of a value. */
@@ -57,11 +59,17 @@ function inArray(stored: readonly unknown[], output: readonly unknown[], path: s
     Reflect.set(Object(each), origin, mark);
     indexes.set(mark, index);
   }
+  const documents = output.map(documentOf);
+  const equals = new Map(documents.map((document, index) => [document, index]));
+  const findEqual = (document: string, index: number) => (documents[index] === document ? index : equals.get(document));
   return (next) => {
     if (!Array.isArray(next)) return next;
-    const origins = next.map((each) => indexes.get(Object(each)[origin] ?? each));
-    const kept = new Set(origins.filter((index) => index !== undefined));
     const hasSameLength = next.length === restores.length;
+    const origins = next.map((each, index) => {
+      if (origin in Object(each)) return indexes.get(each[origin]);
+      return indexes.get(each) ?? (hasSameLength ? findEqual(documentOf(each), index) : undefined);
+    });
+    const kept = new Set(origins.filter((index) => index !== undefined));
     if (!hasSameLength && next.length > 0 && kept.size === 0)
       throw invalidArgument(
         `update: ${path.join('.')} has fields that this client's schema lacks, and they would be lost; update the client, or copy the elements with a spread`,

@@ -131,10 +131,14 @@ export class Updates {
           return old && (await deserialized(stored, readOptions));
         if (remainingMs() === 1) throw new TimeoutError('timed-out', `update: nothing was written within ${timeoutMs} ms`, true);
         if (next !== null && isTransformed && !onError) throw transformedAgain(topic);
-        const whole = restore ? restore(next) : next;
-        const bytes = serializeValue(given, whole, valueSerializer);
+        let whole = restore ? restore(next) : next;
         // A field that one variant of a union strips may count in another, and a writer may have planted it for that.
-        if (whole !== next && isDeclared(given) && isReadDifferently(given, next, whole)) throw changedByUnknown(topic);
+        if (stored && whole !== next && isDeclared(given) && isReadDifferently(given, next, whole)) {
+          if (!onError) throw changedByUnknown(topic);
+          onError(new RecordError('corrupt-data', stored, 'its unknown fields are dropped', { cause: changedByUnknown(topic) }));
+          whole = next;
+        }
+        const bytes = serializeValue(given, whole, valueSerializer);
         // If the replacement is no better, the schema is at fault, and every update would start again from no value.
         if (stored && isTransformed && bytes !== null) {
           const replacement = await deserialized({ ...stored, value: bytes }, readOptions);
