@@ -60,7 +60,10 @@ const exceptions = [
   { from: 'ts/coordinator/log/clock-jumps\\.', also: ['ts/coordinator/groups/machine'] },
   { from: 'ts/gateway/http/admin/', also: [rpc] },
   { from: 'ts/gateway/proxy/', also: [rpc, peer, 'ts/native'] },
-  { from: 'ts/gateway/(subscriptions/|tables/|partitions/ends)', also: ['ts/native(?=/cursors\\.ts$)'] },
+  {
+    from: 'ts/gateway/(subscriptions/|tables/|partitions/(ends|remote-calls)|assembly/context)',
+    also: ['ts/native(?=/(cursors|keys)\\.ts$)'],
+  },
   { from: 'ts/cli/(commands/(load|qualify)\\.|load/)', also: ['ts/load', rpc] },
   { from: 'ts/cli/run\\.', also: ['ts/broker(?=/version\\.ts$)'] },
   { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['ts/broker'] },
