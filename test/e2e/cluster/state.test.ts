@@ -219,7 +219,7 @@ describe('update', () => {
     await create(trimmed);
     await admin.update(trimmed, 'a', () => 100);
     const updated = await admin.update(trimmed, 'a', async (old = 0) => {
-      await admin.admin.deleteRecords('trimmed', [{ partition: 0, offset: 1 }]);
+      await admin.admin.deleteRecords('trimmed', 0, 1);
       return old + 1;
     });
     expect(updated?.value).toBe(1);
