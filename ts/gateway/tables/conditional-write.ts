@@ -209,9 +209,9 @@ class ConditionalWrite {
 
   *#append(): Steps<Outcome> {
     const { topic, record, ifOffset, writeId, access, minDurability } = this.#request;
-    const partition = this.#partition;
+    const [partition, position] = [this.#partition, this.#position];
     const kind = ifOffset === null ? 'unchanged-from' : 'latest-at';
-    const keyCondition: AppendCondition = { kind, offset: (ifOffset ?? this.#position) as Offset };
+    const keyCondition: AppendCondition = { kind, offset: (ifOffset ?? position) as Offset };
     // The ID comes first, because a filter sees only so many headers.
     const headers = [{ name: Buffer.from(writeIdHeader), value: Buffer.from(writeId) }, ...(record.headers ?? [])];
     const entries = [{ topic: topic.name, partition, batch: batchOf([{ ...record, headers }]) }];
