@@ -25,7 +25,7 @@ export interface Policy {
   readonly rules: { readonly mayWrite: boolean; readonly hasTeams: boolean } | undefined;
   /** The number of changes that have ended each holder's tokens. */
   readonly revocationsCounts: Readonly<Record<TokenHolder, number>>;
-  /** Set once a node with a wrong clock may have stamped a revocation of the provider's tokens. */
+  /** Set once a node with a wrong clock may have stamped a revocation of the provider's tokens. A restart then ends them again. */
   readonly hasWrongCutoff: boolean;
   readonly producerByteRate: number | null;
 }

@@ -197,7 +197,6 @@ export async function startAccess(context: WorkloadContext): Promise<Workload> {
     const [name, used] = [`${holders.join(' or ')} over ${protocol}`, [] as Credential[]];
     for (unserved.add(name); unserved.has(name); await sleep(random.between(50, 500))) {
       const isFinal = performance.now() > allowedMs;
-      if (isFinal && history.latest.hasWrongCutoff && holders.join() === 'pia') unserved.delete(name);
       const isOld = used.length > 0 && !isFinal && random.chance(0.5);
       const credential = isOld ? oneOf(random, used) : await sources[oneOf(random, holders)]();
       if (credential === undefined) continue;

@@ -1,3 +1,4 @@
+import { clockSkewMsMax, isTimeConfirmed } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { SystemClock } from '../model/ports.js';
@@ -51,12 +52,16 @@ export class Sessions {
   readonly #sessions = new Map<string, Set<Session>>();
   /** The sessions have been checked against every revocation up to this `atMs`. */
   #checkedMs: number;
+  /** When this thread learned of each revocation, on the monotonic clock. It has known the others since `#createdMs`. */
+  readonly #learnedMs = new Map<string, number>();
+  readonly #createdMs: number;
   readonly #ownChanges = new WeakMap<Principal, Promise<unknown>>();
 
   constructor(security: SecurityView, clock: SystemClock, countEnded: (reason: SessionEndReason) => void) {
     this.#security = security;
     this.#clock = clock;
     this.#countEnded = countEnded;
+    this.#createdMs = clock.monotonicMs();
     this.#checkedMs = latestRevocationMs(security.tables, security.tables.revocations.keys());
     security.onChange((changes) => this.#onChange(changes));
   }
@@ -79,13 +84,23 @@ export class Sessions {
     if (tokenKeyId !== undefined && tokenKeyId !== tokenKeyOf(tables)?.id) return 'token-revoked';
     if (issuedAfterMs === undefined || tables.revocations.size === 0) return undefined;
     const { name, subject } = principal;
-    const time = tokenKeyId === undefined ? 'wallMs' : 'atMs';
-    const precedes = (...path: RevocationPath) => issuedAfterMs < findRevocation(tables, revocationKey(...path))[time];
+    const cutoffOf = (key: string) => (tokenKeyId === undefined ? this.#providerCutoffMs(key) : findRevocation(tables, key).atMs);
+    const precedes = (...path: RevocationPath) => issuedAfterMs < cutoffOf(revocationKey(...path));
     if (precedes(name) || (subject !== undefined && precedes(name, subject))) return 'token-revoked';
     if (!appliesCutoffs) return undefined;
     return precedes(null) || (subject !== undefined && (precedes(name, null) || precedes(null, null)))
       ? 'token-too-old'
       : undefined;
+  }
+
+  /**
+   * Say a node whose clock is eight hours ahead revokes a user at 12:00, and so stamps 20:00. That would reject the provider's new
+   * tokens for eight hours. But the revocation was made before this thread learned of it, so that time replaces a later stamp.
+   */
+  #providerCutoffMs(key: string): number {
+    const { wallMs } = findRevocation(this.#security.tables, key);
+    const learnedMs = this.#clock.rawWallMs() - (this.#clock.monotonicMs() - (this.#learnedMs.get(key) ?? this.#createdMs));
+    return isTimeConfirmed(this.#clock) && wallMs > learnedMs + clockSkewMsMax ? learnedMs : wallMs;
   }
 
   /**
@@ -121,6 +136,8 @@ export class Sessions {
       ({ table, key }) => table === 'visitors' || (table === 'secrets' && key === secretNames.tokenKey),
     );
     const revoked = changes.filter(({ table, value }) => table === 'revocations' && value !== undefined).map(({ key }) => key);
+    for (const { table, key } of changes) if (table === 'revocations') this.#learnedMs.delete(key);
+    for (const key of revoked) this.#learnedMs.set(key, this.#clock.monotonicMs());
     // A node that catches up may get a cutoff without ever having had the revocations that it replaced.
     let hasMissedSome = false;
     for (const key of revoked) {

@@ -290,6 +290,17 @@ describe('tokens of an identity provider', () => {
       valueIn(await fixture.use({ iat: now + 1 }));
     });
 
+    test('that are newer than a revocation are accepted, even if a clock that was eight hours ahead has stamped it', async () => {
+      const fixture = await withRules();
+      fixture.clock.advance(500);
+      fixture.clock.behindMs = -8 * 3_600_000;
+      valueIn(await fixture.users.revokeSubject(admin, 'Visitor:shop', 'erin'));
+      fixture.clock.behindMs = 0;
+      fixture.clock.advance(500);
+      expect(errorIn(await fixture.use())).toBe('authentication-failed');
+      valueIn(await fixture.use({ iat: now + 1 }));
+    });
+
     test('end when the set changes, which loads no keys again, but not when it is stored unchanged', async () => {
       const fixture = await withRules();
       const ends = endsOf(fixture, valueIn(await fixture.use()));
