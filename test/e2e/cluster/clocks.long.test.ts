@@ -171,6 +171,7 @@ test(
     const directory = await newDirectory();
     const clock = new FaultyClock(join(directory, 'clock'), dayMs / 3);
     const online = defineTopic('online', { kind: 'state', partitions: 1, configs: { 'key.ttl.ms': '3000' } });
+    const quiet = defineTopic('quiet', { kind: 'state', partitions: 1, configs: { 'key.ttl.ms': '3000' } });
     const start = async () => {
       const node = await startNode(join(directory, 'data'), [], { env: clock.env });
       return { node, client: await connect(node.gateway) };
@@ -179,6 +180,7 @@ test(
     await ahead.client.schedule({ topic: 'ticks', value: 'tick' }, { id: 'tick', everyMs: 1000 });
     await ahead.client.schedule({ topic: 'reminders', value: 'soon' }, { delayMs: 5000 });
     for (let index = 0; index < 20; index++) await ahead.client.update(online, `ahead-${index}`, () => true);
+    await ahead.client.update(quiet, 'ahead', () => true);
     await ahead.client.close();
     await ahead.node.kill('SIGTERM');
 
@@ -199,6 +201,8 @@ test(
     };
     await expect.poll(beatAndList, patience).toEqual(['beating']);
     expect([await client.get(online, 'gone'), await client.get(online, 'ahead-19')]).toEqual([undefined, undefined]);
+    // No later record follows this one.
+    await expect.poll(() => client.get(quiet, 'ahead'), patience).toBeUndefined();
     await client.close();
   },
   timeoutMs,

@@ -6,7 +6,8 @@
 //
 // A clock that was ahead breaks that order. Say offset 10 was stamped 20:00, and after a correction offset 11 was stamped 12:00. A
 // search by time would stop at offset 10 for eight hours, and no key would expire. But offset 10 was written before offset 11, so
-// it has expired once that has. Behind a record from the future, the leader therefore looks for the last expired one.
+// it has expired once that has. Behind a record from the future, the leader therefore looks for the last expired one. If no
+// record follows, offset 10 expires one TTL after the leader has first seen that it is from the future.
 
 import { clockSkewMsMax, expiryTimeOf } from '@millrace/common/clock';
 import { appendTo } from '@millrace/common/collections';
@@ -49,6 +50,8 @@ interface Lookup extends TopicEnds {
 interface Unexpired extends Pick<FoundOffset, 'timestampMs'> {
   readonly offset: number;
   readonly fromMs: number;
+  /** Set while that record is from the future: the end of the log when that was first seen, and the time then. */
+  readonly future?: { readonly end: number; readonly seenMs: number };
 }
 
 /** Keys expire at multiples of this time, which bounds the searches of a busy partition. */
@@ -157,14 +160,19 @@ export class EndLookups {
     );
     if (!result.ok) return undefined;
     const { offset = end, timestampMs = -1 } = result.value ?? {};
-    const futureMs = this.#leaders.clock.wallMs() + clockSkewMsMax;
+    const nowMs = this.#leaders.clock.wallMs();
+    const futureMs = nowMs + clockSkewMsMax;
     if (fromMs === 0 || timestampMs <= futureMs) {
       this.#unexpired.set(route, { offset, timestampMs, fromMs });
       return offset;
     }
-    const start = await skipFuture(found.value, { offset, end, fromMs, futureMs });
+    const seen = known?.future ?? { end, seenMs: nowMs };
+    // What had expired before the correction stays expired.
+    const skipped = Math.max(offset, known?.offset ?? 0, seen.seenMs < fromMs ? seen.end : 0);
+    const future = seen.seenMs < fromMs ? { end, seenMs: nowMs } : seen;
+    const start = await skipFuture(found.value, { offset: skipped, end, fromMs, futureMs });
     // With this time, the result is used until the next step of expiry.
-    if (start !== undefined) this.#unexpired.set(route, { offset: start, timestampMs: fromMs, fromMs });
+    if (start !== undefined) this.#unexpired.set(route, { offset: start, timestampMs: fromMs, fromMs, future });
     return start;
   }
 }
