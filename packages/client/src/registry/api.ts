@@ -95,7 +95,7 @@ export class RegistryApi {
 
   /** Adds the schema as the subject's next version, unless the subject has it already. Returns its ID. */
   async register(subject: string, schema: SchemaDefinition): Promise<number> {
-    return (await this.#http.request<WireSchema>('POST', `/subjects${segment(subject)}/versions`, toWire(schema))).id;
+    return (await this.#http.change<WireSchema>('POST', `/subjects${segment(subject)}/versions`, toWire(schema))).id;
   }
 
   /** Finds the version of a subject that has this schema. */
