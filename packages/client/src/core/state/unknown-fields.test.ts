@@ -57,6 +57,15 @@ test.for([[[]], [[second]]])('unknown fields follow an element into another arra
   expect(restore(next)).toEqual({ todo: [], done: [done, first].flat() });
 });
 
+test('unknown fields follow an object to another property', () => {
+  const order = { billing: { name: 'ann', phone: '1' }, shipping: { name: 'bob', phone: '2' } };
+  const output = z.object({ billing: ticket.shape.owner, shipping: ticket.shape.owner }).parse(order);
+  const restore = findUnknownFields(order, output) ?? expect.unreachable();
+  const swapped = restore({ billing: output.shipping, shipping: { ...output.billing } });
+  expect(swapped).toEqual({ billing: order.shipping, shipping: order.billing });
+  expect(restore({ archive: { former: output.billing } })).toEqual({ archive: { former: order.billing } });
+});
+
 test('an array whose elements cannot be recognized is refused', () => {
   expect(() => updated((old) => ({ ...old, steps: [{ id: 2 }] }))).toThrow('value.steps has fields');
 });

@@ -3,9 +3,8 @@
 // Say a deploy adds `tags` to a ticket, and a page that was opened earlier closes a ticket. Its schema strips `tags`, so the update
 // function never sees them, and writing its result would delete them. So `update` puts each stripped field back where it was.
 //
-// In an array, the fields follow their element. That is marked with a symbol, which a spread copies. An element without the mark
-// takes the fields of an equal one, or else of the one that it has replaced, if the array has kept its length. The mark also works in
-// another array.
+// If an object moves to another property or array, its fields follow it. It is marked with a symbol, which a spread copies. An array's
+// element without the mark takes the fields of an equal one, or else of the one that it has replaced, if the array has kept its length.
 
 import { documentOf } from '../declaration.js';
 import { invalidArgument } from '../errors.js';
@@ -15,7 +14,7 @@ type Restore = (next: unknown) => unknown;
 
 /** Another writer can nest a value deeply enough to overflow the stack. */
 const depthMax = 100;
-const origin = Symbol('restores the unknown fields of this element');
+const origin = Symbol('restores the unknown fields of this object');
 
 /** An instance of a class is left alone, because a copy would lose its `toJSON`. */
 const isRecord = (value: unknown): value is object =>
@@ -27,7 +26,7 @@ export function findUnknownFields(stored: unknown, output: unknown): Restore | u
   return restore && ((next) => restoreMoved(restore(next)));
 }
 
-/** Restoring an element removes its mark, so those that still have one have left their array. */
+/** Restoring an object removes its mark, so those that still have one have moved. */
 function restoreMoved(value: unknown): unknown {
   const next: unknown = Object(value)[origin]?.(value) ?? value;
   if (Array.isArray(next)) return next.map(restoreMoved);
@@ -42,11 +41,17 @@ function compare(stored: unknown, output: unknown, path: string[]): Restore | un
   const unknown = Object.entries(stored).filter(([name]) => !known.has(name));
   const inner = new Map(Object.entries(stored).map(([name, each]) => [name, compare(each, known.get(name), [...path, name])]));
   if (unknown.length === 0 && ![...inner.values()].some(Boolean)) return undefined;
-  return (next) => {
+  const restore: Restore = (next) => {
     if (!isRecord(next)) return next;
-    const fields = Object.entries(next).map(([name, each]) => [name, inner.get(name)?.(each) ?? each]);
+    const fields = Object.entries(next).map(([name, each]) => {
+      const [own, mark] = [inner.get(name), Object(each)[origin]];
+      const moved = mark && mark !== own ? mark(each) : each;
+      return [name, own?.(moved) ?? moved];
+    });
     return Object.fromEntries([...fields, ...unknown.filter(([name]) => !Object.hasOwn(next, name))]);
   };
+  if (unknown.length > 0) Reflect.set(output, origin, restore);
+  return restore;
 }
 
 function inArray(stored: readonly unknown[], output: readonly unknown[], path: string[]): Restore | undefined {
