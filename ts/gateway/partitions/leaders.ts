@@ -86,6 +86,8 @@ export class Leaders {
   /** The number of the latest sync, unless that has failed. */
   #hopefulSync = 0;
   readonly #sync: () => Promise<void>;
+  /** Reads that need the next sync anyway. Starting them with it lets their messages share system calls. */
+  readonly #withNextSync: (() => void)[] = [];
   /** The time at which the rounds so far would have ended at the average rate. */
   #roundsEndMs = 0;
   #nextRound: (() => void)[] | undefined;
@@ -171,12 +173,14 @@ export class Leaders {
       isSynced = outcome;
       finish();
     };
+    const onRead: Done<T> = (outcome) => {
+      result = outcome;
+      finish();
+    };
     this.inRound(() => {
       this.#awaitSync(leaderWaitMs, onSynced, size);
-      read((outcome) => {
-        result = outcome;
-        finish();
-      });
+      if (isSynced === undefined) this.#withNextSync.push(inRequest(() => read(onRead)));
+      else read(onRead);
     });
   }
 
@@ -212,7 +216,9 @@ export class Leaders {
   async #runSync(commands: LeadersOptions['commands']): Promise<void> {
     const number = ++this.#startedSync;
     this.#hopefulSync = number;
-    if ((await commands.syncMetadata()).ok) {
+    const syncing = commands.syncMetadata();
+    for (const read of this.#withNextSync.splice(0)) read();
+    if ((await syncing).ok) {
       this.#completedSync = Math.max(this.#completedSync, number);
       this.reads.wake();
     } else if (this.#hopefulSync === number) this.#hopefulSync = 0;
