@@ -3,7 +3,7 @@
 use super::cursors::{at, BindingCursors, BindingScan, BindingSelectionSpec};
 use crate::fast_path::feeds::leader_offsets;
 use crate::fast_path::PartitionKey;
-use crate::push::table::{checkpoint, BackfillRange, PartitionEnds, ViewStatus};
+use crate::push::table::{checkpoint, BackfillRange, Newest, PartitionEnds, ViewKind, ViewStatus};
 use crate::push::{CursorId, SubscriptionId, ViewId};
 use crate::storage::types::TopicId;
 use napi::bindgen_prelude::Uint8Array;
@@ -64,9 +64,15 @@ impl BindingCursors {
         ends.unwrap_or_default()
     }
 
-    #[napi]
-    pub fn open_view(&mut self, id: i64, topic_id: String) -> bool {
-        self.with(|cursors| cursors.open_view(ViewId(id as u64), TopicId::from_hex(&topic_id).expect("a valid topic id")))
+    #[napi(ts_args_type = "id: number, topicId: string, kind: 'rows' | 'read_committed' | 'read_uncommitted'")]
+    pub fn open_view(&mut self, id: i64, topic_id: String, kind: String) -> bool {
+        let kind = match kind.as_str() {
+            "rows" => ViewKind::Rows,
+            "read_committed" => ViewKind::CommittedRecords,
+            _ => ViewKind::AllRecords,
+        };
+        let topic = TopicId::from_hex(&topic_id).expect("a valid topic id");
+        self.with(|cursors| cursors.open_view(ViewId(id as u64), (topic, kind)))
     }
 
     #[napi]
@@ -97,8 +103,9 @@ impl BindingCursors {
 
     /// See `Barriers::backdate`.
     #[napi]
-    pub fn backdate_barrier(&mut self, view: i64, to_ms: f64) {
-        self.with(|cursors| cursors.tables().backdate_barrier(ViewId(view as u64), to_ms as u64));
+    pub fn backdate_barrier(&mut self, view: i64, current_ms: f64, source_ms: Option<f64>) {
+        let source_ms = source_ms.map(|source_ms| source_ms as u64);
+        self.with(|cursors| cursors.tables().backdate_barrier(ViewId(view as u64), current_ms as u64, source_ms));
     }
 
     #[napi]
@@ -115,6 +122,18 @@ impl BindingCursors {
     #[napi]
     pub fn hide_past(&mut self, table: i64) {
         self.with(|cursors| cursors.tables().hide_past(CursorId(table as u64)));
+    }
+
+    #[napi]
+    pub fn start_after(&mut self, table: i64, key: &[u8]) {
+        self.with(|cursors| cursors.tables().start_after(CursorId(table as u64), key));
+    }
+
+    /// The arguments are the fields of `StreamRequest` in table.proto.
+    #[napi]
+    pub fn make_stream(&mut self, table: i64, first_count: u32, later_count: u32, window_ms: i64, sample_ms: u32) {
+        let first = Newest { count: first_count as usize, window_ms, sample_ms: sample_ms.into() };
+        self.with(|cursors| cursors.tables().make_stream(CursorId(table as u64), first, later_count as usize));
     }
 
     #[napi]

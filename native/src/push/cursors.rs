@@ -9,7 +9,7 @@ use super::hub::{Hub, Inbox, Selections, Source};
 use super::matcher::{Matcher, Matches};
 use super::payload::Payload;
 use super::scan::{CatchUp, Latest, Purpose, Sampling, Scan};
-use super::table::{PartitionEnds, Tables, ViewStatus, Work};
+use super::table::{PartitionEnds, Tables, ViewName, ViewStatus, Work};
 use super::walk::BYTES_PER_COST;
 use super::{
     Broken, Counters, CursorId, Ends, Event, FeedId, FeedSpec, Host, OutletId, Position, Quota, SelectionSpec, Settings, Sink,
@@ -17,7 +17,7 @@ use super::{
 };
 use crate::io::Doorbell;
 use crate::net::ConnectionNumber;
-use crate::storage::types::{Offset, TopicId};
+use crate::storage::types::Offset;
 use crate::storage::Now;
 use rustc_hash::FxHashMap;
 use std::collections::{HashMap, VecDeque};
@@ -303,8 +303,8 @@ impl Cursors {
     }
 
     /// Returns true if this thread is the view's host.
-    pub fn open_view(&mut self, id: ViewId, topic: TopicId) -> bool {
-        self.tables.open_view(id, topic, &self.env, &self.inbox)
+    pub fn open_view(&mut self, id: ViewId, name: ViewName) -> bool {
+        self.tables.open_view(id, name, &self.env, &self.inbox)
     }
 
     #[must_use]

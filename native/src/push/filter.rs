@@ -12,7 +12,7 @@ const RECORD_HEADERS_MAX: usize = 1024;
 const HEADER_SIZE_MAX: usize = 1024;
 
 /// A header's name and value in one string, as `headerTerm` in record-filter.ts makes it.
-type Term = Box<[u8]>;
+pub type Term = Box<[u8]>;
 
 pub struct Filter {
     /// `None` matches every key, and records without one.
@@ -55,7 +55,6 @@ pub struct Selection {
 /// A record whose headers are parsed only if a filter needs them.
 pub struct Candidate<'record> {
     record: &'record Record<'record>,
-    /// The distinct terms in sort order, and the number of headers that were read.
     terms: OnceCell<(Vec<Term>, usize)>,
 }
 
@@ -76,7 +75,8 @@ impl<'record> Candidate<'record> {
     }
 }
 
-fn terms_of(record: &Record) -> (Vec<Term>, usize) {
+/// The record's distinct terms in sort order, and the number of headers that were read.
+pub fn terms_of(record: &Record) -> (Vec<Term>, usize) {
     let (mut terms, mut count) = (Vec::<Term>::new(), 0);
     for (name, value) in record.headers().take(RECORD_HEADERS_MAX) {
         count += 1;

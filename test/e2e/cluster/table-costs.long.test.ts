@@ -1,9 +1,10 @@
-// What a visitor with two tables costs three secured nodes, counted for topics of 3 and of 96 partitions.
+// What a visitor with two tables, or two streams, costs three secured nodes, counted for topics of 3 and of 96 partitions.
 
 import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import { type Client, connect, text } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
+import { StreamSource } from '@millrace/client/internal/react/stream';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { ProcessCluster } from '../../support/cluster-process.mjs';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -93,8 +94,31 @@ async function arrive(address: string, token: string, partitions: number) {
   return { client, tables, ready };
 }
 
+/** Opens the newest 50 records of a topic, and the newest 12 of one user. */
+async function arriveAtStreams(address: string, user: number, partitions: number) {
+  const [prices = '', orders = ''] = topicsOf(partitions);
+  const token = streamTokens.get(`${user} ${partitions}`) ?? '';
+  const client = await connect(address, { auth: { token }, directConnections: false, reconnect: { initialMs: 1 } });
+  onTestFinished(() => client.destroy());
+  let onChange: () => void = () => undefined;
+  const streams = [
+    new StreamSource(client, prices, { from: { last: 50 }, limit: 50 }, () => onChange()),
+    new StreamSource(client, orders, { from: { last: 12 }, limit: 12 }, () => onChange()),
+  ];
+  const until = (status: string) =>
+    new Promise<void>((resolve) => {
+      onChange = () => void setImmediate(() => streams.every((stream) => stream.read().status === status) && resolve());
+    });
+  await until('live');
+  expect(streams.map((stream) => stream.read().records.length)).toEqual([50, 12]);
+  return { client, ready: () => until('stale').then(() => until('live')) };
+}
+
+type Visitor = { readonly client: Client; ready(): Promise<unknown> };
+const streamTokens = new Map<string, string>();
+
 /** The least of each count among 30 visitors, one at a time. The others include the work of some timer. */
-async function costsWith(partitions: number) {
+async function costsWith(partitions: number, kind: 'tables' | 'streams') {
   const proxy = await startCountingProxy();
   const costs: Record<string, number> = {};
   // Each meter is slow enough to let a timer into the other's window, so they take turns.
@@ -117,7 +141,12 @@ async function costsWith(partitions: number) {
   };
   for (let user = 100; user < 130; user++) {
     const token = await tokenOf(user, partitions);
-    const visitor = await count('arrival', user, () => arrive(proxy.address, token, partitions));
+    const [prices = '', orders = ''] = topicsOf(partitions);
+    const historyTopics = [prices, { topic: orders, keyPrefixes: [`user-${user}/`] }];
+    streamTokens.set(`${user} ${partitions}`, (await admin.admin.issueToken({ subject: `user-${user}`, historyTopics })).token);
+    const visitor = await count<Visitor>('arrival', user, () =>
+      kind === 'tables' ? arrive(proxy.address, token, partitions) : arriveAtStreams(proxy.address, user, partitions),
+    );
     await count('resume', user, () => {
       proxy.dropConnections();
       return visitor.ready();
@@ -127,11 +156,14 @@ async function costsWith(partitions: number) {
   return costs;
 }
 
-test('an arrival and a resume cost no more with 96 partitions than with 3', async ({ annotate }) => {
-  const [few, many] = [await costsWith(3), await costsWith(96)];
+const kinds = ['tables', 'streams'] as const;
+
+test.for(kinds)('with %s, an arrival and a resume cost no more with 96 partitions than with 3', async (kind, { annotate }) => {
+  const [few, many] = [await costsWith(3, kind), await costsWith(96, kind)];
   await annotate(JSON.stringify({ few, many }));
   // One call or one byte for each partition of each table would add 186. A row of partition 0 is two bytes shorter.
-  const allowed: Record<string, number> = { calls: 90, bytes: 60 };
+  // The load of a stream has each partition's offset, in up to three bytes.
+  const allowed: Record<string, number> = { calls: 90, bytes: kind === 'tables' ? 60 : 60 + 2 * 93 * 3 };
   for (const [name, count] of Object.entries(few)) {
     expect(count, name).toBeGreaterThan(0);
     expect(many[name], name).toBeLessThanOrEqual(count + (allowed[name.split(': ')[1] as string] ?? 0));

@@ -1,6 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, type Table, type TableStatus } from '@millrace/client';
+import { StreamSource } from '@millrace/client/internal/react/stream';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startSlowLink } from '../../../bench/load/slow-link.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -151,3 +152,28 @@ test('a table is stale while its link delivers nothing, although the connection 
   await expect.poll(() => [table.status, table.lagMs], patience).toEqual(['live', 0]);
   expect(changes).toEqual([]);
 });
+
+// The link carries 450 of the 1,000 records per second. A stream that got them all would end 4,400 behind.
+test.each([12, 5000])(
+  'on a link of 400 kbit/s, a stream of the last %i records is never live while far behind',
+  async (limit) => {
+    const topic = `slow-stream-${limit}`;
+    const { link, reader, run } = await setUp(topic, 3);
+    const stream = new StreamSource(reader, topic, { from: { last: limit }, limit, valueDeserializer }, () => undefined);
+    onTestFinished(() => stream.close());
+    await expect.poll(() => stream.read().status, patience).toBe('live');
+    link.bytesPerSecond = 50_000;
+    const newest = () => Math.max(...stream.read().records.map(({ value }) => value));
+    let [writtenCount, behindMax, liveCount] = [keysCount, 0, 0];
+    for (; writtenCount < keysCount + 8000; writtenCount += 100) {
+      if (stream.read().status === 'live') [behindMax, liveCount] = [Math.max(behindMax, writtenCount - newest()), liveCount + 1];
+      await run(100, []);
+    }
+    expect(behindMax).toBeLessThan(2_500);
+    // A short list skips the records that it would drop anyway, and so keeps up.
+    if (limit === 12) expect(liveCount).toBeGreaterThan(60);
+    link.bytesPerSecond = Number.POSITIVE_INFINITY;
+    await expect.poll(() => [stream.read().status, newest()], patience).toEqual(['live', writtenCount - 1]);
+    expect(new Set(stream.read().records.map(({ value }) => value)).size).toBe(limit);
+  },
+);

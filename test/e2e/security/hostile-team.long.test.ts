@@ -254,7 +254,7 @@ test('ten hostile teammates harm no honest call, and the logs name them', { time
     const rows = sockets.flatMap(({ messages }) =>
       messages.flatMap((message) => (message.body === 'rows' ? message.rows.rows : [])),
     );
-    expect(rows.filter(({ key }) => Buffer.from(key).toString() === keyOf('deleted'))).toEqual([]);
+    expect(rows.filter(({ key }) => Buffer.from(key ?? []).toString() === keyOf('deleted'))).toEqual([]);
     for (const socket of sockets) socket.close();
   }
   expect(nodeLog().filter((line) => containedBug.test(line) || line.includes('data thread stalled'))).toEqual([]);

@@ -1,10 +1,8 @@
 import type { Consumer } from '@millrace/client/internal/core/consumer/consumer';
 import type { ConsumerOptions } from '@millrace/client/internal/core/consumer/options';
 import { text } from '@millrace/client/internal/core/serde';
-import { type StreamOptions, StreamSource } from '@millrace/client/internal/react/stream';
-import { expect, onTestFinished, test } from 'vitest';
-import { connectToModel, sleep, until } from './model-client.js';
-import type { ModelPartition } from './model-log.js';
+import { expect, test } from 'vitest';
+import { connectToModel, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 
 type Text = string | null;
@@ -15,7 +13,7 @@ async function setUp(partitions = 1) {
   const server = new ModelServer();
   const startedMs = Date.now();
   server.nowMs = () => 100_000 + Date.now() - startedMs;
-  const log = server.create('t', partitions).partitions[0] as ModelPartition;
+  server.create('t', partitions);
   const { client, observed } = await connectToModel(server);
   const producer = client.producer();
   /** Writes records of the form "key@timestamp" in one batch. */
@@ -33,18 +31,7 @@ async function setUp(partitions = 1) {
     server.dropAllConnections();
     await until(() => observed.some(([name]) => name === 'consumer.subscribe'));
   };
-  /** Like the hook, this reads the stream only after it has reported a change. */
-  const stream = (options: StreamOptions<Text, Text>) => {
-    const shown: string[] = [];
-    const render = () => {
-      const { status, records, error } = source.read();
-      shown.push([status, ...records.map(({ value }) => value), error?.message].join(' ').trim());
-    };
-    const source = new StreamSource<Text, Text>(client, 't', { ...asText, ...options }, () => setTimeout(render));
-    onTestFinished(() => source.close());
-    return { shown, expectShown: (expected: unknown) => expect.poll(() => shown.at(-1), { timeout: 15_000 }).toEqual(expected) };
-  };
-  return { server, log, write, consume, reconnect, stream };
+  return { server, write, consume, reconnect };
 }
 
 async function take(consumer: Consumer<Text, Text>, count: number): Promise<string> {
@@ -106,60 +93,4 @@ test('sampleMs must be a positive 32-bit integer, without a group', async () => 
   const { consume } = await setUp();
   for (const sampleMs of [0, -1, 1.5, 2 ** 32, Number.NaN]) expect(() => consume({ sampleMs })).toThrow('sampleMs must be');
   expect(() => consume({ group: 'g', filter: undefined } as object)).toThrow('sampleMs cannot be combined with group');
-});
-
-test('a stream is stale while the link delivers nothing, and until it has caught up again', async () => {
-  const { server, log, write, stream, reconnect } = await setUp();
-  await write('a@1');
-  const { shown, expectShown } = stream({ from: 'beginning' });
-  await expectShown('live a@1');
-  server.isMute = true;
-  await expectShown('stale a@1');
-  [server.isMute, log.isUnreadable] = [false, true];
-  await write('a@2');
-  await reconnect();
-  await sleep(50);
-  expect(shown.at(-1)).toBe('stale a@1');
-  log.isUnreadable = false;
-  server.pushSoon();
-  await expectShown('live a@1 a@2');
-});
-
-test('a window is loading until every partition has arrived, and has no default limit', async () => {
-  const { server, log, write, stream } = await setUp(2);
-  const many = Array.from({ length: 250 }, (_, index) => `a@${90_000 + index}`).join(' ');
-  await write(many);
-  await write('b@95000', 1);
-  log.isUnreadable = true;
-  const { expectShown } = stream({ windowMs: 60_000 });
-  await expectShown('loading b@95000');
-  log.isUnreadable = false;
-  server.pushSoon();
-  await expectShown(`live ${many} b@95000`);
-  await stream({ from: 'beginning', limit: 2 }).expectShown('live a@90249 b@95000');
-});
-
-test('a window samples live records, and drops old ones while nothing arrives', async () => {
-  const { server, write, stream } = await setUp();
-  await write('a@1000 a@90000 a@90001');
-  const { expectShown } = stream({ windowMs: 60_000, sampleMs: 1000 });
-  await expectShown('live a@90000');
-  const leaving = `c@${server.nowMs() - 57_000}`;
-  await write(`a@90002 b@90003 a@91000 a@91001 a@2000 ${leaving}`);
-  await expectShown(`live ${leaving} a@90000 b@90003 a@91000`);
-  await expectShown('live a@90000 b@90003 a@91000');
-});
-
-test('a stream waits for its topic, survives its recreation, and closes if its options are invalid', async () => {
-  const { server, write, stream } = await setUp();
-  server.replace('t');
-  const { expectShown } = stream({ from: 'beginning' });
-  await sleep(100);
-  server.create('t', 1);
-  await expectShown('live');
-  server.replace('t', 1);
-  await write('a@1');
-  await expectShown('live a@1');
-  for (const options of [{ windowMs: 0 }, { windowMs: 1, from: 'end' as const }])
-    await stream(options).expectShown(expect.stringMatching(/^closed .*windowMs/));
 });

@@ -73,7 +73,7 @@ export class TableClient implements SocketWriter {
     this.isLive = isLive;
     if (isReset) this.#staged.clear();
     for (const { key: bytes, value, offset, headers, isTooLarge } of rows) {
-      const [key, record] = [Buffer.from(bytes).toString(), this.#harness.records.get(offset)];
+      const [key, record] = [Buffer.from(bytes ?? []).toString(), this.#harness.records.get(offset)];
       expect(record).toMatchObject({ key, outcome: 'committed' });
       expect(this.#matches(key), `record ${offset} must not be sent`).toBe(true);
       expect(value && Buffer.from(value).toString().trimEnd()).toBe(record?.isTombstone || isTooLarge ? null : String(offset));

@@ -46,6 +46,8 @@ export interface OpenSubscription {
   readonly name: string;
   readonly selection: Selection | undefined;
   readonly isTagged: boolean;
+  /** See `Action.isCurrentOnly`. */
+  readonly isCurrentOnly?: boolean;
   /** Its id in native code, which keeps its credit. */
   readonly nativeId: number;
   /** The partitions in which it has cursors. A table has none. */

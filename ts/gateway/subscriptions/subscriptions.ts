@@ -319,10 +319,10 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
    * Ends each subscription for which `denialOf` returns an error. That closes its cursors, so no later
    * batch reaches this connection.
    */
-  revoke(denialOf: (topic: string, filter: RecordFilter, isTable: boolean) => Failure | undefined): void {
+  revoke(denialOf: (topic: string, filter: RecordFilter, isCurrentOnly: boolean) => Failure | undefined): void {
     for (const subscription of this.#subscriptions) {
-      const { name, selection } = subscription;
-      const denial = denialOf(name, selection?.filter ?? matchAll, !(subscription instanceof Subscription));
+      const { name, selection, isCurrentOnly = false } = subscription;
+      const denial = denialOf(name, selection?.filter ?? matchAll, isCurrentOnly);
       if (denial !== undefined) subscription.fail(denial);
     }
   }

@@ -7,6 +7,7 @@ import type { Offset } from '@millrace/protocol/offset';
 import type { KeySet } from '@millrace/protocol/record-filter';
 import type { KeyRead, PartitionDescription } from '../../model/ports.js';
 import type { NativeScan } from '../../native/cursors.js';
+import type { SharedTable } from '../../rpc/ring/shared-table.js';
 import { EndLookups } from '../partitions/ends.js';
 import { isAtFollower } from '../partitions/follower-reads.js';
 import { overQuota } from '../partitions/key-reads.js';
@@ -74,9 +75,9 @@ export class LatestReads {
   readonly all: Subscriptions;
   readonly ends: EndLookups;
 
-  constructor(all: Subscriptions) {
+  constructor(all: Subscriptions, mirrorTimes: SharedTable) {
     this.all = all;
-    this.ends = new EndLookups(all.leaders, all.cursors.native);
+    this.ends = new EndLookups(all.leaders, all.cursors.native, mirrorTimes);
   }
 
   /**

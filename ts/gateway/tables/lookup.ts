@@ -110,21 +110,17 @@ function* askLeader(
 }
 
 const nothing = () => undefined;
-const noSocket: SocketWriter = {
-  canSendFile: false,
-  send: nothing,
-  bufferedSize: () => 0,
-  terminate: nothing,
-};
 
 /**
  * The flow of a REST request, which has no socket for pushes. It counts the bytes that the read quota is charged with afterwards.
  */
 export class RequestFlow extends Flow {
   scannedSize = 0;
+  onMessage: (message: Uint8Array) => void = nothing;
 
   constructor() {
-    super(noSocket, { onWritable: nothing, onStalled: nothing });
+    const send: SocketWriter['send'] = ({ parts }) => this.onMessage(Buffer.concat(parts));
+    super({ canSendFile: false, send, bufferedSize: () => 0, terminate: nothing }, { onWritable: nothing, onStalled: nothing });
     const chargeSent = (size: number, scannedSize = size) => {
       this.scannedSize += Math.max(size, scannedSize);
     };

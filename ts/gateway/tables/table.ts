@@ -1,4 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation } from '@millrace/protocol/offset';
+import type { StreamRequest } from '@millrace/protocol/proto/generated/messages';
 import { filterLimits, type KeySet, parseKeySet } from '@millrace/protocol/record-filter';
 import type { CursorEvent, NativeScan } from '../../native/cursors.js';
 import { runningQueue } from '../requests/queue.js';
@@ -19,6 +21,8 @@ export interface TableRequest {
   readonly checkpoint: Uint8Array;
   /** Set if the client may read only current rows. */
   readonly hidesPast: boolean;
+  /** Set if the client wants every record, and not the latest of each key. */
+  readonly stream?: (Omit<StreamRequest, 'headers' | 'isolation'> & { readonly isolation: Isolation }) | undefined;
   /** Tells the client that the table has ended. */
   readonly onFailed: (failure: Failure) => void;
 }
@@ -29,12 +33,13 @@ const pageSize = { min: 16 << 10, max: 256 << 10 };
 const scannedSizeMax = 4 << 20;
 const noPartitions: readonly never[] = [];
 
-/** One table of a connection. Native code serves it, and this class only reads the rows that its view lacks. */
+/** One table or stream of a connection. Native code serves it, and this class only reads the rows that its view lacks. */
 export class Table implements OpenSubscription, CursorEventTarget {
   readonly id: number;
   readonly selection: Selection;
   readonly nativeId: number;
   readonly isTagged = true;
+  readonly isCurrentOnly: boolean;
   readonly partitions = noPartitions;
   readonly #view: TopicView;
   readonly #owner: ConnectionSubscriptions;
@@ -51,19 +56,32 @@ export class Table implements OpenSubscription, CursorEventTarget {
   constructor(request: TableRequest, view: TopicView, owner: ConnectionSubscriptions, release: (() => void) | undefined) {
     this.id = request.id;
     this.selection = request.selection;
+    this.isCurrentOnly = request.stream === undefined;
     this.nativeId = openNative(request, owner, this);
     this.#view = view;
     this.#owner = owner;
     this.#onFailed = request.onFailed;
     this.#release = release;
     view.tables.add(this);
-    owner.ports.cursors.native.openTable(this.nativeId, view.id, request.checkpoint);
-    if (request.hidesPast) owner.ports.cursors.native.hidePast(this.nativeId);
+    const [{ native }, { stream }] = [owner.ports.cursors, request];
+    native.openTable(this.nativeId, view.id, request.checkpoint);
+    if (stream) native.makeStream(this.nativeId, stream.firstCount, stream.laterCount, stream.windowMs, stream.sampleMs);
+    else if (request.hidesPast) native.hidePast(this.nativeId);
     this.sync();
   }
 
   get name(): string {
     return this.#view.name;
+  }
+
+  /** Whether its load comes from memory, in the order of the keys. */
+  get hasCompleteView(): boolean {
+    return this.#owner.ports.cursors.native.viewStatus(this.#view.id).isComplete;
+  }
+
+  /** The table may leave out the keys up to this one. Its selection must be one prefix, which the key has. */
+  startAfter(key: Uint8Array): void {
+    this.#owner.ports.cursors.native.startAfter(this.nativeId, key);
   }
 
   readonly #isOpen = () => this.#view.tables.has(this);

@@ -1,13 +1,14 @@
 import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
 import type { Failure } from '@millrace/protocol/errors';
 import type { DebugLog, TopicRoute } from '../../model/ports.js';
+import type { SharedTable } from '../../rpc/ring/shared-table.js';
 import { runningQueue } from '../requests/queue.js';
 import { filterSize } from '../subscriptions/selection.js';
 import type { ConnectionSubscriptions, Subscriptions } from '../subscriptions/subscriptions.js';
 import { KeyOwner, type KeyOwnerPorts } from './key-owner.js';
 import { LatestReads } from './latest-reads.js';
 import { Table, type TableRequest } from './table.js';
-import { TopicView, type ViewPorts } from './view.js';
+import { TopicView, type ViewKind, type ViewPorts } from './view.js';
 
 /** The time between the barriers of a view that has tables. A table is stale once the last one is 2 s old. */
 const tickMs = 500;
@@ -16,7 +17,11 @@ const tableSize = 512;
 /** The charge for each of a table's `last` rows. Equal tables share that memory, and a user may well open thousands. */
 const rankSizes = { visitor: 128, user: 32 };
 
+const viewKinds: readonly ViewKind[] = ['rows', 'read_committed', 'read_uncommitted'];
+
 export interface TablesPorts extends KeyOwnerPorts {
+  /** See `EndLookups`. */
+  readonly mirrorTimes: SharedTable;
   transactionalIdAt(start: HangingTransaction): Promise<string | undefined>;
 }
 
@@ -27,14 +32,14 @@ export class Tables implements ViewPorts {
   readonly keys: KeyOwner;
   readonly log: DebugLog;
   readonly #ports: TablesPorts;
-  /** By topic name. */
+  /** By kind and topic name. */
   readonly #views = new Map<string, TopicView>();
   #awaitingBarrier: TopicView[] = [];
   #cancelTick: (() => void) | undefined;
 
   constructor(subscriptions: Subscriptions, log: DebugLog, ports: TablesPorts) {
     this.subscriptions = subscriptions;
-    this.reads = new LatestReads(subscriptions);
+    this.reads = new LatestReads(subscriptions, ports.mirrorTimes);
     this.keys = new KeyOwner(this.reads, ports);
     this.#ports = ports;
     this.log = log;
@@ -67,25 +72,25 @@ export class Tables implements ViewPorts {
     const size = tableSize + filterSize(filter) + last * rankSize + request.checkpoint.length;
     const reserved = runningQueue()?.reserveSubscribed(1, size);
     if (reserved?.ok === false) return reserved.error;
-    owner.add(new Table(request, this.#openView(topic), owner, reserved?.value));
+    owner.add(new Table(request, this.#openView(topic, request.stream?.isolation ?? 'rows'), owner, reserved?.value));
     return undefined;
   }
 
-  #openView(topic: TopicRoute): TopicView {
-    const view = this.#views.get(topic.name) ?? new TopicView(topic, this);
-    this.#views.set(topic.name, view);
+  #openView(topic: TopicRoute, kind: ViewKind): TopicView {
+    const view = this.#views.get(`${kind} ${topic.name}`) ?? new TopicView(topic, kind, this);
+    this.#views.set(`${kind} ${topic.name}`, view);
     this.#scheduleTick();
     return view;
   }
 
   async reportTransaction(start: HangingTransaction): Promise<void> {
     const transactionalId = await this.#ports.transactionalIdAt(start);
-    const text = 'the tables of this topic are stale until this open transaction ends; `millrace txn abort` ends it';
+    const text = 'the tables and streams of this topic are stale until this open transaction ends; `millrace txn abort` ends it';
     this.log.info({ ...start, transactionalId }, text);
   }
 
   onTopicsChanged(names: readonly string[]): void {
-    for (const name of names) this.#views.get(name)?.onTopicChanged();
+    for (const name of names) for (const kind of viewKinds) this.#views.get(`${kind} ${name}`)?.onTopicChanged();
   }
 
   close(): void {
@@ -105,7 +110,7 @@ export class Tables implements ViewPorts {
   // Implementation of `ViewPorts`.
 
   onClosed(view: TopicView): void {
-    this.#views.delete(view.name);
+    this.#views.delete(`${view.kind} ${view.name}`);
   }
 
   runBarrier(view: TopicView): void {

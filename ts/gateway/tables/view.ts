@@ -3,6 +3,7 @@ import { Semaphore } from '@millrace/common/semaphore';
 import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
+import type { Isolation } from '@millrace/protocol/offset';
 import type { DebugLog, PartitionOffsets, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { CursorEvent } from '../../native/cursors.js';
 import type { CancelHandle } from '../partitions/call-queue.js';
@@ -14,6 +15,9 @@ import { Feed } from '../subscriptions/feed.js';
 import type { OpenSubscription } from '../subscriptions/ports.js';
 import { runSteps, type Steps } from '../subscriptions/steps.js';
 import { isTemporary, type LatestReads, PartitionPass } from './latest-reads.js';
+
+/** A view for tables has rows. A view for streams has the newest records that readers at that isolation level see. */
+export type ViewKind = 'rows' | Isolation;
 
 export interface ViewPorts {
   readonly reads: LatestReads;
@@ -88,6 +92,7 @@ export class TopicView implements CursorEventTarget {
   readonly id: number;
   readonly name: string;
   readonly topicId: TopicId;
+  readonly kind: ViewKind;
   readonly isHost: boolean;
   readonly tables = new Set<OpenSubscription>();
   readonly ports: ViewPorts;
@@ -102,22 +107,28 @@ export class TopicView implements CursorEventTarget {
   #barrier: 'none' | 'running' | 'running-and-wanted' = 'none';
   #barrierStartMs = 0;
   readonly #hidden = new HiddenRecords();
+  /** For a mirror: the time up to which it is known to have its source's writes. */
+  #sourceMs: number;
+  readonly #openedMs: number;
   #outageSinceMs: number | undefined;
   #usedAtMs: number;
   #incompleteSinceMs: number | undefined;
   #tickWallMs = 0;
   #isClosed = false;
 
-  constructor({ name, topicId, keyTtlMs, rules }: TopicRoute, ports: ViewPorts) {
+  constructor({ name, topicId, keyTtlMs, rules }: TopicRoute, kind: ViewKind, ports: ViewPorts) {
     const { cursors, leaders } = ports.reads.all;
     this.id = cursors.newId(this);
     this.name = name;
     this.topicId = topicId;
     this.#keyTtlMs = keyTtlMs;
     this.#isStateTopic = rules.isStateTopic;
-    this.isHost = cursors.native.openView(this.id, topicId);
+    this.kind = kind;
+    this.isHost = cursors.native.openView(this.id, topicId, kind);
     this.ports = ports;
-    this.#usedAtMs = leaders.clock.monotonicMs();
+    this.#openedMs = leaders.clock.monotonicMs();
+    this.#usedAtMs = this.#openedMs;
+    this.#sourceMs = this.#openedMs - staleMs;
   }
 
   get #all() {
@@ -137,6 +148,9 @@ export class TopicView implements CursorEventTarget {
     const wallMs = this.#all.leaders.clock.wallMs();
     if (this.#keyTtlMs !== undefined && wallMs < this.#tickWallMs - clockSkewMsMax) return void this.close();
     this.#tickWallMs = wallMs;
+    // Compaction does not reach the records in memory, so an erased value could stay in them for good.
+    const erasedMs = Math.max(keptMs, this.#checkedTopic?.deleteRetentionMs ?? Number.POSITIVE_INFINITY);
+    if (this.kind !== 'rows' && nowMs > this.#openedMs + erasedMs) return void this.close();
     const { hasTables, isComplete, mayFit } = this.#all.cursors.native.viewStatus(this.id);
     if (!isComplete && this.#incompleteSinceMs === undefined) {
       this.#incompleteSinceMs = nowMs;
@@ -190,12 +204,13 @@ export class TopicView implements CursorEventTarget {
     if (this.#isClosed) return;
     const { leaders } = this.#all;
     const nowMs = leaders.clock.monotonicMs();
-    // The next line changes the array, which other lookups share.
-    const ends = found && { ...found, offsets: found.offsets.slice() };
-    for (const partition of this.failing) ends?.offsets.fill(-1, 2 * partition, 2 * partition + 2);
+    const ends = found && this.#endsToReach(found);
     this.#outageSinceMs = ends?.offsets.includes(-1) ? (this.#outageSinceMs ?? nowMs) : undefined;
     if (nowMs < (this.#outageSinceMs ?? Number.NEGATIVE_INFINITY) + outage.msMin)
       return void leaders.clock.after(outage.retryMs, () => this.ports.runBarrier(this));
+    // Native code has no time before the start of the process, to which it could date the barrier back.
+    if (ends?.topic.isMirror && nowMs < staleMs)
+      return void leaders.clock.after(staleMs - nowMs, () => this.ports.runBarrier(this));
     const current = leaders.routing.topic(this.name);
     // The ends are of no use if a log has lost records since they were asked for.
     const isValid = ends !== undefined && current !== undefined && nameOfLogs(ends.topic) === this.#checkLogs(current);
@@ -205,11 +220,18 @@ export class TopicView implements CursorEventTarget {
     if (isWanted) this.#wantBarrier();
   }
 
+  /** Returns a copy, because other lookups share the ends. */
+  #endsToReach(found: TopicEnds): TopicEnds {
+    const offsets = found.offsets.slice();
+    const seesHidden = this.kind === 'read_uncommitted';
+    for (const [partition, end] of seesHidden ? found.hiddenEnds : []) offsets[2 * partition + 1] = end;
+    for (const partition of this.failing) offsets.fill(-1, 2 * partition, 2 * partition + 2);
+    return { ...found, offsets, hiddenEnds: seesHidden ? new Map() : found.hiddenEnds };
+  }
+
   #setEnds(ends: TopicEnds): void {
     const { topic, offsets } = ends;
-    const { currentMs, stuck } = this.#hidden.review(ends, this.#barrierStartMs);
-    if (currentMs < this.#barrierStartMs) this.#all.cursors.native.backdateBarrier(this.id, currentMs);
-    if (stuck !== undefined) this.ports.reportTransaction({ topic: this.name, ...stuck });
+    this.#backdate(ends);
     this.#all.cursors.change().endBarrier(this.id, nameOfLogs(topic), offsets);
     for (const { pass } of this.#partitions) pass.logStart = Math.max(pass.logStart, offsets[2 * pass.partition] ?? 0);
     for (const route of topic.partitions.slice(this.#partitions.length)) {
@@ -218,6 +240,17 @@ export class TopicView implements CursorEventTarget {
       this.#partitions.push(partition);
       if (!this.#tryFollow(partition)) this.#waitForReplica(partition);
     }
+  }
+
+  /** A barrier covers fewer writes than were acknowledged before its start if a transaction hides some, or a mirror lacks some. */
+  #backdate(ends: TopicEnds): void {
+    const startMs = this.#barrierStartMs;
+    const { currentMs, stuck } = this.#hidden.review(ends, startMs);
+    if (stuck !== undefined) this.ports.reportTransaction({ topic: this.name, ...stuck });
+    if (!ends.topic.isMirror) return void (currentMs < startMs && this.#all.cursors.native.backdateBarrier(this.id, currentMs));
+    // A partition that has not answered makes the barrier incomplete, and says nothing about its source.
+    if (!ends.offsets.includes(-1)) this.#sourceMs = Math.max(this.#sourceMs, startMs - ends.sourceAgeMs);
+    this.#all.cursors.native.backdateBarrier(this.id, this.#sourceMs - (startMs - currentMs), this.#sourceMs);
   }
 
   // Following the partitions.
@@ -288,7 +321,12 @@ class ViewFeed extends Feed {
   #hasReadFailed = false;
 
   constructor(view: TopicView, routed: RoutedPartition, pass: PartitionPass) {
-    super(`view ${view.id}/${pass.partition}`, routed, 'read_committed', view.ports.reads.all.feedPorts);
+    super(
+      `view ${view.id}/${pass.partition}`,
+      routed,
+      view.kind === 'rows' ? 'read_committed' : view.kind,
+      view.ports.reads.all.feedPorts,
+    );
     this.pass = pass;
     this.#view = view;
   }
@@ -315,7 +353,7 @@ class ViewFeed extends Feed {
 
   *#read(): Steps {
     const { pass, ports } = this;
-    const { name: topic, failing, readSlots, ports: viewPorts } = this.#view;
+    const { name: topic, kind, failing, readSlots, ports: viewPorts } = this.#view;
     if (!this.isOpen) return readSlots.release(1);
     const scan = ports.cursors.native.scanForFeed(this.id);
     try {
@@ -324,6 +362,8 @@ class ViewFeed extends Feed {
         keys: undefined,
         pass,
         sizeMax: pageSize,
+        ...(kind !== 'rows' && { needsHistory: true, ignoresTombstones: true }),
+        uncommitted: kind === 'read_uncommitted' ? [] : undefined,
         isWanted: () => this.isOpen,
       });
       if (!this.isOpen) return;

@@ -415,7 +415,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   onAclsChanged(): void {
-    this.subscriptions.revoke((topic, filter, isTable) => this.#accessFor('subscribe').recheck(topic, filter, isTable));
+    this.subscriptions.revoke((topic, filter, isCurrent) => this.#accessFor('subscribe').recheck(topic, filter, isCurrent));
     this.#members?.revoke((join) => this.#accessFor('joinGroup').checkAll(toJoinGroup(join)));
     this.#queues?.revoke((join) => this.#accessFor('joinQueue').checkAll(toJoinQueue(join)));
   }

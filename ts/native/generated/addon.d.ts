@@ -287,18 +287,21 @@ export interface BindingCursors {
    * leads: its index, leader epoch, log start, last stable offset, and the end of its committed records.
    */
   leaderEnds(replicas: Uint32Array): ReadonlyArray<number>
-  openView(id: number, topicId: string): boolean
+  openView(id: number, topicId: string, kind: 'rows' | 'read_committed' | 'read_uncommitted'): boolean
   closeView(id: number): void
   viewStatus(id: number): ViewStatus
   startBarrier(view: number, nowMs: number): void
   /** `ends` has two numbers for each partition: its log start and last stable offset, or -1 if it is unavailable. */
   endBarrier(view: number, logs: string, ends: Float64Array): void
   /** See `Barriers::backdate`. */
-  backdateBarrier(view: number, toMs: number): void
+  backdateBarrier(view: number, currentMs: number, sourceMs?: number | undefined | null): void
   reloadPartition(view: number, partition: number, givesUp: boolean): void
   /** A table has the id of its subscription. */
   openTable(id: number, view: number, checkpoint: Uint8Array): void
   hidePast(table: number): void
+  startAfter(table: number, key: Uint8Array): void
+  /** The arguments are the fields of `StreamRequest` in table.proto. */
+  makeStream(table: number, firstCount: number, laterCount: number, windowMs: number, sampleMs: number): void
   syncTable(id: number): void
   closeTable(id: number): void
   backfillRanges(table: number): ReadonlyArray<BackfillRange>

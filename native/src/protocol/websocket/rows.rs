@@ -28,7 +28,7 @@ impl Rank {
 }
 
 pub struct RowFields<'row> {
-    pub key: &'row [u8],
+    pub key: Option<&'row [u8]>,
     pub value: Option<&'row [u8]>,
     pub rank: Rank,
     pub is_too_large: bool,
@@ -62,10 +62,11 @@ pub fn encode_row<'row>(row: &RowFields, headers: impl Iterator<Item = (&'row [u
         value.into_iter().for_each(|value| write_bytes(2, value, &mut header));
         write_bytes(6, &header, &mut rest);
     }
-    let key_head = FieldWriter::new().begin_bytes(1, row.key.len());
+    let key_head = row.key.map_or(FieldWriter::new(), |key| FieldWriter::new().begin_bytes(1, key.len()));
     let value_head = row.value.map_or(FieldWriter::new(), |value| FieldWriter::new().begin_bytes(2, value.len()));
     let numbers = row.rank.encode().number(7, row.is_too_large.into());
-    let parts = [key_head.as_slice(), row.key, value_head.as_slice(), row.value.unwrap_or_default(), numbers.as_slice(), &rest];
+    let (key, value) = (row.key.unwrap_or_default(), row.value.unwrap_or_default());
+    let parts = [key_head.as_slice(), key, value_head.as_slice(), value, numbers.as_slice(), &rest];
     let head = FieldWriter::new().begin_bytes(3, parts.iter().map(|part| part.len()).sum());
     let [first, second, third, fourth, fifth, sixth] = parts;
     [head.as_slice(), first, second, third, fourth, fifth, sixth].concat().into()
@@ -74,6 +75,13 @@ pub fn encode_row<'row>(row: &RowFields, headers: impl Iterator<Item = (&'row [u
 /// Appends one element of `Rows.log_starts`.
 pub fn write_log_start(partition: u32, offset: u64, body: &mut Vec<u8>) {
     write_bytes(5, FieldWriter::new().number(1, partition.into()).number(2, offset).as_slice(), body);
+}
+
+/// Appends `Rows.stream_load`.
+pub fn write_stream_load(starts: impl Iterator<Item = u64>, has_older: bool, body: &mut Vec<u8>) {
+    let mut load = FieldWriter::new().number(2, has_older.into()).as_slice().to_vec();
+    starts.for_each(|start| load.extend_from_slice(FieldWriter::new().number_always(1, start).as_slice()));
+    write_bytes(16, &load, body);
 }
 
 /// Returns `Rows.compressed` for a body.

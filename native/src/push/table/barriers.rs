@@ -10,6 +10,10 @@ pub struct Barrier {
     /// The first is number 1.
     pub number: u64,
     pub started_ms: u64,
+    /// A view that has reached the barrier has every write from before this time.
+    pub current_ms: u64,
+    /// Set for a mirror: the barrier covers the writes at its source from before this time.
+    pub source_ms: Option<u64>,
     /// The view's last change when it reached the barrier.
     pub sequence: Sequence,
 }
@@ -50,7 +54,7 @@ impl Barriers {
 
     /// How long ago the view was last known to be current, if it ever was.
     pub fn lag_ms(&self, now_ms: u64) -> Option<u64> {
-        (self.confirmed.number > 0).then(|| now_ms.saturating_sub(self.confirmed.started_ms))
+        (self.confirmed.number > 0).then(|| now_ms.saturating_sub(self.confirmed.current_ms))
     }
 
     /// The number of the next barrier. One that has begun could miss a write.
@@ -70,13 +74,13 @@ impl Barriers {
 
     pub fn start(&mut self, now_ms: u64) {
         self.is_wanted = false;
-        self.started = Barrier { number: self.started.number + 1, started_ms: now_ms, sequence: Sequence::default() };
+        self.started = Barrier { number: self.started.number + 1, started_ms: now_ms, current_ms: now_ms, ..Barrier::default() };
     }
 
-    /// The barrier that started last proves only that the view was current at an earlier time, because an open transaction hides
-    /// records that were committed since.
-    pub fn backdate(&mut self, to_ms: u64) {
-        self.started.started_ms = to_ms;
+    /// The barrier that started last proves only that the view was current at an earlier time. Either an open transaction hides
+    /// records that were committed since, or the topic is a mirror.
+    pub fn backdate(&mut self, current_ms: u64, source_ms: Option<u64>) {
+        (self.started.current_ms, self.started.source_ms) = (current_ms, source_ms);
     }
 
     /// Takes the ends of the barrier that started last, apart from those that the view has reached already.

@@ -14,6 +14,9 @@
 //! A view that does not fit in memory is incomplete. It then keeps only the recent changes that some table has selected. A table
 //! backfills the rest from the key index, up to the view's offsets.
 //!
+//! A stream is a table whose view keeps the topic's newest records instead of its rows (`recent.rs`). It loads some of those, and
+//! then follows the changes. If it falls too far behind, it loads again.
+//!
 //! Invariants:
 //!
 //! 1. A client has every selected change up to its table's position, or a later row of the same key.
@@ -29,6 +32,7 @@ pub mod checkpoint;
 mod follower;
 mod pages;
 mod ranking;
+mod recent;
 mod rows;
 mod state;
 mod tables;
@@ -38,12 +42,13 @@ mod view;
 mod views;
 
 pub(super) use follower::Follower;
+pub use recent::Newest;
 pub use state::BackfillRange;
 pub use tables::Tables;
 pub(super) use tables::Work;
 pub use view::PartitionEnds;
-pub use views::ViewStatus;
 pub(super) use views::Views;
+pub use views::{ViewKind, ViewName, ViewStatus};
 
 use crate::storage::types::Offset;
 use std::sync::Arc;

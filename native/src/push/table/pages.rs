@@ -1,5 +1,6 @@
 //! Reads a selection's rows from a view, one page at a time, and shares the encoded pages between equal tables.
 
+use super::recent::Newest;
 use super::rows::{Key, Row};
 use super::view::View;
 use super::{offset_in, Mark, Offsets, Sequence};
@@ -52,12 +53,21 @@ pub struct Place {
     after: Option<Key>,
 }
 
+impl Place {
+    /// The key must have the filter's first prefix.
+    pub fn after(key: &[u8]) -> Self {
+        Self { term: 0, after: Some(key.into()) }
+    }
+}
+
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Query {
     /// Visits the view's changes, oldest first. It is cheaper if there are few.
     Changes(Sequence),
     /// Visits the selection's keys in order. It is cheaper if those are few, and no key can be overtaken by the others.
     Scan(Wanted, Place),
+    /// Loads a stream. The sum of the log starts keeps a page with deleted records from being shared.
+    Newest(Newest, u64),
 }
 
 #[derive(Clone, Copy, Default)]
@@ -96,34 +106,44 @@ impl Draft {
         Self { body, covers: Coverage { read_at: position.sequence, position, ..Coverage::default() } }
     }
 
-    pub fn read(view: &View, filter: &Filter, query: &Query) -> Self {
+    pub fn read(view: &View, filter: &Filter, query: &Query, wall_ms: i64) -> Self {
         let mut draft = Self::new(Vec::new(), view.head().clone());
         match query {
             Query::Changes(since) => draft.add_changes(view, filter, *since),
             Query::Scan(wanted, place) => draft.covers.has_more = draft.scan(view, filter, wanted, place).is_none(),
+            Query::Newest(newest, _) => {
+                let recent = view.recent().expect("the view is for streams");
+                (draft.body, draft.covers.visited.count) = recent.load(view, filter, *newest, wall_ms);
+            }
         }
         draft
     }
 
     /// Returns false if the page is full. A key's rows are sent together, so that a tombstone always reaches the value that it hides.
     fn visit(&mut self, rows: &[Row], is_wanted: bool) -> bool {
+        self.visit_encoded(rows.iter().map(|row| &*row.encoded), is_wanted)
+    }
+
+    fn visit_encoded<'row>(&mut self, rows: impl IntoIterator<Item = &'row [u8]>, is_wanted: bool) -> bool {
         self.covers.visited.count += 1;
         for row in rows {
-            self.covers.visited.size += row.encoded.len();
-            self.body.extend_from_slice(if is_wanted { &row.encoded } else { &[] });
+            self.covers.visited.size += row.len();
+            self.body.extend_from_slice(if is_wanted { row } else { &[] });
         }
         self.body.len() < PAGE_SIZE && self.covers.visited.count < VISITS_MAX
     }
 
     fn add_changes(&mut self, view: &View, filter: &Filter, since: Sequence) {
-        view.write_log_starts(Some(since), &mut self.body);
-        for (sequence, key, _) in view.rows().changes_after(since) {
-            let rows = if filter.matches_key(Some(key)) { view.rows().get(key) } else { &[] };
-            if !self.visit(rows, true) && sequence < self.covers.position.sequence {
-                self.covers.position.sequence = sequence;
-                self.covers.has_more = true;
-                return;
-            }
+        let full_at = if let Some(recent) = view.recent() {
+            recent.changes_after(since, filter).find(|(_, row)| !self.visit_encoded([*row], true)).map(|(sequence, _)| sequence)
+        } else {
+            view.write_log_starts(Some(since), &mut self.body);
+            let rows_of = |key: &Key| if filter.matches_key(Some(key)) { view.rows().get(key) } else { &[] };
+            view.rows().changes_after(since).find(|(_, key, _)| !self.visit(rows_of(key), true)).map(|(sequence, ..)| sequence)
+        };
+        if let Some(sequence) = full_at.filter(|sequence| *sequence < self.covers.position.sequence) {
+            self.covers.position.sequence = sequence;
+            self.covers.has_more = true;
         }
     }
 
@@ -192,7 +212,7 @@ pub struct PageCache {
 impl PageCache {
     pub fn get(&self, name: &PageName, view: &View, now_ms: u64) -> Option<Rc<Page>> {
         let is_usable = |Page { covers: Coverage { position, .. }, read_ms, .. }: &Page| {
-            position.sequence >= view.rows().forgotten()
+            position.sequence >= view.forgotten()
                 && (now_ms <= read_ms + CACHED_MS_MAX || position.sequence == view.head().sequence)
         };
         self.pages.get(name).filter(|page| is_usable(page)).cloned()

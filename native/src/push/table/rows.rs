@@ -32,8 +32,8 @@ pub fn rank_of(partition: u32, offset: Offset, timestamp: i64) -> Rank {
     }
 }
 
-/// Encodes a record that has a key. A record that was too large to keep has an empty body.
-pub fn row_of(partition: u32, key: &[u8], record: &Record) -> Box<[u8]> {
+/// A record that was too large to keep has an empty body.
+pub fn row_of(partition: u32, key: Option<&[u8]>, record: &Record) -> Box<[u8]> {
     let is_too_large = record.body.is_empty() || record.body.len() > RECORD_SIZE_MAX;
     let value = record.value.filter(|_| !is_too_large);
     let fields = RowFields { key, value, rank: rank_of(partition, record.offset, record.timestamp), is_too_large };

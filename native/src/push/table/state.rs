@@ -7,9 +7,11 @@
 //!      └─ the view has reloaded a partition, or one that was unavailable is back
 //! ```
 //! A table with `last` starts each load in the state Ranking, and then scans or backfills only the keys that it has found.
+//! A stream loads in the state Newest, with one page.
 
 use super::pages::{Draft, Extent, Page, Place, Query, Wanted};
 use super::ranking::{Ranking, CHANGES_MAX};
+use super::recent::Newest;
 use super::rows::row_of;
 use super::view::View;
 use super::{checkpoint, offset_in, Mark, Offsets, Sequence};
@@ -46,6 +48,7 @@ enum State {
     },
     /// The table joins a ranking only when it has its turn, so that it does not wait for credit with one that grows old.
     Ranking(Option<Rc<RefCell<Ranking>>>),
+    Newest(Newest),
     Scanning(Box<Scan>),
     Backfilling(Box<Backfill>),
 }
@@ -124,6 +127,8 @@ pub struct BackfillRange {
 enum Sync {
     NotAsked,
     AwaitsBarrier,
+    /// The topic is a mirror, which must first have its source's writes up to this time.
+    AwaitsSource(u64),
     /// The client gets `is_synced` once the table has reached `goal`.
     AwaitsRows,
 }
@@ -144,6 +149,10 @@ pub struct Table {
     /// Set while the table loads the keys that a ranking has found.
     ranked: Option<Arc<Selection>>,
     floor: Rank,
+    /// Where a scan of the view starts.
+    pub first_place: Place,
+    /// Set for a stream: the records that its next load has, and how many its later loads have.
+    stream: Option<(Newest, usize)>,
     /// Set if the client must not see the past: it gets nothing that was replaced or deleted up to this change.
     past_until: Option<Sequence>,
     /// A table with `last` may load again instead of catching up, if it has been live since its last load.
@@ -186,6 +195,8 @@ impl Table {
             selection,
             ranked: None,
             floor: Rank::default(),
+            first_place: Place::default(),
+            stream: None,
             past_until: None,
             may_skip: false,
             state: State::Opening(checkpoint.into()),
@@ -214,6 +225,12 @@ impl Table {
         (self.past_until, self.state) = (Some(Sequence::default()), State::Opening(Box::default()));
     }
 
+    /// Call it before `sync`. A stream shares no page from before its barrier, which would start earlier than its client has asked.
+    pub fn make_stream(&mut self, first: Newest, later_count: usize) {
+        self.stream = Some((first, later_count));
+        self.hide_past();
+    }
+
     pub fn reads_current_only(&self) -> bool {
         self.past_until.is_some() && matches!(&self.state, State::Backfilling(backfill) if backfill.is_load)
     }
@@ -232,7 +249,8 @@ impl Table {
     }
 
     pub fn awaits_barrier(&self) -> bool {
-        self.sync == Sync::AwaitsBarrier || self.goal_barrier.is_some() || matches!(self.state, State::Opening(_))
+        let awaits_sync = matches!(self.sync, Sync::AwaitsBarrier | Sync::AwaitsSource(_));
+        awaits_sync || self.goal_barrier.is_some() || matches!(self.state, State::Opening(_))
     }
 
     pub fn is_loading(&self) -> bool {
@@ -271,16 +289,22 @@ impl Table {
             self.is_loading = true;
         }
         if let State::Opening(checkpoint) = &self.state {
-            if barriers.reached().number < self.barrier {
+            // A stream's start must be known in every partition.
+            if self.stream.map_or(barriers.reached(), |_| barriers.confirmed()).number < self.barrier {
                 return Need::Barrier;
             }
             self.is_provisional = barriers.confirmed().number < self.barrier;
             let offsets = checkpoint::decode(checkpoint, self.fingerprint(view), view.offsets());
             self.load(view, offsets.filter(|_| !self.is_provisional).map(Offsets::from), now_ms);
         }
-        if self.sync == Sync::AwaitsBarrier && !self.is_provisional && barriers.confirmed().number >= self.barrier {
+        let confirmed = barriers.confirmed();
+        if self.sync == Sync::AwaitsBarrier && !self.is_provisional && confirmed.number >= self.barrier {
+            self.sync = Sync::AwaitsSource(confirmed.started_ms);
+        }
+        let covers = |asked_ms| confirmed.number > 0 && confirmed.source_ms.is_none_or(|source_ms| source_ms >= asked_ms);
+        if matches!(self.sync, Sync::AwaitsSource(asked_ms) if covers(asked_ms)) {
             self.sync = Sync::AwaitsRows;
-            self.goal = self.goal.max(barriers.confirmed().sequence);
+            self.goal = self.goal.max(confirmed.sequence);
         }
         if let Some(number) = self.goal_barrier.filter(|_| self.held.is_none()) {
             if barriers.reached().number < number {
@@ -309,6 +333,10 @@ impl Table {
         }
         match &self.state {
             State::Scanning(scan) => Need::Page(Query::Scan(scan.wanted.clone(), scan.place.clone())),
+            State::Newest(newest) => {
+                let log_starts = (0..).zip(view.offsets()).map(|(partition, _)| view.log_start(partition).0);
+                Need::Page(Query::Newest(*newest, log_starts.fold(0, u64::wrapping_add)))
+            }
             State::Backfilling(_) => Need::Read,
             State::Ranking(_) => Need::Ranking,
             _ => Need::Page(Query::Changes(self.position.sequence)),
@@ -316,7 +344,7 @@ impl Table {
     }
 
     fn choose_source(&mut self, view: &View, now_ms: u64) {
-        let forgotten = view.rows().forgotten();
+        let forgotten = view.forgotten();
         let changes_count = view.head().sequence.0 - self.position.sequence.0;
         if self.may_skip && self.lag_ms(now_ms) > STALE_ABOVE_MS && changes_count > CHANGES_MAX + self.selection.last as u64 {
             self.load(view, None, now_ms);
@@ -332,6 +360,13 @@ impl Table {
         let State::Following { is_chasing } = self.state else { return };
         let since = self.position.sequence;
         let has_chased_long = is_chasing && self.lag_ms(now_ms) > CHASE_MS_MAX;
+        if let Some((_, count)) = self.stream {
+            // Its client keeps only that many records, so the others are skipped like the replaced values of a table.
+            if since < forgotten || (has_chased_long && view.head().sequence.0 - since.0 > count as u64) {
+                self.load(view, None, now_ms);
+            }
+            return;
+        }
         // A table that has joined an older ranking is at a position before its own start. The log from there would show it the past.
         if since < forgotten && (view.is_complete() || self.past_until > Some(since)) {
             self.load(view, None, now_ms);
@@ -356,10 +391,15 @@ impl Table {
         // A provisional load lacks the rows of some partitions, so the client keeps the ones that it has.
         self.must_reset = from.is_none() && !self.is_provisional;
         self.extent = Extent { count: 0, size: if from.is_some() { CHECKPOINT_SIZE_MIN } else { 0 } };
+        if let Some((newest, later_count)) = &mut self.stream {
+            self.state = State::Newest(*newest);
+            newest.count = *later_count;
+            return;
+        }
         match from {
             _ if self.selection.last > 0 => self.state = State::Ranking(None),
             _ if !view.is_complete() => self.backfill(view, from, view.exact_head(), now_ms),
-            Some(offsets) => self.scan(Wanted::WrittenFrom(offsets), view.rows().forgotten()),
+            Some(offsets) => self.scan(Wanted::WrittenFrom(offsets), view.forgotten()),
             None => self.scan(Wanted::Values, Sequence(u64::MAX)),
         }
     }
@@ -390,7 +430,7 @@ impl Table {
     }
 
     fn scan(&mut self, wanted: Wanted, forgotten_max: Sequence) {
-        let scan = Scan { wanted, place: Place::default(), forgotten_max, oldest: None, visited: Extent::default() };
+        let scan = Scan { wanted, place: self.first_place.clone(), forgotten_max, oldest: None, visited: Extent::default() };
         self.state = State::Scanning(Box::new(scan));
     }
 
@@ -428,7 +468,7 @@ impl Table {
         let State::Backfilling(backfill) = &mut self.state else { return 0 };
         backfill.is_overtaken |= latest.replaced_below > offset_in(&backfill.until.offsets, partition);
         let old_size = backfill.body.len();
-        latest.records().for_each(|(key, record)| backfill.body.extend_from_slice(&row_of(partition, key, &record)));
+        latest.records().for_each(|(key, record)| backfill.body.extend_from_slice(&row_of(partition, Some(key), &record)));
         let size = backfill.body.len() - old_size;
         log_start.into_iter().for_each(|offset| write_log_start(partition, offset.0, &mut backfill.body));
         self.extent.size += if self.is_loading { size } else { 0 };

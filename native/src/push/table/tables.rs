@@ -4,12 +4,12 @@
 //! second queue, oldest table first, so that a crowd finishes in order and never holds up changes.
 
 use super::follower::Follower;
-use super::pages::{Draft, Page, PageCache, PageName, Query, Wanted};
+use super::pages::{Draft, Page, PageCache, PageName, Place, Query, Wanted};
 use super::ranking::Ranking;
 use super::state::{BackfillRange, Freshness, Need, Table, LIVE_BELOW_MS, STALE_ABOVE_MS};
 use super::view::{PartitionEnds, View};
-use super::views::{SharedView, ViewStatus};
-use super::Sequence;
+use super::views::{SharedView, ViewName, ViewStatus};
+use super::{Newest, Sequence};
 use crate::protocol::websocket::{encode_heartbeat, encode_rows_head, RowsHead};
 use crate::push::cursor::{Environment, Next, Pass, Refusal, Sender, FRAME_OVERHEAD};
 use crate::push::filter::Selection;
@@ -18,7 +18,7 @@ use crate::push::hub::{Hub, Inbox, Source};
 use crate::push::payload::Payload;
 use crate::push::scan::Latest;
 use crate::push::{CursorId, Event, Head, Host, OutletId, SocketPush, SubscriptionId, ViewId};
-use crate::storage::types::{Offset, TopicId};
+use crate::storage::types::Offset;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -136,9 +136,9 @@ impl Tables {
     // Views. Each outlives its tables and its followers.
 
     /// Returns true if this thread is the view's host.
-    pub(in crate::push) fn open_view(&mut self, id: ViewId, topic: TopicId, env: &Environment, inbox: &Arc<Inbox>) -> bool {
+    pub(in crate::push) fn open_view(&mut self, id: ViewId, name: ViewName, env: &Environment, inbox: &Arc<Inbox>) -> bool {
         let member = env.hub.new_id();
-        let (view, is_host) = env.hub.views.open(topic, env.settings.latest_values_size_max, |view| {
+        let (view, is_host) = env.hub.views.open(name, env.settings.latest_values_size_max, |view| {
             view.members.add(member, Arc::clone(inbox), Source::View(id), false);
             view.members.is_first(member)
         });
@@ -167,8 +167,8 @@ impl Tables {
         self.members[&id].view.with(|view| env.hub.views.status_of(view, env.settings.latest_values_size_max))
     }
 
-    pub fn backdate_barrier(&self, id: ViewId, to_ms: u64) {
-        self.members[&id].view.with(|view| view.barriers.backdate(to_ms));
+    pub fn backdate_barrier(&self, id: ViewId, current_ms: u64, source_ms: Option<u64>) {
+        self.members[&id].view.with(|view| view.barriers.backdate(current_ms, source_ms));
     }
 
     pub fn start_barrier(&self, id: ViewId, now_ms: u64) {
@@ -182,14 +182,8 @@ impl Tables {
         })
     }
 
-    /// With `gives_up`, the view also becomes incomplete, so that only the tables that need an unreadable record fail.
     pub fn reload(&self, id: ViewId, partition: u32, gives_up: bool) {
-        self.members[&id].view.with(|view| {
-            if gives_up {
-                view.shrink_by(0);
-            }
-            view.reload(partition);
-        });
+        self.members[&id].view.with(|view| view.reload(partition, gives_up));
     }
 
     pub fn wake_view(&mut self, id: ViewId) {
@@ -222,6 +216,15 @@ impl Tables {
 
     pub fn hide_past(&mut self, id: CursorId) {
         self.entries.get_mut(&id).expect("the table is open").table.hide_past();
+    }
+
+    /// For one page of a listing. The table may leave out the keys up to this one.
+    pub fn start_after(&mut self, id: CursorId, key: &[u8]) {
+        self.entries.get_mut(&id).expect("the table is open").table.first_place = Place::after(key);
+    }
+
+    pub fn make_stream(&mut self, id: CursorId, first: Newest, later_count: usize) {
+        self.entries.get_mut(&id).expect("the table is open").table.make_stream(first, later_count);
     }
 
     pub fn sync(&mut self, id: CursorId) {
@@ -359,7 +362,7 @@ impl Tables {
             let lag_ms_max = if member.is_fresh { STALE_ABOVE_MS } else { LIVE_BELOW_MS };
             member.is_fresh = view.barriers.lag_ms(now_ms).is_some_and(|lag_ms| lag_ms < lag_ms_max);
             let has_lapsed = member.is_fresh && now_ms >= member.fresh_until_ms;
-            member.fresh_until_ms = view.barriers.confirmed().started_ms + STALE_ABOVE_MS;
+            member.fresh_until_ms = view.barriers.confirmed().current_ms + STALE_ABOVE_MS;
             if member.is_fresh && !std::mem::replace(&mut member.has_timer, true) {
                 self.timers.insert((member.fresh_until_ms, Work::Expire(id)));
             }
@@ -552,7 +555,8 @@ fn next_page(
             Need::Page(query) => {
                 let (selection, may_compress) = (table.source().id, table.is_loading());
                 let name = PageName { view: *view_id, version: view.version(), selection, query, may_compress };
-                let read = || Found::Draft(Draft::read(view, &table.source().filter, &name.query), name.clone());
+                let read =
+                    || Found::Draft(Draft::read(view, &table.source().filter, &name.query, pass.now.wall_ms), name.clone());
                 let shared = pages.get(&name, view, now_ms).filter(|page| table.may_share(page));
                 Ok(shared.map_or_else(read, |page| Found::Page(Some(page))))
             }

@@ -237,7 +237,7 @@ impl Node {
         let hub = Arc::default();
         let threads = (0..2).map(|index| {
             let mut cursors = Cursors::new(settings, Arc::clone(&hub), None);
-            assert_eq!(cursors.open_view(VIEW, TOPIC), index == 0);
+            assert_eq!(cursors.open_view(VIEW, (TOPIC, super::ViewKind::Rows)), index == 0);
             cursors.open_outlet(OutletId(0), None);
             Thread { cursors, clients: BTreeMap::new(), events: VecDeque::new(), last_id: 0 }
         });

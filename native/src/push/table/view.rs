@@ -4,8 +4,9 @@
 //! Another member is woken when one of its selections gets a first change, and when a barrier is reached.
 
 use super::barriers::Barriers;
+use super::recent::RecentRecords;
 use super::rows::{row_of, Row, Rows};
-use super::{Mark, Offsets, Sequence};
+use super::{Mark, Offsets, Sequence, ViewKind};
 use crate::protocol::websocket::write_log_start;
 use crate::push::filter::{FilterIndex, Selection};
 use crate::push::hub::Members;
@@ -28,6 +29,20 @@ const INCOMPLETE_DIVISOR: usize = 8;
 const MEMORY_PER_TOMBSTONE: usize = 16 << 10;
 /// Freeing the rows of a larger view would stall the thread.
 const INLINE_DROP_SIZE_MAX: usize = 1 << 20;
+/// A view for streams takes at most this many bytes, and no more than an incomplete view.
+const RECENT_SIZE_MAX: usize = 16 << 20;
+/// A view for streams starts this many offsets before the ends, in all partitions together, and at least the minimum in each.
+const HISTORY_COUNT: u64 = 16_384;
+const PARTITION_HISTORY_COUNT_MIN: u64 = 16;
+
+/// The last records of a partition, which a view for streams reads when it opens.
+#[derive(Clone, Copy)]
+struct History {
+    from: Offset,
+    until: Offset,
+    /// The partition's share of the view's memory that is left.
+    free_size: usize,
+}
 
 #[derive(Default)]
 struct Partition {
@@ -46,6 +61,7 @@ struct Partition {
     swept: Option<Sequence>,
     /// Below this offset, compaction or the view may have dropped tombstones.
     tombstones_from: Offset,
+    history: Option<History>,
 }
 
 impl Partition {
@@ -125,6 +141,10 @@ pub struct View {
     pub logs: u64,
     pub is_closed: bool,
     rows: Rows,
+    /// Set in a view for streams, which has no rows.
+    recent: Option<RecentRecords>,
+    /// Set after a read has failed for good. A view for streams then starts at the ends.
+    skips_history: bool,
     head: Mark,
     /// The change at which `head.offsets` were copied.
     offsets_at: Sequence,
@@ -146,8 +166,25 @@ pub struct View {
 }
 
 impl View {
-    pub fn new(memory_size: usize) -> Self {
-        Self { memory_size, ..Self::default() }
+    pub fn new(memory_size: usize, kind: ViewKind) -> Self {
+        Self { memory_size, recent: (kind != ViewKind::Rows).then(RecentRecords::default), ..Self::default() }
+    }
+
+    pub fn recent(&self) -> Option<&RecentRecords> {
+        self.recent.as_ref()
+    }
+
+    pub fn size(&self) -> usize {
+        self.recent().map_or(self.rows.size(), RecentRecords::size)
+    }
+
+    /// The last change that was dropped although the log still has it.
+    pub fn forgotten(&self) -> Sequence {
+        self.recent().map_or(self.rows.forgotten(), RecentRecords::forgotten)
+    }
+
+    fn recent_size_max(&self) -> usize {
+        RECENT_SIZE_MAX.min(self.memory_size / INCOMPLETE_DIVISOR)
     }
 
     pub fn rows(&self) -> &Rows {
@@ -236,10 +273,10 @@ impl View {
         self.watches.take(selection).unwrap_or_else(|| self.head.clone())
     }
 
-    /// Numbers a change of this key. Returns the cost, and whether any table may want the change.
-    fn record_change(&mut self, key: &[u8]) -> (usize, bool) {
+    /// Numbers a change. Returns the cost, and whether any table may want the change.
+    fn record_change(&mut self, record: &Record) -> (usize, bool) {
         let mut found = Vec::new();
-        let cost = self.watches.index.find(&Record::of_key(key), &mut found);
+        let cost = self.watches.index.find(record, &mut found);
         found.iter().for_each(|selection| self.watches.mark(*selection, &self.head, &mut self.members));
         self.head.sequence.0 += 1;
         (cost + found.len(), !found.is_empty() || self.watches.unindexed_count > 0)
@@ -274,18 +311,45 @@ impl View {
             self.rows.shrink_to(self.memory_size / INCOMPLETE_DIVISOR);
         }
         self.advance_to(partition, walk.next());
+        self.shorten_history(partition);
         step
     }
 
+    fn append_record(&mut self, partition: u32, record: &Record) -> usize {
+        let ((cost, _), size_max) = (self.record_change(record), self.recent_size_max());
+        let recent = self.recent.as_mut().expect("the view is for streams");
+        let history = self.partitions[partition as usize].history.as_mut().filter(|history| record.offset < history.until);
+        let size = recent.push(partition, record, history.is_some());
+        history.into_iter().for_each(|history| history.free_size = history.free_size.saturating_sub(size));
+        recent.shrink_to(size_max);
+        cost + ROW_COST + size / BYTES_PER_COST
+    }
+
+    /// The size of a partition's records is not known before some are read. Say its history is offsets 1000 to 2000, and the first
+    /// 30 fill its share of the memory. The view then goes on at 1970. No stream has loaded yet, so none misses a record.
+    fn shorten_history(&mut self, partition: u32) {
+        let state = &mut self.partitions[partition as usize];
+        let (Some(History { from, until, free_size: 0 }), Some(recent)) = (state.history, &mut self.recent) else { return };
+        let start = Offset(until.0.saturating_sub(state.next.0 - from.0));
+        state.history = Some(History { from, until, free_size: usize::MAX });
+        if start > state.next {
+            recent.start_at(partition, start);
+            state.next = start;
+        }
+    }
+
     fn apply_record(&mut self, partition: u32, record: &Record) -> usize {
+        if self.recent.is_some() {
+            return self.append_record(partition, record);
+        }
         self.has_keys = self.has_keys.max(Some(record.key.is_some()));
         let Some(key) = record.row_key() else { return 0 };
-        let (cost, is_wanted) = self.record_change(key);
+        let (cost, is_wanted) = self.record_change(&Record::of_key(key));
         if !is_wanted && !self.is_complete() {
             self.rows.remove(key, partition);
             return cost + 1;
         }
-        let (sequence, encoded) = (self.head.sequence, row_of(partition, key, record));
+        let (sequence, encoded) = (self.head.sequence, row_of(partition, Some(key), record));
         let cost = cost + ROW_COST + encoded.len() / BYTES_PER_COST;
         self.partitions[partition as usize].swept.get_or_insert(Sequence(sequence.0 - 1));
         let Record { offset, timestamp, .. } = *record;
@@ -324,7 +388,11 @@ impl View {
     /// Returns true if followers have been waiting for it.
     pub fn set_ends(&mut self, ends: &[Option<PartitionEnds>]) -> bool {
         let has_waiting = self.partitions.iter().any(|state| state.skips_to_end);
-        self.partitions.resize_with(ends.len().max(self.partitions.len()), Partition::default);
+        // A stream needs all records of a partition that is added after its load.
+        let skips_to_end = self.recent.is_some() && self.partitions.is_empty();
+        self.partitions.resize_with(ends.len().max(self.partitions.len()), || Partition { skips_to_end, ..Partition::default() });
+        let history_count = (HISTORY_COUNT / ends.len().max(1) as u64).max(PARTITION_HISTORY_COUNT_MIN);
+        let free_size = self.recent_size_max() / 2 / ends.len().max(1);
         self.trim((0..).zip(ends).filter_map(|(partition, ends)| ends.map(|ends| (partition, ends.log_start))).collect());
         let (mut unreached, mut unavailable) = (FxHashMap::default(), Vec::new());
         for (partition, ends) in (0..).zip(ends) {
@@ -334,7 +402,10 @@ impl View {
             };
             let state = &mut self.partitions[partition as usize];
             if std::mem::take(&mut state.skips_to_end) {
-                state.next = state.next.max(last_stable);
+                let has_history = self.recent.is_some() && !self.skips_history;
+                state.next = state.next.max(Offset(last_stable.0.saturating_sub(if has_history { history_count } else { 0 })));
+                state.history = has_history.then_some(History { from: state.next, until: last_stable, free_size });
+                self.recent.iter_mut().for_each(|recent| recent.start_at(partition, state.next));
                 state.scanned_until = state.next;
             }
             unreached.extend((state.settled() < Some(last_stable)).then_some((partition, last_stable)));
@@ -370,7 +441,17 @@ impl View {
     }
 
     /// Reads the partition again, because its log has lost records or the view may have missed a tombstone.
-    pub fn reload(&mut self, partition: u32) {
+    /// With `gives_up`, it skips the partition's history, so that only the tables that need an unreadable record fail.
+    pub fn reload(&mut self, partition: u32, gives_up: bool) {
+        if let Some(recent) = &mut self.recent {
+            *recent = RecentRecords::after(self.head.sequence);
+            self.skips_history |= gives_up;
+            self.partitions.fill_with(|| Partition { skips_to_end: true, ..Partition::default() });
+            return self.restart_tables();
+        }
+        if gives_up {
+            self.shrink_by(0);
+        }
         let (cleared_at, skips_to_end) = (self.head.sequence, !self.is_complete());
         let state = &mut self.partitions[partition as usize];
         *state = Partition { cleared_at, skips_to_end, swept: state.swept, ..Partition::default() };
@@ -410,7 +491,7 @@ impl View {
             if of == partition {
                 let key = Arc::clone(key);
                 self.rows.remove(&key, partition);
-                *budget = budget.saturating_sub(ROW_COST + self.record_change(&key).0);
+                *budget = budget.saturating_sub(ROW_COST + self.record_change(&Record::of_key(&key)).0);
                 self.note_trimmed(partition);
             }
         }
@@ -420,6 +501,9 @@ impl View {
 
     /// Frees at least this many bytes, if the view has them. A complete view frees all its rows, and becomes incomplete.
     pub fn shrink_by(&mut self, size: usize) {
+        if let Some(recent) = &mut self.recent {
+            return recent.shrink_to(recent.size().saturating_sub(size));
+        }
         if !self.is_complete() {
             return self.rows.shrink_to(self.rows.size().saturating_sub(size));
         }

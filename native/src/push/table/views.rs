@@ -11,9 +11,20 @@ use std::sync::{Arc, Mutex};
 const SLACK_SIZE_MAX: usize = 256 << 10;
 /// A view of less than this fraction of the memory is evicted only if it is the largest.
 const SMALL_DIVISOR: usize = 16;
+/// A view for streams that is smaller than this is not evicted before others.
+const RECENT_SIZE_MIN: usize = 256 << 10;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ViewKind {
+    Rows,
+    CommittedRecords,
+    AllRecords,
+}
+
+pub type ViewName = (TopicId, ViewKind);
 
 pub struct SharedView {
-    topic: TopicId,
+    name: ViewName,
     view: Mutex<View>,
     /// The bytes of all views.
     total_size: Arc<AtomicUsize>,
@@ -22,10 +33,10 @@ pub struct SharedView {
 impl SharedView {
     pub fn with<T>(&self, act: impl FnOnce(&mut View) -> T) -> T {
         let mut view = lock(&self.view);
-        let old_size = view.rows().size();
+        let old_size = view.size();
         let result = act(&mut view);
-        if view.rows().size() != old_size {
-            self.total_size.fetch_add(view.rows().size().wrapping_sub(old_size), Relaxed);
+        if view.size() != old_size {
+            self.total_size.fetch_add(view.size().wrapping_sub(old_size), Relaxed);
         }
         let wakeups = view.members.take_wakeups();
         drop(view);
@@ -44,22 +55,25 @@ pub struct ViewStatus {
 
 #[derive(Default)]
 pub struct Views {
-    by_topic: Mutex<BTreeMap<[u8; 16], Arc<SharedView>>>,
+    by_topic: Mutex<BTreeMap<([u8; 16], ViewKind), Arc<SharedView>>>,
     total_size: Arc<AtomicUsize>,
 }
 
 impl Views {
     /// Calls `join` with the topic's view, which is created if need be.
-    pub(super) fn open<T>(&self, topic: TopicId, memory_size: usize, join: impl FnOnce(&mut View) -> T) -> (Arc<SharedView>, T) {
-        let create = || SharedView { topic, view: Mutex::new(View::new(memory_size)), total_size: Arc::clone(&self.total_size) };
+    pub(super) fn open<T>(&self, name: ViewName, memory_size: usize, join: impl FnOnce(&mut View) -> T) -> (Arc<SharedView>, T) {
+        let (topic, kind) = name;
+        let create =
+            || SharedView { name, view: Mutex::new(View::new(memory_size, kind)), total_size: Arc::clone(&self.total_size) };
         let mut by_topic = lock(&self.by_topic);
-        let shared = by_topic.entry(topic.0).or_insert_with(|| Arc::new(create()));
+        let shared = by_topic.entry((topic.0, kind)).or_insert_with(|| Arc::new(create()));
         (Arc::clone(shared), shared.with(join))
     }
 
     /// Ends the view for all threads. The next table of the topic gets a new one.
     pub(super) fn close(&self, shared: &SharedView) {
-        lock(&self.by_topic).remove(&shared.topic.0);
+        let (topic, kind) = shared.name;
+        lock(&self.by_topic).remove(&(topic.0, kind));
         shared.with(|view| {
             view.is_closed = true;
             view.shrink_by(usize::MAX);
@@ -69,24 +83,25 @@ impl Views {
 
     pub(super) fn status_of(&self, view: &View, memory_size: usize) -> ViewStatus {
         let may_fit = view.overflow_size().is_some_and(|size| 2 * size + self.total_size.load(Relaxed) < memory_size);
-        ViewStatus { size: view.rows().size(), has_tables: view.has_tables(), is_complete: view.is_complete(), may_fit }
+        ViewStatus { size: view.size(), has_tables: view.has_tables(), is_complete: view.is_complete(), may_fit }
     }
 
     /// Evicts rows until all views fit, and returns their bytes. It starts with the views that are least missed: those that are
-    /// incomplete already, then those without tables, then those that are still loading, and only then the largest.
+    /// for streams or incomplete already, then those without tables, then those that are still loading, and only then the largest.
     pub(super) fn make_room(&self, memory_size: usize) -> usize {
         let mut evicted_size = 0;
         while let Some(excess) = self.total_size.load(Relaxed).checked_sub(memory_size).filter(|excess| *excess > 0) {
             let rank = |view: &mut View| {
-                let is_large = view.rows().size() > memory_size / SMALL_DIVISOR;
-                (is_large.then(|| (!view.is_complete(), !view.has_tables(), view.is_loading())), view.rows().size())
+                let is_recent = view.recent().is_some() && view.size() > RECENT_SIZE_MIN;
+                let is_large = is_recent || view.size() > memory_size / SMALL_DIVISOR;
+                (is_large.then(|| (is_recent || !view.is_complete(), !view.has_tables(), view.is_loading())), view.size())
             };
             let victim = lock(&self.by_topic).values().max_by_key(|shared| shared.with(rank)).cloned();
             let freed_size = victim.map_or(0, |shared| {
                 shared.with(|view| {
-                    let size = view.rows().size();
+                    let size = view.size();
                     view.shrink_by(excess + SLACK_SIZE_MAX.min(memory_size / SMALL_DIVISOR));
-                    size - view.rows().size()
+                    size - view.size()
                 })
             });
             if freed_size == 0 {

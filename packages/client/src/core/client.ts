@@ -33,7 +33,6 @@ import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch
 import { type HistoryOptions, type HistoryPage, readHistory } from './consumer/history.js';
 import type { ConsumerOptions } from './consumer/options.js';
 import { type RangeOptions, readPartition } from './consumer/range.js';
-import { type ScanListener, type ScanOptions, StreamScan } from './consumer/stream-scan.js';
 import { Subscriptions } from './consumer/subscriptions.js';
 import type { Context } from './context.js';
 import { resolveTopics, withDeserializers } from './declaration.js';
@@ -56,6 +55,7 @@ import { type GetOptions, getRecord } from './state/get.js';
 import { type OrReadonly, type UpdateOptions, type Updater, Updates } from './state/update.js';
 import { TableLink } from './table/link.js';
 import type { TableKey, TableOptions } from './table/options.js';
+import { Stream, type StreamListener, type StreamSettings } from './table/stream.js';
 import { Table } from './table/table.js';
 import { isDeclared, type KeyOf, type Topic, type TypeOf, type ValueOf, withNames } from './topic.js';
 import type { Tracing } from './tracing.js';
@@ -402,10 +402,10 @@ export class Client {
     return table;
   }
 
-  /** @internal Reads a topic for `useStream`. The scan fails when the client closes. */
-  scan(options: ScanOptions, listener: ScanListener): StreamScan {
+  /** @internal Reads a topic for `useStream`. The stream fails when the client closes. */
+  stream(settings: StreamSettings, listener: StreamListener): Stream {
     this.#checkOpen();
-    return new StreamScan(this.#context, options, listener);
+    return new Stream(this.#tableLink, settings, listener);
   }
 
   /** Resolves with the latest committed record of a key, or with undefined if there is none or it is a tombstone. */

@@ -3,15 +3,15 @@ import { invokeCallback } from '../core/callbacks.js';
 import { deserializeRaw } from '../core/consumer/batch.js';
 import { encodeFilter } from '../core/consumer/filter.js';
 import type { HistoryPosition } from '../core/consumer/history.js';
-import { consumerSettings, type Selection, selectionsOf } from '../core/consumer/options.js';
-import { isLast } from '../core/consumer/positions.js';
+import { consumerSettings } from '../core/consumer/options.js';
+import { checkedStart, isLast } from '../core/consumer/positions.js';
 import { sampleId } from '../core/consumer/sampler.js';
-import type { StreamScan } from '../core/consumer/stream-scan.js';
 import { withDeserializers } from '../core/declaration.js';
-import { invalidArgument } from '../core/errors.js';
+import { invalidArgument, RecordError } from '../core/errors.js';
 import type { Client, ConsumerOptions, ConsumerRecord, TableStatus } from '../core/index.js';
 import { type OnErrorOption, type OnInvalid, unlessInvalid } from '../core/invalid-records.js';
 import { type Deserializers, deserializersOf } from '../core/serde.js';
+import type { Stream } from '../core/table/stream.js';
 import { type KeyOf, type Topic, type ValueOf, withNames } from '../core/topic.js';
 import {
   type Source,
@@ -83,7 +83,7 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   readonly #options: StreamOptions<Key, Value>;
   readonly #deserializers: Deserializers;
   readonly #onChange: () => void;
-  #scan: StreamScan | undefined;
+  #stream: Stream | undefined;
   #expiryTimer: ReturnType<typeof setInterval> | undefined;
   #limit = Number.POSITIVE_INFINITY;
   /** By sample id, or else by a serial number. Holds up to twice the limit, so that old records are removed in bulk. */
@@ -98,6 +98,8 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   #loadingOlder: Promise<void> | undefined;
   /** The copy that `read` returned last, unless a record has arrived or expired since. */
   #copy: readonly ConsumerRecord<Key, Value>[] | undefined;
+  /** Set while the stream loads again: the records from before, which are shown until the new ones are complete. */
+  #previous: readonly ConsumerRecord<Key, Value>[] | undefined;
   #status: TableStatus = 'loading';
   #error: Error | undefined;
 
@@ -116,7 +118,7 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   read(): StreamResult<Key, Value> {
     this.#copy ??= this.#trim();
     return {
-      records: this.#copy,
+      records: this.#previous ?? this.#copy,
       status: this.#status,
       error: this.#error,
       hasOlder: this.#hasOlder,
@@ -126,7 +128,7 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
 
   get #hasOlder(): boolean {
     if (this.#pageSize === 0 || this.#status === 'loading' || this.#status === 'closed') return false;
-    return this.#older === undefined ? this.#scan?.mayHaveOlder === true : this.#older !== 'none';
+    return this.#older === undefined ? this.#stream?.mayHaveOlder === true : this.#older !== 'none';
   }
 
   readonly #loadOlder = (): Promise<void> => {
@@ -142,23 +144,21 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
 
   async #prependOlder(): Promise<void> {
     const shown = this.#trim();
-    if (!this.#hasOlder || this.#scan === undefined) return;
+    if (!this.#hasOlder || this.#stream === undefined || this.#previous !== undefined) return;
     const read = this.#older === undefined ? [...shown, ...this.#firstInvalid.values()] : shown;
-    const position = typeof this.#older === 'object' ? this.#older : this.#scan.positionBefore(read);
-    this.#older = position ?? 'none';
-    if (position === undefined) return;
+    const position = typeof this.#older === 'object' ? this.#older : this.#stream.positionBefore(read);
+    this.#older = position;
     this.#limit = Math.min(this.#limit + this.#pageSize, limitMax);
-    const { records, before } = await this.#scan.readBefore(position, this.#pageSize);
+    const { records, before } = await this.#stream.readOlder(position, this.#pageSize);
     // New records have filled the list meanwhile, so the page no longer adjoins it.
     if (this.#older !== position) return;
     this.#older = before ?? 'none';
-    const older = records.flatMap((record) => this.#deserialize(record) ?? []);
-    this.#records = new Map([...older.map((record) => [this.#serial++, record] as const), ...this.#records]);
+    for (const record of records) this.#add(record);
   }
 
   close(): void {
     clearInterval(this.#expiryTimer);
-    void this.#scan?.close();
+    this.#stream?.close();
   }
 
   #open(topic: string): void {
@@ -167,24 +167,31 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
     if (limit !== undefined) this.#limit = Math.floor(checkRange('limit', limit, 1, limitMax));
     if (windowMs === undefined && options.sampleMs === undefined) {
       this.#pageSize = Math.min(last || this.#limit, this.#limit);
-      // The node counts only committed records.
-      const startsEarlier = options.from === 'beginning' ? options.isolation !== 'read_uncommitted' : (last ?? 0) > this.#limit;
-      if (startsEarlier) options.from = { last: this.#limit };
+      if ((last ?? 0) > this.#limit) options.from = { last: this.#limit };
     }
     if (windowMs !== undefined) {
       checkRange('windowMs', windowMs, 1, Number.MAX_SAFE_INTEGER);
       if (options.from !== undefined) throw invalidArgument('useStream: windowMs sets the start position, so leave out from');
-      options.from = { time: Math.max(0, this.#windowStartMs) };
       this.#expiryTimer = setInterval(() => this.#checkExpiry(), expiryCheckMs);
     }
     const settings = consumerSettings({ ...options, topics: [topic] });
-    const [selection] = selectionsOf([topic], options, encodeFilter('useStream', options.filter)) as [Selection];
-    this.#scan = this.#client.scan(
-      { ...selection, ...settings },
+    const selection = { topic, from: checkedStart(options.from ?? 'end'), filter: encodeFilter('useStream', options.filter) };
+    this.#stream = this.#client.stream(
       {
+        ...selection,
+        ...settings,
+        windowMs: windowMs && Math.ceil(windowMs),
+        limit: () => this.#limit,
+        nowMs: () => this.#client.clusterTimeMs,
+      },
+      {
+        onReset: () => this.#reset(),
         onRecord: (record) => this.#append(record),
-        onCaughtUp: () => this.#setStatus('live'),
-        onBehind: () => this.#status === 'live' && this.#setStatus('stale'),
+        onLoaded: () => {
+          this.#previous = undefined;
+          this.#onChange();
+        },
+        onStatus: (status) => this.#setStatus(status),
         // The status already reports an outage, but not why a stream is still loading.
         onRetry: (error) => this.#status === 'loading' && this.#client.isConnected && this.#report(error),
         onFailed: (error) => this.#fail(error),
@@ -196,25 +203,39 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
     return this.#client.clusterTimeMs - (this.#options.windowMs ?? Number.POSITIVE_INFINITY);
   }
 
+  #reset(): void {
+    if (this.#status !== 'loading') this.#previous ??= this.#trim();
+    [this.#records, this.#copy, this.#older] = [new Map(), undefined, undefined];
+    this.#firstInvalid.clear();
+  }
+
   #append(record: ConsumerRecord): void {
-    const { sampleMs } = this.#options;
-    const id = sampleMs === undefined ? this.#serial++ : sampleId(record.key, record.timestamp, sampleMs);
-    if (this.#records.has(id) || record.timestamp < this.#windowStartMs) return;
-    const deserialized = this.#deserialize(record);
-    if (deserialized === undefined) return;
-    if (this.#records.set(id, deserialized).size > 2 * this.#limit) this.#trim();
+    if (!this.#add(record)) return;
+    if (this.#records.size > 2 * this.#limit) this.#trim();
     this.#copy = undefined;
     this.#onChange();
   }
 
-  #deserialize(record: ConsumerRecord): ConsumerRecord<Key, Value> | undefined {
-    if (this.#status === 'closed') return undefined;
-    return unlessInvalid(() => deserializeRaw(record, this.#deserializers) as ConsumerRecord<Key, Value>, this.#leaveOut);
+  /** Returns false if the record is left out. */
+  #add(record: ConsumerRecord & { readonly isTooLarge?: boolean }): boolean {
+    const { sampleMs } = this.#options;
+    const id = sampleMs === undefined ? this.#serial++ : sampleId(record.key, record.timestamp, sampleMs);
+    const sample = this.#records.get(id);
+    const isSampled = sample !== undefined && (sample.partition !== record.partition || sample.offset <= record.offset);
+    if (isSampled || record.timestamp < this.#windowStartMs || this.#status === 'closed') return false;
+    const deserialize = () => {
+      if (record.isTooLarge)
+        throw new RecordError('limit-exceeded', record, 'the record has more than 8 MiB; read it with a consumer');
+      return deserializeRaw(record, this.#deserializers) as ConsumerRecord<Key, Value>;
+    };
+    const deserialized = unlessInvalid(deserialize, this.#leaveOut);
+    if (deserialized !== undefined) this.#records.set(id, deserialized);
+    return deserialized !== undefined;
   }
 
   readonly #leaveOut: OnInvalid = (error) => {
     const { partition, offset } = error;
-    if (!this.#firstInvalid.has(partition)) this.#firstInvalid.set(partition, { partition, offset });
+    if (offset <= (this.#firstInvalid.get(partition)?.offset ?? offset)) this.#firstInvalid.set(partition, { partition, offset });
     this.#report(error);
     invokeCallback(this.#options.onError ?? this.#client.errorLog.onInvalid, error, (thrown) => this.#fail(thrown));
   };
@@ -222,6 +243,7 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   /** Removes the records that are outside the window or beyond the limit, and returns the others in order. */
   #trim(): readonly ConsumerRecord<Key, Value>[] {
     const entries = [...this.#records].map(([id, record]) => ({ id, record, time: record.timestamp }));
+    entries.sort((a, b) => a.record.offset - b.record.offset);
     const startMs = this.#windowStartMs;
     // This gives the order of `client.history`, in which no record counts as newer than the next one of its partition.
     const nextTimes: number[] = [];

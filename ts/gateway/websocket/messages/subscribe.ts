@@ -2,6 +2,7 @@ import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import type {
+  StreamRequest,
   SubscribeResponse,
   SubscriptionEvent,
   SubscribeRequest as WireRequest,
@@ -79,13 +80,16 @@ function wireReply(subscriptionId: number, { topicId, partitions }: Subscribed):
 export const openTable: MessageHandler<'openTable'> = (context, requestId, body, access) => {
   const { subscriptions, tables, operations } = context;
   const { subscriptionId: id, credit } = body;
-  const requested = parseFilter({ keys: body.keys ?? undefined, headers: [] });
+  const requested = parseFilter({ keys: body.keys ?? undefined, headers: body.stream?.headers ?? [] });
+  const stream =
+    body.stream === null ? undefined : { ...streamCountsOf(body.stream), isolation: isolationOf(body.stream.isolation) };
   // The request's bytes are valid only until this handler returns.
   const checkpoint = new Uint8Array(body.checkpoint.length > checkpointSizeMax ? [] : body.checkpoint);
   const open = () => {
-    const options = { isCurrentOnly: true, narrows: body.narrowsKeys };
+    const options = stream ? {} : { isCurrentOnly: true, narrows: body.narrowsKeys };
     const filter = requested.ok ? access.checkFiltered(body.topic, requested.value, options) : requested;
-    const selection = filter.ok ? tableSelectionOf(filter.value, body.intervalMs, body.last) : filter;
+    const { intervalMs, last } = stream ? { intervalMs: 0, last: 0 } : body;
+    const selection = filter.ok ? tableSelectionOf(filter.value, intervalMs, last) : filter;
     if (!selection.ok) return selection.error;
     const hidesPast = !access.mayRead(body.topic, selection.value.filter, false);
     return tables.open(
@@ -96,15 +100,19 @@ export const openTable: MessageHandler<'openTable'> = (context, requestId, body,
         credit,
         checkpoint,
         hidesPast,
+        stream,
         onFailed: failureSender(subscriptions, id),
       },
       subscriptions,
     );
   };
-  const respond = (failure: Failure | undefined) =>
-    failure === undefined
-      ? context.respond(requestId, { openTable: { losesRows: operations.routing.topic(body.topic)?.losesRows } })
-      : context.fail(requestId, failure);
+  const respond = (failure: Failure | undefined) => {
+    if (failure !== undefined) return context.fail(requestId, failure);
+    const topic = operations.routing.topic(body.topic);
+    context.respond(requestId, {
+      openTable: { losesRows: !stream && topic?.losesRows, topicId: topic && topicIdBytes(topic.topicId) },
+    });
+  };
   const failure = open();
   if (failure?.error !== 'unknown-topic') return respond(failure);
   const rejection = subscriptions.checkId(id);
@@ -125,6 +133,10 @@ export const openTable: MessageHandler<'openTable'> = (context, requestId, body,
     checkpoint.length + (requested.ok ? filterSize(requested.value) : 0),
   );
 };
+
+function streamCountsOf({ firstCount, laterCount, windowMs, sampleMs }: StreamRequest) {
+  return { firstCount, laterCount, windowMs: Math.min(windowMs, Number.MAX_SAFE_INTEGER), sampleMs };
+}
 
 /** It is made apart from the handler, so that a table does not keep its request in memory. */
 const failureSender = (subscriptions: ConnectionSubscriptions, subscriptionId: number) => (failure: Failure) =>

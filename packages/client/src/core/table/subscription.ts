@@ -1,4 +1,4 @@
-import type { OpenTableRequest, Rows } from '@millrace/protocol/proto/generated/messages';
+import type { OpenTableRequest, OpenTableResponse, Rows } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { withAuthor } from '../consumer/batch.js';
 import { connectionLost, fromTopicError, ProtocolError, type RawRecord } from '../errors.js';
@@ -15,13 +15,16 @@ export interface Update {
   readonly message: Rows;
   readonly records: readonly RowRecord[];
   readonly logStarts: Rows['logStarts'];
+  readonly streamLoad: Rows['streamLoad'];
   /** When the node sent it, on the local monotonic clock. */
   readonly sentMs: number;
 }
 
 export interface SubscriptionListener extends Omit<LinkedTable, 'onRows'> {
   /** The request is about to be sent. It counts as the first sync. */
-  onOpening(): void;
+  onOpening?(): void;
+  /** Called before the first update. */
+  onOpened?(response: OpenTableResponse): void;
   onUpdate(update: Update): void;
 }
 
@@ -29,7 +32,7 @@ type Request = Draft<OpenTableRequest> & { readonly topic: string };
 
 const ignore = () => undefined;
 
-/** A table's subscription on one connection. It hands over the node's messages in order, and grants credit for them. */
+/** The subscription of a table or a stream on one connection. It hands over the node's messages in order, and grants credit for them. */
 export class TableSubscription {
   readonly #link: TableLink;
   readonly #deserializers: Deserializers;
@@ -72,9 +75,11 @@ export class TableSubscription {
     const open = async () => {
       signal.throwIfAborted();
       session = connection.session;
-      this.#listener.onOpening();
+      this.#listener.onOpening?.();
       const openTable = { subscriptionId: id, credit: firstRoundSize, ...request };
-      if ((await connection.request({ openTable }, 'openTable')).losesRows) this.#link.warnOfLostRows(request.topic);
+      const response = await connection.request({ openTable }, 'openTable');
+      if (response.losesRows) this.#link.warnOfLostRows(request.topic);
+      this.#listener.onOpened?.(response);
     };
     this.#id = id;
     this.#link.tables.set(id, this.#linked());
@@ -134,7 +139,8 @@ export class TableSubscription {
       });
     const { message, sentMs } = next;
     if (message.error !== null) throw fromTopicError(message.error, topic);
-    const { rows, logStarts } = message.compressed.length === 0 ? message : await this.#decompress(message.compressed);
+    const { rows, logStarts, streamLoad } =
+      message.compressed.length === 0 ? message : await this.#decompress(message.compressed);
     const records = rows.map(({ key, value, partition, offset, timestampMs, headers, isTooLarge }) =>
       withAuthor({
         topic,
@@ -150,7 +156,7 @@ export class TableSubscription {
     await prepareFor(records, this.#deserializers, signal);
     signal.throwIfAborted();
     this.#unread.shift();
-    this.#listener.onUpdate({ message, records, logStarts, sentMs });
+    this.#listener.onUpdate({ message, records, logStarts, streamLoad, sentMs });
     const grant = this.#credit.use(message.size, clock.monotonicMs() - sentMs);
     const change = grant > 0 ? { size: grant } : { withdrawnSize: -grant };
     if (grant !== 0) connection.post({ credit: { subscriptionId: this.#id, ...change } });

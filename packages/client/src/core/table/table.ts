@@ -8,15 +8,10 @@ import { type OnInvalid, unlessInvalid } from '../invalid-records.js';
 import { bytes, type Deserializers, deserializePart, type RecordPart, text } from '../serde.js';
 import { Entries, type TableChange, type TableRow } from './entries.js';
 import type { TableLink } from './link.js';
+import { Liveness, type TableStatus } from './liveness.js';
 import { encodeKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
 import { RecentRows } from './recent.js';
 import { type RowRecord, type SubscriptionListener, TableSubscription, type Update } from './subscription.js';
-
-/**
- * A table is `loading`, and empty, until it has its first rows. It is `live` while the node confirms that it is at most 2 s behind.
- * Otherwise it is `stale`, and keeps its contents: while it reconnects, loads the keys of a new filter, or lacks a partition.
- */
-export type TableStatus = 'loading' | 'live' | 'stale' | 'closed';
 
 export interface TableEvents<Key, Value> {
   /** A key was set or deleted. When the table has loaded, there is one event for each of its keys. */
@@ -28,11 +23,6 @@ export interface TableEvents<Key, Value> {
    */
   readonly error: unknown;
 }
-
-/** A table is stale while it has left a message unread for this long. */
-const unreadMsMax = 2000;
-/** After a handover, a table stays live for this long without a message from its new node. */
-const handoverMs = 1000;
 
 /** The latest committed value of each key of a topic, kept up to date. Read it like a Map. */
 export class Table<Key extends TableKey = string, Value = Uint8Array> {
@@ -52,7 +42,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   readonly #recent: RecentRows<Key, Value> | undefined;
   readonly #closing = new AbortController();
   readonly #running: Promise<void>;
-  #subscription: TableSubscription | undefined;
+  readonly #liveness: Liveness;
   #filter: EncodedFilter | undefined;
   /** Whether a token has allowed the whole filter. A later one may allow less, and the table then loses those rows. */
   #isFilterAllowed = false;
@@ -60,10 +50,6 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   /** Whether the staged changes replace all rows. */
   #hasReset = false;
   #status: TableStatus = 'loading';
-  /** Set unless the node has said that the table is live: the monotonic time at which its contents were last current. */
-  #behindSinceMs: number | undefined;
-  /** Set during a handover. */
-  #cancelHandover: (() => void) | undefined;
   readonly #waiters: { resolve(): void; reject(error: unknown): void }[] = [];
   /** While the table waits for a sync: how many of the waiters were there when it was asked for. */
   #syncingCount: number | undefined = 0;
@@ -75,6 +61,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     checkOptions('table', options, tableShape);
     this.topic = topic;
     this.#link = link;
+    this.#liveness = new Liveness(link);
     this.#deserializers = {
       key: options.keyDeserializer ?? text.deserialize,
       value: options.valueDeserializer ?? bytes.deserialize,
@@ -104,10 +91,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
    * table is loading or closed, and if the topic is quiet.
    */
   get lagMs(): number {
-    if (this.#status === 'loading' || this.#status === 'closed') return 0;
-    const nowMs = this.#link.context.clock.monotonicMs();
-    const sinceMs = Math.min(this.#behindSinceMs ?? nowMs, this.#subscription?.unreadSinceMs ?? nowMs);
-    return Math.round(Math.max(nowMs - sinceMs, this.#link.lagMs));
+    return this.#status === 'loading' || this.#status === 'closed' ? 0 : this.#liveness.lagMs;
   }
 
   /** Each key's value with its offset and timestamp. The map changes with the table. */
@@ -165,7 +149,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #reopen(): void {
     this.#checkpoint = undefined;
-    this.#subscription?.stop();
+    this.#liveness.subscription?.stop();
     this.#interrupt();
   }
 
@@ -189,8 +173,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     if (this.#status === 'closed') return;
     this.#closing.abort(error);
     this.#onClosed();
-    this.#subscription?.stop();
-    this.#cancelHandover?.();
+    this.#liveness.subscription?.stop();
+    this.#liveness.endHandover();
     this.#rejectWaiters(error);
     this.#setStatus('closed');
     await this.#running;
@@ -201,9 +185,9 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     const { signal } = this.#closing;
     const { context } = this.#link;
     while (!signal.aborted) {
-      this.#subscription = new TableSubscription(this.#link, this.#deserializers, this.#subscriptionListener());
+      this.#liveness.subscription = new TableSubscription(this.#link, this.#deserializers, this.#subscriptionListener());
       try {
-        await this.#subscription.run({
+        await this.#liveness.subscription.run({
           topic: this.topic,
           keys: this.#filter?.keys,
           intervalMs: this.#intervalMs,
@@ -231,7 +215,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       onLost: (isHandover) => {
         this.#syncingCount = 0;
         if (!isHandover) this.#interrupt();
-        else this.#cancelHandover ??= this.#link.context.clock.after(handoverMs, () => this.#interrupt());
+        else this.#liveness.startHandover(() => this.#interrupt());
       },
     };
   }
@@ -239,23 +223,18 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   #syncIfNeeded(): void {
     if (this.#syncingCount !== undefined || this.#waiters.length === 0) return;
     this.#syncingCount = this.#waiters.length;
-    this.#subscription?.sync();
+    this.#liveness.subscription?.sync();
   }
 
   /** Called when the subscription has ended. The next one covers all waiters. */
   #interrupt(): void {
     this.#syncingCount = 0;
-    this.#endHandover();
-    this.#behindSinceMs ??= this.#link.context.clock.monotonicMs() - this.lagMs;
+    this.#liveness.interrupt();
     this.#updateStatus();
   }
 
-  #endHandover(): void {
-    this.#cancelHandover?.();
-    this.#cancelHandover = undefined;
-  }
-
-  #apply({ message, records, logStarts, sentMs }: Update): void {
+  #apply(update: Update): void {
+    const { message, records, logStarts } = update;
     if (message.lacksKeys && this.#status === 'loading' && this.#filter === undefined)
       throw invalidArgument(`table: no record of topic '${this.topic}' has a key; read it with a consumer instead`);
     if (message.isReset) this.#entries.remove(() => true);
@@ -265,11 +244,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     const starts = new Map(logStarts.map(({ partition, offset }) => [partition, offset]));
     if (starts.size > 0) this.#entries.remove(({ partition, offset }) => offset < (starts.get(partition) ?? 0));
     // An error listener may have closed the table or changed its filter.
-    if (this.#subscription?.isStopped || (message.isPartial && this.#cancelHandover !== undefined)) return;
-    this.#endHandover();
-    if (message.isLive) this.#behindSinceMs = undefined;
-    else if (message.lagMs > 0 && !(message.isPartial && this.#behindSinceMs)) this.#behindSinceMs = sentMs - message.lagMs;
-    else this.#behindSinceMs ??= sentMs;
+    if (this.#liveness.subscription?.isStopped || !this.#liveness.onUpdate(update)) return;
     if (message.isPartial) this.#updateStatus();
     else this.#commit(message);
   }
@@ -325,12 +300,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   };
 
   #updateStatus(hasRows = this.#status !== 'loading'): void {
-    if (!hasRows || this.#cancelHandover !== undefined) return;
-    const nowMs = this.#link.context.clock.monotonicMs();
-    const isRead = nowMs - (this.#subscription?.unreadSinceMs ?? nowMs) <= unreadMsMax;
-    // A node that was frozen sends "stale" and then a heartbeat, which is handled first, because rows are applied asynchronously.
-    if (this.#status === 'stale' && this.#subscription?.hasUnreadStale) return;
-    this.#setStatus(this.#behindSinceMs === undefined && !this.#link.isLate && isRead ? 'live' : 'stale');
+    if (hasRows) this.#setStatus(this.#liveness.statusAfter(this.#status));
   }
 
   #setStatus(status: TableStatus): void {
