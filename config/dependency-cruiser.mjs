@@ -123,7 +123,7 @@ const rules = [
   {
     name: 'runs-in-a-browser',
     from: {
-      path: `^(ts/model|${common}|${protocol}|${client}/src/(core|browser|react|registry|admin|http)|${connect}/src/control|packages/console)/`,
+      path: `^(ts/model|${common}|${protocol}|${client}/src/(core|browser|react|tanstack|registry|admin|http)|${connect}/src/control|packages/console)/`,
       pathNot: `(\\.test|\\.config|/(registry|admin|http)/node)\\.ts$|^${common}/src/s3/`,
     },
     to: { dependencyTypes: ['core'] },

@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, json, MillraceError, type Table } from '@millrace/client';
 import type { Random } from '../fault/crash/kill/random.mjs';
-import { openCheckedTable, type Write } from './live-tables.js';
+import { openCheckedStream, openCheckedTable, type Write } from './live-tables.js';
 import type { SimulatedNode } from './nodes.js';
 import { oneOf } from './plan.mjs';
 import type { Report } from './report.js';
@@ -45,12 +45,12 @@ export class KeyReaders {
     const waiting = new Set<string>();
     const onFailure = (error: unknown) => this.#report.onViolation('client-error', `the writer of ${topic}: ${error}`);
     const write = async (key: string) => {
-      const value = this.#sent.push(key) - 1;
+      const [value, sentWallMs] = [this.#sent.push(key) - 1, Date.now()];
       waiting.add(key);
       await producer.send({ topic, key, value: String(value) });
       waiting.delete(key);
       this.#acknowledged.set(key, value);
-      this.#writes.get(key)?.push({ value, ackedMs: performance.now() });
+      this.#writes.get(key)?.push({ value, ackedMs: performance.now(), sentWallMs });
       this.#lastAcknowledgedKey = key;
     };
     // A write that waits does not hold up the other keys, so that a table has something to miss while one partition is unavailable.
@@ -98,6 +98,8 @@ export class KeyReaders {
       ...login,
     });
     this.#openLastingTable(name, client, 0);
+    const checked = { name, intervalMs: 0, writes: this.#writes, report: this.#report };
+    openCheckedStream(client, { topic, limit: 60, isWhole: false }, ({ key, value }) => [String(key), Number(value)], checked);
     const readers = {
       lookup: async (key: string) => (await client.get(topic, key, options))?.value,
       async table(key: string) {

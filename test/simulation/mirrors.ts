@@ -6,6 +6,7 @@ import { type Client, connect, MillraceError, text } from '@millrace/client';
 import { type MirrorMode, mirrorModes } from '@millrace/protocol/admin/mirror';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import type { SafetyChecker } from '../support/control-plane/safety.js';
+import { openCheckedStream, type Write } from './live-tables.js';
 import type { SimulatedNode } from './nodes.js';
 import { Progress, patienceMs, type Workload, type WorkloadContext } from './workload.js';
 
@@ -44,6 +45,8 @@ export async function startMirrors(direction: 'in' | 'out', context: WorkloadCon
     unfinished.add(mirror);
     await mirror.start();
     const consumed = mirror.consume(progress);
+    // A source leader that is cut off from its cluster makes a copy look current for longer, as docs/operating/mirroring.md says.
+    if (direction === 'in') mirror.checkLiveStream();
     const finish = async () => {
       while (isProducing()) await sleep(500);
       await mirror.stopWriting();
@@ -85,6 +88,8 @@ class Mirror {
   readonly #sites: Sites;
   /** When each value was sent. */
   readonly #sentMs = new Map<string | null, number>();
+  /** The acknowledged records outside of transactions, by partition. */
+  readonly #writes = new Map(partitions.map((partition) => [`${partition}`, [] as Write[]]));
   #isWriting = true;
   #writers: Promise<unknown> | undefined;
 
@@ -128,6 +133,18 @@ class Mirror {
     };
     this.#sites.watch(`consumer of ${this.name}`, read());
     return consumed;
+  }
+
+  /** A stream of a link's copy is live only while it has the source's writes. */
+  checkLiveStream(): void {
+    const { destination, report } = this.#sites;
+    if (this.#mode !== 'link') return;
+    openCheckedStream(
+      destination,
+      { topic: this.name, limit: 100, isWhole: true },
+      ({ partition, offset }) => [`${partition}`, offset],
+      { name: `the reader of ${this.name}`, intervalMs: 0, writes: this.#writes, report },
+    );
   }
 
   /** Pauses or deletes the mirror for a while. The request may fail, or take effect late. */
@@ -249,7 +266,9 @@ class Mirror {
     const { source, random } = this.#sites;
     const producer = source.producer({ deliveryTimeoutMs: patienceMs, requestTimeoutMs });
     const send = async (partition: number) => {
+      const sentWallMs = Date.now();
       const { offset = 0 } = await producer.send(this.#newRecord('plain', partition));
+      this.#writes.get(`${partition}`)?.push({ value: offset, ackedMs: performance.now(), sentWallMs });
       return { topic: this.name, partition, offset: offset + 1 };
     };
     for (; this.#isWriting; await sleep(random.between(100, 2000))) {

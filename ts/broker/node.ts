@@ -337,7 +337,8 @@ export class Node {
       failureTimeoutsOf(config).peerMs,
     );
     const batchSizeMax = Math.min(...storage.drives.map(({ directory }) => directory.report.batchSizeMax));
-    const gateway = gatewaySettings(config, memory, shardsCount, batchSizeMax, tls.clients?.credentialsId);
+    const { mirrorTimes } = this.#services;
+    const gateway = { ...gatewaySettings(config, memory, shardsCount, batchSizeMax, tls.clients?.credentialsId), mirrorTimes };
     const node = { dataDirectory: storage.home.path, settings };
     const coordinators = coordinatorSettings(config, batchSizeMax);
     const transactions = transactionSettings(config);

@@ -128,6 +128,8 @@ export interface GatewaySettings {
   readonly readsMax: number;
   /** Memory budget for the views of topics, which all threads share. */
   readonly latestValuesSizeMax: number;
+  /** Written by the mirror service; see partitions/ends.ts. */
+  readonly mirrorTimes?: SharedTableMemory;
   /** Memory budget for the share partitions of this thread's shard. */
   readonly sharePartitionsSizeMax: number;
   /** Maximum number of fetches waiting for data. */

@@ -70,6 +70,13 @@ export class SourceCluster {
     return found;
   }
 
+  /** Makes the next request for metadata go to another broker than the last. */
+  preferNextBroker(): void {
+    const sorted = this.#candidates.toSorted();
+    const next = sorted.find((broker) => broker > (this.#candidates[0] ?? '')) ?? sorted[0] ?? '';
+    this.#candidates = [...new Set([next, ...this.#candidates])];
+  }
+
   /** The shared connection to a broker. */
   connection(broker: string): SourceConnection {
     const existing = this.#connections.get(broker);

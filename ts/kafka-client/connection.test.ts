@@ -41,5 +41,5 @@ test.each([
 ])('SCRAM fails against an impostor whose challenge is %s', async (challenge, message) => {
   const respond = async (sent: string) =>
     sent.startsWith('n,,') ? challenge.replace('NONCE', sent.split('r=')[1] ?? '') : 'v=AAAA';
-  await expect(logIn({ mechanism: 'SCRAM-SHA-256', username: 'a', password: 'b' }, respond)).rejects.toThrow(message);
+  await expect(logIn({ mechanism: 'SCRAM-SHA-256', username: 'a', password: 'b' }, 0, respond)).rejects.toThrow(message);
 });

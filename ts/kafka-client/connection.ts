@@ -13,7 +13,7 @@ import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { saslAuthenticate, saslHandshake } from '@millrace/protocol/kafka/schema/login';
 import type { Encoded, Span } from '@millrace/protocol/kafka/writer';
 import { FrameReader } from './frame-reader.js';
-import { logIn } from './sasl.js';
+import { logIn, wireMechanismOf } from './sasl.js';
 
 const texts = new Map<number, string>(Object.entries(kafkaErrors).map(([name, { code, text }]) => [code, `${name} (${text})`]));
 
@@ -135,10 +135,11 @@ export class SourceConnection {
 
   async #authenticate(login: SourceLogin): Promise<void> {
     const startMs = this.#clock.monotonicMs();
-    const { errorCode, mechanisms } = await this.#send(saslHandshake, 1, { mechanism: login.mechanism });
-    if (errorCode !== 0) throw new Error(`the listener offers ${mechanisms.join(', ') || 'no SASL'}, not ${login.mechanism}`);
+    const mechanism = wireMechanismOf(login);
+    const { errorCode, mechanisms } = await this.#send(saslHandshake, 1, { mechanism });
+    if (errorCode !== 0) throw new Error(`the listener offers ${mechanisms.join(', ') || 'no SASL'}, not ${mechanism}`);
     const version = this.#choose(saslAuthenticate, saslAuthenticate.served);
-    await logIn(login, async (message) => {
+    await logIn(login, startMs, async (message) => {
       const response = await this.#send(saslAuthenticate, version, { authBytes: Buffer.from(message) });
       // The broker's own message is left out, because it could quote the credentials.
       if (response.errorCode !== 0) throw new Error(`logging in failed with ${codeText(response.errorCode)}`);

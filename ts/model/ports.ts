@@ -98,6 +98,8 @@ export interface TopicRoute {
   readonly deleteRetentionMs?: number;
   readonly compactionLagMs?: number;
   readonly keyTtlMs?: number;
+  /** See `isMirror` in topic-settings.ts. */
+  readonly isMirror?: true;
   /** See `keyIndexOf`. */
   readonly keyIndex?: KeyIndexSetting;
   /** `min.insync.replicas`, before it is capped by a partition's number of replicas. */

@@ -4,6 +4,7 @@ import type { Client } from '@millrace/client';
 import type { Clock } from '@millrace/common/clock';
 import type { MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { Collected } from '@millrace/common/metrics/registry';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { BrokerConfig } from '../model/config/broker-config.js';
 import type { DynamicSettingName } from '../model/config/node-configs.js';
 import type { ClusterView, ClusterWatch } from '../model/ports.js';
@@ -43,6 +44,8 @@ export interface ServiceContext {
   serviceOn<Api>(nodeId: number, service: ServiceName): Api;
   /** Authorizes and charges the runs of repeating jobs, as writes of their author to this node. */
   permitRuns(runs: JobRuns): Promise<RunPermit>;
+  /** Tells the node's tables and streams that a mirror's partition has every write of its source from before a monotonic time. */
+  markCopied(partition: PartitionName, atMs: number): void;
   /** Ends this thread. The node logs the reason and starts the service again. */
   restart(reason: string): void;
 }

@@ -1,6 +1,6 @@
 // The table of Kafka topic configs. Each row has the key, type, default, bounds and description, the component that uses the
 // config, and the broker setting that supplies its default. Names, types and bounds match Kafka 4.4, except that
-// key.*, record.validation and read.only exist only in Millrace, and confluent.* come from Confluent Server.
+// key.*, mirror.link, record.validation and read.only exist only in Millrace, and confluent.* come from Confluent Server.
 // docs/generated/topic-configs.md, the config descriptions sent to clients and the broker-level topic defaults
 // (topic-defaults.ts) are all derived from this table.
 //
@@ -294,6 +294,12 @@ export const topicConfigs = {
     reader: 'controller',
     synonym: 'min.insync.replicas',
     doc: 'Minimum number of in-sync replicas for writes with acks=all. With fewer, such writes are rejected and consumers see no new records. As in Kafka, the value is capped at the replication factor. The default in Kafka is 1.',
+  },
+  'mirror.link': {
+    type: 'boolean',
+    default: 'false',
+    reader: 'log',
+    doc: "Whether a read-only topic is the copy of a topic in another cluster. A mirror sets it. The topic's tables and streams are then live only while the copy is current, and the configs that the mirror copies cannot be changed here. Kafka does not have this config.",
   },
   preallocate: {
     type: 'boolean',

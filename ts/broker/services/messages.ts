@@ -12,6 +12,7 @@ import type { HttpResponse } from '../../gateway/http/message.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import type { JobRuns, RunPermit } from '../../model/schedule.js';
 import type { ServiceCall, ServiceName } from '../../model/services.js';
+import type { SharedTableMemory } from '../../rpc/ring/shared-table.js';
 import type { ServiceLogLevel } from '../../services/service.js';
 import type { SharedTime } from '../clock.js';
 
@@ -28,6 +29,7 @@ export interface ServiceStart {
   readonly shards: readonly MessagePort[];
   /** Every topic that the cluster has ever deleted. */
   readonly deletedTopics: Set<TopicId>;
+  readonly mirrorTimes: SharedTableMemory;
 }
 
 /** A topic can leave the view and return, so `deleted` says which of the removed ones are gone for good. */

@@ -5,8 +5,10 @@ import { nodeRuntime } from '@millrace/client/internal/node/runtime';
 import { MetricsWriter } from '@millrace/common/metrics/buffer';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
+import { partitionIdKey } from '@millrace/protocol/ids';
 import { currentSetting } from '../../model/config/node-configs.js';
 import { callMethod } from '../../model/method-proxy.js';
+import { SharedTable } from '../../rpc/ring/shared-table.js';
 import type { ServiceLog, ServiceLogLevel, StartService } from '../../services/service.js';
 import { systemClock } from '../clock.js';
 import { ViewWatch } from '../cluster-watch.js';
@@ -30,6 +32,7 @@ export function runService(thread: ServiceStart, parentPort: MessagePort, loadin
     cluster.apply(change);
   });
 
+  const mirrorTimes = new SharedTable(thread.mirrorTimes);
   const gateway = new GatewayClient(gateways, { handle });
   const service = startService();
 
@@ -55,6 +58,7 @@ export function runService(thread: ServiceStart, parentPort: MessagePort, loadin
       createServiceTopic: (topic) => gateway.createServiceTopic(topic),
       serviceOn: (nodeId, other) => gateway.serviceOn(nodeId, other),
       permitRuns: (runs) => gateway.permitRuns(runs),
+      markCopied: (partition, atMs) => void mirrorTimes.update(mirrorTimes.keyOf(partitionIdKey(partition)), () => atMs),
       restart,
     });
   }

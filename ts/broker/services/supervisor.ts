@@ -10,6 +10,7 @@ import { changedTopics, type StaticViewInfo, type ViewChange, type ViewedCluster
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { schemasTopic } from '../../model/schema-registry.js';
 import type { ServiceName } from '../../model/services.js';
+import { createSharedTable } from '../../rpc/ring/shared-table.js';
 import { backupMetrics } from '../../services/backup/service/metrics.js';
 import { mirrorMetrics } from '../../services/mirror/metrics.js';
 import { registryMetrics } from '../../services/registry/metrics.js';
@@ -75,6 +76,8 @@ const restartDelayMs = 1000;
 
 /** Starts each service's thread when it is first needed, and again whenever it ends. Runs on the cluster thread. */
 export class ServiceSupervisor {
+  /** The mirror service writes it, and the gateways read it. */
+  readonly mirrorTimes = createSharedTable();
   readonly #ports: SupervisorPorts;
   readonly #services: readonly Supervised[];
   /** The current view, for threads that start later. */
@@ -145,7 +148,7 @@ export class ServiceSupervisor {
     const deletedTopics = new Set(this.#ports.deletedTopics().keys());
     const view = { version: 0, cluster: this.#cluster, changed: [...this.#topics.values()], removed: [] };
     const worker = startServiceThread(
-      { name, config, time, facts, view, metricsBuffer, gateways, shards, deletedTopics },
+      { name, config, time, facts, view, metricsBuffer, gateways, shards, deletedTopics, mirrorTimes: this.mirrorTimes },
       serviceDefinitions[name].heapMiBMax,
     );
     const status = new MetricsWriter(service.statusBuffer);

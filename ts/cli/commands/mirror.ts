@@ -3,6 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parseDuration } from '@millrace/common/quantities';
 import {
   type IgnorableReason,
   ignorableReasons,
@@ -16,6 +17,7 @@ import { warnOfClearText, withGateway } from '../client/client-session.js';
 import { columns, counted } from '../client/columns.js';
 import { withProgress } from '../client/progress.js';
 import { defineCommand, failWith, type Terminal } from '../command.js';
+import { parseTimePosition } from '../consume/from.js';
 import { sourceOf, sourceOptions } from '../mirror/source-options.js';
 import { noMirrors, obstacleLines, partitionsCell, problemLine, statusPage } from '../mirror/status-page.js';
 import { UsageError } from '../usage-error.js';
@@ -51,6 +53,16 @@ export const mirrorCreate = defineCommand({
       default: 'link',
       help: 'link keeps a read-only copy with the same offsets; aggregate appends to writable topics',
     },
+    start: {
+      kind: 'text',
+      value: 'end|TIME',
+      help: 'copy only the records from the end, or from a time such as 2h, unless a topic is compacted',
+    },
+    keep: {
+      kind: 'text',
+      value: 'DURATION',
+      help: 'keep records only this long, such as 1h, unless a topic is compacted; also the default start',
+    },
     groups: { kind: 'text', value: 'REGEX', help: 'link: copy the offsets of only these consumer groups' },
     acls: { kind: 'flag', help: "link: copy the source's ACLs, except those that administer it; needs a super user" },
     quotas: { kind: 'flag', help: "link: copy the source's client quotas; needs a super user" },
@@ -62,11 +74,29 @@ export const mirrorCreate = defineCommand({
   async run({ options, positionals: [name = ''] }, terminal) {
     const { topics, mode, groups, acls, quotas, 'direct-only': directOnly } = options;
     if (topics === undefined) throw new UsageError("--topics is required: a regular expression, such as '.*' for all topics");
+    const start =
+      options.start === undefined || options.start === 'end' ? options.start : parseTimePosition('--start', options.start);
+    if (start === undefined && options.start !== undefined)
+      throw new UsageError(`--start takes end or a time such as 2h or 2027-01-05T12:00, not "${options.start}"`);
+    const keepMs = options.keep === undefined ? undefined : (parseDuration(options.keep) ?? 0);
+    if (keepMs !== undefined && keepMs < 1000)
+      throw new UsageError(`--keep takes a duration of at least 1s, such as 1h, not "${options.keep}"`);
     const source = await sourceOf(options, terminal);
     const secrets = [source.sasl, source.ssl?.key, source.registry?.login, source.registry?.ssl?.key];
     if (secrets.some((each) => each !== undefined)) warnOfClearText(options, terminal, "the source's login");
     return withGateway(options, terminal, async (address) => {
-      const mirror = await adminAt(address).createMirror({ name, mode, source, topics, groups, directOnly, acls, quotas });
+      const mirror = await adminAt(address).createMirror({
+        name,
+        mode,
+        source,
+        topics,
+        start,
+        keepMs,
+        groups,
+        directOnly,
+        acls,
+        quotas,
+      });
       return printResult(terminal, options, mirror, `created mirror ${name}; follow it with millrace mirror status ${name}\n`);
     });
   },

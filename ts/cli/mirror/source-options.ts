@@ -1,9 +1,10 @@
 // The options that say how to reach a mirror's source. The CLI reads their files, and sends the contents to the node.
 
 import { formatAddress } from '@millrace/common/quantities';
-import { type MirrorSource, type SourceRegistry, sourceMechanisms } from '@millrace/protocol/admin/mirror';
+import type { MirrorSource, SourceRegistry } from '@millrace/protocol/admin/mirror';
 import { usesTls } from '../../model/config/listeners.js';
 import { kafkaListeners } from '../client/bootstrap.js';
+import { kafkaLoginOf, kafkaLoginOptions } from '../client/kafka-login.js';
 import { promptForSecrets, readFileOfOption, readSecretFile } from '../client/secrets.js';
 import type { Terminal } from '../command.js';
 import type { OptionTable, OptionValues } from '../options.js';
@@ -23,12 +24,7 @@ export const sourceOptions = {
     value: 'FILE',
     help: `file with that user's password (default: $${passwordVariable}, or a prompt)`,
   },
-  'from-mechanism': {
-    kind: 'choice',
-    choices: sourceMechanisms,
-    default: 'SCRAM-SHA-256',
-    help: 'SASL mechanism for the source',
-  },
+  ...kafkaLoginOptions('from'),
   'from-registry': {
     kind: 'text',
     value: 'URL',
@@ -51,11 +47,12 @@ export async function sourceOf(options: Options, terminal: Terminal): Promise<Mi
   const addresses = kafkaListeners('--from', options.from);
   const protocols = addresses.flatMap(({ protocol }) => protocol ?? []);
   const needsLogin = protocols.some((protocol) => protocol.startsWith('SASL')) || options['from-password-file'] !== undefined;
-  if (needsLogin && options['from-user'] === undefined) throw new UsageError('--from-user is required to log in to the source');
+  if (needsLogin && (options['from-user'] ?? options['from-aws-region']) === undefined)
+    throw new UsageError('--from-user is required to log in to the source');
   const [ca, cert, key = cert] = readFiles(options, ['from-ssl-ca', 'from-ssl-cert', 'from-ssl-key']);
   const ssl = protocols.some(usesTls) || ca !== undefined || key !== undefined ? { ca, cert, key } : undefined;
   const login = await loginOf(options, terminal, 'from', passwordVariable);
-  const sasl = login && { ...login, mechanism: options['from-mechanism'] };
+  const sasl = kafkaLoginOf('from', options, login, ssl !== undefined);
   return { bootstrap: addresses.map(formatAddress), ssl, sasl, registry: await registryOf(options, terminal) };
 }
 
@@ -74,7 +71,10 @@ async function registryOf(options: Options, terminal: Terminal): Promise<SourceR
   };
 }
 
-function readFiles(options: Options, names: readonly (keyof Options)[]): readonly (string | undefined)[] {
+function readFiles(
+  options: Options,
+  names: readonly Extract<keyof Options, `${string}-${'ca' | 'cert' | 'key'}`>[],
+): readonly (string | undefined)[] {
   return names.map((name) => {
     const path = options[name];
     return path === undefined ? undefined : readFileOfOption(`--${name}`, path);

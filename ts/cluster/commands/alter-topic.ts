@@ -15,7 +15,7 @@ import {
   unknownConfig,
 } from '@millrace/protocol/topic-config';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
-import { settingsOf } from '../../model/config/topic-settings.js';
+import { copiedConfigs, isMirror, settingsOf } from '../../model/config/topic-settings.js';
 import { array, number, object, optional, type TypeOf, text, topicId, typed } from '../../rpc/schema.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { configChange, once, repeatable } from './command.js';
@@ -83,6 +83,13 @@ function changeConfigs(image: Image, topic: TopicImage, change: ConfigChange, no
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
   if (areSameValues(configs, current)) return ok({ records: [], response: { topicId } });
+  // The mirror would undo such a change within seconds. Its own changes also set mirror.link.
+  const isFollowing = isMirror(current) && isMirror(configs) && !Object.hasOwn(change.set, 'mirror.link');
+  const copied = isFollowing ? copiedConfigs.link.find((name) => configs[name] !== current[name]) : undefined;
+  if (copied !== undefined) {
+    const message = `topic '${topic.name}' is a mirror, which takes ${copied} from its source; change it there, or to keep less here, delete the mirror and create it again with --keep`;
+    return failed({ error: 'invalid-config', message });
+  }
   if (isStateTopic(configs) && !isStateTopic(current) && topic.partitions.length > 1) {
     const message = `topic '${topic.name}' cannot become a state topic, because its keys may be in any partition; create another topic with the kind 'state', and copy the records`;
     return failed({ error: 'invalid-config', message });

@@ -12,6 +12,7 @@ import {
   areSameSettings,
   type CompleteSettings,
   compactionOf,
+  isMirror,
   isTiered,
   keyIndexOf,
   losesRows,
@@ -99,6 +100,7 @@ export class ViewPublisher {
       ...(keyIndex && { keyIndex }),
       ...(compaction && { deleteRetentionMs: compaction.deleteRetentionMs, compactionLagMs: compaction.lagMinMs }),
       ...(keyTtlMs && { keyTtlMs }),
+      ...(isMirror(configs) && ({ isMirror: true } as const)),
     };
     return { topicId, name, ...storage, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas, partitions };
   }

@@ -1,3 +1,4 @@
+import { createSharedTable, SharedTable } from '../../rpc/ring/shared-table.js';
 import { KafkaFastPath } from '../kafka/fast-path.js';
 import { KafkaServer } from '../kafka/server.js';
 import type { Operations } from '../operations/operations.js';
@@ -86,7 +87,12 @@ export function createTables({ settings, ports, metrics, operations }: ServerCon
   const recordsSizeMax = settings.latestValuesSizeMax / 4 / ports.shards.length;
   store.limitLatestOffsets(Math.max(latestOffsetsSizeMin, recordsSizeMax));
   const keyPorts = { store, hosts, gateway, recordsSizeMax, turns, keyReads, count: metrics.keyRead };
-  return new Tables(subscriptions, log, { ...keyPorts, transactionalIdAt: (start) => transactionalIdAt(operations, start) });
+  const mirrorTimes = new SharedTable(settings.mirrorTimes ?? createSharedTable());
+  return new Tables(subscriptions, log, {
+    ...keyPorts,
+    mirrorTimes,
+    transactionalIdAt: (start) => transactionalIdAt(operations, start),
+  });
 }
 
 export function createProxyServer(context: ServerContext, { keys, reads: { ends } }: Tables): ProxyServer {

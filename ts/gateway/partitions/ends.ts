@@ -13,10 +13,12 @@ import { clockSkewMsMax, expiryTimeOf } from '@millrace/common/clock';
 import { appendTo } from '@millrace/common/collections';
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { partitionIdKey } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import type { FoundOffset, PartitionRoute, ReadResult, TopicRoute } from '../../model/ports.js';
 import type { NativeCursors } from '../../native/cursors.js';
+import type { SharedTable } from '../../rpc/ring/shared-table.js';
 import type { Leaders } from './leaders.js';
 import { callRemote, type EndsQuery } from './remote-calls.js';
 import type { RoutedPartition } from './routing.js';
@@ -27,9 +29,14 @@ export interface TopicEnds {
   readonly offsets: Float64Array;
   /** The partitions in which an open transaction hides committed records, and the end of those. */
   readonly hiddenEnds: Map<number, number>;
+  /** For a mirror: how long ago all partitions were last known to have every write at their source. It may be infinite. */
+  sourceAgeMs: number;
 }
 
-/** Five numbers for each partition: its index, leader epoch, log start, last stable offset, and the end of its committed records. */
+/**
+ * Five numbers for each partition: its index, leader epoch, log start, last stable offset, and the end of its committed records.
+ * For a mirror, their `sourceAgeMs` follows, or -1 if that is infinite.
+ */
 type LeaderEnds = readonly number[];
 const endsLength = 5;
 
@@ -60,12 +67,15 @@ const expiryStepMs = 100;
 export class EndLookups {
   readonly #leaders: Leaders;
   readonly #native: Pick<NativeCursors, 'leaderEnds'>;
+  /** By `partitionIdKey`: the monotonic time up to which this node's mirror service has copied the source's writes. */
+  readonly #mirrorTimes: SharedTable;
   readonly #leaderships = new WeakMap<TopicRoute | PartitionRoute, Leadership>();
   readonly #unexpired = new WeakMap<PartitionRoute, Unexpired>();
   #unsent = new Map<TopicRoute, Lookup>();
 
-  constructor(leaders: Leaders, native: Pick<NativeCursors, 'leaderEnds'>) {
+  constructor(leaders: Leaders, native: Pick<NativeCursors, 'leaderEnds'>, mirrorTimes: SharedTable) {
     this.#leaders = leaders;
+    this.#mirrorTimes = mirrorTimes;
     this.#native = native;
   }
 
@@ -78,8 +88,16 @@ export class EndLookups {
     const known = this.#unsent.get(topic);
     if (known !== undefined) return void known.callbacks.push(done);
     const offsets = new Float64Array(2 * topic.partitions.length).fill(-1);
-    const query = { topicId: topic.topicId, keyTtlMs: topic.keyTtlMs };
-    this.#unsent.set(topic, { topic, offsets, hiddenEnds: new Map(), query, callbacks: [done], unansweredCount: 1 });
+    const query = { topicId: topic.topicId, keyTtlMs: topic.keyTtlMs, isMirror: topic.isMirror };
+    this.#unsent.set(topic, {
+      topic,
+      offsets,
+      hiddenEnds: new Map(),
+      sourceAgeMs: 0,
+      query,
+      callbacks: [done],
+      unansweredCount: 1,
+    });
   }
 
   /** Answers another node, with the ends of the partitions that this one leads. */
@@ -126,8 +144,24 @@ export class EndLookups {
     }
   }
 
-  async #ownEnds(topic: TopicRoute | undefined, { partition, keyTtlMs }: EndsQuery): Promise<LeaderEnds> {
+  async #ownEnds(topic: TopicRoute | undefined, query: EndsQuery): Promise<LeaderEnds> {
     if (topic === undefined) return [];
+    // The age comes first, so that the ends include all that had been copied by then.
+    const age = query.isMirror ? [this.#sourceAgeMs(topic)] : [];
+    return (await this.#endsOfLogs(topic, query)).concat(age);
+  }
+
+  #sourceAgeMs({ partitions }: TopicRoute): number {
+    const [{ routing, clock }, times] = [this.#leaders, this.#mirrorTimes];
+    const led = partitions.filter(({ leader }) => leader === routing.view.nodeId);
+    const oldestMs = led.reduce(
+      (min, each) => Math.min(min, times.get(times.keyOf(partitionIdKey(each)))),
+      Number.POSITIVE_INFINITY,
+    );
+    return oldestMs === 0 ? -1 : Math.max(0, clock.monotonicMs() - oldestMs);
+  }
+
+  async #endsOfLogs(topic: TopicRoute, { partition, keyTtlMs }: EndsQuery): Promise<LeaderEnds> {
     const ends = this.#native.leaderEnds(this.#leadershipOf(topic, partition).own);
     if (keyTtlMs === undefined) return ends;
     const fromMs = Math.max(0, Math.floor((expiryTimeOf(this.#leaders.clock) - keyTtlMs) / expiryStepMs) * expiryStepMs);
@@ -215,7 +249,9 @@ function scopeOf(topic: TopicRoute, partition: number | undefined): TopicRoute |
 }
 
 function addAnswer(lookup: Lookup, nodeId: number, ends: LeaderEnds): void {
-  for (let at = 0; at < ends.length; at += endsLength) {
+  const ageMs = ends.length % endsLength === 0 ? 0 : (ends.at(-1) as number);
+  lookup.sourceAgeMs = Math.max(lookup.sourceAgeMs, ageMs < 0 ? Number.POSITIVE_INFINITY : ageMs);
+  for (let at = 0; at + endsLength <= ends.length; at += endsLength) {
     const route = lookup.topic.partitions[ends[at] as number];
     if (route?.leader !== nodeId || route.leaderEpoch !== ends[at + 1]) continue;
     const [lastStable, committedEnd] = [ends[at + 3] as number, ends[at + 4] as number];

@@ -17,6 +17,7 @@ export interface EndsQuery {
   readonly partition?: number | undefined;
   /** The asking node gives it, because the two may learn of a change at different times. */
   readonly keyTtlMs?: number | undefined;
+  readonly isMirror?: boolean | undefined;
 }
 
 /** Waits for a thread's turn to update a key. A `holdMs` of 0 ends that turn. See ../operations/key-turns.ts. */

@@ -133,7 +133,12 @@ const keyReadHeader = object({
   durationMs: number,
 });
 export type KeyReadHeader = TypeOf<typeof keyReadHeader>;
-const endsQuery = typed<EndsQuery>({ topicId: partitionName.topicId, partition: optional(count), keyTtlMs: optional(count) });
+const endsQuery = typed<EndsQuery>({
+  topicId: partitionName.topicId,
+  partition: optional(count),
+  keyTtlMs: optional(count),
+  isMirror: optional(boolean),
+});
 const keyQuestion = typed<KeyQuestion>({
   key: text as Schema<ByteString>,
   keyTtlMs: optional(count),

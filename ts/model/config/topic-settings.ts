@@ -1,3 +1,4 @@
+import type { MirrorMode } from '@millrace/protocol/admin/mirror';
 import {
   effectiveConfig,
   keyTtlMsOf,
@@ -144,3 +145,39 @@ function numberOf(value: string): number {
 export function areSameSettings(a: CompleteSettings, b: CompleteSettings): boolean {
   return (Object.keys(logDefaults) as (keyof CompleteSettings)[]).every((key) => a[key] === b[key]);
 }
+
+/** Whether a link mirror writes the topic, or has done so and was not promoted. */
+export const isMirror = (configs: TopicConfigs) => configs['mirror.link'] === 'true' && configs['read.only'] === 'true';
+
+const dataConfigs: readonly TopicConfigKey[] = [
+  'cleanup.policy',
+  'delete.retention.ms',
+  'max.compaction.lag.ms',
+  'max.message.bytes',
+  'message.timestamp.after.max.ms',
+  'min.cleanable.dirty.ratio',
+  'min.compaction.lag.ms',
+  'retention.bytes',
+  'retention.ms',
+  'segment.bytes',
+  'segment.ms',
+];
+
+/**
+ * The configs that a mirror takes from its source: those that describe the data. Durability, replication, throttles and tiering
+ * belong to each cluster. An aggregate produces old records, which the further configs of a link would reject or change.
+ */
+export const copiedConfigs: Readonly<Record<MirrorMode, readonly TopicConfigKey[]>> = {
+  aggregate: dataConfigs,
+  link: [
+    ...dataConfigs,
+    'compression.type',
+    'compression.gzip.level',
+    'compression.lz4.level',
+    'compression.zstd.level',
+    'key.partitioner',
+    'key.ttl.ms',
+    'message.timestamp.before.max.ms',
+    'message.timestamp.type',
+  ],
+};

@@ -4,7 +4,7 @@ import type { PositionLog } from './copy/position-log.js';
 import type { Definition, MirrorStore } from './store.js';
 
 /** What all mirrors on a node share. */
-export interface NodePorts extends Pick<ServiceContext, 'client' | 'cluster' | 'clock' | 'log' | 'fetch'> {
+export interface NodePorts extends Pick<ServiceContext, 'client' | 'cluster' | 'clock' | 'log' | 'fetch' | 'markCopied'> {
   readonly store: MirrorStore;
   readonly positions: PositionLog;
 }

@@ -44,9 +44,9 @@ class Mirrors implements MirrorService {
   #publishedSamples = '';
 
   constructor(context: ServiceContext, store: MirrorStore) {
-    const { client, cluster, clock, log, fetch } = context;
+    const { client, cluster, clock, log, fetch, markCopied } = context;
     this.#context = context;
-    this.#ports = { client, cluster, clock, log, fetch, store, positions: new PositionLog(context) };
+    this.#ports = { client, cluster, clock, log, fetch, markCopied, store, positions: new PositionLog(context) };
     this.#cleanUp = new PeriodicTask(
       clock,
       () => forgetDeletedTopics(this.#ports).then(() => store.deleteOrphans()),
@@ -64,7 +64,7 @@ class Mirrors implements MirrorService {
     if (sourceClusterId === cluster.view.clusterId)
       throw invalidRequest('the source is this cluster; create the mirror on the destination');
     if (request.source.registry !== undefined) await checkRegistry(request.source.registry);
-    const mirror: Definition = { ...request, id: randomUUID(), sourceClusterId, state: 'running' };
+    const mirror: Definition = { ...request, id: randomUUID(), sourceClusterId, createdMs: clock.wallMs(), state: 'running' };
     await store.update(() => {
       if (store.mirror(mirror.name) !== undefined) throw invalidRequest(`the mirror ${mirror.name} already exists`);
       if (store.mirrors().length >= mirrorsMax)

@@ -26,6 +26,7 @@ import type { Stop } from './errors.js';
 export interface Definition extends NewMirror {
   readonly id: string;
   readonly sourceClusterId: string;
+  readonly createdMs: number;
   readonly state: MirrorState;
   /** The obstacles that do not hold up the current promotion. */
   readonly ignore?: readonly IgnorableReason[] | undefined;
@@ -43,6 +44,8 @@ export interface TopicCopy {
   readonly sourceTopicId: TopicId | undefined;
   /** For each partition, the offset at which copying began. */
   readonly startOffsets: readonly number[];
+  /** Set once a mirror has left out old records, because of its `start` or `keepMs`. */
+  readonly isPartial?: true;
   readonly createdMs: number;
   /** For each partition, its end when the mirror was promoted. */
   readonly cutOverOffsets?: readonly number[];

@@ -23,7 +23,7 @@ export const mirrorIdPrefix = '__mirror/';
 export const mirrorModes = ['link', 'aggregate'] as const;
 export type MirrorMode = (typeof mirrorModes)[number];
 
-export const sourceMechanisms = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN'] as const;
+export const sourceMechanisms = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN', 'OAUTHBEARER', 'AWS_MSK_IAM'] as const;
 
 export type NewMirror = MirrorDefinition & { readonly mode: MirrorMode };
 
@@ -36,6 +36,9 @@ export function copiesSettings({ acls, quotas, source }: MirrorDefinition): bool
   return acls === true || quotas === true || source.registry !== undefined;
 }
 
+/** Whether a mirror leaves out the older records of topics that are not compacted. */
+export const copiesLess = ({ start, keepMs }: MirrorDefinition) => start !== undefined || keepMs !== undefined;
+
 /** The reasons against a cut-over that an operator may ignore, because no record is lost by doing so. */
 export const ignorableReasons = ['active-groups', 'group-offsets', 'acls', 'quotas', 'schemas', 'users'] as const;
 export type IgnorableReason = (typeof ignorableReasons)[number];
@@ -43,6 +46,7 @@ export type IgnorableReason = (typeof ignorableReasons)[number];
 export const cutOverReasons = [
   'paused',
   'partitions',
+  'partial',
   'unknown',
   'lag',
   'producers',

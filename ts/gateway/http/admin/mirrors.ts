@@ -42,14 +42,15 @@ function visibleStatus(access: Access, status: MirrorStatus): MirrorStatus {
 
 /**
  * The service writes ACLs, quotas and schemas as a super user, for as long as the mirror exists. With any lesser creator, a
- * source under that creator's control could grant more than the creator has, or grant it again after it was revoked.
+ * source under that creator's control could grant more than the creator has, or grant it again after it was revoked. A login
+ * with a token makes the node call a URL, or hand a proof of its own AWS role to the source.
  */
 function checkSuperUser(access: Access): Failure | undefined {
   // Only super users may write to a service topic, whatever the ACLs say.
   if (access.check(actions.produce(mirrorsTopic)) === undefined) return undefined;
   return {
     error: 'cluster-authorization-failed',
-    message: 'only a super user may create a mirror that copies ACLs, quotas or schemas',
+    message: 'only a super user may create a mirror that copies ACLs, quotas or schemas, or that logs in with OAuth or IAM',
   };
 }
 
@@ -60,7 +61,8 @@ export const mirrorHandlers = {
     // An invalid URL may contain a password, so only its host is audited.
     const registry = source.registry && URL.parse(source.registry.url)?.host;
     const details = { mirror: name, mode, source: source.bootstrap, topics, acls, quotas, registry };
-    const denial = copiesSettings(request) ? checkSuperUser(context.access) : undefined;
+    const usesToken = source.sasl?.mechanism === 'OAUTHBEARER' || source.sasl?.mechanism === 'AWS_MSK_IAM';
+    const denial = copiesSettings(request) || usesToken ? checkSuperUser(context.access) : undefined;
     const creating = denial === undefined ? service(context).create({ ...request, mode }) : failed(denial);
     return audited(context.access, 'create-mirror', details, creating);
   },

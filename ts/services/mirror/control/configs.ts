@@ -1,45 +1,7 @@
-// Which topic configs a copy takes from its source: those that describe the data. Durability, replication, throttles and tiering
-// belong to each cluster.
-
 import type { MirrorMode } from '@millrace/protocol/admin/mirror';
-import {
-  checkTopicConfig,
-  effectiveConfig,
-  type TopicConfigKey,
-  type TopicConfigs,
-  type TopicDefaults,
-} from '@millrace/protocol/topic-config';
+import { checkTopicConfig, effectiveConfig, type TopicConfigs, type TopicDefaults } from '@millrace/protocol/topic-config';
+import { copiedConfigs } from '../../../model/config/topic-settings.js';
 import type { SourceConfigs } from '../source/admin.js';
-
-const common: readonly TopicConfigKey[] = [
-  'cleanup.policy',
-  'delete.retention.ms',
-  'max.compaction.lag.ms',
-  'max.message.bytes',
-  'message.timestamp.after.max.ms',
-  'min.cleanable.dirty.ratio',
-  'min.compaction.lag.ms',
-  'retention.bytes',
-  'retention.ms',
-  'segment.bytes',
-  'segment.ms',
-];
-
-/** An aggregate produces old records, which the further configs of a link would reject or change. */
-export const copiedConfigs: Readonly<Record<MirrorMode, readonly TopicConfigKey[]>> = {
-  aggregate: common,
-  link: [
-    ...common,
-    'compression.type',
-    'compression.gzip.level',
-    'compression.lz4.level',
-    'compression.zstd.level',
-    'key.partitioner',
-    'key.ttl.ms',
-    'message.timestamp.before.max.ms',
-    'message.timestamp.type',
-  ],
-};
 
 /**
  * The configs to set so that a local topic behaves like its source. The source's defaults count too: a topic that is kept forever
@@ -63,4 +25,17 @@ export function configChanges(
     if (checked.value !== (config.isExplicit ? local[key] : effective)) changes[key] = checked.value;
   }
   return changes;
+}
+
+/** A compacted topic is always copied whole, because a table needs its old rows too. */
+export const isCompacted = (source: SourceConfigs) => source.get('cleanup.policy')?.value.includes('compact') === true;
+
+/** The source's configs, with a retention of at most `keepMs`. Retention deletes whole segments, so those must be shorter still. */
+export function keepingOnly(keepMs: number | undefined, source: SourceConfigs): SourceConfigs {
+  if (keepMs === undefined || isCompacted(source)) return source;
+  const atMost = (key: string, limit: number) => {
+    const value = Number(source.get(key)?.value ?? -1);
+    return [key, { value: String(value < 0 ? limit : Math.min(value, limit)), isExplicit: true }] as const;
+  };
+  return new Map([...source, atMost('retention.ms', keepMs), atMost('segment.ms', Math.ceil(keepMs / 4))]);
 }

@@ -51,9 +51,12 @@ export const groupProblemPrefix = 'the offsets of ';
 const detailsMax = 10;
 const detailLengthMax = 1_000;
 
+const partialCopy: Finding = { reason: 'partial', message: 'the copy lacks older records of the source' };
+
 const summaries: Readonly<Record<CutOverReason, string>> = {
   paused: 'the mirror is paused; resume it',
   partitions: 'not every partition is being copied',
+  partial: 'topics were copied with --start or --keep; to cut over, delete them and mirror them whole',
   unknown: 'the lag is not known',
   lag: 'records are not copied yet',
   producers: `the source has not been idle for ${idleMsMin / 1000} s; stop its producers`,
@@ -85,6 +88,7 @@ export function assessCutOver(
   const findings: readonly Finding[] = [
     ...(isPaused ? [{ reason: 'paused', message: 'nothing is being copied' } as const] : producerFindings(ports, progress)),
     ...progress.findings,
+    ...ports.store.copiesOf(ports.mirror).flatMap(({ topic, isPartial }) => (isPartial ? [{ ...partialCopy, topic }] : [])),
     ...problems.flatMap(problemFindings),
     ...comparisons.flatMap((each) => each.findings),
   ];

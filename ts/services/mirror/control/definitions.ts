@@ -12,6 +12,7 @@ import {
   type SourceRegistry,
 } from '@millrace/protocol/admin/mirror';
 import { SourceCluster } from '../../../kafka-client/cluster.js';
+import { loginProblem } from '../../../kafka-client/sasl.js';
 import { invalidRequest, messageOf } from '../errors.js';
 import { RegistryReader, registryUrlProblem } from '../source/registry.js';
 import type { Definition } from '../store.js';
@@ -38,7 +39,7 @@ export function checkNewMirror(mirror: NewMirror): void {
   checkSource(mirror.source);
 }
 
-function checkSource({ bootstrap, ssl, registry }: MirrorSource): void {
+function checkSource({ bootstrap, ssl, sasl, registry }: MirrorSource): void {
   if (
     bootstrap.length === 0 ||
     bootstrap.length > addressesMax ||
@@ -46,7 +47,7 @@ function checkSource({ bootstrap, ssl, registry }: MirrorSource): void {
   )
     throw invalidRequest(`the source must be 1 to ${addressesMax} addresses of the form HOST:PORT`);
   checkSsl(ssl, 'the source');
-  const problem = registry && registryUrlProblem(registry.url);
+  const problem = (sasl && loginProblem(sasl, ssl !== undefined)) ?? (registry && registryUrlProblem(registry.url));
   if (problem !== undefined) throw invalidRequest(problem);
   checkSsl(registry?.ssl, 'the registry');
 }

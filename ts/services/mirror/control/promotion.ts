@@ -40,7 +40,7 @@ export async function finishPromotion(ports: MirrorPorts): Promise<void> {
       const isDue = stored?.id === copy.id && stored.cutOverOffsets === undefined;
       return isDue ? [[keys.copy(copy), { ...stored, mirrorId: mirror.id, cutOverOffsets }]] : [];
     });
-    await client.admin.alterTopicConfigs(topic, { 'read.only': null });
+    await client.admin.alterTopicConfigs(topic, { 'read.only': null, 'mirror.link': null });
   }
   await endSchemaImport(ports);
   await store.releaseSettings(mirror);

@@ -1,7 +1,7 @@
 import { errorForName } from '@millrace/client/internal/core/errors';
 import { compileTopicRegex } from '@millrace/common/linear-regex';
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { NewMirror } from '@millrace/protocol/admin/mirror';
+import { copiesLess, type NewMirror } from '@millrace/protocol/admin/mirror';
 import type { SourceMetadata, SourceTopic } from '../../../kafka-client/cluster.js';
 
 const partitionsMax = 20_000;
@@ -22,8 +22,9 @@ export function selectedTopics(mirror: NewMirror, { topics }: SourceMetadata): R
     : ok(selected);
 }
 
-export function groupSelector({ groups = '.*' }: NewMirror): (name: string) => boolean {
-  const matches = compile(groups, 'The group pattern');
+/** By default, a mirror that can never replace its source copies no group. */
+export function groupSelector(mirror: NewMirror): (name: string) => boolean {
+  const matches = compile(mirror.groups ?? (copiesLess(mirror) ? '' : '.*'), 'The group pattern');
   return (name) => name !== '' && matches(name);
 }
 

@@ -3,15 +3,16 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { TopicDescription } from '@millrace/client';
-import type { MirrorProblem } from '@millrace/protocol/admin/mirror';
+import { copiesLess, type MirrorProblem } from '@millrace/protocol/admin/mirror';
 import type { SourceMetadata, SourceTopic } from '../../../kafka-client/cluster.js';
+import { copiedConfigs } from '../../../model/config/topic-settings.js';
 import { messageOf } from '../errors.js';
 import { localOffset } from '../local-logs.js';
 import type { MirrorPorts, NodePorts } from '../ports.js';
 import { type SourceConfigs, topicConfigsAt } from '../source/admin.js';
-import { resultFor, sourceOffsets } from '../source/logs.js';
+import { type Boundary, resultFor, sourceOffsets } from '../source/logs.js';
 import { keys, type TopicCopy } from '../store.js';
-import { configChanges, copiedConfigs } from './configs.js';
+import { configChanges, isCompacted, keepingOnly } from './configs.js';
 import { selectedTopics } from './selection.js';
 
 export class TopicSync {
@@ -40,7 +41,7 @@ export class TopicSync {
         const configs = allConfigs.get(topic);
         if (found.error !== undefined) throw new Error(found.error);
         if (!configs?.ok) throw new Error(configs?.error ?? 'the source did not describe its configs');
-        await this.#syncTopic(topic, found, configs.value, metadata);
+        await this.#syncTopic(topic, found, keepingOnly(mirror.keepMs, configs.value), metadata);
       } catch (error) {
         problems.push({ kind: 'retrying', topic, message: messageOf(error) });
       }
@@ -61,7 +62,9 @@ export class TopicSync {
     const local = await this.#ensureTopic(topic, found, configs);
     const isContinued = stored?.topicId === local.topicId && stored.mode === mirror.mode;
     if (!isContinued || stored.mirrorId !== mirror.id) this.#checkOwner(local.topicId);
-    const copy = isContinued ? stored : await this.#newCopy(local, found, metadata);
+    const isPartial = copiesLess(mirror) && !isCompacted(configs);
+    const whole = isContinued ? stored : await this.#newCopy(local, found, metadata, isPartial);
+    const copy = isPartial ? { ...whole, isPartial } : whole;
     // The partitions of a recreated topic stop by themselves. Its configs must not apply to the old records.
     if ((copy.sourceTopicId ?? found.topicId) !== found.topicId) return this.#save(stored, copy);
     if (local.partitions.length < found.partitionsCount)
@@ -70,7 +73,8 @@ export class TopicSync {
     await this.#save(stored, { ...copy, startOffsets: Array.from({ length }, (_, index) => copy.startOffsets[index] ?? 0) });
     if (mirror.mode !== 'link') return;
     const changes = configChanges('link', configs, cluster.view.configsOf(topic) ?? {}, cluster.view.topicDefaults);
-    if (Object.keys(changes).length > 0) await client.admin.alterTopicConfigs(topic, changes);
+    if (Object.keys(changes).length > 0 || cluster.view.configsOf(topic)?.['mirror.link'] !== 'true')
+      await client.admin.alterTopicConfigs(topic, { ...changes, 'mirror.link': 'true' });
   }
 
   async #ensureTopic(topic: string, found: SourceTopic, source: SourceConfigs): Promise<TopicDescription> {
@@ -78,7 +82,7 @@ export class TopicSync {
     const isLink = mirror.mode === 'link';
     const configs = {
       ...configChanges(mirror.mode, source, {}, cluster.view.topicDefaults),
-      ...(isLink && { 'read.only': 'true' }),
+      ...(isLink && { 'read.only': 'true', 'mirror.link': 'true' }),
     };
     const local = await client.admin.ensureTopic(topic, { partitions: found.partitionsCount, configs });
     if (local === undefined) throw new Error('the topic could not be created');
@@ -100,7 +104,7 @@ export class TopicSync {
     }
   }
 
-  async #newCopy(local: TopicDescription, found: SourceTopic, metadata: SourceMetadata): Promise<TopicCopy> {
+  async #newCopy(local: TopicDescription, found: SourceTopic, metadata: SourceMetadata, isPartial: boolean): Promise<TopicCopy> {
     const { client, clock, mirror, source } = this.#ports;
     const { id: mirrorId, mode, sourceClusterId } = mirror;
     const { name: topic, topicId } = local;
@@ -108,8 +112,17 @@ export class TopicSync {
       if ((await localOffset(client.admin, { topic, partition }, 'end')) > 0)
         throw new Error('a topic of this name with other records already exists here; delete it, or leave it out of --topics');
     const partitions = Array.from({ length: found.partitionsCount }, (_, partition) => ({ topic, partition }));
-    const starts = await sourceOffsets(source, metadata, partitions, 'start');
-    const startOffsets = partitions.map((each) => resultFor(starts, each));
+    const offsetsAt = async (boundary: Boundary) => {
+      const found = await sourceOffsets(source, metadata, partitions, boundary);
+      return partitions.map((each) => resultFor(found, each));
+    };
+    const keptMs = clock.wallMs() - (mirror.keepMs ?? Number.POSITIVE_INFINITY);
+    // The end is that of when the mirror was created, so that a topic that appears later loses no record.
+    const start = mirror.start === 'end' ? Math.max(mirror.createdMs, keptMs) : (mirror.start ?? keptMs);
+    // The copy starts before any open transaction, so that it has all of that. A time without a later record gives -1.
+    const ends = await offsetsAt(isPartial ? 'stable' : 'start');
+    const times = isPartial ? await offsetsAt(Math.max(0, start)) : [];
+    const startOffsets = ends.map((end, index) => ((times[index] ?? -1) < 0 ? end : Math.min(end, times[index] as number)));
     const origin = { sourceClusterId, sourceTopicId: found.topicId, startOffsets };
     return { id: randomUUID(), mirrorId, mode, topic, topicId, ...origin, createdMs: clock.wallMs() };
   }

@@ -8,7 +8,8 @@ import type { Attachment } from './partition-copier.js';
 
 /** No fetch starts while the responses that are being written add up to this. */
 const bufferedSizeMax = 64 * 2 ** 20;
-const idleWaitMs = 500;
+/** Each response shows that the copy is current, and a table is stale 2 s after the last such fetch was sent. */
+const idleWaitMs = 250;
 /** The wait of a fetch that leaves out partitions whose writes are behind, so that they are soon included again. */
 const busyWaitMs = 20;
 /** After a response smaller than `lingerBelowSize`, the next fetch lingers, so that records share an import or a transaction. */
@@ -94,6 +95,7 @@ export class BrokerFetcher {
     }
     const { isolation, lingerMs } = modes[this.#ports.mirror.mode];
     const waitMs = ready.length < this.#attachments.length ? busyWaitMs : idleWaitMs;
+    const sentMs = this.#ports.clock.monotonicMs();
     const response = await fetchPartitions(this.#connection, ready.map(requestOf), isolation, waitMs);
     const writes: unknown[] = [];
     const served = new Set<Attachment>();
@@ -102,7 +104,7 @@ export class BrokerFetcher {
       // A broker that throttles a fetch returns no partitions.
       if (fetched === undefined) return;
       const { fetchOffset } = attachment.cursor;
-      writes.push(attachment.copier.receive(attachment, fetched)?.then(() => this.#wakeUp.resolve()));
+      writes.push(attachment.copier.receive(attachment, fetched, sentMs)?.then(() => this.#wakeUp.resolve()));
       const end = isolation === 'read_committed' ? fetched.lastStableOffset : fetched.highWatermark;
       if (attachment.cursor.fetchOffset > fetchOffset || fetchOffset >= end) served.add(attachment);
     });

@@ -1,10 +1,13 @@
 import type { SourceMetadata } from '../../../kafka-client/cluster.js';
+import { PeriodicTask } from '../periodic-task.js';
 import type { MirrorPorts } from '../ports.js';
 import { type CopiedPartition, keys } from '../store.js';
 import { BrokerFetcher } from './broker-fetcher.js';
 import { PartitionCopier } from './partition-copier.js';
 
 const opensPerTickMax = 64;
+/** The source's leaders are checked once a second, or less often if that would take more than this many partitions a second. */
+const checkedPerSecond = 1000;
 
 /** Keeps a copier for each partition of a mirror that this node is to copy, and attaches it to its leader at the source. */
 export class MirrorCopier {
@@ -15,9 +18,16 @@ export class MirrorCopier {
   readonly #fetchers = new Map<string, BrokerFetcher>();
   #closingCount = 0;
   #isFindingLeaders = false;
+  readonly #leaderCheck: PeriodicTask;
 
   constructor(ports: MirrorPorts) {
     this.#ports = ports;
+    // If the source cannot be reached, the fetches report that.
+    this.#leaderCheck = new PeriodicTask(
+      ports.clock,
+      () => this.#checkLeaders(),
+      () => undefined,
+    );
   }
 
   get copiers(): readonly PartitionCopier[] {
@@ -42,6 +52,24 @@ export class MirrorCopier {
     const opening = this.copiers.filter(({ needsOpening }) => needsOpening).slice(0, opensPerTickMax);
     if (opening.length > 0) void Promise.all(opening.map((copier) => copier.open())).then(() => this.#findLeaders());
     void this.#findLeaders();
+    this.#leaderCheck.startIfDue(1000 * Math.max(1, wanted.size / checkedPerSecond));
+  }
+
+  /**
+   * A source leader that is cut off from its cluster goes on answering with its old end, so the copy would look current. One that is
+   * frozen does not answer for a minute. Only the other brokers know that it has a successor, so they are asked in turn.
+   */
+  async #checkLeaders(): Promise<void> {
+    const topics = new Set(this.copiers.flatMap(({ attachment, target }) => (attachment ? target.topic : [])));
+    if (topics.size === 0) return;
+    this.#ports.source.preferNextBroker();
+    const metadata = await this.#ports.source.metadata([...topics]);
+    for (const copier of this.copiers) {
+      const { topic } = copier.target;
+      const localCount = this.#ports.cluster.view.topic(topic)?.partitions.length ?? 0;
+      copier.lacksPartitions = (metadata.topics.get(topic)?.partitionsCount ?? 0) > localCount;
+      if (copier.detachIfReplaced(metadata) && copier.needsLeader) this.#attach(copier, metadata);
+    }
   }
 
   #add(key: string, target: CopiedPartition): void {

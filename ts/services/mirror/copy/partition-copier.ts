@@ -8,8 +8,12 @@
 // ```
 //
 // The cursor runs ahead of the writes. When one fails, those behind it are dropped with the cursor.
+//
+// A fetch also shows how current the copy is. Say one that was sent at 12:00:00 reports that the source ends at offset 900. Once
+// the copy has stored up to 900, it has every write from before 12:00:00. The tables of a link count their lag from that time.
 
 import { backoffMs } from '@millrace/common/async';
+import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { leaderOf, type SourceLeader, type SourceMetadata } from '../../../kafka-client/cluster.js';
 import { checkCode } from '../../../kafka-client/connection.js';
@@ -28,6 +32,11 @@ export interface Attachment extends SourceLeader {
   isValidated: boolean;
 }
 
+interface SourceEnd {
+  readonly offset: number;
+  readonly sentMs: number;
+}
+
 const backoff = { initialMs: 100, maxMs: 3_000 };
 const queuedWritesMax = 3;
 
@@ -38,12 +47,16 @@ export class PartitionCopier {
   problem: string | undefined;
   /** The lag at the last fetch. Undefined before the first fetch, and after a failure. */
   lag: number | undefined;
+  /** The source's topic has more partitions than the copy, which is therefore not current. */
+  lacksPartitions = false;
   readonly #ports: MirrorPorts;
   readonly #sink: Sink;
   readonly #restartCount: number | undefined;
   readonly #onCopied: (size: number) => void;
   #cursor: Cursor | undefined;
   #storedOffset = 0;
+  /** The oldest fetch whose end of the source has not been stored yet. A busy copy may never reach that of the newest. */
+  #unreached: SourceEnd | undefined;
   #queue: Promise<void> = Promise.resolve();
   #queuedCount = 0;
   #failuresCount = 0;
@@ -91,15 +104,26 @@ export class PartitionCopier {
     return this.attachment;
   }
 
+  /** Returns true if the metadata shows a later leader than the attached one. */
+  detachIfReplaced(metadata: SourceMetadata): boolean {
+    const leader = metadata.topics.get(this.target.topic)?.leaders.get(this.target.partition);
+    const isReplaced = this.attachment !== undefined && (leader?.leaderEpoch ?? -1) > this.attachment.leaderEpoch;
+    if (isReplaced) this.attachment = undefined;
+    return isReplaced;
+  }
+
   /** Queues the write of a fetched partition, and resolves when that has ended. Throws if the fetch has failed. */
-  receive({ cursor }: Attachment, fetched: FetchedPartition): Promise<void> | undefined {
+  receive({ cursor }: Attachment, fetched: FetchedPartition, sentMs: number): Promise<void> | undefined {
     if (fetched.errorCode === kafkaErrors.OFFSET_OUT_OF_RANGE.code) cursor.markOutOfRange();
     checkCode('Fetch', fetched.errorCode);
     this.lag = Math.max(0, fetched.highWatermark - this.#storedOffset);
     const accepted = cursor.accept(fetched.records ?? new Uint8Array(0), fetched.highWatermark);
     if (accepted === undefined || (accepted.batches.length === 0 && this.#queuedCount > 0)) return undefined;
     return this.#enqueue(async () => {
-      if (this.#cursor === cursor && !this.#isClosed) await this.#write(accepted, fetched);
+      if (this.#cursor !== cursor || this.#isClosed) return;
+      await this.#write(accepted, fetched);
+      if (this.#ports.mirror.mode === 'link' && !this.lacksPartitions)
+        this.#markCopied({ offset: fetched.highWatermark, sentMs });
     });
   }
 
@@ -134,6 +158,13 @@ export class PartitionCopier {
     this.lag = Math.max(0, fetched.highWatermark - this.#storedOffset);
     this.problem = undefined;
     this.#failuresCount = 0;
+  }
+
+  #markCopied(newest: SourceEnd): void {
+    const { copy, partition } = this.target;
+    const reached = [newest, this.#unreached].find((end) => end !== undefined && end.offset <= this.#storedOffset);
+    if (reached !== undefined) this.#ports.markCopied({ topicId: copy.topicId as TopicId, partition }, reached.sentMs);
+    if (reached !== undefined || this.#unreached === undefined) this.#unreached = reached === newest ? undefined : newest;
   }
 
   #enqueue(task: () => Promise<void>): Promise<void> {

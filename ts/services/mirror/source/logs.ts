@@ -35,6 +35,8 @@ export interface EpochEnd {
 export type FetchedPartition = Decoded<typeof fetch.response.fields>['responses'][number]['partitions'][number];
 
 const boundaries = { start: -2, end: -1, stable: -1 } as const;
+/** A number is a time, and stands for the first record from then on. */
+export type Boundary = keyof typeof boundaries | number;
 const consumerReplicaId = -1;
 const fetchSizeMax = 8 * 2 ** 20;
 const partitionFetchSizeMax = 2 ** 20;
@@ -45,11 +47,12 @@ const byTopic = <T extends TopicPartition>(partitions: readonly T[]) => [...grou
 export async function offsetsAtBroker(
   connection: SourceConnection,
   partitions: readonly LedPartition[],
-  boundary: keyof typeof boundaries,
+  boundary: Boundary,
 ): Promise<PartitionResults<number>> {
+  const timestamp = typeof boundary === 'number' ? boundary : boundaries[boundary];
   const topics = byTopic(partitions).map(([name, ofTopic]) => ({
     name,
-    partitions: ofTopic.map((each) => ({ ...each, partitionIndex: each.partition, timestamp: boundaries[boundary] })),
+    partitions: ofTopic.map((each) => ({ ...each, partitionIndex: each.partition, timestamp })),
   }));
   const request = { replicaId: consumerReplicaId, isolationLevel: boundary === 'stable' ? 1 : 0, topics };
   const response = await connection.request(listOffsets, [4, 7], () => request);
@@ -65,7 +68,7 @@ export async function sourceOffsets(
   source: SourceCluster,
   metadata: SourceMetadata,
   partitions: readonly TopicPartition[],
-  boundary: keyof typeof boundaries,
+  boundary: Boundary,
 ): Promise<PartitionResults<number>> {
   const results = new Map<string, Result<number, string>>();
   const fail = (partition: TopicPartition, error: unknown) => results.set(partitionKey(partition), failed(messageOf(error)));

@@ -10,7 +10,18 @@ const source = is.named(
     bootstrap: is.array(is.string(), 'Kafka listeners, as HOST:PORT'),
     ssl: is.optional(is.object({ ca: pem, cert: pem, key: pem }, 'TLS is used if this is present, even if it is empty')),
     sasl: is.optional(
-      is.named('SourceLogin', { mechanism: is.oneOf(sourceMechanisms), username: is.string(), password: is.password }),
+      is.named('SourceLogin', {
+        mechanism: is.oneOf(
+          sourceMechanisms,
+          "OAUTHBEARER and AWS_MSK_IAM need a super user. The latter uses each node's own AWS credentials",
+        ),
+        username: is.optional(is.string('With OAUTHBEARER, this is the client ID, and the password is its secret')),
+        password: is.optional(is.password),
+        tokenUrl: is.optional(is.string("For OAUTHBEARER, the provider's token endpoint")),
+        scope: is.optional(is.string('For OAUTHBEARER')),
+        extensions: is.optional(is.map(is.string(), "For OAUTHBEARER, such as Confluent Cloud's logicalCluster")),
+        region: is.optional(is.string('For AWS_MSK_IAM')),
+      }),
     ),
     registry: is.optional(
       is.named(
@@ -106,7 +117,18 @@ export const mirrorOperations: is.AdminOperations = {
       mode: is.optional(is.oneOf(mirrorModes, 'How the topics are copied. By default, link')),
       source,
       topics: is.string('A regular expression that matches whole topic names'),
-      groups: is.optional(is.string('In link mode, the consumer groups whose offsets are copied. All by default')),
+      start: is.optional(
+        is.union(
+          [is.oneOf(['end']), is.count()],
+          'Where the copy of a topic that is not compacted starts: at its end, or at a time in milliseconds since the Unix epoch',
+        ),
+      ),
+      keepMs: is.optional(
+        is.count('Limits the retention of the topics that are not compacted. It is also the default start', 1000),
+      ),
+      groups: is.optional(
+        is.string('In link mode, the consumer groups whose offsets are copied. All by default, and none with start or keepMs'),
+      ),
       acls: is.optional(
         is.boolean("In link mode, copies the source's ACLs, except those that administer it. Needs a super user"),
       ),
