@@ -1,4 +1,4 @@
-export const tabs = ['records', 'partitions', 'groups', 'settings'] as const;
+export const tabs = ['records', 'rows', 'partitions', 'groups', 'settings'] as const;
 export type Tab = (typeof tabs)[number];
 
 /** The parameters after the `?` of a URL hash. One that is undefined or empty is left out of the URL. */

@@ -101,6 +101,19 @@ test('a record shows its groups, transaction, schema and trace', async () => {
   await expectAccessible(page);
 });
 
+test("the Rows tab shows a state topic's current rows by page and by prefix", async () => {
+  await client.admin.createTopic('stock', { kind: 'state', partitions: 3 });
+  const [producer, keys] = [client.producer(), Array.from({ length: 60 }, (_, index) => `item-${100 + index}`)];
+  for (const value of ['old', 'new']) await Promise.all(keys.map((key) => producer.send({ topic: 'stock', key, value })));
+  const page = await open('#/topics/stock/rows');
+  await cells('Rows', 'Key').toEqual(keys.slice(0, 50));
+  await click('Next');
+  await cells('Rows', 'Key').toEqual(keys.slice(50));
+  await page.getByRole('searchbox', { name: 'Key prefix' }).fill('item-101');
+  await cells('Rows', 'Value').toEqual(['new']);
+  await expectAccessible(page);
+});
+
 test('a user who may not describe groups is told that the lists may be incomplete', async () => {
   const page = await open('#/topics/orders/groups', (await tokenFor(cluster.node(1).url, userAuth('alice'))).token);
   for (const hash of ['#/topics/orders/groups', '#/groups', '#/topics/orders/records?partition=0&offset=1', '#/streams']) {

@@ -156,8 +156,8 @@ function jsonSizeOf(bytes: Uint8Array): number {
   return size;
 }
 
-function viewOf(
-  { offset, timestamp, key, value, headers }: BatchRecord,
+export function viewOf(
+  { offset, timestamp, key, value, headers }: Pick<BatchRecord, 'offset' | 'timestamp' | 'key' | 'value' | 'headers'>,
   sizeMax = Infinity,
   headerSizeMax = Infinity,
 ): RecordView {

@@ -12,6 +12,7 @@ import { PartitionsTab } from './partitions-tab.js';
 import { ProduceRecord } from './produce-record.js';
 import { GroupsTab } from './record-context.js';
 import { RecordsTab } from './records-tab.js';
+import { RowsTab } from './rows-tab.js';
 import { SettingsTab } from './settings-tab.js';
 
 /** Confirmation dialog for deleting a topic. The user must type its name, because deletion cannot be undone. */
@@ -44,6 +45,7 @@ function DeleteTopic({ client, topic }: { readonly client: Client; readonly topi
 
 const tabTexts: Readonly<Record<Tab, string>> = {
   records: 'Records',
+  rows: 'Rows',
   partitions: 'Partitions',
   groups: 'Groups',
   settings: 'Settings',
@@ -56,6 +58,7 @@ export function TopicView({ topic, tab }: { readonly topic: string; readonly tab
   useEffect(() => watch?.start(), [watch]);
   const details = watch?.details.value;
   const isMissing = details?.is === 'failed' && details.code === 'unknown-topic';
+  const hasRows = tab === 'rows' || (details?.is === 'ready' && ['state', 'compacted'].includes(details.value.kind));
   return (
     <section class={`topic ${tab}`} aria-labelledby="topic-title">
       <div class="bar">
@@ -63,11 +66,13 @@ export function TopicView({ topic, tab }: { readonly topic: string; readonly tab
         {details?.is === 'ready' && <span class="tag">{details.value.kind}</span>}
         {!isMissing && (
           <nav class="tabs" aria-label="Topic">
-            {tabs.map((each) => (
-              <a key={each} href={hashOf({ view: 'topic', topic, tab: each })} aria-current={each === tab ? 'page' : undefined}>
-                {tabTexts[each]}
-              </a>
-            ))}
+            {tabs
+              .filter((each) => each !== 'rows' || hasRows)
+              .map((each) => (
+                <a key={each} href={hashOf({ view: 'topic', topic, tab: each })} aria-current={each === tab ? 'page' : undefined}>
+                  {tabTexts[each]}
+                </a>
+              ))}
           </nav>
         )}
         <span class="grow" />
@@ -85,6 +90,7 @@ export function TopicView({ topic, tab }: { readonly topic: string; readonly tab
       ) : (
         <>
           {tab === 'records' && <RecordsTab key={topic} client={client} watch={watch} />}
+          {tab === 'rows' && <RowsTab key={topic} topic={topic} />}
           {tab === 'partitions' && <PartitionsTab watch={watch} />}
           {tab === 'groups' && <GroupsTab topic={topic} />}
           {tab === 'settings' && <SettingsTab client={client} watch={watch} />}

@@ -17,6 +17,8 @@ export interface JsonSchema {
   readonly minLength?: number;
   readonly maxLength?: number;
   readonly minimum?: number;
+  readonly maximum?: number;
+  readonly pattern?: string;
 }
 
 /** The SDK checks the arguments of such a method before it sends them. */

@@ -1,13 +1,20 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import type { Row } from '@millrace/protocol/proto/generated/messages';
 import { parseFilter } from '@millrace/protocol/record-filter';
 import { parseQuery } from '@millrace/protocol/record-query';
 import { actions } from '@millrace/protocol/security/actions';
+import { type Listing, listRows, sizeOfRow } from '../../tables/listing.js';
+import { RequestFlow } from '../../tables/lookup.js';
+import { truncatedLimits, viewOf } from '../record-views.js';
 import { Search, type Searched } from '../search/search.js';
 import { countVolume } from '../search/volume.js';
 import { type AdminContext, type AdminHandlers, invalid } from './handler.js';
 
 const conditionsMax = 16;
+/** A page of rows ends at this size, and a larger row is truncated. */
+const rowsSizeMax = 1 << 20;
 
 /** A client runs one operation of each kind at a time on a thread. That bounds its share of the node. */
 function serially<T>(
@@ -33,7 +40,37 @@ function encodePage({ records, ...rest }: Searched): Uint8Array {
   return Buffer.concat([Buffer.from('{"records":['), ...items, Buffer.from(`],${JSON.stringify(rest).slice(1)}\n`)]);
 }
 
+function rowView(row: Row) {
+  const { partition, offset, timestampMs, key, value, headers, isTooLarge } = row;
+  const record = { offset: offset as Offset, timestamp: timestampMs ?? -1, key, value, headers };
+  if (!isTooLarge && sizeOfRow(row) <= rowsSizeMax) return { partition, ...viewOf(record) };
+  const { fieldSize, headersCount, headerFieldSize } = truncatedLimits;
+  const start = viewOf({ ...record, headers: headers.slice(0, headersCount) }, fieldSize, headerFieldSize);
+  return { partition, ...start, truncated: true, headersCount: headers.length };
+}
+
 export const recordHandlers = {
+  async listRows({ topic, prefix, after: token, limit: countMax = 100 }, context) {
+    const { tables, access, isAbandoned } = context;
+    const filter = parseFilter({ keys: prefix ? { keys: [], prefixes: [Buffer.from(prefix)] } : undefined, headers: [] });
+    if (!filter.ok) return filter;
+    // A token is a letter, so that it is never empty, and the last key.
+    const after = token && Buffer.from(token.slice(1), 'base64url').toString('latin1');
+    const flow = new RequestFlow();
+    const request = { topic, access, flow, isAbandoned, filter: filter.value, after, countMax, sizeMax: rowsSizeMax };
+    const page = await serially(
+      context,
+      'rows',
+      () => new Promise<Result<Listing, Failure>>((done) => listRows(tables, request, done)),
+    );
+    context.chargeScanned(flow.scannedSize);
+    if (!page.ok) return page;
+    const { rows, next } = page.value;
+    return ok({
+      rows: rows.map(rowView),
+      next: next === undefined ? undefined : `k${Buffer.from(next, 'latin1').toString('base64url')}`,
+    });
+  },
   async searchRecords(request, context) {
     const { access, operations } = context;
     const { keys, conditionsCount } = parseQuery(request.query ?? '');

@@ -43,10 +43,25 @@ export function findProblem(schema: JsonSchema, value: unknown, path = ''): stri
 function expected(given: JsonSchema): string {
   // Converting to JSON gives the documented schema of a value that is `checkedByHandler`.
   const documented: JsonSchema = JSON.parse(JSON.stringify(given));
-  const { type, enum: choices, anyOf, required, minItems, minLength, maxLength, minimum } = documented;
+  const {
+    type,
+    enum: choices,
+    anyOf,
+    required,
+    minItems,
+    minLength,
+    maxLength,
+    minimum,
+    maximum,
+    pattern,
+    description,
+  } = documented;
   if (choices !== undefined) return `one of ${choices.join(', ')}`;
   if (anyOf !== undefined) return anyOf.map(expected).join(', or ');
-  const range = minimum === undefined ? '' : ` from ${minimum === Number.MIN_SAFE_INTEGER ? '-(2^53 - 1)' : minimum} to 2^53 - 1`;
+  if (pattern !== undefined && description !== undefined) return `valid: ${description}`;
+  const boundText = (bound: number) =>
+    Math.abs(bound) < Number.MAX_SAFE_INTEGER ? bound : bound < 0 ? '-(2^53 - 1)' : '2^53 - 1';
+  const range = minimum === undefined ? '' : ` from ${boundText(minimum)} to ${boundText(maximum ?? Number.MAX_SAFE_INTEGER)}`;
   const texts: Readonly<Record<string, string>> = {
     object: required === undefined ? 'an object' : `an object with ${required.join(', ')}`,
     array: minItems === undefined ? 'an array' : 'an array that is not empty',

@@ -778,6 +778,13 @@ export interface SearchPage {
   }> | undefined;
 }
 
+export interface RowsPage {
+  /** May be fewer than the limit, or none, before the end. A row of more than 1 MiB is truncated. */
+  readonly rows: ReadonlyArray<FoundRecord>;
+  /** Absent on the last page. */
+  readonly next?: string | undefined;
+}
+
 export interface TopicVolume {
   readonly startMs: number;
   readonly intervalMs: number;
@@ -980,9 +987,19 @@ export interface MirrorSummary {
 }
 
 export interface SourceLogin {
-  readonly mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512' | 'PLAIN';
-  readonly username: string;
-  readonly password: string;
+  /** OAUTHBEARER and AWS_MSK_IAM need a super user. The latter uses each node's own AWS credentials. */
+  readonly mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512' | 'PLAIN' | 'OAUTHBEARER' | 'AWS_MSK_IAM';
+  /** With OAUTHBEARER, this is the client ID, and the password is its secret. */
+  readonly username?: string | undefined;
+  readonly password?: string | undefined;
+  /** For OAUTHBEARER, the provider's token endpoint. */
+  readonly tokenUrl?: string | undefined;
+  /** For OAUTHBEARER. */
+  readonly scope?: string | undefined;
+  /** For OAUTHBEARER, such as Confluent Cloud's logicalCluster. */
+  readonly extensions?: Readonly<Record<string, string>> | undefined;
+  /** For AWS_MSK_IAM. */
+  readonly region?: string | undefined;
 }
 
 /** In link mode, a Confluent-compatible registry whose schemas are copied with their IDs. Needs a super user. */
@@ -1030,7 +1047,11 @@ export interface MirrorDefinition {
   readonly source: MirrorSource;
   /** A regular expression that matches whole topic names. */
   readonly topics: string;
-  /** In link mode, the consumer groups whose offsets are copied. All by default. */
+  /** Where the copy of a topic that is not compacted starts: at its end, or at a time in milliseconds since the Unix epoch. */
+  readonly start?: 'end' | number | undefined;
+  /** Limits the retention of the topics that are not compacted. It is also the default start. */
+  readonly keepMs?: number | undefined;
+  /** In link mode, the consumer groups whose offsets are copied. All by default, and none with start or keepMs. */
   readonly groups?: string | undefined;
   /** In link mode, copies the source's ACLs, except those that administer it. Needs a super user. */
   readonly acls?: boolean | undefined;
@@ -1041,7 +1062,7 @@ export interface MirrorDefinition {
 }
 
 export interface CutOverObstacle {
-  readonly reason: 'paused' | 'partitions' | 'unknown' | 'lag' | 'producers' | 'transactions' | 'active-groups' | 'group-offsets' | 'acls' | 'quotas' | 'schemas' | 'users';
+  readonly reason: 'paused' | 'partitions' | 'partial' | 'unknown' | 'lag' | 'producers' | 'transactions' | 'active-groups' | 'group-offsets' | 'acls' | 'quotas' | 'schemas' | 'users';
   readonly message: string;
   /** The number of findings with this reason. */
   readonly count: number;
@@ -1796,6 +1817,17 @@ export interface AdminCalls<Topic = string> {
     /** Continues a search. Send it with the same fields as the first request. */
     readonly cursor?: string | undefined;
   }): Promise<SearchPage>;
+  /** List the latest committed record of each key that has a value, in the byte order of the keys. */
+  listRows(request: {
+    /** Name of the topic. */
+    readonly topic: Topic;
+    /** Lists only the keys that start with this text. */
+    readonly prefix?: string | undefined;
+    /** The previous page's next. */
+    readonly after?: string | undefined;
+    /** The most rows in one response, by default 100. */
+    readonly limit?: number | undefined;
+  }): Promise<RowsPage>;
   /** Count a topic's records in equal intervals, from its oldest record until now. */
   describeTopicVolume(request: {
     /** Name of the topic. */
@@ -2797,6 +2829,7 @@ export const adminRoutes: Readonly<Record<keyof AdminCalls, AdminRoute>> = {
   trimTopic: {"method":"POST","path":"/api/v1/topics/{topic}/trim","timeoutMs":60000,"hasBody":true,"needsDeadline":true},
   deleteTopic: {"method":"DELETE","path":"/api/v1/topics/{topic}","needsDeadline":true,"arguments":["topic"],"result":null,"checks":{"type":"object","properties":{"topic":{"type":"string"}},"required":["topic"]}},
   searchRecords: {"method":"POST","path":"/api/v1/topics/{topic}/search","timeoutMs":30000,"hasBody":true,"isRepeatable":true},
+  listRows: {"method":"GET","path":"/api/v1/topics/{topic}/rows","timeoutMs":30000,"query":["prefix","after","limit"],"isRepeatable":true},
   describeTopicVolume: {"method":"GET","path":"/api/v1/topics/{topic}/volume","timeoutMs":30000,"query":["partition"],"isRepeatable":true},
   changeSchedule: {"method":"POST","path":"/api/v1/topics/{topic}/schedule","timeoutMs":30000,"hasBody":true,"isRepeatable":true},
   describeSchedule: {"method":"GET","path":"/api/v1/topics/{topic}/schedule","timeoutMs":30000,"isRepeatable":true},

@@ -23,6 +23,8 @@ export const recordFields = {
   headersCount: is.optional(is.integer('The full number of headers of a truncated record')),
 };
 
+const foundRecord = is.named('FoundRecord', { partition: is.integer(), ...recordFields });
+
 const gap = is.named('SearchGap', { partition: is.integer(), error: is.failure }, 'A part of a partition that could not be read');
 
 const search = is.object({
@@ -67,7 +69,7 @@ export const recordOperations: is.AdminOperations = {
     body: search,
     isBodyOptional: true,
     response: is.named('SearchPage', {
-      records: is.array(is.named('FoundRecord', { partition: is.integer(), ...recordFields }), 'May be empty before the end'),
+      records: is.array(foundRecord, 'May be empty before the end'),
       gaps: is.array(gap, 'Each gap is reported once'),
       undecodedCount: is.integer('The records since the previous page whose value a term needed but could not decode'),
       cursor: is.optional(is.string('Absent on the last page')),
@@ -81,6 +83,26 @@ export const recordOperations: is.AdminOperations = {
           'Where a complete forward search has ended. Absent for a token that is limited to keys',
         ),
       ),
+    }),
+  },
+  listRows: {
+    route: 'GET /api/v1/topics/{topic}/rows',
+    summary: 'List the latest committed record of each key that has a value, in the byte order of the keys',
+    parameters: {
+      topic: is.topicName,
+      prefix: is.optional(is.string('Lists only the keys that start with this text')),
+      after: is.optional(is.string("The previous page's next", { pattern: '^k[\\w-]*$' })),
+      limit: is.optional(is.between(1, 1000, 'The most rows in one response, by default 100')),
+    },
+    isQueryStrict: true,
+    errors: { 404: 'The topic does not exist' },
+    access: 'per-resource',
+    isForApplications: true,
+    quota: 'consumer_byte_rate',
+    timeoutMs: 30_000,
+    response: is.named('RowsPage', {
+      rows: is.array(foundRecord, 'May be fewer than the limit, or none, before the end. A row of more than 1 MiB is truncated'),
+      next: is.optional(is.string('Absent on the last page')),
     }),
   },
   describeTopicVolume: {
