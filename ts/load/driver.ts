@@ -86,6 +86,8 @@ export interface Driver {
   openWriter(topic: string, partitionsCount: number): Promise<Writer>;
   /** Starts a consumer with its own connections. It reads until the driver is closed. */
   openReader(selection: Selection, onRecord: OnRecord): Promise<void>;
+  /** Only a driver with tables has this. It ends their connections, and returns the longest time for which one was not live. */
+  closePages?(): number;
   /** Ends all writers and readers. Batches that are not acknowledged are abandoned. */
   close(): Promise<void>;
 }

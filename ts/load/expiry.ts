@@ -2,7 +2,7 @@
 // that a correct cluster is never accused of loss.
 
 import { firstCursor, type SequenceCounts, sequenceId, valueLayout } from './records.js';
-import type { Workload } from './workload.js';
+import { readsOneKey, type Workload } from './workload.js';
 
 export type Configs = Readonly<Record<string, string>>;
 
@@ -89,8 +89,7 @@ export class LastRecords {
 
   /** `keys` are those of the partition, in ascending order. */
   constructor(workload: Workload, topic: number, partition: number, keys: readonly number[], { acknowledged }: SequenceCounts) {
-    const lanes =
-      workload.delivery === 'filtered' ? keys.map((key) => ({ lane: key, keys: [key] })) : [{ lane: partition, keys }];
+    const lanes = readsOneKey(workload.delivery) ? keys.map((key) => ({ lane: key, keys: [key] })) : [{ lane: partition, keys }];
     for (let producer = 0; producer < workload.producers && keys.length > 0; producer++) {
       for (const { lane, keys } of lanes) {
         const id = sequenceId(workload, topic, producer, lane);

@@ -13,7 +13,7 @@ import { beatMs, Producers } from './producers.js';
 import { ReadBack } from './read-back.js';
 import { addChecks, keyText, RecordCheck, type Removed, type SequenceCounts, type Subscription, valueLayout } from './records.js';
 import { WebSocketDriver } from './websocket-driver.js';
-import { hasGroups, type Workload } from './workload.js';
+import { hasGroups, readsOneKey, type Workload } from './workload.js';
 
 export function openDriver(target: Target, events: DriverEvents, kinds?: ClientKinds): Driver {
   return target.protocol === 'kafka' ? new KafkaDriver(target, events, kinds) : new WebSocketDriver(target, events, kinds);
@@ -44,7 +44,7 @@ export function readingsOf(workload: Workload, topics: readonly string[]): reado
   return topics.flatMap((name, topic) =>
     range(Math.max(1, subscriptions)).flatMap((subscription): ReadingPlan[] => {
       const key = subscription % keys;
-      if (delivery === 'filtered') return [{ topic, lanes: [key], consumers: [{ topic: name, partitions, key: keyText(key) }] }];
+      if (readsOneKey(delivery)) return [{ topic, lanes: [key], consumers: [{ topic: name, partitions, key: keyText(key) }] }];
       const member = { topic: name, partitions, group: `${name}-${subscription}` };
       if (hasGroups(workload)) return [{ topic, lanes: partitions, consumers: range(consumers).map(() => member) }];
       return range(consumers).map((consumer) => {
@@ -79,6 +79,8 @@ export class Generator {
     return this.#current.connectConsumers(backlogEndUs).then(() => undefined, messageOf);
   }
 
+  /** Closes all pages, and opens them again as after a restart. Returns an error message if that fails. */
+  reopenPages = () => this.#current.reopenPages().then(() => undefined, messageOf);
   start = (startUs: number) => this.#current.start(startUs);
   stopWriting = () => this.#current.producers?.stop();
   sample = () => this.#current.sample();
@@ -111,6 +113,9 @@ class ThreadRun {
   #beats: NodeJS.Timeout | undefined;
   #isClosed = false;
   #utilization = performance.eventLoopUtilization();
+  #consumers: readonly { readonly selection: Selection; readonly check: RecordCheck }[] = [];
+  /** The time until all consumers were ready, at first and after `reopenPages`, and the longest time that a table was stale. */
+  readonly #pages = { arrivalSeconds: 0, returnSeconds: 0, staleSeconds: 0 };
   #deliveredCount = 0;
   /** Deliveries of measured records, the earliest due time among them and the time of the last. */
   readonly #measured = { count: 0, fromUs: Number.POSITIVE_INFINITY, endUs: 0 };
@@ -145,14 +150,27 @@ class ThreadRun {
   }
 
   async connectConsumers(backlogEndUs: number): Promise<void> {
-    const consumers = this.#plan.readings.flatMap((reading) => {
+    this.#consumers = this.#plan.readings.flatMap((reading) => {
       const check = new RecordCheck(this.#plan.workload, reading);
       this.#checks.push(check);
       return reading.consumers.map((selection) => ({ selection, check }));
     });
-    await this.#connectAll(consumers, ({ selection, check }) =>
+    this.#pages.arrivalSeconds = await this.#openReaders(backlogEndUs);
+  }
+
+  async reopenPages(): Promise<void> {
+    this.#pages.staleSeconds = (this.#driver.closePages?.() ?? 0) / 1000;
+    for (const check of this.#checks) check.forgetRow();
+    this.#pages.returnSeconds = await this.#openReaders(Number.NEGATIVE_INFINITY);
+  }
+
+  /** Returns the seconds that it took. */
+  async #openReaders(backlogEndUs: number): Promise<number> {
+    const startUs = clockUs();
+    await this.#connectAll(this.#consumers, ({ selection, check }) =>
       this.#driver.openReader(selection, this.#receiver(check, backlogEndUs)),
     );
+    return (clockUs() - startUs) / 1e6;
   }
 
   async #connectAll<Item, Connected>(items: readonly Item[], connect: (item: Item) => Promise<Connected>): Promise<Connected[]> {
@@ -243,6 +261,7 @@ class ThreadRun {
       redelivered: this.#checks.reduce((sum, { redeliveredCount }) => sum + redeliveredCount, 0),
       measured: this.#measured,
       backlog: this.#backlog,
+      pages: this.#pages,
       notes: [...this.#notes],
     };
   }

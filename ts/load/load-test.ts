@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { deferred, unlessAborted } from '@millrace/common/async';
 import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
+import { configsOfKind } from '@millrace/protocol/topic-kinds';
 import { type ClusterFacts, type Driver, type DriverEvents, type Target, type TopicSettings, writeRecord } from './driver.js';
 import { describeDurability, durabilityConfigs } from './durability.js';
 import type { Configs } from './expiry.js';
@@ -113,7 +114,7 @@ class LoadTest {
       partitions: workload.partitions,
       replicationFactor: workload.replicationFactor ?? Math.min(defaultReplicas, facts.nodesCount),
       configs: {
-        'cleanup.policy': 'delete',
+        ...configsOfKind(workload.delivery === 'table' ? 'state' : 'events'),
         ...durabilityConfigs(facts.clusterId, workload.durability),
         ...workload.topicConfigs,
       },

@@ -12,7 +12,7 @@ import type { Writer } from './driver.js';
 import { longestStalls, type Stall, stallSecondsMin } from './faults.js';
 import { newHistogram } from './histograms.js';
 import { firstCursor, keyText, type SequenceCounts, sequenceId, valueLayout, valuesOf } from './records.js';
-import { sequencesCount, type Workload } from './workload.js';
+import { readsOneKey, sequencesCount, type Workload } from './workload.js';
 
 /** The most unacknowledged bytes. The first is the default `buffer.memory` of Kafka's producer. */
 const bufferSizes = { paced: 32 * 2 ** 20, unthrottled: 4 * 2 ** 20 };
@@ -277,7 +277,7 @@ export class Producers {
     producer.round = this.#round;
     const key = keys > 0 ? this.#keys[producer.cursor] : undefined;
     const outbox = producer.outboxes[key?.partition ?? producer.cursor] as Outbox;
-    const id = producer.firstSequenceId + (delivery === 'filtered' ? producer.cursor : outbox.partition);
+    const id = producer.firstSequenceId + (readsOneKey(delivery) ? producer.cursor : outbox.partition);
 
     const { bytes, view } = this.#values[this.sentCount++ % this.#values.length] as ReturnType<typeof valuesOf>[number];
     view.setUint32(valueLayout.sequenceId, id, true);

@@ -10,7 +10,7 @@ import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { Driver, OnRecord } from './driver.js';
 import { LastRecords, limitsOf, RetentionCheck, type RetentionPlan } from './expiry.js';
 import { addCounts, keyText, noFindings, RecordCheck, type Removed, type SequenceCounts, sequenceId } from './records.js';
-import { replyTopicsOf } from './workload.js';
+import { readsOneKey, replyTopicsOf } from './workload.js';
 
 export interface ReadBackPlan extends RetentionPlan {
   readonly topics: readonly string[];
@@ -66,7 +66,7 @@ export class ReadBack {
       const partition = index % workload.partitions;
       const written = topics[topic] as string;
       const keys = keysByPartition[partition] ?? [];
-      const lanes = workload.delivery === 'filtered' ? keys : [partition];
+      const lanes = readsOneKey(workload.delivery) ? keys : [partition];
       return [written, ...replyTopicsOf(workload, [written])].map((name) => {
         const retention = new RetentionCheck(plan, () => log.topicConfigs(name));
         return { name, topic, partition, hasReplies: name !== written, keys, lanes, retention };

@@ -5,7 +5,7 @@
 
 import { randomFillSync } from 'node:crypto';
 import { count, object, type TypeOf } from '../rpc/schema.js';
-import { hasGroups, lanesCount, type Workload } from './workload.js';
+import { hasGroups, lanesCount, readsOneKey, type Workload } from './workload.js';
 
 export const valueLayout = {
   /** A uint32 from `sequenceId`. */
@@ -41,7 +41,7 @@ export function valuesOf(size: number, payloads?: readonly string[]) {
 export const findingsSchema = object({
   /** Acknowledged records that are missing from the log, or that a consumer skipped although the log has them. */
   lost: count,
-  /** The number of acknowledged records that a consumer had not received when the load test stopped waiting for them. */
+  /** The number of acknowledged records that a consumer had not received when the load test stopped waiting for them. A table counts once if its row is not the latest. */
   undelivered: count,
   duplicated: count,
   /** Records that arrived after a later record of their sequence. */
@@ -138,6 +138,8 @@ export class RecordCheck {
   readonly #offsets: NumberSet[] = [];
   readonly #findings = noFindings();
   readonly #examples: string[] = [];
+  /** Set for a table, which may skip records: the record that it shows. */
+  readonly #row: { id: number; number: number } | undefined;
   redeliveredCount = 0;
 
   constructor(workload: Workload, { topic, lanes }: Subscription, source: 'consumers' | 'log' | 'replies' = 'consumers') {
@@ -145,6 +147,7 @@ export class RecordCheck {
     this.#isLog = source !== 'consumers';
     this.#mayRepeat = source === 'replies';
     this.#isOrdered = workload.delivery !== 'request' && (this.#isLog || workload.delivery !== 'queue');
+    this.#row = !this.#isLog && workload.delivery === 'table' ? { id: -1, number: -1 } : undefined;
     this.#mayRedeliver = !this.#isLog && hasGroups(workload);
     for (let producer = 0; producer < workload.producers; producer++)
       for (const lane of lanes) this.#received.set(sequenceId(workload, topic, producer, lane), new NumberSet());
@@ -162,14 +165,36 @@ export class RecordCheck {
     const { payloadFile, recordSize } = this.#workload;
     if (payloadFile === undefined ? end - from !== recordSize : end - from < valueLayout.payload)
       return this.#report('unexpected', partition, offset);
-    const received = this.#received.get(view.getUint32(from + valueLayout.sequenceId, true));
+    const id = view.getUint32(from + valueLayout.sequenceId, true);
+    const received = this.#received.get(id);
     const number = view.getFloat64(from + valueLayout.number, true);
     if (received === undefined || !Number.isSafeInteger(number) || number < 0)
       return this.#report('unexpected', partition, offset);
+    if (this.#row !== undefined) {
+      Object.assign(this.#row, { id, number });
+      // A page that returns gets its row again.
+      if (number < received.end) return number + 1 < received.end && this.#report('reordered', partition, offset);
+      received.end = number + 1;
+      return true;
+    }
     const arrival = received.add(number);
     if (arrival === 'repeated') return !this.#mayRepeat && this.#report('duplicated', partition, offset);
     if (arrival === 'late' && this.#isOrdered) this.#report('reordered', partition, offset);
     return true;
+  }
+
+  /** The table is opened again, and has no row. */
+  forgetRow(): void {
+    Object.assign(this.#row ?? {}, { id: -1, number: -1 });
+  }
+
+  /** Producers have no common order, so the last record of any of them is a right row. */
+  #rowResult({ id, number }: { id: number; number: number }, { sent, acknowledged }: SequenceCounts) {
+    const isWritten = [...this.#received.keys()].some((each) => (acknowledged[each] ?? 0) > 0);
+    const findings = { ...this.#findings };
+    if (isWritten && number + 1 < (acknowledged[id] ?? 1)) findings.undelivered++;
+    if (number >= (sent[id] ?? 0)) findings.unexpected++;
+    return { findings, examples: this.#examples, expectedCount: Number(isWritten), missedCount: 0 };
   }
 
   /** The acknowledged records that have not been added. */
@@ -186,6 +211,7 @@ export class RecordCheck {
    * as missed instead, and the read-back decides whether they are lost.
    */
   result({ sent, acknowledged }: SequenceCounts, removed?: ReadonlyMap<number, Removed>) {
+    if (this.#row !== undefined) return this.#rowResult(this.#row, { sent, acknowledged });
     let expectedCount = 0;
     let missedCount = 0;
     const findings = { ...this.#findings };
@@ -212,7 +238,7 @@ export class RecordCheck {
 
   #sequenceText(id: number): string {
     const lanes = lanesCount(this.#workload);
-    const lane = this.#workload.delivery === 'filtered' ? `with ${keyText(id % lanes)}` : `in partition ${id % lanes}`;
+    const lane = readsOneKey(this.#workload.delivery) ? `with ${keyText(id % lanes)}` : `in partition ${id % lanes}`;
     return `producer ${Math.floor(id / lanes)} ${lane}`;
   }
 

@@ -49,6 +49,23 @@ const generatorSchema = object({
   recordsPerCoreSecond: number,
 });
 
+const pagesSchema = object({
+  /** The time until all pages were live: at the start, and when all returned at once at the end. */
+  arrivalSeconds: number,
+  returnSeconds: number,
+  /** The longest time for which a page was stale in between, for example because its node restarted. */
+  staleSeconds: number,
+});
+
+type Pages = TypeOf<typeof pagesSchema>;
+
+export function slowestPages(all: readonly Pages[]): Pages | undefined {
+  const max = (name: keyof Pages) => Math.max(...all.map((pages) => pages[name]));
+  return (
+    all[0] && { arrivalSeconds: max('arrivalSeconds'), returnSeconds: max('returnSeconds'), staleSeconds: max('staleSeconds') }
+  );
+}
+
 const ratesFields = { second: number, acknowledgedRate: number, deliveredRate: number };
 
 /** What one machine has measured in one run. Machines send it to each other, and its parts can be added. */
@@ -66,6 +83,7 @@ export const machineResultSchema = object({
   deliveryRate: number,
   backlogRecords: count,
   backlogSeconds: number,
+  pages: optional(pagesSchema),
   acknowledgement: encodedHistogram,
   endToEnd: encodedHistogram,
   sendDelay: encodedHistogram,
@@ -135,6 +153,7 @@ export const resultSchema = object({
   /** Deliveries per second, summed over the subscriptions. */
   deliveryRate: number,
   backlog: optional(object({ records: count, seconds: number, rate: number })),
+  pages: optional(pagesSchema),
   latency: object({
     acknowledgement: optional(latencySchema),
     endToEnd: optional(latencySchema),
@@ -199,6 +218,7 @@ export function combine(workload: Workload, machines: readonly MachineResult[], 
       backlogSeconds > 0
         ? { records: backlogRecords, seconds: backlogSeconds, rate: backlogRecords / backlogSeconds }
         : undefined,
+    pages: slowestPages(machines.flatMap(({ pages }) => pages ?? [])),
     latency,
     records: machines.reduce((sums, { counts }) => addCounts(sums, counts), noCounts),
     findings: machines.reduce((sums, { findings }) => addCounts(sums, findings), noFindings()),

@@ -14,7 +14,7 @@ import { addHistograms, encodeHistogram, newHistogram, percentileMs } from './hi
 import { clockUs } from './pacing.js';
 import { noReadCounts } from './read-back.js';
 import { addChecks, addCounts, type Findings, type Removed, type SequenceCounts } from './records.js';
-import { type MachineResult, saturated } from './result.js';
+import { type MachineResult, saturated, slowestPages } from './result.js';
 import { countText, readsLive, sequencesCount, storedCount, type Workload } from './workload.js';
 
 /** The bundle of generator-worker.ts. The path works from ts/load, dist/load and dist/program. */
@@ -74,6 +74,7 @@ const sampleMs = 500;
 const pointsCount = 240;
 /** How long a run waits for its last records while none is acknowledged or delivered. The clients retry for about as long. */
 const patienceMs = deliveryTimeoutMs;
+const returnMsMax = 600_000;
 const patienceAfterFailureMs = 3_000;
 /** After consumers have been idle for this long, the log is read back to see whether their last records still exist. */
 const suspicionMs = 5_000;
@@ -189,7 +190,17 @@ export class LoadRun {
       early = await this.#readBack(onProgress);
       if (early.findings.lost > 0 || early.problem !== undefined) return this.#result(early);
     }
+    if (isComplete && this.#workload.delivery === 'table') await this.#reopenPages();
     return this.#result(await this.#readBack(onProgress));
+  }
+
+  /** Every page must have its key's last record as soon as it is live again. */
+  async #reopenPages(): Promise<void> {
+    const reopening = this.#threads.all((generator) => generator.reopenPages());
+    const problems = await unlessAborted(reopening, AbortSignal.any([this.#signal, AbortSignal.timeout(returnMsMax)])).catch(
+      () => [`the pages were not all live again within ${returnMsMax / 1000} s`],
+    );
+    this.#failure ??= problems.find(Boolean);
   }
 
   async close(): Promise<void> {
@@ -356,6 +367,7 @@ export class LoadRun {
       deliveryRate: readSeconds > 0 ? sum(({ measured }) => measured.count) / readSeconds : 0,
       backlogRecords: sum(({ backlog }) => backlog.count),
       backlogSeconds: Math.max(0, max(({ backlog }) => backlog.endUs) - this.#backlogEndUs) / 1e6,
+      pages: this.#workload.delivery === 'table' ? slowestPages(totals.map(({ pages }) => pages)) : undefined,
       acknowledgement: encodeHistogram(this.#acknowledgement),
       endToEnd: encodeHistogram(this.#endToEnd),
       sendDelay: encodeHistogram(addHistograms(totals.map(({ sendDelay }) => sendDelay))),

@@ -40,6 +40,7 @@ export function factsOf(result: LoadResult): readonly (readonly [name: string, t
     backlog:
       backlog &&
       `${counted(backlog.records, 'record')} read in ${backlog.seconds.toFixed(2)} s: ${countText(backlog.rate)} records/s, ${megabytesText(backlog.rate, result)}`,
+    pages: pagesText(result),
     records: recordsText(result),
     'read back': readBackText(result),
     outages: stallsText(result.outages) ?? `none of ${stallSecondsMin} s or more`,
@@ -50,6 +51,13 @@ export function factsOf(result: LoadResult): readonly (readonly [name: string, t
 }
 
 export const secondsText = (seconds: number) => `${seconds.toFixed(1)} s`;
+
+export function pagesText({ pages, findings }: LoadResult): string | undefined {
+  if (pages === undefined) return undefined;
+  const [arrival, again, stale] = [pages.arrivalSeconds, pages.returnSeconds, pages.staleSeconds].map(secondsText);
+  const wrong = counted(findings.undelivered + findings.reordered + findings.unexpected, 'wrong row');
+  return `all live after ${arrival}, and ${again} after all returned at once; stale for at most ${stale}; ${wrong}`;
+}
 
 function stallsText(stalls: readonly Stall[]): string | undefined {
   const [longest] = stalls;

@@ -49,6 +49,9 @@ export class WebSocketDriver implements Driver {
   readonly #clients: Client[] = [];
   /** Members must leave before their group can be deleted. */
   readonly #members: { close(): Promise<void> }[] = [];
+  /** Each table's connection, and since when it is not live. */
+  readonly #pages: { readonly client: Client; staleSinceMs: number | undefined }[] = [];
+  #staleMsMax = 0;
   #sharedClient: Promise<Client> | undefined;
   #connectionsCount = 0;
   #isClosed = false;
@@ -161,6 +164,7 @@ export class WebSocketDriver implements Driver {
     const client = await this.#connect(key === undefined, this.#loginFor(topic, key));
     const fail = (error: unknown) => this.#fail(`reading ${topic}`, error);
     const note = (error: unknown) => this.#note(error);
+    if (key !== undefined && this.#kinds.delivery === 'table') return this.#openPage(client, topic, key, onRecord);
     if (group !== undefined && this.#kinds.delivery === 'request') {
       const server = client.serve({ topic, group, onError: note }, (request) => {
         deliver(request, onRecord);
@@ -204,6 +208,39 @@ export class WebSocketDriver implements Driver {
     retry(systemClock, () => read(consumer, onRecord), delayAfter).catch(fail);
   }
 
+  /** Resolves once the table is live. */
+  #openPage(client: Client, topic: string, key: string, onRecord: OnRecord): Promise<void> {
+    const page = { client, staleSinceMs: undefined as number | undefined };
+    const table = client.table(topic, { filter: { keys: [key] } });
+    this.#pages.push(page);
+    table.on('change', (change) => {
+      const { value = new Uint8Array(), partition = -1, offset = -1 } = table.rows.get(change.key) ?? {};
+      onRecord(value, 0, value.length, partition, offset);
+    });
+    return new Promise((resolve, reject) => {
+      table.on('error', (error) => {
+        if (this.#pages.includes(page)) this.#fail(`the table of ${topic}`, error);
+        reject(error);
+      });
+      table.on('status', (status) => {
+        const nowMs = systemClock.monotonicMs();
+        this.#staleMsMax = Math.max(this.#staleMsMax, nowMs - (page.staleSinceMs ?? nowMs));
+        page.staleSinceMs = status === 'stale' ? nowMs : undefined;
+        if (status === 'live') resolve();
+        if (status === 'closed') reject(new Error('the table was closed before it was live'));
+      });
+    });
+  }
+
+  closePages(): number {
+    const nowMs = systemClock.monotonicMs();
+    for (const { client, staleSinceMs = nowMs } of this.#pages.splice(0)) {
+      this.#staleMsMax = Math.max(this.#staleMsMax, nowMs - staleSinceMs);
+      client.destroy();
+    }
+    return this.#staleMsMax;
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.allSettled(this.#members.splice(0).map((member) => member.close()));
@@ -217,7 +254,8 @@ export class WebSocketDriver implements Driver {
       this.#events.onNote('The visitors had no tokens and no visitor limits. Log in with --user to measure those.');
       return undefined;
     }
-    const limits = { subject: `${clientId}-${randomUUID()}`, historyTopics: [{ topic, keys: [key] }] };
+    const topics = this.#kinds.delivery === 'table' ? 'readTopics' : 'historyTopics';
+    const limits = { subject: `${clientId}-${randomUUID()}`, [topics]: [{ topic, keys: [key] }] };
     return { token: async () => (await (await this.#admin()).issueToken(limits)).token };
   }
 

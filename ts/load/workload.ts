@@ -2,7 +2,7 @@
 
 import { array, boolean, count, number, object, oneOf, optional, record, type TypeOf, text } from '../rpc/schema.js';
 
-export const deliveries = ['stream', 'group', 'filtered', 'queue', 'request'] as const;
+export const deliveries = ['stream', 'group', 'filtered', 'table', 'queue', 'request'] as const;
 export const compressions = ['gzip', 'snappy', 'lz4', 'zstd'] as const;
 
 export const workloadSchema = object({
@@ -31,12 +31,12 @@ export const workloadSchema = object({
   /** Consumers per subscription. */
   consumers: count,
   /**
-   * The consumers of a `stream` subscription divide the partitions. A `filtered` subscription receives one key. The consumers
-   * of a `group` are members of a consumer group, and those of a `queue` of a share group. With `request`, they are the servers
+   * The consumers of a `stream` subscription divide the partitions. A `filtered` subscription receives one key, and
+   * a `table` is a page that shows the latest value of one. The consumers of a `group` are members of a consumer group, and those of a `queue` of a share group. With `request`, they are the servers
    * of a service, and a record is acknowledged by its reply.
    */
   delivery: oneOf(...deliveries),
-  /** Each filtered subscription logs in with a token that is limited to its key. */
+  /** Each filtered subscription or table logs in with a token that is limited to its key. */
   hasVisitors: optional(boolean),
   /** Records per second over all producers. With 0, producers write as fast as the cluster acknowledges. */
   rate: number,
@@ -80,8 +80,8 @@ export const defaultWorkload: Workload = {
 export const presets = {
   throughput: { rate: 0, partitions: 16, producers: 4, consumers: 4 },
   services: { rate: 5000, recordSize: 256, topics: 50, partitions: 3, producers: 2, subscriptions: 2 },
-  dashboard: { rate: 5000, recordSize: 100, keys: 2000, subscriptions: 2000, delivery: 'filtered' },
-  visitors: { rate: 1000, recordSize: 100, keys: 1000, subscriptions: 1000, delivery: 'filtered', hasVisitors: true },
+  dashboard: { rate: 5000, recordSize: 100, keys: 2000, subscriptions: 2000, delivery: 'table' },
+  visitors: { rate: 1000, recordSize: 100, keys: 1000, subscriptions: 1000, delivery: 'table', hasVisitors: true },
   requests: { rate: 1000, recordSize: 256, partitions: 4, producers: 2, consumers: 2, delivery: 'request' },
   queue: { rate: 2000, recordSize: 256, partitions: 4, consumers: 16, delivery: 'queue' },
   backlog: { rate: 50_000, consumers: 2, backlogSize: 2 ** 30, durationSeconds: 60 },
@@ -94,11 +94,14 @@ const sequencesMax = 1_000_000;
 const connectionsMax = 100_000;
 const secondsMax = 7 * 24 * 3600;
 
+/** Whether each subscription reads one key. */
+export const readsOneKey = (delivery: Workload['delivery']) => delivery === 'filtered' || delivery === 'table';
+
 /**
  * A producer numbers its records separately in each lane. A lane is a key if consumers filter by key, and a partition otherwise.
  */
 export function lanesCount({ delivery, keys, partitions }: Workload): number {
-  return delivery === 'filtered' ? keys : partitions;
+  return readsOneKey(delivery) ? keys : partitions;
 }
 
 /** The number of record sequences: one for each topic, producer and lane. */
@@ -112,7 +115,7 @@ export function readsLive({ subscriptions, backlogSize }: Workload): boolean {
 }
 
 /** Whether consumers join a group. A group may deliver an offset again. */
-export const hasGroups = ({ delivery }: Workload) => delivery !== 'stream' && delivery !== 'filtered';
+export const hasGroups = ({ delivery }: Workload) => delivery !== 'stream' && !readsOneKey(delivery);
 
 export const replyTopicsOf = ({ delivery }: Workload, topics: readonly string[]) =>
   delivery === 'request' ? topics.map((topic) => `${topic}.replies`) : [];
@@ -130,7 +133,7 @@ export function workloadProblem(workload: Workload): string | undefined {
   const connections = topics * (producers + subscriptions * consumers);
   const tracked = Math.max(
     sequencesCount(workload),
-    topics * producers * subscriptions * (delivery === 'filtered' ? 1 : partitions),
+    topics * producers * subscriptions * (readsOneKey(delivery) ? 1 : partitions),
   );
   const zero = Object.entries({ topics, partitions, producers, consumers }).find(([, value]) => value === 0);
   if (zero !== undefined) return `the number of ${zero[0]} must be at least 1`;
@@ -139,9 +142,10 @@ export function workloadProblem(workload: Workload): string | undefined {
   if (workload.durationSeconds <= 0 || seconds > secondsMax) return 'the duration must be above 0 and at most 7 days';
   if (delivery === 'stream' && consumers > partitions)
     return `${consumers} consumers cannot divide ${partitions} partitions; use more partitions or fewer consumers`;
-  if (delivery === 'filtered' && consumers > 1) return 'a filtered subscription has one consumer; use more subscriptions instead';
-  if (delivery === 'filtered' && (keys === 0 || keys > subscriptions))
-    return `every key needs a filtered subscription that checks its records, so use 1 to ${subscriptions} keys, not ${keys}`;
+  if (readsOneKey(delivery) && consumers > 1)
+    return 'a filtered subscription or table has one consumer; use more subscriptions instead';
+  if (readsOneKey(delivery) && (keys === 0 || keys > subscriptions))
+    return `every key needs a subscription that checks its records, so use 1 to ${subscriptions} keys, not ${keys}`;
   if (connections > connectionsMax) return `the workload has ${connections} clients, and the limit is ${connectionsMax}`;
   if (tracked > sequencesMax)
     return `the workload has ${tracked} combinations of producer, partition and subscription, and at most ${sequencesMax} can be checked`;
@@ -169,7 +173,8 @@ export const counted = (value: number, noun: string) => `${countText(value)} ${n
 export function workloadText(workload: Workload): string {
   const { topics, partitions, producers, subscriptions, consumers, delivery, rate, keys, backlogSize, sizeMax } = workload;
   const filtered = workload.hasVisitors ? 'visitor' : 'filtered subscription';
-  const subscription = { stream: 'subscription', group: 'consumer group', filtered, queue: 'queue', request: 'service' }[
+  const table = workload.hasVisitors ? 'visitor' : 'page';
+  const subscription = { table, stream: 'subscription', group: 'consumer group', filtered, queue: 'queue', request: 'service' }[
     delivery
   ];
   const ramp = workload.rampFrom === undefined ? '' : `${countText(workload.rampFrom)} rising to `;

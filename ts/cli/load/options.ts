@@ -3,7 +3,6 @@
 import { availableParallelism } from 'node:os';
 import { basename } from 'node:path';
 import { formatAddress, isLoopback } from '@millrace/common/quantities';
-import { sourceMechanisms } from '@millrace/protocol/admin/mirror';
 import type { Target } from '../../load/driver.js';
 import type { LoadTestOptions } from '../../load/load-test.js';
 import type { MetricsSource } from '../../load/nodes.js';
@@ -15,6 +14,7 @@ import {
   defaultWorkload,
   deliveries,
   presets,
+  readsOneKey,
   recordSizes,
   type Workload,
   workloadProblem,
@@ -24,6 +24,7 @@ import type { ExitReason } from '../../model/exit-codes.js';
 import { bootstrapAddresses, clientOptions, type GatewayAddress, kafkaListeners, sslFilesOf } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { authorizationHeader, credentialsOf } from '../client/credentials.js';
+import { kafkaLoginOf, kafkaLoginOptions } from '../client/kafka-login.js';
 import { parseRecord } from '../client/pairs.js';
 import { type Connection, chooseConnection } from '../client/profiles.js';
 import { readFileOfOption } from '../client/secrets.js';
@@ -38,12 +39,7 @@ export const clusterOptions = {
     value: 'HOST:PORT,…',
     help: "use the Kafka protocol at these listeners, with SSL:// or SASL_SSL:// in front for TLS; --bootstrap then only adds the nodes' metrics",
   },
-  'sasl-mechanism': {
-    kind: 'choice',
-    choices: sourceMechanisms,
-    default: 'SCRAM-SHA-256',
-    help: 'how --user logs in with --kafka',
-  },
+  ...kafkaLoginOptions('sasl'),
   'topic-prefix': {
     kind: 'text',
     value: 'TEXT',
@@ -110,13 +106,13 @@ export const workloadOptions = {
   delivery: {
     kind: 'choice',
     choices: deliveries,
-    help: 'whether a subscription reads fixed partitions, is a consumer group that commits, receives one key, is a share group, or replies to requests (default: stream)',
+    help: 'whether a subscription reads fixed partitions, is a consumer group that commits, receives one key, is a page with a table of one key, is a share group, or replies to requests (default: stream)',
   },
   keys: {
     kind: 'count',
     value: 'N',
     max: 1_000_000,
-    help: 'number of distinct keys (default: none, or one for each filtered subscription)',
+    help: 'number of distinct keys (default: none, or one for each filtered subscription or table)',
   },
   backlog: { kind: 'size', value: 'SIZE', help: 'start the consumers only when this much has been written' },
   'max-bytes': {
@@ -241,7 +237,7 @@ function workloadOf(options: Options, recordSize = options['record-size']): Work
     topicConfigs: parseRecord('topic-config', options['topic-config']),
     producers: options.producers ?? base.producers,
     consumers: options.consumers ?? (delivery === 'stream' ? Math.min(base.consumers, partitions) : base.consumers),
-    keys: options.keys ?? (delivery === 'filtered' ? subscriptions : base.keys),
+    keys: options.keys ?? (readsOneKey(delivery) ? subscriptions : base.keys),
     backlogSize: options.backlog ?? base.backlogSize,
     sizeMax: options['max-bytes'] ?? (rate === 0 && options.workload === undefined ? unthrottledSizeMax : 0),
     batchSize: options['batch-size'] ?? base.batchSize,
@@ -310,13 +306,13 @@ function kafkaTarget(connection: Connection, options: ClusterOptions, auth: Gate
   const login = protocol === undefined || protocol.startsWith('SASL') ? auth : undefined;
   if (login !== undefined && 'token' in login)
     throw new UsageError('--kafka logs in with --user and a password, not with a token');
-  if (protocol?.startsWith('SASL') && login === undefined) throw new UsageError(`a ${protocol} listener needs --user`);
   const files = sslFilesOf(options, connection);
   const ssl = (protocol === undefined ? Object.keys(files).length > 0 : usesTls(protocol)) ? files : undefined;
-  const mechanism = options['sasl-mechanism'];
-  if (login !== undefined && mechanism === 'PLAIN' && ssl === undefined && !addresses.every(({ host }) => isLoopback(host)))
+  const sasl = kafkaLoginOf('sasl', options, login, ssl !== undefined);
+  if (protocol?.startsWith('SASL') && sasl === undefined) throw new UsageError(`a ${protocol} listener needs --user`);
+  if (sasl?.mechanism.startsWith('SCRAM') === false && ssl === undefined && !addresses.every(({ host }) => isLoopback(host)))
     terminal.error(
-      'millrace: warning: the password is sent without TLS, so the network can read it; use a SASL_SSL:// address\n',
+      'millrace: warning: the password or token is sent without TLS, so the network can read it; use a SASL_SSL:// address\n',
     );
-  return { protocol: 'kafka', bootstrap: addresses.map(formatAddress), ssl, sasl: login && { mechanism, ...login } };
+  return { protocol: 'kafka', bootstrap: addresses.map(formatAddress), ssl, sasl };
 }

@@ -2,7 +2,7 @@
 
 import { isRateSustained, type LoadResult, msText, saturated, saturatedNode } from '../../load/result.js';
 import { Threads } from '../../load/run.js';
-import { megabytesText, problemsOf } from '../../load/summary.js';
+import { megabytesText, pagesText, problemsOf } from '../../load/summary.js';
 import { countText, defaultWorkload, presets } from '../../load/workload.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import type { Terminal } from '../command.js';
@@ -83,12 +83,13 @@ function limitingResource(result: LoadResult): string | undefined {
 /** `warnings` are the reasons why the whole run should be repeated. */
 export function answerOf(results: readonly LoadResult[], checks: readonly Row[], warnings: readonly string[]): Answer {
   const resultOf = (name: keyof typeof loads) => results.find(({ label }) => label === name) as LoadResult;
-  const [throughput, steady] = [resultOf('throughput'), resultOf('steady')];
+  const [throughput, steady, dashboard] = [resultOf('throughput'), resultOf('steady'), resultOf('dashboard')];
   const p99Ms = steady.latency.acknowledgement?.p99Ms;
   const missed = results.filter((result) => !isRateSustained(result)).map(({ label }) => label);
   const sustains = [
     `${countText(throughput.rate)} records/s of 1 KiB (${megabytesText(throughput.rate, throughput)}), synced and consumed, on one node without replication.`,
     p99Ms !== undefined && `At ${countText(steady.workload.rate)} records/s, 99 % are acknowledged within ${msText(p99Ms)}.`,
+    dashboard?.pages && `${countText(dashboard.workload.subscriptions)} pages: ${pagesText(dashboard)}.`,
     missed.length > 0 && `It did not keep up with these loads: ${missed.join(', ')}.`,
   ];
   const [limit, remedy] = limits[limitingResource(throughput) ?? ''] ?? noLimit;
