@@ -13,9 +13,9 @@ const { prices, trades, nodes, online, accounts, reviews, requests, replies } = 
 const keys = ['{sub}'];
 await client.admin.setVisitorRules({
   name: 'market',
-  // The chart and the list of trades are streams, which include replaced rows.
-  historyTopics: [prices, trades],
-  readTopics: [nodes, online, ...[accounts, reviews, replies].map((topic) => ({ topic, keys }))],
+  // The chart, the list of trades and the review are streams, which include replaced rows.
+  historyTopics: [prices, trades, { topic: reviews, keys }],
+  readTopics: [nodes, online, ...[accounts, replies].map((topic) => ({ topic, keys }))],
   writeTopics: [online, requests].map((topic) => ({ topic, keys })),
 });
 

@@ -50,7 +50,7 @@ async function trade([visitor, { orders, unpublishedTrades }]) {
   }
 }
 
-/** Streams a reply in pieces, as a language model would. The page shows the key's latest value. @param {string} visitor */
+/** Streams a reply in pieces, as a language model would. Each piece is one record. @param {string} visitor */
 async function review(visitor) {
   const account = (await client.get(topics.accounts, visitor))?.value ?? newAccount();
   const held = Object.entries(account.shares).filter(([, count]) => count > 0);
@@ -58,12 +58,10 @@ async function review(visitor) {
   const words = `Your shares make up ${Math.round((100 * worth) / (worth + account.cash))}% of your account, and open orders
     reserve $${((account.cash - available(account).cash) / 100).toFixed(2)}. You hold ${held.length} of 1,000 symbols. Their
     prices move at random, so no strategy will help you. Reload the page while I write, and you miss nothing.`.split(/\s+/);
-  let { offset } = await producer.send({ topic: topics.reviews, key: visitor, value: '' });
-  for (let count = 3; count < words.length + 3; count += 3) {
-    await sleep(300);
-    // Once a newer review has written to the key, the conflict ends this one.
-    const value = words.slice(0, count).join(' ') + (count < words.length ? ' …' : '');
-    ({ offset } = await producer.send({ topic: topics.reviews, key: visitor, value, ifOffset: offset }));
+  const id = crypto.randomUUID();
+  for (let index = 0; 3 * index < words.length; index++) {
+    const text = `${words.slice(3 * index, 3 * index + 3).join(' ')} `;
+    await Promise.all([producer.send({ topic: topics.reviews, key: visitor, value: { id, index, text } }), sleep(300)]);
   }
 }
 
@@ -76,7 +74,7 @@ const server = client.serve({ topic: topics.requests, group: 'exchange' }, async
   const visitor = String(key);
   if (value.type === 'place') return placeOrder(visitor, value.order, timestamp);
   if (value.type === 'cancel') return closeOrder(visitor, value.id, 'cancelled');
-  await review(visitor).catch(ignoreConflict);
+  await review(visitor);
   return {};
 });
 

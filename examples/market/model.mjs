@@ -49,7 +49,7 @@ export const topics = {
   // The key is a visitor's name.
   accounts: defineTopic('accounts', { kind: 'state', schema: account, configs }),
   online: defineTopic('online', { kind: 'state', schema: z.literal(true), configs: expiring(15_000) }),
-  reviews: defineTopic('reviews', { kind: 'state', schema: z.string(), configs: expiring(600_000) }),
+  reviews: defineTopic('reviews', { schema: z.object({ id: z.uuid(), index: z.int(), text: z.string() }), configs }),
   requests: defineTopic('requests', { schema: request, reply, configs }),
   replies: defineTopic('requests.replies', { schema: reply, configs }),
   expiries: defineTopic('expiries', { kind: 'jobs', schema: newOrder, configs }),

@@ -34,7 +34,9 @@ function Market() {
   const trades = useStream(topics.trades, { from: { last: 12 }, limit: 12 });
   // The token opens only this visitor's key in these two topics.
   const account = useKey(topics.accounts, visitor);
-  const review = useKey(topics.reviews, visitor);
+  const pieces = useStream(topics.reviews, { filter: { keys: [visitor] }, from: { last: 100 } }).records.map(
+    ({ value }) => value,
+  );
   const online = useTable(topics.online, { last: 8 });
   const nodes = useTable(topics.nodes);
 
@@ -61,6 +63,9 @@ function Market() {
   const place = (order: Omit<NewOrder, 'id' | 'placedAt'>) =>
     ask({ type: 'place', order: { ...order, id: crypto.randomUUID(), placedAt: Math.round(client?.clusterTimeMs ?? 0) } });
 
+  // The pieces of the review that began last.
+  const reviewId = pieces.findLast((piece) => piece?.index === 0)?.id;
+  const review = pieces.map((piece) => (piece?.id === reviewId ? piece?.text : '')).join('');
   const mine = account.value ?? (account.status === 'loading' ? undefined : newAccount());
   return (
     <main>
@@ -70,7 +75,7 @@ function Market() {
         <Ticket symbol={symbol} price={prices.data.get(symbol)?.price} problem={problem} onPlace={place} />
       </Chart>
       <Balance account={mine} state={account} />
-      <Review text={review.value} onAsk={() => ask({ type: 'review' })} />
+      <Review text={review} onAsk={() => ask({ type: 'review' })} />
       <Orders orders={mine?.orders ?? []} onCancel={(id) => ask({ type: 'cancel', id })} />
       <Trades trades={trades} />
     </main>

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
-export const summary = 'A trading page in React with no other database, while its nodes and its exchange are killed';
+export const summary = 'A trading page in React, fed by a Kafka producer, while its nodes and its exchange are killed';
 
 /** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {
@@ -9,6 +9,7 @@ export async function run(example) {
   const nodes = await example.startSecuredCluster();
   await example.start('the backend', ['backend.mjs', origin]);
   await example.start('the exchange', ['exchange.mjs']);
+  await example.start('the Kafka producer', ['feed.mjs']);
   await example.start('the simulator', ['simulator.mjs']);
   void example.untilInterrupted({ Ann: `${origin}/?visitor=ann`, Ben: `${origin}/?visitor=ben` });
   for (;;) {

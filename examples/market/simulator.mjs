@@ -1,22 +1,12 @@
-// The world around the exchange: 2,000 prices a second, a robot that trades, and the state of the nodes.
+// The world around the exchange: a robot that trades, and the state of the nodes.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@millrace/client';
-import { allSymbols, popularSymbols, topics } from './model.mjs';
+import { popularSymbols, topics } from './model.mjs';
 
 const { GATEWAY: gateways = '', MILLRACE_USER: username = '', MILLRACE_PASSWORD: password = '' } = process.env;
 const client = await connect(gateways, { auth: { username, password } });
 const producer = client.producer();
 const below = (/** @type {number} */ limit) => Math.floor(Math.random() * limit);
-const quotes = allSymbols.map((symbol) => ({ symbol, open: 2000 + below(20_000), drift: 0 }));
-
-async function movePrices() {
-  for (const quote of quotes.filter(() => below(2) === 0)) {
-    quote.drift = 0.999 * quote.drift + (Math.random() - 0.5) / 300;
-    const value = { price: Math.round(quote.open * (1 + quote.drift)), open: quote.open, time: Date.now() };
-    await producer.write({ topic: topics.prices, key: quote.symbol, value });
-  }
-  await producer.flush();
-}
 
 async function placeOrder() {
   const [side, price] = below(2) === 0 ? /** @type {const} */ (['buy', 30_000]) : /** @type {const} */ (['sell', 1]);
@@ -35,5 +25,5 @@ async function repeat(step, pauseMs) {
   for (;;) await Promise.all([step().catch((error) => console.error(`${step.name}: ${error}`)), sleep(pauseMs)]);
 }
 
-console.log('prices are moving');
-await Promise.all([repeat(movePrices, 250), repeat(placeOrder, 1000), repeat(publishNodes, 1000)]);
+console.log('the robot is trading');
+await Promise.all([repeat(placeOrder, 1000), repeat(publishNodes, 1000)]);

@@ -82,12 +82,12 @@ export class ExampleRun {
   }
 
   /**
-   * Starts three nodes that require a login, and adds the admin's MILLRACE_USER and MILLRACE_PASSWORD to the environment. Their
-   * gateways are on loopback without TLS, because a browser would not trust the temporary authority.
+   * Starts three nodes that require a login, and adds the admin's MILLRACE_USER and MILLRACE_PASSWORD to the environment,
+   * as well as KAFKA and KAFKA_CA. Their gateways are on loopback without TLS, because a browser would not trust the temporary authority.
    */
   async startSecuredCluster(): Promise<readonly ExampleNode[]> {
-    const addresses = await freeAddresses(6);
-    const [gateways, peers] = [addresses.slice(0, 3), addresses.slice(3)];
+    const addresses = await freeAddresses(9);
+    const [gateways, peers, brokers] = [addresses.slice(0, 3), addresses.slice(3, 6), addresses.slice(6)];
     const quorum = peers.map((peer, index) => `${index + 1}@${peer}`).join(',');
     await this.finish([this.millrace, 'init', '--secure', '--dir', 'secure', '--quorum', quorum], { quiet: true });
     const nodes = gateways.map((gateway, index): ExampleNode => {
@@ -95,7 +95,7 @@ export class ExampleRun {
       const program: Program = [
         this.millrace,
         ...['start', '--config', 'secure/millrace.config.json', '--node-id', nodeId, '--data', `data-${nodeId}`],
-        ...['--gateway', gateway, '--peer', peers[index] ?? '', '--kafka', 'SASL_SSL://127.0.0.1:0'],
+        ...['--gateway', gateway, '--peer', peers[index] ?? '', '--kafka', `SASL_SSL://${brokers[index]}`],
         ...['--shards', '1', '--log-level', 'error', ...this.#originsOption],
       ];
       return { start: async () => void (await this.start(name, program)), kill: () => this.kill(name) };
@@ -103,7 +103,7 @@ export class ExampleRun {
     await Promise.all(nodes.map((node) => node.start()));
     const admin = parseEnv(readFileSync(join(this.directory, 'secure/admin.env'), 'utf8')) as NodeJS.ProcessEnv;
     for (const name of ['MILLRACE_USER', 'MILLRACE_PASSWORD']) this.env[name] = admin[name];
-    this.env['GATEWAY'] = gateways.join(',');
+    Object.assign(this.env, { GATEWAY: gateways.join(','), KAFKA: brokers.join(','), KAFKA_CA: 'secure/ca.pem' });
     this.#login = ` (log in as ${admin['MILLRACE_USER']}, with the password ${admin['MILLRACE_PASSWORD']})`;
     return nodes;
   }

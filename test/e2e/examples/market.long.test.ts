@@ -179,8 +179,9 @@ test('a visitor cannot see or act for another, and gets a clear error for an inv
   const problems = await Promise.all(Array.from({ length: 11 }, () => place(ben, 'ben', newOrder())));
   expect(problems.filter(Boolean)).toEqual(['You have ten open orders.']);
 
-  // The newer of two reviews ends the older one, so their words do not alternate.
-  await Promise.all([ask(ann, 'ann', { type: 'review' }), ask(ann, 'ann', { type: 'review' })]);
-  const texts = (await admin.history(topics.reviews)).records.map(({ value }) => value);
-  expect(texts.filter((text) => text?.endsWith('you miss nothing.'))).toEqual([texts.at(-1)]);
+  // Each piece is written once, so a review takes about as many bytes as its text.
+  await ask(ann, 'ann', { type: 'review' });
+  const texts = (await admin.history(topics.reviews)).records.map(({ value }) => value?.text);
+  expect(texts.length).toBeGreaterThan(10);
+  expect(texts.join('').match(/Your shares|you miss nothing/g)).toEqual(['Your shares', 'you miss nothing']);
 });
