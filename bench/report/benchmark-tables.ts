@@ -287,6 +287,18 @@ export const visitorTables: readonly Table[] = [
     rows: visitorRows,
   },
   {
+    title: 'Opening a stream, against opening a table',
+    description: 'The newest 50 of 5,000 records, and a table of 50 rows, on an open connection. CPU is that of all three nodes.',
+    columns: { 'CPU ratio': 'cpu_ratio', 'Stream, µs': 'ours_cpu_us', 'Table, µs': 'table_cpu_us' },
+    rows: { 'stream-arrival/3 partitions': '3 partitions', 'stream-arrival/48 partitions': '48 partitions' },
+  },
+  {
+    title: 'From a write at Apache Kafka to a table of its mirror',
+    description: 'The p99 in milliseconds, against a Java consumer that reads Kafka itself.',
+    columns: { Added: 'added_p99_ms', Table: 'ours_p99_ms', 'Java consumer': 'java_p99_ms' },
+    rows: { 'mirror-to-table/100 per second': '100 records a second' },
+  },
+  {
     title: 'Visitors: staying connected',
     description:
       'The same visitors while no row changes. Memory is the growth of resident memory for each visitor. CPU is that of all three servers, in percent of a core. A Millrace node sends a heartbeat at least every 5 s, and Centrifugo a ping every 25 s.',
