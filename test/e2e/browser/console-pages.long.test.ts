@@ -102,10 +102,10 @@ test('a record shows its groups, transaction, schema and trace', async () => {
 });
 
 test("the Rows tab shows a state topic's current rows by page and by prefix", async () => {
-  await client.admin.createTopic('stock', { kind: 'state', partitions: 3 });
+  await client.admin.createTopic('shelf', { kind: 'state', partitions: 3 });
   const [producer, keys] = [client.producer(), Array.from({ length: 60 }, (_, index) => `item-${100 + index}`)];
-  for (const value of ['old', 'new']) await Promise.all(keys.map((key) => producer.send({ topic: 'stock', key, value })));
-  const page = await open('#/topics/stock/rows');
+  for (const value of ['old', 'new']) await Promise.all(keys.map((key) => producer.send({ topic: 'shelf', key, value })));
+  const page = await open('#/topics/shelf/rows');
   await cells('Rows', 'Key').toEqual(keys.slice(0, 50));
   await click('Next');
   await cells('Rows', 'Key').toEqual(keys.slice(50));
