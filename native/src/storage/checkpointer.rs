@@ -327,11 +327,14 @@ impl Checkpointer {
             .then(|| (state.log_mut().plan_producer_spill(), cx.env.paths.partition(&state.id())));
         cx.env.counters.checkpoint_bytes += spill.as_ref().map_or(0, |(spill, _)| spill.size());
         let from = state.recovery().synced().segment;
-        // An empty segment may have no file yet if the disk was full. A segment emptied by a truncation does have one.
+        // A segment that a truncation has emptied has a file to sync. A new one may have none, because the disk is full.
         let was_truncated = changes.has_files;
         let filled = state.segments().iter().filter(|segment| segment.size > 0 || was_truncated);
         let unsynced = filled.filter(|segment| (from..=log_position.segment).contains(&segment.base));
-        let paths: Vec<PathBuf> = unsynced.map(|segment| cx.env.paths.log(&state.id(), segment.name())).collect();
+        let (mut paths, mut emptied) = (Vec::new(), Vec::new());
+        for segment in unsynced {
+            (if segment.size > 0 { &mut paths } else { &mut emptied }).push(cx.env.paths.log(&state.id(), segment.name()));
+        }
         // These segments are completely written, since a later segment has been written to.
         let is_sealed = |base: Offset| base >= from && base < log_position.segment && !is_about_to_change;
         let sealed = state.segments().iter().filter(|segment| is_sealed(segment.base));
@@ -343,10 +346,18 @@ impl Checkpointer {
         self.syncing.push(handle);
         let files = cx.env.files();
         cx.env.spawn(async move {
-            let mut result = match release_preallocated(&files, &sealed).await {
-                Ok(()) => sync_all(&files, &paths, directory.as_slice()).await,
-                Err(error) => Err(error),
+            let sync = async {
+                release_preallocated(&files, &sealed).await?;
+                for path in emptied {
+                    match files.open(&path, OpenMode::Read).await {
+                        Ok(file) => files.close(file).await.map(|()| paths.push(path))?,
+                        Err(IoError::NOT_FOUND) => {}
+                        Err(error) => return Err(error),
+                    }
+                }
+                sync_all(&files, &paths, directory.as_slice()).await
             };
+            let mut result = sync.await;
             let mut spilled = Spilled::default();
             if let (Ok(count), Some(upkeep)) = (result, upkeep) {
                 result = upkeep.run(&files).await.map(|file| spilled.aborted = file).map(|()| count);

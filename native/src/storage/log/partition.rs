@@ -72,13 +72,13 @@ pub struct Readers {
     pub has_parked_requests: bool,
     /// Number of readers outside the fast path that wait for the high watermark.
     pub watchers_count: u32,
-    /// Whether the fast path of some thread pushes the partition to subscribers.
-    pub has_feeds: bool,
+    /// Whether the fast path of some thread pushes the partition to subscribers, or serves fetches from this follower.
+    pub has_tail_readers: bool,
 }
 
 impl Readers {
     pub fn has_consumers(&self) -> bool {
-        self.watchers_count > 0 || self.has_feeds
+        self.watchers_count > 0 || self.has_tail_readers
     }
 }
 

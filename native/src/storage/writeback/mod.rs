@@ -203,14 +203,14 @@ impl Writeback {
         }
     }
 
-    /// Bytes that should be written out now: the excess over the limit on unwritten data, or over half of a ring that is
+    /// Bytes that should be written out now: the excess over the limit on unwritten data, or over half of a ring's window that is
     /// held up by an unwritten batch. A ring held up only by the journal is ignored, because segment writes would not free
     /// it.
     fn memory_excess(&self, cx: &Context<'_>) -> usize {
         let backlog_size = if cx.env.backlog.is_standing() { cx.journal.unacknowledged_size() } else { 0 };
         let total_excess = self.unwritten_size.saturating_sub(cx.env.config.unwritten_size_max + backlog_size);
         let in_ring = |(index, ring): (u32, &ShardRing)| {
-            let excess = ring.pinned_size().saturating_sub(ring.reader.capacity() / 2) as usize;
+            let excess = ring.pinned_size().saturating_sub(ring.reader.window_size() / 2) as usize;
             if excess > 0 && waits_for_segment(cx.partitions, index, ring) {
                 excess
             } else {

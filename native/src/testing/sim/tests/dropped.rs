@@ -309,3 +309,14 @@ fn any_mix_of_old_and_new_files_starts_with_a_prefix_of_the_log_or_quarantines_i
         fixture.kill();
     }
 }
+
+#[test]
+fn a_reset_on_a_disk_that_cannot_create_the_next_segment_leaves_the_shard_online() {
+    let mut fixture = follower(1, small_log());
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::Reset { to: Offset(20) }), Response::Done);
+    super::full_disk::fill(&fixture.disk);
+    fixture.receive(20, 1, SIZE);
+    fixture.run_until_idle();
+    fixture.checkpoint();
+    assert_eq!(fixture.offline, None);
+}
