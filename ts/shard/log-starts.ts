@@ -40,9 +40,12 @@ export class LogStarts {
 
   /** Advances the log start offset to `requested`, or to the high watermark if that is negative. */
   raise(gateway: ShardEnd, partition: Partition, requestId: number, requested: number): void {
-    const highWatermark = this.#store.extent(partition.handle)?.highWatermark ?? 0;
+    const { highWatermark = 0, isHighWatermarkKnown = true, logEnd = 0 } = this.#store.extent(partition.handle) ?? {};
     const to = requested < 0 ? highWatermark : requested;
-    if (partition.tier === undefined) this.#raiseLocal(gateway, partition, requestId, to);
+    // A new leader's high watermark may be lower than the one that the client has seen.
+    if (!isHighWatermarkKnown && to > highWatermark && to <= logEnd)
+      gateway.failed(partition.handle, requestId, { error: 'offset-not-available' });
+    else if (partition.tier === undefined) this.#raiseLocal(gateway, partition, requestId, to);
     else if (to > highWatermark) {
       const message = `offset ${to} is beyond the high watermark, ${highWatermark}`;
       gateway.failed(partition.handle, requestId, { error: 'offset-out-of-range', message });
