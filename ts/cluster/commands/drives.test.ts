@@ -19,9 +19,9 @@ const withDrives = (...drives: readonly DriveReport[]) => ({
   shardsCount: drives.reduce((sum, each) => sum + each.shardsCount, 0),
 });
 
-function setUp(nodesCount: number, partitions = 4) {
+function setUp(nodesCount: number, partitions = 4, assignments?: number[][]) {
   const cluster = new TestCluster(nodesCount, () => withDrives(drive(1), drive(2)));
-  const topicId = cluster.create('t', { partitions });
+  const topicId = cluster.create('t', assignments ? { assignments } : { partitions });
   const send = <N extends CommandName>(name: N, body: BodyOf<N>) =>
     decide(cluster.image, { name, body }, {} as ControllerSettings);
   const summary = (nodeId = 1) =>
@@ -46,7 +46,8 @@ test('the replicas of a node that gains a second drive stay on its first', () =>
 });
 
 test('if every node comes back without one drive, no replica is given up until one of those drives has returned', () => {
-  const { cluster, summary } = setUp(3);
+  // With one leader for all, every node puts the same partitions on its first drive.
+  const { cluster, summary } = setUp(3, 4, new Array(4).fill([1, 2, 3]));
   const before = cluster.partitions('t').map(({ drives }) => drives);
   cluster.fence(1, 2, 3);
   for (const nodeId of [1, 2, 3]) cluster.start(nodeId, { ...withDrives(drive(3), drive(2)), hasStoppedCleanly: true });

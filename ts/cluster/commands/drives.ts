@@ -150,7 +150,9 @@ function abandonDrive(image: Image, { nodeId, path }: TypeOf<typeof abandonReque
   const changes = new DriveChanges(image);
   let replicasCount = 0;
   for (const replica of replicasOfNode(image.topics.values(), nodeId)) {
-    const chosen = lost.some((drive) => drive === driveOfReplica(node, replica.state)) ? changes.choose(node) : undefined;
+    const chosen = lost.some((drive) => drive === driveOfReplica(node, replica.state))
+      ? changes.choose(node, replica)
+      : undefined;
     if (chosen === undefined) continue;
     replicasCount += 1;
     changes.set(replica, nodeId, chosen.id);

@@ -1,7 +1,7 @@
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { allowsUncleanElection, minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';
-import { shardsOfTopic } from '../assignments/shard-of.js';
+import { replicaShard, shardsOfTopic, type TopicShards } from '../assignments/shard-of.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { LinkFaults } from '../metadata/link-faults.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
@@ -25,7 +25,7 @@ class LeaderBalance {
     const inTopic = this.#topics.get(topic.topicId) ?? this.#countLeaders([topic]);
     this.#topics.set(topic.topicId, inTopic);
     const shardOf = shardsOfTopic(topic.topicId);
-    const shardOn = (nodeId: number) => shardOf(partition, this.#shardsCount(nodeId));
+    const shardOn = (nodeId: number) => this.#shardOn(nodeId, shardOf, partition, topic.partitions[partition]);
     const leader = cheapest(candidates, [
       (nodeId) => inTopic.onNode(nodeId),
       (nodeId) => inTopic.onShard(nodeId, shardOn(nodeId)),
@@ -40,14 +40,17 @@ class LeaderBalance {
     const tally = new Tally();
     for (const { topicId, partitions } of topics) {
       const shardOf = shardsOfTopic(topicId);
-      for (const [partition, { leader }] of partitions.entries())
-        tally.add(leader, shardOf(partition, this.#shardsCount(leader)));
+      for (const [partition, state] of partitions.entries()) {
+        const { leader } = state;
+        tally.add(leader, this.#shardOn(leader, shardOf, partition, state));
+      }
     }
     return tally;
   }
 
-  #shardsCount(nodeId: number): number {
-    return this.#image.nodes.get(nodeId)?.shardsCount ?? 1;
+  #shardOn(nodeId: number, shardOf: TopicShards, partition: number, state: PartitionImage | undefined): number {
+    const node = this.#image.nodes.get(nodeId);
+    return node?.drives && state ? replicaShard(shardOf, partition, state, node) : shardOf(partition, node?.shardsCount ?? 1);
   }
 }
 

@@ -46,7 +46,14 @@ export function spreadReplicas(
     const followers = pairs.get(chosen[0] as NodeImage) ?? new Map<NodeImage, number>();
     const rackCost = ({ rack }: NodeImage) => (rack === undefined ? 0 : chosen.filter((other) => other.rack === rack).length);
     const pairCost = (node: NodeImage) => followers.get(node) ?? 0;
-    const costs = [stateCost, rackCost, ...replicas.costs(partition), pairCost, shuffleCost(shardOf(partition, 2 ** 32))];
+    const costs = [
+      stateCost,
+      rackCost,
+      replicas.adjustedCount(partition),
+      ...replicas.costs(partition),
+      pairCost,
+      shuffleCost(shardOf(partition, 2 ** 32)),
+    ];
     while (chosen.length < replicationFactor) {
       const follower = cheapest(
         nodes.filter((node) => !chosen.includes(node)),
@@ -89,6 +96,15 @@ class Spread {
   add(node: NodeImage, partition: number): void {
     this.addExisting(node, partition);
     this.#inCluster.add(node.nodeId, this.#shardOf(partition, node.shardsCount));
+  }
+
+  /** A node's replicas of this topic, adjusted for how far the partition's shard is from the node's average. That matters more with many shards. */
+  adjustedCount(partition: number): (node: NodeImage) => number {
+    return ({ nodeId, shardsCount }) => {
+      const onNode = this.#inTopic.onNode(nodeId);
+      const surplus = this.#inTopic.onShard(nodeId, this.#shardOf(partition, shardsCount)) - Math.floor(onNode / shardsCount);
+      return onNode + (shardsCount / 8) * surplus;
+    };
   }
 
   costs(partition: number): readonly ((node: NodeImage) => number)[] {
