@@ -33,7 +33,7 @@ import { driveMetrics, healthMetrics, offlinePartitionCount, processMetrics, top
 import { chooseHttpServer } from './http-library.js';
 import { KafkaListener } from './kafka-listener.js';
 import { ProgramFiles } from './program-files.js';
-import { DecodeQueue } from './record-pool.js';
+import { DecodeQueue, decodingSmallReads } from './record-pool.js';
 import { ServiceClients } from './services/service-clients.js';
 import type { ShardSubsystem } from './shard-subsystem.js';
 import { openGatewayLinks } from './threads/gateway-links.js';
@@ -161,7 +161,9 @@ export class GatewaySubsystem {
       recordWork,
       connectionLimiter,
       // The node's record pool has its own queue. This one bounds the batches in the message port on their way there.
-      records: new DecodeQueue(settings.bodiesSizeMax, { decode: commands.decodeRecords, scan: commands.scanRecords }),
+      records: decodingSmallReads(
+        new DecodeQueue(settings.bodiesSizeMax, { decode: commands.decodeRecords, scan: commands.scanRecords }),
+      ),
       files: new ProgramFiles(),
       metrics: this.#registry(wiring, options.metricsBuffers),
       metricsBuffer: wiring.metricsBuffer,

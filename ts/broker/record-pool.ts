@@ -3,6 +3,8 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { Piscina } from 'piscina';
 import type { RecordViews, ScanTask } from '../gateway/http/ports.js';
+import { type Decompress, decodeIfSmall, smallSizeMax } from '../gateway/http/record-views.js';
+import { decompressRecordsInto } from '../native/codec.js';
 
 const waitingMax = 64;
 const tooManyReads: Failure = { error: 'overloaded', message: 'too many reads are waiting to be decoded; retry later' };
@@ -45,8 +47,15 @@ export class DecodeQueue implements RecordViews {
   }
 }
 
+/** Decodes small reads on the calling thread, so that REST scales with the data threads. The others go to `pool`. */
+export function decodingSmallReads(pool: RecordViews): RecordViews {
+  const decompressed = new Uint8Array(smallSizeMax);
+  const decompress: Decompress = (batch) => decompressRecordsInto(batch, decompressed);
+  return { scan: pool.scan, decode: async (...task) => decodeIfSmall(...task, decompress) ?? pool.decode(...task) };
+}
+
 /**
- * Decodes records for the REST API and for searches on a worker thread, which starts on demand and stops when idle. The node
+ * Decodes large reads for the REST API, and records for searches on a worker thread, which starts on demand and stops when idle. The node
  * survives if the thread fails to start or dies, because the thread holds no state beyond its current tasks.
  *
  * A node has one pool, on the cluster thread, and it decodes one request at a time. That makes the memory budget node-wide:

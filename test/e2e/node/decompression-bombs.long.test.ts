@@ -98,7 +98,7 @@ test('produce validation, the key check of a compacted topic and timestamp searc
 });
 
 const filler = batchAround(encodedRecord({ valueSize: 500_000 }));
-const fillersPerRing = Math.ceil(planMemory(memory, shards, shards).batchRingCapacity / filler.length);
+const fillersPerRing = Math.ceil(planMemory(memory, shards, shards).batchRing.capacity / filler.length);
 const backlog = expect.objectContaining({ errorMessage: expect.stringContaining('send it again') });
 
 test('batches that pile up behind bombs get a retriable error instead of filling the ring', async () => {

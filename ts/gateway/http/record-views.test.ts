@@ -5,7 +5,7 @@ import { crc32c } from '@millrace/protocol/records/crc32c';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { RecordView } from './ports.js';
-import { decodeRecords, recordSizeMax, truncatedLimits } from './record-views.js';
+import { decodeIfSmall, decodeRecords, recordSizeMax, truncatedLimits } from './record-views.js';
 
 function pageOf(records: readonly Partial<NewRecord>[], { from = 0, sizeMax = 1 << 20 } = {}) {
   const plan = new BatchPlan(records.map((record) => ({ timestamp: 1, key: null, value: null, ...record })));
@@ -51,4 +51,20 @@ test('truncation does not split a character', () => {
 test('a record with too many empty headers keeps the first ones and reports their number', () => {
   const [record] = pageOf([{ headers: new Array(200_000).fill({ name: new Uint8Array(0), value: null }) }]).records;
   expect(record).toMatchObject({ truncated: true, headersCount: 200_000, headers: { length: truncatedLimits.headersCount } });
+});
+
+test('a data thread returns the same page as the pool, or none if that is much work', () => {
+  const decode = (valueSizes: readonly number[], countMax: number, headersCount = 0) => {
+    const headers = new Array(headersCount).fill({ name: new Uint8Array(), value: null });
+    const plan = new BatchPlan(valueSizes.map((size) => ({ timestamp: 1, key: null, value: Buffer.alloc(size, 'x'), headers })));
+    const batch = new Uint8Array(plan.size);
+    plan.write(batch, crc32c);
+    const task = [batch, offset(0), { countMax, sizeMax: 1 << 20 }, () => ok(undefined)] as const;
+    const small = decodeIfSmall(...task);
+    if (small !== undefined) expect(small).toEqual(decodeRecords(...task));
+    return small !== undefined;
+  };
+  const many = new Array(200).fill(1000);
+  expect([decode([100_000], 1), decode(many, 10)]).toEqual([true, true]);
+  expect([decode([300_000], 1), decode(many, 200), decode([0], 1, 20_000)]).toEqual([false, false, false]);
 });

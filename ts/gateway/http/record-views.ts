@@ -30,14 +30,28 @@ const scannedSizeMax = 16 << 20;
 const recordOverhead = 160;
 const headerOverhead = 64;
 
-/** Decodes complete batches into the JSON form of their records, skipping control batches. Runs on the pool's worker. */
+/** Decodes complete batches into the JSON form of their records, skipping control batches. */
 export function decodeRecords(
   batches: Uint8Array,
   from: Offset,
   limits: ViewLimits,
   decompress: Decompress,
 ): Result<DecodedRecords, Failure> {
-  const page = new Page(from, limits);
+  return fill(new Page(from, limits, Number.POSITIVE_INFINITY), batches, decompress);
+}
+
+/** The most that a data thread reads, decompresses and writes as JSON for one request, in about a millisecond. */
+export const smallSizeMax = 256 << 10;
+
+/** Like `decodeRecords`, but returns `undefined` for a failure, and as soon as the work exceeds `smallSizeMax`. */
+export function decodeIfSmall(batches: Uint8Array, from: Offset, limits: ViewLimits, decompress: Decompress) {
+  const page = new Page(from, limits, smallSizeMax);
+  const decoded = fill(page, batches, decompress);
+  return decoded.ok && page.budgetSize >= 0 && !page.hasFailed ? decoded : undefined;
+}
+
+function fill(page: Page, batches: Uint8Array, decompress: Decompress): Result<DecodedRecords, Failure> {
+  const from = page.next;
   for (let at = 0; at + layout.headerSize <= batches.length && !page.isFull; ) {
     const parsed = BatchHeader.parse(batches.subarray(at));
     if (!parsed.ok || at + parsed.value.size > batches.length) return failed({ error: 'corrupt-log' });
@@ -46,6 +60,7 @@ export function decodeRecords(
     at += header.size;
     if (header.lastOffset < from) continue;
     const failure = header.isControl ? undefined : addBatch(page, batch, header, decompress);
+    page.hasFailed = failure !== undefined;
     // Return the records before the bad one. The next request starts at it and gets the error.
     if (failure !== undefined) return page.isEmpty ? failed(failure) : ok(page.finish());
     if (!page.isFull) page.next = (header.lastOffset + 1) as Offset;
@@ -62,6 +77,7 @@ function addBatch(page: Page, batch: Uint8Array, header: BatchHeader, decompress
   const records = recordsIn(batch, header, decompress);
   if (!records.ok) return failure(records.error.error, records.error.message);
   page.scannedSize += records.value.length;
+  page.spend(records.value.length);
   const scan = new RecordScan(header, records.value, 'validated');
   while (!page.isFull && scan.next()) {
     if (scan.offset >= page.next && page.wants(scan)) page.add(scan);
@@ -91,12 +107,16 @@ export function recordViewOf(place: RecordPlace): RecordView {
 class Page {
   next: Offset;
   isFull: boolean;
+  hasFailed = false;
   scannedSize = 0;
+  /** The bytes of work that are left. Once it is negative, the page is incomplete and must not be used. */
+  budgetSize: number;
   readonly #limits: ViewLimits;
   readonly #records: string[] = [];
   #size = 0;
 
-  constructor(from: Offset, limits: ViewLimits) {
+  constructor(from: Offset, limits: ViewLimits, budgetSize: number) {
+    this.budgetSize = budgetSize;
     this.next = from;
     this.isFull = limits.countMax === 0;
     this.#limits = limits;
@@ -104,6 +124,11 @@ class Page {
 
   get isEmpty(): boolean {
     return this.#records.length === 0;
+  }
+
+  spend(size: number): void {
+    this.budgetSize -= size;
+    this.isFull ||= this.budgetSize < 0;
   }
 
   wants(scan: RecordScan): boolean {
@@ -119,7 +144,13 @@ class Page {
   /** Adds the scan's current record if it fits. The first record is always added, if necessary truncated. */
   add(scan: RecordScan): void {
     const { countMax, sizeMax } = this.#limits;
-    const whole = measured(scan, this.isEmpty ? recordSizeMax : sizeMax - this.#size);
+    const freeSize = this.isEmpty ? recordSizeMax : sizeMax - this.#size;
+    const whole = measured(scan, Math.min(freeSize, this.budgetSize));
+    if (whole === undefined && this.budgetSize < freeSize) {
+      this.spend(freeSize);
+      return;
+    }
+    this.budgetSize -= whole?.size ?? 0;
     if (whole !== undefined || this.isEmpty) {
       this.#records.push(JSON.stringify(whole === undefined ? truncatedViewOf(scan) : viewOf(whole.record)));
       this.#size += whole?.size ?? 0;
