@@ -1,6 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
+import { dataDirectories } from '../../model/drives.js';
 import { cancelCleaning, type PassLimits } from '../../native/cleaning.js';
 import { diskSpace } from '../../native/system-files.js';
 import { CleanerPool } from './pool.js';
@@ -24,7 +25,7 @@ export class LogCleaner {
     onDriveOf: <T>(name: PartitionName, pass: (data: string) => Promise<T>) => Promise<T>,
     onFailed: (name: PartitionName) => void,
   ) {
-    const threadsCount = config['log.cleaner.threads'];
+    const threadsCount = threadsCountOf(config);
     this.#pool = new CleanerPool(threadsCount);
     this.#scheduler = new CleanerScheduler(
       {
@@ -57,18 +58,21 @@ export class LogCleaner {
   }
 }
 
+const drivesCountOf = (config: BrokerConfig) => dataDirectories(config.data).length;
+const threadsCountOf = (config: BrokerConfig) => config['log.cleaner.threads'] ?? drivesCountOf(config);
+
 /**
  * The passes together may take half of the free disk space, after setting 1 % of the disk, at most 1 GiB, aside. They go on
  * while produce is rejected for a full disk, because they free space. The last 4 MiB are not set aside, because the
  * coordinators' topics must be compacted within the node's reserve.
  */
 function limitsOf(config: BrokerConfig, data: string): PassLimits {
-  const threadsCount = config['log.cleaner.threads'];
+  const threadsCount = threadsCountOf(config);
   const space = diskSpace(data);
   const { freeSize, totalSize } = space.ok ? space.value : { freeSize: 0, totalSize: 0 };
   const usable = Math.max(Math.min(freeSize, 4 << 20), freeSize - Math.min(totalSize / 100, 2 ** 30));
   return {
-    mapSizeMax: config['log.cleaner.dedupe.buffer.size'] / threadsCount,
+    mapSizeMax: (config['log.cleaner.dedupe.buffer.size'] ?? drivesCountOf(config) * 2 ** 27) / threadsCount,
     outputSizeMax: usable / 2 / threadsCount,
   };
 }

@@ -1,6 +1,7 @@
 import { statfsSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { comparisonTable } from '../../load/summary.js';
+import { diskOf } from '../../native/block-devices.js';
 import { defineCommand } from '../command.js';
 import { checkHost } from '../doctor/check-host.js';
 import { table } from '../doctor/format.js';
@@ -14,7 +15,6 @@ import { choose } from '../tune/choose.js';
 import { measureHost, probedDirectory, profileOf } from '../tune/measure-host.js';
 import { otherLoadWarnings, watchOtherLoad } from '../tune/other-load.js';
 import { backendRows, rowsText } from '../tune/report.js';
-import { diskOf } from '../tune/topology.js';
 import { startTrialNode } from '../tune/trial-node.js';
 
 const modes = {

@@ -53,15 +53,6 @@ test('produces a valid profile for a typical server', () => {
   expect(readProfile('p', { name: 'p', about: '', isVerified: true, settings })).toMatchObject({ ok: true });
 });
 
-test("with two NUMA nodes, pins data threads to separate physical cores on the disk's node", () => {
-  const numaNodes = [
-    { node: 0, cores: [...cores(0, 4), ...cores(8, 4)] },
-    { node: 1, cores: [...cores(4, 4), ...cores(12, 4)] },
-  ];
-  const topology = { cores: cores(0, 16), physicalCores: cores(0, 8), numaNodes, diskNode: 1, nics: [] };
-  expect(chosen({ topology })).toMatchObject({ shards: 3, cores: '5-7' });
-});
-
 test("the cgroup's CPU quota limits the shards", () => {
   expect(chosen({ coresCount: 3 })).toMatchObject({ shards: 2 });
 });

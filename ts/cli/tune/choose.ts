@@ -16,15 +16,22 @@ const million = 1e6;
  * defaults.
  */
 export function choose(measurements: Measurements): readonly Choice[] {
-  const localCores = coresNearDisk(measurements.topology);
-  const coresCount = Math.min(localCores.length, measurements.coresCount);
-  const shardLimit = defaultShards(coresCount, defaultMemory(measurements.memorySize, defaultShards(coresCount)));
-  const drivesCount = measurements.drives?.length ?? 1;
-  const shards = drivesCount * Math.max(1, Math.floor(shardLimit / drivesCount));
+  const { topology, memorySize, drives = [{ numaNode: topology.diskNode }] } = measurements;
+  // Hyperthread siblings are left out, because they share the execution resources that a data thread needs.
+  const coresCount = Math.min(topology.physicalCores.length, measurements.coresCount);
+  const shards = defaultShards(
+    coresCount,
+    defaultMemory(memorySize, defaultShards(coresCount, Infinity, drives.length)),
+    drives.length,
+  );
   const segmentRate = bestRate(measurements.writes, 'segment writes');
   return [
-    shardsChoice(measurements.topology, shards, drivesCount, coresCount < localCores.length ? coresCount : undefined),
-    coresChoice(measurements.topology, localCores, shards),
+    shardsChoice(topology, shards, drives.length, coresCount),
+    coresChoice(
+      topology,
+      drives.map(({ numaNode }) => numaNode),
+      shards,
+    ),
     { setting: 'memory', reason: 'the default follows the RAM and the number of shards' },
     journalChoice(segmentRate),
     ...depthChoice('journal-writes-max', journalWriteDepths(measurements.syncs)),
@@ -44,41 +51,33 @@ export function reasonsOf(choices: readonly Choice[]): Readonly<Record<string, s
   return Object.fromEntries(choices.map(({ setting, reason }) => [setting, reason]));
 }
 
-/**
- * The physical cores on the disk's NUMA node. Hyperthread siblings are excluded, because they share the execution resources
- * that a data thread needs.
- */
-function coresNearDisk({ physicalCores, numaNodes, diskNode }: Topology): readonly number[] {
-  const node = numaNodes.length < 2 ? undefined : (numaNodes.find(({ node }) => node === diskNode) ?? numaNodes[0]);
-  return node === undefined ? physicalCores : physicalCores.filter((core) => node.cores.includes(core));
+function shardsChoice({ physicalCores }: Topology, shards: number, drivesCount: number, coresCount: number): Choice {
+  const cores = coresCount < physicalCores.length ? `the cgroup's quota of ${coresCount} cores` : `${coresCount} cores`;
+  const rule =
+    drivesCount > 1 ? `the same number for each of ${drivesCount} drives` : 'leaving one for the kernel and the cluster thread';
+  return { setting: 'shards', value: shards, reason: `${cores}, ${rule}` };
 }
 
-function shardsChoice(
-  { physicalCores, numaNodes }: Topology,
+/** Gives each drive's shards the cores of its own NUMA node first. The shards that find none there get the cores that are left. */
+function coresChoice(
+  { numaNodes, physicalCores }: Topology,
+  driveNodes: readonly (number | undefined)[],
   shards: number,
-  drivesCount: number,
-  quota: number | undefined,
 ): Choice {
-  const perDrive = drivesCount > 1 ? `, and the same number for each of ${drivesCount} drives` : '';
-  const cores = numaNodes.length < 2 ? `${physicalCores.length} cores` : `the cores of one of ${numaNodes.length} NUMA nodes`;
-  const where = quota === undefined ? cores : `the cgroup's quota of ${quota} cores`;
-  return { setting: 'shards', value: shards, reason: `${where}, leaving one for the kernel and the cluster thread${perDrive}` };
-}
-
-function coresChoice({ numaNodes, diskNode, nics }: Topology, localCores: readonly number[], shards: number): Choice {
-  if (numaNodes.length < 2 || localCores.length < 2)
-    return {
-      setting: 'cores',
-      reason: 'no cores are closer to the disk than others, so thread placement is left to the kernel',
-    };
-  const remoteNic = nics.find(({ numaNode }) => numaNode !== undefined && diskNode !== undefined && numaNode !== diskNode);
-  const nicNote =
-    remoteNic === undefined
-      ? ''
-      : `, ${remoteNic.name} is on node ${remoteNic.numaNode}; disk latency matters more than network locality`;
-  const reason =
-    diskNode === undefined ? 'keeps all ring memory on one NUMA node' : `the disk is on NUMA node ${diskNode}${nicNote}`;
-  return { setting: 'cores', value: formatCores(localCores.slice(-shards)), reason };
+  if (numaNodes.length < 2 || physicalCores.length < shards)
+    return { setting: 'cores', reason: 'no cores are closer to the disk than others, so thread placement is left to the kernel' };
+  // The kernel does most of its own work on the first core, so the cores are taken from the end.
+  const free = new Set(physicalCores.toReversed());
+  const take = (count: number, allowed: readonly number[]) => {
+    const taken = [...free].filter((core) => allowed.includes(core)).slice(0, count);
+    for (const core of taken) free.delete(core);
+    return taken;
+  };
+  const perDrive = shards / driveNodes.length;
+  const near = driveNodes.map((at) => take(perDrive, numaNodes.find(({ node }) => node === at)?.cores ?? []));
+  const cores = near.flatMap((own) => [...own, ...take(perDrive - own.length, physicalCores)].sort((one, other) => one - other));
+  const reason = `one core for each shard, of which ${near.flat().length} are on the NUMA node of their shard's drive`;
+  return { setting: 'cores', value: formatCores(cores), reason };
 }
 
 /** The default limit on journal data that a restart has to replay. */

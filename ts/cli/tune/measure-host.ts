@@ -3,6 +3,7 @@
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { HardwareProfile } from '../../model/config/hardware-profile.js';
+import { diskOf } from '../../native/block-devices.js';
 import { coresAllowed, coresTime } from '../../native/cores.js';
 import { probeDirectory } from '../../native/doctor.js';
 import { lockHolder } from '../../native/lock-holder.js';
@@ -14,7 +15,6 @@ import { reasonsOf, settingsOf } from './choose.js';
 import { MachineProbe } from './measure.js';
 import type { Measurements } from './measurements.js';
 import { type OtherLoad, otherLoadWarnings, watchOtherLoad } from './other-load.js';
-import { diskOf } from './topology.js';
 
 /** Free space needed for the measurement and trial files, with a margin. */
 const freeNeeded = 4 * 2 ** 30;

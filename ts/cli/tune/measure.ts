@@ -1,5 +1,6 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { brokerSettings } from '../../model/config/broker-config.js';
+import { diskOf } from '../../native/block-devices.js';
 import { measureDisk, probeUring } from '../../native/doctor.js';
 import { availableResources } from '../../native/resources.js';
 import { backendNames } from './backends.js';
@@ -13,7 +14,7 @@ import {
   type WritePoint,
   writeKinds,
 } from './measurements.js';
-import { diskOf, topologyAt } from './topology.js';
+import { topologyAt } from './topology.js';
 
 const MiB = 2 ** 20;
 const million = 1e6;
@@ -72,7 +73,8 @@ export class MachineProbe {
     const single = { depth: 1, size: 4096, areCoresAwake: false };
     const sync = await this.#bestSyncs([single], () => `${path}, syncs`);
     const fill = await this.#step(`${path}, segments`, () => this.#write('segment writes', this.#io));
-    return { path, disk: diskOf(this.#directory), syncP50Us: sync[0]?.p50Us, syncP99Us: sync[0]?.p99Us, rate: fill?.rate };
+    const place = { path, disk: diskOf(this.#directory), numaNode: topologyAt(this.#directory).diskNode };
+    return { ...place, syncP50Us: sync[0]?.p50Us, syncP99Us: sync[0]?.p99Us, rate: fill?.rate };
   }
 
   async #step<T>(label: string, measure: () => T | Promise<T>): Promise<T> {

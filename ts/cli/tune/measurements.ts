@@ -43,6 +43,7 @@ export interface PreallocationLatency {
 export interface DrivePoint {
   readonly path: string;
   readonly disk: string;
+  readonly numaNode?: number | undefined;
   /** The latency of one synced 4 KiB write. */
   readonly syncP50Us: number | undefined;
   readonly syncP99Us: number | undefined;

@@ -2,8 +2,10 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { devicesBelow } from '../../native/block-devices.js';
 import { trafficOfCards } from '../../native/network.js';
-import { devicesBelow, topologyAt, topologyIn } from './topology.js';
+import { choose, settingsOf } from './choose.js';
+import { topologyAt, topologyIn } from './topology.js';
 
 let sys: string;
 beforeEach(() => {
@@ -139,4 +141,35 @@ test('finds each physical device and its write cache once, through dm, md and pa
     { name: 'sdb', writeCache: 'write through' },
   ]);
   expect(devicesBelow(join(sys, '0:42'))).toEqual([]);
+});
+
+// Each model has its physical cores, its NUMA nodes, and the node of each of its four drives.
+test.each([
+  ['a Dell R650 with two Xeon 6326', 32, 2, [0, 0, 1, 1], 32, '8-15,0-7,24-31,16-23'],
+  ['an HPE DL380 with two Xeon 4314 and its drives on one socket', 32, 2, [1, 1, 1, 1], 32, '24-31,16-23,8-15,0-7'],
+  ['a Supermicro with one EPYC 7543P in four nodes', 32, 4, [3, 2, 1, 0], 32, '24-31,16-23,8-15,0-7'],
+  ['a Hetzner AX162 with one EPYC 9454P', 48, 1, [-1, -1, -1, -1], 48, undefined],
+])('tune uses all cores of %s, and first those near each drive', (_, coresCount, nodesCount, driveNodes, shards, cores) => {
+  const range = (length: number) => Array.from({ length }, (_, index) => index);
+  const perNode = coresCount / nodesCount;
+  const listOf = (node: number) =>
+    [0, coresCount].map((first) => `${first + node * perNode}-${first + (node + 1) * perNode - 1}`);
+  const siblingsOf = (core: number) => `${core % coresCount},${(core % coresCount) + coresCount}`;
+  const diskAt = (index: number) => `devices/pci0000:0${index}/nvme/nvme${index}/nvme${index}n1`;
+  write(
+    Object.fromEntries([
+      ...range(2 * coresCount).map((core) => [`devices/system/cpu/cpu${core}/topology/thread_siblings_list`, siblingsOf(core)]),
+      ...range(nodesCount).map((node) => [`devices/system/node/node${node}/cpulist`, listOf(node).join()]),
+      ...driveNodes.map((node, index) => [`${diskAt(index)}/device/numa_node`, `${node}`]),
+    ]),
+    Object.fromEntries(range(4).map((index) => [`dev/block/259:${index}`, `../../${diskAt(index)}`])),
+  );
+  const topologyOf = (index: number) => topologyIn(sys, range(2 * coresCount), `259:${index}`);
+  const drive = { path: '/', disk: '', syncP50Us: 20, syncP99Us: 40, rate: 3000 };
+  const choices = choose({
+    ...{ coresCount: 2 * coresCount, memorySize: 256 * 2 ** 30, topology: topologyOf(0), io: 'uring', backgroundLoad: 0 },
+    ...{ syncs: [], writes: [], segmentWriteDepths: [], preallocation: undefined },
+    drives: range(4).map((index) => ({ ...drive, numaNode: topologyOf(index).diskNode })),
+  });
+  expect([settingsOf(choices)['shards'], settingsOf(choices)['cores']]).toEqual([shards, cores]);
 });

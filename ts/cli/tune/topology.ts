@@ -1,6 +1,7 @@
-import { existsSync, realpathSync, statSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { existsSync, realpathSync } from 'node:fs';
+import { join } from 'node:path';
 import { parseCores } from '../../model/config/core-list.js';
+import { deviceOf } from '../../native/block-devices.js';
 import { coresAllowed } from '../../native/cores.js';
 import { type NetworkCard, networkCards } from '../../native/network.js';
 import { tryListDirectory, tryReadText } from '../../native/system-files.js';
@@ -46,48 +47,6 @@ function numaNodes(folder: string, allowed: readonly number[]): Topology['numaNo
   });
   const usable = nodes.filter(({ cores }) => cores.length > 0).sort((one, other) => one.node - other.node);
   return usable.length === 0 ? [{ node: 0, cores: allowed }] : usable;
-}
-
-function deviceOf(directory: string): string {
-  const { dev } = statSync(directory);
-  const major = Math.floor(dev / 256) % 4096;
-  const minor = (dev % 256) + Math.floor(dev / 2 ** 20) * 256;
-  return `${major}:${minor}`;
-}
-
-/**
- * The name of the whole disk that holds the directory, such as nvme0n1. A filesystem without one is named by its device number.
- */
-export function diskOf(directory: string): string {
-  const link = join('/sys/dev/block', deviceOf(directory));
-  if (!existsSync(link)) return `device ${basename(link)}`;
-  return basename(wholeDisk(link));
-}
-
-function wholeDisk(link: string): string {
-  const folder = realpathSync(link);
-  return existsSync(join(folder, 'partition')) ? dirname(folder) : folder;
-}
-
-export interface Device {
-  readonly name: string;
-  readonly model: string | undefined;
-  /** `write back` if the device reports a volatile cache, and otherwise `write through`. */
-  readonly writeCache: string | undefined;
-}
-
-export function devicesAt(directory: string): readonly Device[] {
-  return devicesBelow(join('/sys/dev/block', deviceOf(directory)));
-}
-
-/** Follows a block device's sysfs link through partitions, md and dm, down to the physical devices. */
-export function devicesBelow(link: string): readonly Device[] {
-  if (!existsSync(link)) return [];
-  const disk = wholeDisk(link);
-  const members = tryListDirectory(join(disk, 'slaves')).flatMap((name) => devicesBelow(join(disk, 'slaves', name)));
-  if (members.length > 0) return [...new Map(members.map((device) => [device.name, device])).values()];
-  const [model, writeCache] = ['device/model', 'queue/write_cache'].map((file) => tryReadText(join(disk, file)));
-  return [{ name: basename(disk), model, writeCache }];
 }
 
 /** Finds a block device's NUMA node. A partition's directory is inside its disk's, and the disk links to its controller. */

@@ -3,16 +3,14 @@
 export const backgroundSettings = {
   'log.cleaner.threads': {
     kind: 'count',
-    default: 1,
     min: 1,
     max: 64,
-    help: 'Maximum number of partitions that are compacted at the same time. The threads exist only while there is work.',
+    help: 'Maximum number of partitions that are compacted at the same time. Defaults to the number of drives. The threads exist only while there is work.',
   },
   'log.cleaner.dedupe.buffer.size': {
     kind: 'size',
-    default: '128MiB',
     min: 2 ** 16,
-    help: 'Maximum memory for the key maps of all cleaner threads, at about 30 bytes per distinct key. It is used only during compaction, on top of --memory. A partition with more keys takes several passes.',
+    help: 'Maximum memory for the key maps of all cleaner threads, at about 30 bytes per distinct key. Defaults to 128MiB for each drive. It is used only during compaction, on top of --memory. A partition with more keys takes several passes.',
   },
   'log.cleaner.io.max.bytes.per.second': {
     kind: 'size',
