@@ -198,7 +198,10 @@ export class Gateway {
     if (rejection !== undefined) this.#closeClients(rejection);
     this.web.onTime(nowMs);
     this.kafkaServer.closeStalled();
-    if (this.operations.followerReads.sampleIsolation()) this.#subscriptions.moveFeeds();
+    if (this.operations.followerReads.sampleIsolation()) {
+      this.#subscriptions.moveFeeds();
+      this.kafkaServer.fastPath.updateServedRack();
+    }
     this.#context.partitions.tails.sweep();
     this.#metricsSampler.sample();
     if (!this.#isClosed) this.#scheduleSweep();

@@ -210,8 +210,10 @@ pub struct BindingTopicPolicy {
     /// Shard, handle and leader epoch of each partition, in partition order. A negative handle means that the partition is
     /// not served.
     pub partitions: Vec<f64>,
-    /// Fetches from clients in these racks take the slow path, which may send them to a follower.
-    pub follower_racks: Option<Vec<String>>,
+    /// The same for the partitions of which this node is an in-sync follower.
+    pub followed: Option<Vec<f64>>,
+    /// For each partition, the racks whose fetches take the slow path, which may send their clients to a follower.
+    pub follower_racks: Option<Vec<Vec<String>>>,
 }
 
 #[napi(object, js_name = "ProducePolicy")]
@@ -274,6 +276,7 @@ pub struct BindingMessageRejection {
 pub struct BindingFastPathCounters {
     pub requests: f64,
     pub copied_size: f64,
+    pub follower_fetched_size: f64,
     pub thread_messages: f64,
     /// Number and total size of the WebSocket messages served.
     pub messages: f64,
@@ -367,6 +370,12 @@ impl BindingFastPath {
                 self.driver.fast_path.borrow_mut().env.routing.remove(id);
             }
         });
+    }
+
+    /// Sets the rack whose consumers may fetch from this node's followers.
+    #[napi]
+    pub fn set_served_rack(&mut self, rack: Option<String>) {
+        guarded(|| self.driver.fast_path.borrow_mut().env.routing.served_rack = rack);
     }
 
     /// Sets whether the fast path may append. False while a disk is full or has failed.
@@ -549,6 +558,7 @@ impl BindingFastPath {
                 requests: exact(counters.requests),
                 thread_messages: exact(fast_path.env.links.messages_count),
                 copied_size: exact(counters.copied_size),
+                follower_fetched_size: exact(counters.follower_fetched_size),
                 messages: exact(counters.messages),
                 messages_size: exact(counters.messages_size),
                 waiting: fast_path.kafka.clients.waiting_count() as u32,
@@ -614,16 +624,17 @@ fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {
         is_synced: produce.is_synced,
         compression: produce.compression.map(|id| id as u8),
     });
-    let routes = policy.partitions.as_chunks().0.iter();
-    let partitions = routes.map(|[shard, handle, leader_epoch]| {
+    let route_of = |[shard, handle, leader_epoch]: &[f64; 3]| {
         let route = PartitionRoute { shard: *shard as u32, handle: *handle as u32, leader_epoch: *leader_epoch as i32 };
         (*handle >= 0.0).then_some(route)
-    });
+    };
+    let routes_of = |numbers: &[f64]| numbers.as_chunks().0.iter().map(route_of).collect();
     TopicPolicy {
         id,
         name: policy.name,
         produce,
-        partitions: partitions.collect(),
+        partitions: routes_of(&policy.partitions),
+        followed: routes_of(&policy.followed.unwrap_or_default()),
         follower_racks: policy.follower_racks.unwrap_or_default(),
     }
 }

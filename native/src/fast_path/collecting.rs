@@ -8,6 +8,7 @@ use super::budget::Reservation;
 use super::links::Links;
 use super::lookup_client::{HeldBatches, LookupClient};
 use super::lookups::{Batches, Lookup, LookupResult, READ_SIZE};
+use super::mailbox::Message;
 use super::pending_ops::PendingOp;
 use super::tails::{PartitionKey, PublishedTail};
 use crate::protocol::kafka::AbortedTransaction;
@@ -47,6 +48,13 @@ pub enum Records {
 impl Entry {
     pub fn new(key: PartitionKey, tail: Arc<PublishedTail>, offsets: ServedOffsets, offset: Offset, size_max: usize) -> Self {
         Self { key, tail, offsets, offset, size_max, lookup_size: 0, first_batch_size: 0, records: Records::None }
+    }
+
+    /// A follower keeps its batches in a ring, and gets each high watermark at once, only while it knows that it has a consumer.
+    pub fn announce_to_follower(&self, links: &mut Links) {
+        if !self.offsets.is_leader && self.tail.lock().on_follower_fetch() {
+            links.send(self.key.shard, Message::ReadersChanged { handle: self.key.handle });
+        }
     }
 
     fn may_be_aborted(&self, is_read_committed: bool) -> bool {
@@ -234,10 +242,13 @@ impl Collector {
 
     fn fail(&mut self, index: usize, error: ReadError) {
         self.pass.is_complete = true;
-        // Records below the local log start may have moved to tiered storage. The client fetches again, and the slow path
-        // decides.
+        // Records below the local log start may have moved to tiered storage, and a follower sends its consumer to the leader
+        // instead of reporting an error. In both cases the client fetches again, and the slow path decides.
         let entry = &mut self.entries[index];
-        if !matches!(error, ReadError::OutOfRange { .. }) || entry.offset < entry.offsets.log_start {
+        let may_be_tiered = matches!(error, ReadError::OutOfRange { .. }) && entry.offset >= entry.offsets.log_start;
+        if !entry.offsets.is_leader {
+            entry.tail.lock().has_failed_fetch = true;
+        } else if !may_be_tiered {
             entry.records = Records::Failed(error);
         }
     }

@@ -207,8 +207,8 @@ impl KafkaRequests {
         let op = PendingOp { connection, request: client.first, entry: 0 };
         if let Some(Request::Fetch(fetch)) = client.requests.front_mut() {
             if self.fetches.advance(env, &mut self.lookups, op, fetch) {
-                client.requests[0] =
-                    Request::Response(self.fetches.build_response(&mut self.permissions.allowances, connection, fetch));
+                let (allowances, counters) = (&mut self.permissions.allowances, &mut env.counters);
+                client.requests[0] = Request::Response(self.fetches.build_response(allowances, counters, connection, fetch));
             }
         }
         let is_lost = client.blocked_since_ms.is_none()

@@ -126,7 +126,7 @@ pub fn leader_offsets(env: &Environment, key: PartitionKey) -> Option<ServedOffs
 /// A follower keeps new batches in memory, and asks for prompt high watermarks, only while it has consumers.
 fn count_feed(links: &mut Links, reader: &TailReader, change: i32) {
     reader.count_feed(change);
-    links.send(reader.key.shard, Message::FeedsChanged { handle: reader.key.handle });
+    links.send(reader.key.shard, Message::ReadersChanged { handle: reader.key.handle });
 }
 
 struct ThreadHost<'run> {

@@ -21,7 +21,7 @@ use super::produce::{are_distinct, is_lean};
 use super::response::{RecordRange, Response};
 use super::routing::PartitionRoute;
 use super::tails::PartitionKey;
-use super::{Environment, FastPathSettings, Permissions, ReadErrorCodes};
+use super::{Environment, FastPathCounters, FastPathSettings, Permissions, ReadErrorCodes};
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_fetch_response, FetchPartition, FetchPartitionResult, FetchRequest};
 use crate::storage::types::Offset;
@@ -73,7 +73,7 @@ impl Fetches {
     /// Starts a fetch. Returns `None` if it must take the slow path.
     pub(super) fn start(
         &mut self,
-        env: &Environment,
+        env: &mut Environment,
         permissions: &Permissions,
         connection: ConnectionNumber,
         frame: &[u8],
@@ -91,6 +91,7 @@ impl Fetches {
         let frame = self.sessions.expand(connection, request, frame).ok()?;
         let reservation = env.request_budget.reserve(frame.len() + request.partitions.len() * size_of::<Entry>())?;
         let entries = Self::entries(env, permissions, connection, &frame, request).filter(|entries| !entries.is_empty())?;
+        entries.iter().for_each(|entry| entry.announce_to_follower(&mut env.links));
         let size_max = (request.max_bytes.max(1) as usize).min(self.response_size_max);
         let fetch = Fetch {
             session: self.sessions.accept(connection, request, &frame),
@@ -113,15 +114,16 @@ impl Fetches {
         frame: &[u8],
         request: &FetchRequest,
     ) -> Option<Vec<Entry>> {
+        let (rack, served_rack) = (&frame[request.rack.clone()], env.routing.served_rack.as_deref());
         let mut entries = Vec::with_capacity(request.partitions.len());
         for topic in &request.topics {
             let policy = env.routing.topic(frame, &topic.name)?;
-            let may_redirect = policy.follower_racks.iter().any(|rack| rack.as_bytes() == &frame[request.rack.clone()]);
-            if may_redirect || !permissions.grants.allows(connection, policy.id, Access::Read) {
+            if !permissions.grants.allows(connection, policy.id, Access::Read) {
                 return None;
             }
             for requested in &request.partitions[topic.partitions.clone()] {
-                entries.push(Self::entry(&env.links, policy.partition(requested.index)?, requested)?);
+                let (route, is_leader) = policy.replica_for(requested.index, rack, served_rack)?;
+                entries.push(Self::entry(&env.links, route, requested).filter(|entry| entry.offsets.is_leader == is_leader)?);
             }
         }
         are_distinct(entries.iter().map(|entry| entry.key)).then_some(entries)
@@ -131,7 +133,10 @@ impl Fetches {
     fn entry(links: &Links, route: PartitionRoute, requested: &FetchPartition) -> Option<Entry> {
         let key = PartitionKey { shard: route.shard, handle: route.handle };
         let tail = links.tail(key)?;
-        let offsets = tail.lock().offsets.clone().ok().filter(|offsets| offsets.is_leader)?;
+        let offsets = {
+            let mut tail = tail.lock();
+            tail.offsets.clone().ok().filter(|_| !std::mem::take(&mut tail.has_failed_fetch))?
+        };
         let offset = Offset(u64::try_from(requested.offset).ok()?);
         let is_valid = (requested.current_leader_epoch < 0 || requested.current_leader_epoch == route.leader_epoch)
             && (requested.last_fetched_epoch < 0 || requested.last_fetched_epoch == offsets.leader_epoch)
@@ -183,6 +188,7 @@ impl Fetches {
     pub(super) fn build_response(
         &mut self,
         allowances: &mut Allowances,
+        counters: &mut FastPathCounters,
         connection: ConnectionNumber,
         fetch: &mut Fetch,
     ) -> Response {
@@ -203,6 +209,7 @@ impl Fetches {
         let mut positions = positions.into_iter();
         let ranges = entries.into_iter().filter_map(|Entry { key, offsets, offset, records, .. }| {
             let Records::Found { held, .. } = records else { return None };
+            counters.follower_fetched_size += if offsets.is_leader { 0 } else { held.batches.size as u64 };
             let position = positions.next().expect("each partition with records has a gap");
             Some(RecordRange::new(position, key, offsets.truncation_count, offset, held))
         });

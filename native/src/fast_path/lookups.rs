@@ -191,5 +191,6 @@ impl LookupServer {
 
 /// Fails if the log is no longer the one that the requester saw.
 fn current_generation(store: &Store, lookup: &Lookup) -> Result<Generation, ReadError> {
-    Ok(store.served_offsets(lookup.handle)?.if_leader_since(lookup.truncation_count)?.generation)
+    let offsets = store.served_offsets(lookup.handle)?;
+    (offsets.truncation_count == lookup.truncation_count).then_some(offsets.generation).ok_or(ReadError::NotLeader)
 }

@@ -22,8 +22,8 @@ pub enum Message {
     Appended(AppendResult),
     /// A tail that the receiving thread waits for has changed.
     Advanced(PartitionKey),
-    /// The tail's count of feeds has changed.
-    FeedsChanged {
+    /// The tail's count of feeds has changed, or a follower has its first fetch.
+    ReadersChanged {
         handle: u32,
     },
     Lookup {

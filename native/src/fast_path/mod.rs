@@ -140,6 +140,8 @@ pub struct FastPathCounters {
     pub messages_size: u64,
     /// Batch bytes copied into rings. This is the only copy the broker makes.
     pub copied_size: u64,
+    /// Batch bytes that followers have sent to Kafka consumers.
+    pub follower_fetched_size: u64,
 }
 
 /// The state that the parts of the fast path share.
@@ -417,7 +419,7 @@ impl FastPath {
                 self.served_feeds.on_advanced(key);
                 self.kafka.fetches.on_advanced(&mut self.kafka.clients, key);
             }
-            Message::FeedsChanged { handle } => self.shard.on_feeds_changed(store, handle),
+            Message::ReadersChanged { handle } => self.shard.on_readers_changed(store, handle),
             Message::Lookup { request_id, lookup } => self.shard.start_lookup(&mut self.env.links, store, request_id, lookup),
             Message::LookedUp { request_id, result } => self.kafka.on_lookup_result(request_id, result),
         }

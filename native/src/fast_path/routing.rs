@@ -18,8 +18,10 @@ pub struct TopicPolicy {
     pub produce: Option<ProducePolicy>,
     /// Indexed by partition. `None` if this node does not serve the partition.
     pub partitions: Vec<Option<PartitionRoute>>,
-    /// TypeScript may send a consumer in one of these racks to a follower.
-    pub follower_racks: Vec<String>,
+    /// The same for the partitions of which this node is an in-sync follower.
+    pub followed: Vec<Option<PartitionRoute>>,
+    /// Indexed by partition. TypeScript may send a consumer in one of these racks to a follower.
+    pub follower_racks: Vec<Vec<String>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +51,8 @@ pub struct RoutingTable {
     by_id: HashMap<TopicId, Rc<TopicPolicy>>,
     /// False while a disk is full or has failed.
     pub accepts_writes: bool,
+    /// The node's rack, whose consumers may fetch from its followers. `None` while they must return to the leaders.
+    pub served_rack: Option<String>,
 }
 
 impl RoutingTable {
@@ -82,6 +86,18 @@ impl TopicPolicy {
     #[must_use]
     pub fn partition(&self, index: i32) -> Option<PartitionRoute> {
         *self.partitions.get(usize::try_from(index).ok()?)?
+    }
+
+    /// The replica that serves a consumer in this rack, and whether it is the leader. `None` if the consumer may need a redirect.
+    #[must_use]
+    pub fn replica_for(&self, index: i32, rack: &[u8], served_rack: Option<&str>) -> Option<(PartitionRoute, bool)> {
+        let at = usize::try_from(index).ok()?;
+        let Some(led) = self.partition(index) else {
+            let is_served = served_rack.is_some_and(|served| served.as_bytes() == rack);
+            return self.followed.get(at)?.filter(|_| is_served).map(|followed| (followed, false));
+        };
+        let has_nearer = self.follower_racks.get(at).is_some_and(|racks| racks.iter().any(|other| other.as_bytes() == rack));
+        (!has_nearer).then_some((led, true))
     }
 }
 
@@ -117,6 +133,7 @@ mod tests {
             name: name.to_owned(),
             produce: None,
             partitions: vec![None, Some(partition)],
+            followed: Vec::new(),
             follower_racks: Vec::new(),
         }
     }

@@ -24,8 +24,8 @@ impl LocalShard {
         Self { publisher, lookup_server: LookupServer::default(), has_unsubmitted_reads: false }
     }
 
-    pub(super) fn on_feeds_changed(&self, store: &mut Store, handle: u32) {
-        store.set_has_feeds(handle, self.publisher.feeds_count(handle) > 0);
+    pub(super) fn on_readers_changed(&self, store: &mut Store, handle: u32) {
+        store.set_has_tail_readers(handle, self.publisher.has_consumers(handle));
     }
 
     pub(super) fn start_lookup(&mut self, links: &mut Links, store: &mut Store, request_id: u64, lookup: Lookup) {

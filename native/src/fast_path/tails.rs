@@ -23,6 +23,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 /// A reader that is further behind than this many batches sends a lookup to the shard.
 const BATCHES_MAX: usize = 1024;
+/// A Kafka consumer does not say when it has gone. A follower assumes so after this many changes without a fetch.
+const UNFETCHED_CHANGES_MAX: u32 = 16_384;
 
 /// Identifies a partition within the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,6 +40,10 @@ pub struct TailState {
     pub offsets: Result<ServedOffsets, ReadError>,
     /// The number of feeds, on all threads, that push this partition to subscribers.
     pub feeds_count: u32,
+    /// On a follower: the further changes for which the last fetch counts as a consumer.
+    fetch_credit: u32,
+    /// On a follower: a read has failed, so the next fetch takes the slow path.
+    pub has_failed_fetch: bool,
     /// Stays empty until the partition has had a reader.
     batches: VecDeque<HotBatch>,
     has_readers: bool,
@@ -48,7 +54,15 @@ pub struct TailState {
 impl PublishedTail {
     fn new() -> Self {
         let offsets = Err(ReadError::UnknownPartition);
-        Self(Mutex::new(TailState { offsets, feeds_count: 0, batches: VecDeque::new(), has_readers: false, waiters: 0 }))
+        Self(Mutex::new(TailState {
+            offsets,
+            feeds_count: 0,
+            fetch_credit: 0,
+            has_failed_fetch: false,
+            batches: VecDeque::new(),
+            has_readers: false,
+            waiters: 0,
+        }))
     }
 
     pub fn lock(&self) -> MutexGuard<'_, TailState> {
@@ -67,6 +81,15 @@ impl TailState {
     pub fn batches(&mut self, range: Range<Offset>, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotSlice> {
         self.has_readers = true;
         hot_slices(&self.batches, range.start, range.end, size_max, floor)
+    }
+
+    /// Notes a fetch from a follower. Returns true if its shard must be told that it has a consumer.
+    pub fn on_follower_fetch(&mut self) -> bool {
+        std::mem::replace(&mut self.fetch_credit, UNFETCHED_CHANGES_MAX) == 0
+    }
+
+    fn has_consumers(&self) -> bool {
+        self.feeds_count > 0 || self.fetch_credit > 0
     }
 
     /// Requests one `Message::Advanced` for the thread of this shard, at the next change of the offsets.
@@ -148,7 +171,11 @@ impl TailPublisher {
         for handle in self.changed.drain(..) {
             let (partition, offsets) = (store.partition(handle), store.served_offsets(handle));
             let tail = self.tails.entry(handle).or_insert_with(|| self.shared.create(handle));
-            let mut waiters = tail.lock().update(offsets, partition.map_or(&no_batches, |partition| partition.hot()));
+            let (mut waiters, has_consumers) = {
+                let mut tail = tail.lock();
+                tail.fetch_credit = tail.fetch_credit.saturating_sub(1);
+                (tail.update(offsets, partition.map_or(&no_batches, |partition| partition.hot())), tail.has_consumers())
+            };
             while waiters != 0 {
                 notify(waiters.trailing_zeros(), handle);
                 waiters &= waiters - 1;
@@ -157,10 +184,11 @@ impl TailPublisher {
                 self.tails.remove(&handle);
                 self.shared.remove(handle);
             }
+            store.set_has_tail_readers(handle, has_consumers);
         }
     }
 
-    pub fn feeds_count(&self, handle: u32) -> u32 {
-        self.tails.get(&handle).map_or(0, |tail| tail.lock().feeds_count)
+    pub fn has_consumers(&self, handle: u32) -> bool {
+        self.tails.get(&handle).is_some_and(|tail| tail.lock().has_consumers())
     }
 }

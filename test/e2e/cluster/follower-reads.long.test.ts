@@ -109,6 +109,28 @@ test.each(['fsync', 'buffered'])(
   },
 );
 
+test('a follower serves the routine fetches of its rack in native code, from memory', async () => {
+  const topicId = await createTopic('native');
+  await write(topicId, 'first');
+  await untilFetched({ values: ['first'] }, 2, topicId);
+  const counts = async () => {
+    const metrics = await currentMetricsOf(cluster.processes.node(2).url);
+    const names = ['gateway_kafka_fast_path_requests', 'gateway_kafka_follower_fetch_bytes', 'shard_read_copied_bytes'];
+    return names.map((name) => totalOf(`millrace_${name}_total`, metrics));
+  };
+  await fetchFrom(2, topicId, 1);
+  const [requests = 0, size = 0, copied] = await counts();
+  for (let offset = 1; offset <= 20; offset++) {
+    const [waiting, value] = [fetchFrom(2, topicId, offset, { maxWaitMs: 300_000 }), `${offset}`.padEnd(1000)];
+    await write(topicId, value);
+    expect(await waiting).toMatchObject({ errorCode: 0, preferredReadReplica: -1, values: [value] });
+  }
+  await eventually(async () => {
+    const after = await counts();
+    expect([(after[0] ?? 0) >= requests + 20, (after[1] ?? 0) > size + 20_000, after[2]]).toEqual([true, true, copied]);
+  });
+});
+
 test('the leader sends a consumer to the follower in its rack, and serves all other consumers itself', async () => {
   const topicId = await createTopic('racks');
   await write(topicId, 'a');

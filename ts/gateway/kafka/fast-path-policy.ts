@@ -1,19 +1,27 @@
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import type { TopicRoute } from '../../model/ports.js';
+import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
 import type { ProducePolicy, TopicPolicy } from '../../native/fast-path.js';
+import type { FollowerReads } from '../partitions/follower-reads.js';
 
-/**
- * Builds the policy by which the fast path handles requests for a topic. Fetches from `followerRacks` take the slow path,
- * which may send their clients to a follower.
- */
-export function topicPolicyOf(topic: TopicRoute, batchSizeMax: number, followerRacks: readonly string[] = []): TopicPolicy {
+/** Builds the policy by which the fast path handles requests for a topic. */
+export function topicPolicyOf(topic: TopicRoute, batchSizeMax: number): TopicPolicy {
   // A topic that other nodes lead needs a policy too, for the batches that this node forwards.
   const routes = topic.partitions.some(({ handle }) => handle >= 0) ? topic.partitions : [];
   const partitions = routes.flatMap(({ shard, handle, leaderEpoch }) => [shard, handle, leaderEpoch]);
-  const policy = { topic: topic.topicId, name: topic.name, partitions, followerRacks: [...new Set(followerRacks)] };
+  const policy = { topic: topic.topicId, name: topic.name, partitions };
   const produce = producePolicyOf(topic, batchSizeMax);
   return produce === undefined ? policy : { ...policy, produce };
+}
+
+/** The part of a topic's policy that is for consumers with a rack. */
+export function rackPolicyOf(topic: TopicRoute, reads: FollowerReads): Pick<TopicPolicy, 'followed' | 'followerRacks'> {
+  const racksOf = (route: PartitionRoute) => (route.handle < 0 ? [] : reads.followersOf(route).flatMap(({ rack }) => rack ?? []));
+  const followed = topic.partitions.flatMap(({ shard, partition, leaderEpoch }) => {
+    // `servedRack` covers a node that is cut off.
+    return [shard, reads.findLocal(topic, partition, false)?.route.handle ?? -1, leaderEpoch];
+  });
+  return { followed, followerRacks: topic.partitions.map(racksOf) };
 }
 
 /**

@@ -13,7 +13,7 @@ import { FastPathGrants } from '../sockets/fast-path-grants.js';
 import { type FastPathSockets, resultsOf } from '../sockets/fast-path-results.js';
 import { closeOnError, producedResponse, withLeaderHints } from './apis/00-produce.js';
 import type { RequestContext } from './apis/handler.js';
-import { topicPolicyOf } from './fast-path-policy.js';
+import { rackPolicyOf, topicPolicyOf } from './fast-path-policy.js';
 
 export type { FastPathCounters };
 
@@ -57,20 +57,26 @@ export class KafkaFastPath {
     const { quotaEnforcer } = ports;
     native.requireAllowances(quotaEnforcer.isActive);
     quotaEnforcer.onChange(() => native.requireAllowances(quotaEnforcer.isActive));
-    const racksOf = ({ partitions }: TopicRoute) =>
-      partitions.flatMap((route) =>
-        route.handle < 0 ? [] : ports.followerReads.followersOf(route).flatMap(({ rack }) => rack ?? []),
-      );
+    const policyOf = (topic: TopicRoute) => {
+      const hasRacks = cluster.view.nodes.some(({ rack }) => rack !== undefined);
+      return { ...topicPolicyOf(topic, batchSizeMax), ...(hasRacks && rackPolicyOf(topic, ports.followerReads)) };
+    };
     const policiesOf = (names: Iterable<string>) =>
       [...new Set(names)].flatMap((name) => {
         const topic = cluster.view.topic(name);
-        return topic === undefined ? [] : topicPolicyOf(topic, batchSizeMax, racksOf(topic));
+        return topic === undefined ? [] : policyOf(topic);
       });
     native.setPolicies(policiesOf([...cluster.view.topics()].map(({ name }) => name)));
     cluster.onChange((changed) => {
       for (const { topicId } of changed) native.binding.removePolicy(topicId);
       native.setPolicies(policiesOf(changed.map(({ name }) => name)));
+      this.updateServedRack();
     });
+    this.updateServedRack();
+  }
+
+  updateServedRack(): void {
+    this.native.binding.setServedRack(this.#ports.followerReads.servedRack);
   }
 
   /** Serves WebSocket connections too. */

@@ -146,6 +146,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.started('produce', Math.max(0, messages - messagesCounter.value));
     messagesCounter.raiseTo(messages);
     this.each.received.add(increaseOf('messagesSize'));
+    this.each.followerFetched.add(increaseOf('followerFetchedSize'));
     this.each.threadMessages.add(increaseOf('threadMessages'));
     this.#lastFastPath = counters;
     const counter = this.each.kafkaFastPathRequests;

@@ -39,6 +39,11 @@ export class FollowerReads {
     return rack !== '' && rack === ownRackOf(this.#routing.view);
   }
 
+  /** The rack whose Kafka consumers may fetch from this node's followers. */
+  get servedRack(): string | undefined {
+    return this.#wasIsolated ? undefined : ownRackOf(this.#routing.view) || undefined;
+  }
+
   /** This node's replica, if it is an in-sync follower. A node that is cut off would not learn that it has left the ISR. */
   findLocal(topic: TopicRoute, partition: number, isCutOff = isIsolated(this.#routing.view)): RoutedPartition | undefined {
     const route = topic.partitions[partition];

@@ -169,6 +169,7 @@ impl Fixture {
             name: "t".into(),
             produce: Some(produce),
             partitions: partitions.collect(),
+            followed: Vec::new(),
             follower_racks: Vec::new(),
         };
         change(&mut policy);

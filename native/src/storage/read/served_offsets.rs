@@ -62,19 +62,11 @@ impl ServedOffsets {
             && self.high_watermark <= later.high_watermark
     }
 
-    /// Fails unless this replica is the leader. A truncation means that it was a follower in between, so the reader must validate
-    /// its position again.
-    pub fn if_leader_since(self, truncation_count: u32) -> Result<Self, ReadError> {
-        (self.is_leader && self.truncation_count == truncation_count).then_some(self).ok_or(ReadError::NotLeader)
-    }
-
     /// Fails unless a reader that started with the `earlier` snapshot may continue. A follower's reader ends with its leader
-    /// epoch.
+    /// epoch. A leader that was truncated has been a follower in between, so its reader must validate its position again.
     pub fn if_unbroken_since(self, earlier: &Self) -> Result<Self, ReadError> {
-        if earlier.is_leader {
-            return self.if_leader_since(earlier.truncation_count);
-        }
-        let is_unbroken = (self.leader_epoch, self.truncation_count) == (earlier.leader_epoch, earlier.truncation_count);
+        let has_same_role = if earlier.is_leader { self.is_leader } else { self.leader_epoch == earlier.leader_epoch };
+        let is_unbroken = has_same_role && self.truncation_count == earlier.truncation_count;
         is_unbroken.then_some(self).ok_or(ReadError::NotLeader)
     }
 }
