@@ -54,7 +54,7 @@ fn drain(reader: &mut RingReader, bell: &Doorbell, mut each: impl FnMut(u64)) {
     loop {
         while let Some(slot) = reader.next() {
             each(slot.request_id);
-            if reader.used() > reader.capacity() / 2 {
+            if reader.used() > reader.window_size() / 2 {
                 reader.advance_floor(reader.read_position());
             }
         }

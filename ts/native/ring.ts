@@ -2,8 +2,14 @@ import type { BindingDoorbell, BindingRingWriter } from './generated/addon.js';
 import { loadAddon } from './load.js';
 
 /** Initialises a ring inside `memory` and returns the byte offset at which it starts. */
-export function initialiseRing(memory: Uint8Array, capacity: number, leaseCount: number, start: bigint): number {
-  return orThrow(loadAddon().initialiseRing(memory, capacity, leaseCount, start));
+export function initialiseRing(
+  memory: Uint8Array,
+  capacity: number,
+  cacheSize: number,
+  leaseCount: number,
+  start: bigint,
+): number {
+  return orThrow(loadAddon().initialiseRing(memory, capacity, cacheSize, leaseCount, start));
 }
 
 /** The native producer of a ring. Keeps the memory alive, because native code holds only its address. */

@@ -18,7 +18,13 @@ pub fn describe_ring_layout() -> String {
 /// Initialises a ring inside `memory`, which must be larger than the ring by the alignment slack in layout.rs. Returns the
 /// ring's byte offset, or an error message. Call once, before the memory is touched or shared with another thread.
 #[napi]
-pub fn initialise_ring(memory: SharedMemory, capacity: u32, lease_count: u32, start: BigInt) -> Either<u32, String> {
+pub fn initialise_ring(
+    memory: SharedMemory,
+    capacity: u32,
+    cache_size: u32,
+    lease_count: u32,
+    start: BigInt,
+) -> Either<u32, String> {
     guarded_result(|| {
         prefer_large_pages(memory.pointer(), memory.size());
         let offset = RingMemory::aligned_offset(memory.pointer() as usize);
@@ -29,7 +35,7 @@ pub fn initialise_ring(memory: SharedMemory, capacity: u32, lease_count: u32, st
         // SAFETY: the range lies inside the view, and the caller has not shared it yet.
         let result = unsafe {
             let base = memory.pointer().add(offset);
-            RingMemory::initialise(base, memory.size() - offset, capacity, lease_count, start.get_u64().1)
+            RingMemory::initialise(base, memory.size() - offset, capacity, cache_size as usize, lease_count, start.get_u64().1)
         };
         result.map(|()| offset as u32).map_err(|error| error.to_string())
     })

@@ -23,6 +23,7 @@ pub struct Identity {
     pub format: u32,
     pub lease_count: u32,
     pub capacity: u64,
+    pub cache_size: u64,
 }
 
 #[repr(C, align(128))]
@@ -106,14 +107,15 @@ pub struct Reclaimed {
 }
 
 impl Header {
-    /// Creates the header of an empty ring, with all positions set to `start`.
+    /// Creates the header of an empty ring, whose cache counts as full from the start.
     #[must_use]
-    pub fn new(identity: Identity, start: u64) -> Self {
+    pub fn new(identity: Identity, head: u64) -> Self {
+        let start = head + identity.cache_size;
         Self {
             identity,
             producer: ProducerWords { tail: AtomicU64::new(start), wanted_head: AtomicU64::new(0), ended: AtomicU32::new(0) },
-            consumer: ConsumerWords { head: AtomicU64::new(start), sleeping: AtomicU32::new(0), closed: AtomicU32::new(0) },
-            floor: FloorWord { floor: AtomicU64::new(start) },
+            consumer: ConsumerWords { head: AtomicU64::new(head), sleeping: AtomicU32::new(0), closed: AtomicU32::new(0) },
+            floor: FloorWord { floor: AtomicU64::new(head) },
             read: ReadWord { read_position: AtomicU64::new(start) },
             supervisor: SupervisorWords { producer_dead: AtomicU32::new(0) },
             claims: Mutex::new(Claims::new()),

@@ -9,7 +9,8 @@
 //!     0   magic             8    initialise     all          ┐ written once,
 //!     8   format            4    initialise     all          │ before the ring
 //!    12   lease_count       4    initialise     all          │ is shared with
-//!    16   capacity          8    initialise     all          ┘ other threads
+//!    16   capacity          8    initialise     all          │ other threads
+//!    24   cache_size        8    initialise     native code  ┘
 //!   128   tail              8    producer       consumer     end of the published slots (release)
 //!   136   wanted_head       8    producer       consumer     0, or the head at which the blocked claim fits
 //!   144   ended             4    producer       consumer     1: nothing more will be published
@@ -29,8 +30,11 @@
 //! that started the producer's thread and is notified when it exits.
 //!
 //! A position is a 64-bit count of bytes since the ring was created, and is never reused. Its offset in the data area is the
-//! position modulo the capacity, which is a power of two. At all times `head <= floor <= read_position <= tail <= head +
-//! capacity`.
+//! position modulo the capacity. At all times `head <= floor <= read_position <= tail <= head + capacity`.
+//!
+//! The capacity has two parts. The *cache* is for slots that the owner has finished with, but keeps for readers that are behind.
+//! The *window* is the rest, and limits the slots that wait. Say a ring of 512 MiB has a cache of 448 MiB. Its owner then keeps
+//! the floor 448 MiB below the oldest slot that it still needs, so a slow disk makes producers wait after 64 MiB, and not after 512.
 //!
 //! ```text
 //!  slot:  0 size u32 │ 4 state u32 │ 8 target u32 │ 12 flags u32 │ 16 request id u64 │ 24 reserved u64 │ 32 payload …
@@ -92,13 +96,13 @@ pub const fn slot_size(payload_size: usize) -> usize {
 
 /// The largest payload that the ring accepts. A larger batch needs its own buffer (durability.md rule 19).
 #[must_use]
-pub const fn payload_size_max(capacity: usize) -> usize {
-    capacity / 4
+pub const fn payload_size_max(window_size: usize) -> usize {
+    window_size / 4
 }
 
 #[must_use]
 pub const fn is_valid_capacity(capacity: usize) -> bool {
-    capacity.is_power_of_two() && capacity >= CAPACITY_MIN && capacity <= CAPACITY_MAX
+    capacity.is_multiple_of(CAPACITY_MIN) && capacity >= CAPACITY_MIN && capacity <= CAPACITY_MAX
 }
 
 /// Lists every layout constant by name, for comparison with the TypeScript implementation and the golden file.
@@ -159,8 +163,8 @@ mod tests {
     }
 
     #[test]
-    fn capacities_are_powers_of_two_within_bounds() {
-        assert!(is_valid_capacity(64 << 10) && is_valid_capacity(1 << 30));
+    fn capacities_are_multiples_of_the_smallest_within_bounds() {
+        assert!(is_valid_capacity(64 << 10) && is_valid_capacity(192 << 10) && is_valid_capacity(1 << 30));
         assert!(!is_valid_capacity(32 << 10) && !is_valid_capacity(2 << 30) && !is_valid_capacity((64 << 10) + 4096));
     }
 }

@@ -39,7 +39,7 @@ struct Ring {
 }
 
 fn ring() -> Arc<Ring> {
-    let identity = Identity { magic: MAGIC, format: FORMAT, lease_count: 1, capacity: SLOT };
+    let identity = Identity { magic: MAGIC, format: FORMAT, lease_count: 1, capacity: SLOT, cache_size: 0 };
     Arc::new(Ring { header: Header::new(identity, 0), slot: UnsafeCell::new(0) })
 }
 

@@ -32,17 +32,19 @@ impl RingMemory {
         memory: *mut u8,
         size: usize,
         capacity: usize,
+        cache_size: usize,
         lease_count: usize,
         start: u64,
     ) -> Result<(), RingError> {
-        if !is_valid_capacity(capacity) {
+        if !is_valid_capacity(capacity) || !is_valid_capacity(capacity.saturating_sub(cache_size)) {
             return Err(RingError::BadCapacity);
         }
         check_region(memory, size, capacity)?;
         if lease_count > THREADS_MAX {
             return Err(RingError::BadLease);
         }
-        let identity = Identity { magic: MAGIC, format: FORMAT, lease_count: lease_count as u32, capacity: capacity as u64 };
+        let (capacity, cache_size) = (capacity as u64, cache_size as u64);
+        let identity = Identity { magic: MAGIC, format: FORMAT, lease_count: lease_count as u32, capacity, cache_size };
         // SAFETY: alignment and size were just checked, and the caller guarantees exclusive access.
         unsafe { memory.cast::<Header>().write(Header::new(identity, start)) };
         Ok(())
@@ -94,6 +96,16 @@ impl RingMemory {
     }
 
     #[must_use]
+    pub fn cache_size(&self) -> u64 {
+        self.header().identity.cache_size
+    }
+
+    #[must_use]
+    pub fn window_size(&self) -> u64 {
+        self.capacity - self.cache_size()
+    }
+
+    #[must_use]
     pub fn lease_count(&self) -> usize {
         self.header().identity.lease_count as usize
     }
@@ -105,7 +117,7 @@ impl RingMemory {
     }
 
     fn offset(&self, position: u64) -> u64 {
-        position & (self.capacity - 1)
+        position % self.capacity
     }
 
     /// The whole data area.

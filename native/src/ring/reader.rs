@@ -186,8 +186,8 @@ impl RingReader {
     }
 
     #[must_use]
-    pub fn capacity(&self) -> u64 {
-        self.memory.capacity()
+    pub fn window_size(&self) -> u64 {
+        self.memory.window_size()
     }
 
     /// Bytes that have been published but not yet freed.

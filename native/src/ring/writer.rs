@@ -157,7 +157,7 @@ impl RingWriter {
         let was_waiting = claims.waiters.contains(self.producer);
         let mut result = self.claim_locked(&mut claims, payload_size);
         if matches!(result, Err(ClaimError::WouldBlock)) {
-            claims.waiters.on_blocked(self.producer, size, self.memory.capacity() / THREADS_MAX as u64);
+            claims.waiters.on_blocked(self.producer, size, self.memory.window_size() / THREADS_MAX as u64);
             self.on_waiters_changed(&claims);
             // The consumer may have freed space before it could see the wait.
             result = self.claim_locked(&mut claims, payload_size);
@@ -182,7 +182,7 @@ impl RingWriter {
 
     fn claim_locked(&self, claims: &mut Claims, payload_size: usize) -> Result<Claim, ClaimError> {
         let (memory, size) = (&self.memory, slot_size(payload_size) as u64);
-        if payload_size > payload_size_max(memory.capacity() as usize) {
+        if payload_size > payload_size_max(memory.window_size() as usize) {
             return Err(ClaimError::TooLarge);
         }
         if self.header().is_closed() {

@@ -170,7 +170,7 @@ impl AppendPath {
             let is_delayed = self.validator.is_delayed_by_bombs(partition, cx.env.now.monotonic_ms);
             let Some(waiting) = cx.partitions.get(partition).map(Partition::waiting).filter(|_| is_delayed) else { return };
             let is_crowded =
-                cx.rings[ring].pinned_size() > cx.rings[ring].reader.capacity() / 2 || waiting.len() > BEHIND_BOMB_MAX;
+                cx.rings[ring].pinned_size() > cx.rings[ring].reader.window_size() / 2 || waiting.len() > BEHIND_BOMB_MAX;
             let is_oldest = |append: &PendingAppend| match append.memory {
                 BatchMemory::Ring { ring: of, slot } => (of, slot) == (ring, oldest),
                 _ => false,

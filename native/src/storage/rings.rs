@@ -1,7 +1,7 @@
 //! Tracks which slots of a shard's input rings are still needed, and releases the rest.
 //!
 //! A slot is pinned once for its journal write and once for its segment write (durability.md rule 7). The ring's floor
-//! advances up to the oldest pinned slot, but leaves the most recent data in place for tailing readers.
+//! advances up to the oldest pinned slot, but leaves the most recent data in place for readers (see `ring/layout.rs`).
 //!
 //! A follower receives its batches outside the rings, in memory that other threads cannot read. While a partition has consumers,
 //! its batches are also copied to the *follower ring*, from which they are served like a leader's. Nothing else depends on those
@@ -16,6 +16,9 @@ use crate::storage::log::partition::{BatchMemory, HotBatch};
 use crate::storage::types::Offset;
 use std::collections::VecDeque;
 use std::ops::{Index, IndexMut, Range};
+
+/// The most batches that a ring keeps for readers. Each takes about 80 bytes outside the ring, so tiny ones would double its memory.
+const UNPINNED_SLOTS_MAX: u64 = 500_000;
 
 struct PinnedSlot {
     /// The slot's position in the ring.
@@ -93,39 +96,36 @@ impl ShardRing {
         self.reader.read_position() - self.unpinned
     }
 
-    /// Advances the floor as far as the pins allow, keeping the newest half of the ring for tailing readers. Calls `dropped`
+    /// Advances the floor as far as the pins allow. It keeps the ring's cache, and the newest half of its window. Calls `dropped`
     /// with the partition and end position of each released slot.
     pub fn reclaim(&mut self, mut dropped: impl FnMut(u32, u64)) {
         self.skip_unpinned();
         // Moving the floor reads the lease of every thread, so it moves in steps.
-        let step = self.reader.capacity() / 2048;
-        let kept = self.reader.read_position().saturating_sub(self.reader.capacity() / 2) / step * step;
-        self.release_below(self.unpinned.min(kept), &mut dropped);
-        // A blocked producer takes priority over the cached tail, because a claim and its padding may need more than half
-        // the ring.
+        let step = self.reader.window_size() / 2048;
+        let kept = self.reader.read_position().saturating_sub(self.reader.window_size() / 2) / step * step;
+        self.release(self.unpinned.min(kept), &mut dropped);
+        // A blocked producer gets the whole window, because a claim and its padding may need more than half of it.
         if self.reader.wanted_head().is_some() {
-            self.release_below(self.unpinned, &mut dropped);
+            self.release(self.unpinned, &mut dropped);
         }
     }
 
-    fn release_below(&mut self, floor: u64, dropped: &mut impl FnMut(u32, u64)) {
-        // Release whole slots only: the floor stops at the first slot that is kept.
-        let mut floor_at = self.reader.floor();
+    /// Releases the slots below `cache_end` that do not fit in the cache.
+    fn release(&mut self, cache_end: u64, dropped: &mut impl FnMut(u32, u64)) {
+        assert!(cache_end <= self.unpinned, "the floor must not pass a pinned slot");
+        let mut floor = cache_end.saturating_sub(self.reader.memory().cache_size());
         while let Some(slot) = self.pinned.front() {
-            if slot.end > floor {
+            if slot.end > floor && self.first_pinned - self.first <= UNPINNED_SLOTS_MAX {
+                // Only whole slots are released.
+                floor = floor.min(slot.position);
                 break;
             }
-            floor_at = slot.end;
             dropped(slot.partition, slot.end);
             self.pinned.pop_front();
             self.first += 1;
         }
-        if self.pinned.is_empty() {
-            floor_at = floor;
-        }
-        assert!(floor_at <= self.unpinned, "the floor must not pass a pinned slot");
-        if floor_at > self.reader.floor() || self.reader.needs_reclaim() {
-            self.reader.advance_floor(floor_at);
+        if floor > self.reader.floor() || self.reader.needs_reclaim() {
+            self.reader.advance_floor(floor);
         }
     }
 }

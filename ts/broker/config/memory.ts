@@ -1,16 +1,16 @@
 import { getHeapStatistics } from 'node:v8';
+import { layout } from '../../rpc/ring/layout.js';
 
 // Divides `--memory` among the buffers of a node. docs/operating/memory.md lists every limit, and says which of them come on top.
 // test/e2e/node/memory.long.test.ts checks the total by flooding a node.
 //
-// Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, and more only
-// with over 40 threads that have the least memory.
+// The rings get a quarter. They get more only with over 40 threads that have the least memory.
 
 export type MemoryPlan = Readonly<ReturnType<typeof planMemory>>;
 
 const MiB = 1 << 20;
 
-const batchRing = { min: 2 * MiB, max: 64 * MiB };
+const batchWindow = { min: 2 * MiB, max: 64 * MiB };
 const replyRing = { min: 64 << 10, max: 16 * MiB };
 const replication = { min: MiB, max: 64 * MiB };
 const requestRing = { min: 64 << 10, max: 256 << 10 };
@@ -21,8 +21,9 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
   const requestRingCapacity = capacity(replyRingCapacity / 4, requestRing);
   const pairsSize = gatewaysCount * (replyRingCapacity + requestRingCapacity);
   return {
-    batchRingCapacity: capacity(Math.max(0, shardShare - pairsSize), batchRing),
-    followerRingCapacity: batchRing.min,
+    batchRing: ringOfBatches(shardShare - pairsSize),
+    /** Its pages are touched only while the shard's followers have consumers. */
+    followerRing: ringOfBatches(shardShare / 2),
     replyRingCapacity,
     requestRingCapacity,
     /** This and the next three limits are per gateway. */
@@ -48,6 +49,13 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
     /** Limit on the state of share partitions, per shard. */
     sharePartitionsSizeMax: Math.floor(memory / 4 / shardsCount),
   };
+}
+
+/** Batches that wait for the disk get at most 64 MiB. The rest of the share keeps older ones for consumers that are behind. */
+function ringOfBatches(share: number) {
+  const windowSize = capacity(Math.max(0, share), batchWindow);
+  const size = Math.max(windowSize, Math.min(Math.floor(share / MiB) * MiB, layout.capacityMax));
+  return { capacity: size, cacheSize: size - windowSize };
 }
 
 function capacity(share: number, { min, max }: { readonly min: number; readonly max: number }): number {

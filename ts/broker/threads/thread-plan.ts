@@ -9,7 +9,8 @@ const available = availableResources();
 
 /** Each drive needs a shard of its own. */
 function shardsFor({ shards, data }: Sizes, coresCount: number, memory: number): number {
-  return Math.max(shards ?? defaultShards(coresCount, memory), dataDirectories(data).length);
+  const drivesCount = dataDirectories(data).length;
+  return Math.max(shards ?? defaultShards(coresCount, memory, drivesCount), drivesCount);
 }
 
 export function memoryOf(config: Sizes, { coresCount, memorySize } = available): number {

@@ -6,7 +6,7 @@ import { gatewayMetricDefinitions } from '../../gateway/metrics/definitions.js';
 import type { BindingDoorbell } from '../../native/generated/addon.js';
 import { initialiseRing } from '../../native/ring.js';
 import { createDoorbell } from '../../native/wakeup.js';
-import { allocateRing, type RingMemory } from '../../rpc/ring/memory.js';
+import { allocateRing, type RingMemory, type RingShape } from '../../rpc/ring/memory.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { cleanerMetrics } from '../cleaner/metrics.js';
 import type { MemoryPlan } from '../config/memory.js';
@@ -114,8 +114,8 @@ export function wire(
       transactionsMetricsBuffer: createMetricsBuffer(transactionMetrics, { shard: label }),
       replicationSizeMax: memory.replicationSizeMax,
       // Every gateway reads directly from every shard's rings, so each needs a lease.
-      batchRing: ring(memory.batchRingCapacity, threadsCount),
-      followerRing: ring(memory.followerRingCapacity, threadsCount),
+      batchRing: ring({ ...memory.batchRing, leaseCount: threadsCount }),
+      followerRing: ring({ ...memory.followerRing, leaseCount: threadsCount }),
       links: [] as LinkEndWiring[],
     };
     const gatewayBuffer = createMetricsBuffer(gatewayMetricDefinitions, { gateway: label });
@@ -141,7 +141,7 @@ export function wire(
   return { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells };
 }
 
-const ring = (capacity: number, leaseCount: number) => allocateRing(initialiseRing, { capacity, leaseCount });
+const ring = (shape: RingShape) => allocateRing(initialiseRing, shape);
 
 /** Returns a function that describes one of the link's ends. */
 function createLink(gateway: number, { shard, batchRing: batches }: ShardWiring, memory: MemoryPlan) {
@@ -149,8 +149,8 @@ function createLink(gateway: number, { shard, batchRing: batches }: ShardWiring,
     gateway,
     shard,
     batches,
-    requests: ring(memory.requestRingCapacity, 0),
-    replies: ring(memory.replyRingCapacity, 0),
+    requests: ring({ capacity: memory.requestRingCapacity }),
+    replies: ring({ capacity: memory.replyRingCapacity }),
     responsesSizeMax: memory.responsesSizeMax,
   };
   const large = new MessageChannel();

@@ -7,16 +7,23 @@ const MiB = 1 << 20;
 /**
  * The memory of one data thread: the least that works, the least that it gets by default, and the most that it gets by default.
  */
-export const threadMemory = { min: 32 * MiB, defaultMin: 64 * MiB, defaultMax: 256 * MiB };
+export const threadMemory = { min: 32 * MiB, defaultMin: 64 * MiB, defaultMax: 4096 * MiB };
 
-/** An eighth of the available memory, or up to a quarter if the threads need it. The page cache makes better use of the rest. */
+/** An eighth of the available memory, or up to a quarter if the threads need it. The rest is left to the page cache. */
 export function defaultMemory(availableSize: number, threadsCount: number): number {
   const needed = Math.min(Math.max(256 * MiB, threadsCount * threadMemory.defaultMin), availableSize / 4);
-  const usable = Math.max(2048 * MiB, threadsCount * threadMemory.defaultMax);
-  return Math.max(Math.min(availableSize / 8, usable), needed, threadMemory.defaultMin);
+  return Math.max(Math.min(availableSize / 8, threadsCount * threadMemory.defaultMax), needed, threadMemory.defaultMin);
 }
 
-/** Leaves one core for the cluster thread and kernel workers. */
-export function defaultShards(coresCount: number, memory = Infinity): number {
-  return Math.max(1, Math.min(coresCount - 1, Math.floor(memory / threadMemory.defaultMin), brokerSettings.shards.max));
+/**
+ * Leaves one core for the cluster thread and kernel workers. Several drives all get the same number of shards instead, because
+ * a drive with more shards would fill sooner.
+ */
+export function defaultShards(coresCount: number, memory = Infinity, drivesCount = 1): number {
+  const limit = Math.min(
+    drivesCount > 1 ? coresCount : coresCount - 1,
+    memory / threadMemory.defaultMin,
+    brokerSettings.shards.max,
+  );
+  return drivesCount * Math.max(1, Math.floor(limit / drivesCount));
 }

@@ -77,7 +77,7 @@ export interface Addon {
    * Initialises a ring inside `memory`, which must be larger than the ring by the alignment slack in layout.rs. Returns the
    * ring's byte offset, or an error message. Call once, before the memory is touched or shared with another thread.
    */
-  initialiseRing(memory: SharedMemory, capacity: number, leaseCount: number, start: bigint): number | string
+  initialiseRing(memory: SharedMemory, capacity: number, cacheSize: number, leaseCount: number, start: bigint): number | string
   /** Starts an inspection. It ends with a failure if another process owns the directory. */
   inspectLog(options: BindingInspectOptions): BindingInspection
   /** Blocks for at most the time budget, or for one write if that takes longer. */
@@ -382,6 +382,8 @@ export interface BindingFastPath {
   /** Installs the topics' policies, replacing earlier ones. Returns an error message if a topic id is invalid. */
   setPolicies(policies: ReadonlyArray<TopicPolicy>): string | null
   removePolicy(topic: string): void
+  /** Sets the rack whose consumers may fetch from this node's followers. */
+  setServedRack(rack?: string | undefined | null): void
   /** Sets whether the fast path may append. False while a disk is full or has failed. */
   setAcceptsWrites(acceptsWrites: boolean): void
   /** Sets the fields of the pongs that the fast path sends. Only visitors get `pace_ms`. */
@@ -1209,6 +1211,7 @@ export type FailureCode =
 export interface FastPathCounters {
   readonly requests: number
   readonly copiedSize: number
+  readonly followerFetchedSize: number
   readonly threadMessages: number
   /** Number and total size of the WebSocket messages served. */
   readonly messages: number
@@ -1445,6 +1448,8 @@ export interface LogTuning {
   readonly journalWritesMax?: number
   /** While other journal writes are in flight, a write waits until it has this many bytes or one of them completes. */
   readonly journalWriteSizeMin?: number
+  /** From this size on, a partition's share of a journal write goes directly to its segment. */
+  readonly directAppendSizeMin?: number
   /** Maximum in-flight segment writes per shard. */
   readonly segmentWritesMax?: number
   /** Maximum bytes preallocated in a segment at once. */
@@ -1867,8 +1872,10 @@ export interface TopicPolicy {
    * not served.
    */
   readonly partitions: ReadonlyArray<number>
-  /** Fetches from clients in these racks take the slow path, which may send them to a follower. */
-  readonly followerRacks?: ReadonlyArray<string>
+  /** The same for the partitions of which this node is an in-sync follower. */
+  readonly followed?: ReadonlyArray<number>
+  /** For each partition, the racks whose fetches take the slow path, which may send their clients to a follower. */
+  readonly followerRacks?: ReadonlyArray<ReadonlyArray<string>>
 }
 
 /** Infinity means no limit. */

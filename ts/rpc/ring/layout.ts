@@ -7,6 +7,7 @@
 //     8   format            4    initialise     all          thread knows the ring
 //    12   lease count       4    initialise     all
 //    16   capacity          8    initialise     all
+//    24   cache size        8    initialise     native code
 //   128   tail              8    producer       consumer     end of the published slots
 //   136   wanted head       8    producer       consumer     0, or the head at which a failed claim would fit
 //   144   ended             4    producer       consumer     1: nothing more will be published

@@ -10,6 +10,8 @@ export interface RingMemory {
 
 export interface RingShape {
   readonly capacity: number;
+  /** The part of the capacity that only keeps old batches for readers. A ring that TypeScript writes has none. */
+  readonly cacheSize?: number;
   /** Number of reader threads that serve bytes from this ring in place, each under its own lease. */
   readonly leaseCount?: number;
   /** The initial position: 0, except in tests. */
@@ -17,7 +19,13 @@ export interface RingShape {
 }
 
 /** Writes the ring header and returns the ring's byte offset. Implemented in native/src/binding/ring.rs. */
-export type InitialiseRing = (memory: Uint8Array, capacity: number, leaseCount: number, start: bigint) => number;
+export type InitialiseRing = (
+  memory: Uint8Array,
+  capacity: number,
+  cacheSize: number,
+  leaseCount: number,
+  start: bigint,
+) => number;
 
 /** Allocates memory that never moves, so that native code can use it for the lifetime of a thread. */
 export function allocateShared(size: number): Uint8Array {
@@ -25,9 +33,12 @@ export function allocateShared(size: number): Uint8Array {
 }
 
 /** Called once per ring, by the thread that outlives all others. */
-export function allocateRing(initialise: InitialiseRing, { capacity, leaseCount = 0, start = 0n }: RingShape): RingMemory {
+export function allocateRing(
+  initialise: InitialiseRing,
+  { capacity, cacheSize = 0, leaseCount = 0, start = 0n }: RingShape,
+): RingMemory {
   const buffer = new SharedArrayBuffer(layout.headerSize + capacity + layout.alignmentSlack);
-  const byteOffset = initialise(new Uint8Array(buffer), capacity, leaseCount, start);
+  const byteOffset = initialise(new Uint8Array(buffer), capacity, cacheSize, leaseCount, start);
   return { buffer, byteOffset, capacity };
 }
 

@@ -23,7 +23,7 @@ export class RingReader {
   readonly data: Uint8Array;
   readonly #views: RingViews;
   readonly #producer: Doorbell;
-  readonly #mask: number;
+  readonly #capacity: number;
   /** The end of the last slot returned or skipped. */
   #read: bigint;
   /** The read position as a byte offset in the data area. */
@@ -37,7 +37,7 @@ export class RingReader {
     if (this.#views.flags[word.leaseCount] !== 0) throw new Error('a ring with leases must be consumed by native code');
     this.data = this.#views.data;
     this.#producer = producer;
-    this.#mask = memory.capacity - 1;
+    this.#capacity = memory.capacity;
     this.#read = Atomics.load(this.#views.positions, word.readPosition);
     this.#offset = Number(this.#read % BigInt(memory.capacity));
     this.awake();
@@ -100,7 +100,7 @@ export class RingReader {
     if (size > this.#ahead)
       throw new Error(`a slot of ${size} bytes crosses the tail at position ${this.#read + BigInt(this.#ahead)}`);
     this.#read += BigInt(size);
-    this.#offset = (this.#offset + size) & this.#mask;
+    this.#offset = (this.#offset + size) % this.#capacity;
     this.#ahead -= size;
   }
 

@@ -133,7 +133,7 @@ export class RingWriter {
   }
 
   #claimOffset(): number {
-    return (this.#tailOffset + this.#open) & (this.#capacity - 1);
+    return (this.#tailOffset + this.#open) % this.#capacity;
   }
 
   #settle(header: number, state: number): void {
@@ -141,7 +141,7 @@ export class RingWriter {
     const settled = this.#settledSize();
     if (settled === 0) return;
     this.#tail += BigInt(settled);
-    this.#tailOffset = (this.#tailOffset + settled) & (this.#capacity - 1);
+    this.#tailOffset = (this.#tailOffset + settled) % this.#capacity;
     this.#open -= settled;
     Atomics.store(this.#views.positions, word.tail, this.#tail);
     this.#ringIfAsleep();
@@ -152,7 +152,7 @@ export class RingWriter {
     const { slots } = this.#views;
     let size = 0;
     while (size < this.#open) {
-      const header = ((this.#tailOffset + size) & (this.#capacity - 1)) >>> 2;
+      const header = ((this.#tailOffset + size) % this.#capacity) >>> 2;
       if (slots[header + slotWord.state] === layout.stateClaimed) break;
       size += slotSize(slots[header + slotWord.payloadSize] ?? 0);
     }

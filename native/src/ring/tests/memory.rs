@@ -5,7 +5,7 @@ use crate::ring::{OwnedRing, RingError, RingMemory};
 
 fn initialise(memory: &mut [u8], capacity: usize, leases: usize) -> Result<(), RingError> {
     // SAFETY: the mutable borrow guarantees exclusive access.
-    unsafe { RingMemory::initialise(memory.as_mut_ptr(), memory.len(), capacity, leases, 0) }
+    unsafe { RingMemory::initialise(memory.as_mut_ptr(), memory.len(), capacity, 0, leases, 0) }
 }
 
 fn attach(memory: &mut [u8]) -> Result<u64, RingError> {

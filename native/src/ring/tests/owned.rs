@@ -15,7 +15,11 @@ impl OwnedRing {
 
     /// Creates an empty ring whose positions start at `start`, which must be a multiple of the slot alignment.
     pub fn starting_at(capacity: usize, lease_count: usize, start: u64) -> Result<Self, RingError> {
-        RingMemory::allocate(capacity, lease_count, start).map(|memory| Self { memory })
+        RingMemory::allocate(capacity, 0, lease_count, start).map(|memory| Self { memory })
+    }
+
+    pub fn with_cache(window_size: usize, cache_size: usize, lease_count: usize) -> Result<Self, RingError> {
+        RingMemory::allocate(window_size + cache_size, cache_size, lease_count, 0).map(|memory| Self { memory })
     }
 
     /// Returns the producer and the consumer. The memory is freed when both have been dropped.
@@ -48,7 +52,7 @@ impl RingReader {
 
 impl RingMemory {
     /// Allocates a new ring. Its memory is freed when the last handle and the last slice are dropped.
-    pub fn allocate(capacity: usize, lease_count: usize, start: u64) -> Result<Self, RingError> {
+    pub fn allocate(capacity: usize, cache_size: usize, lease_count: usize, start: u64) -> Result<Self, RingError> {
         if !is_valid_capacity(capacity) {
             return Err(RingError::BadCapacity);
         }
@@ -56,7 +60,7 @@ impl RingMemory {
         let (memory, size) = (buffer.io_slice(0, buffer.size()).pointer(), buffer.size());
         // SAFETY: the buffer is not shared yet, and the result keeps it alive.
         let mut attached = unsafe {
-            Self::initialise(memory, size, capacity, lease_count, start)?;
+            Self::initialise(memory, size, capacity, cache_size, lease_count, start)?;
             Self::attach(memory, size)?
         };
         attached.data = buffer.io_slice(HEADER_SIZE, capacity);

@@ -116,7 +116,7 @@ fn slot_ending_exactly_at_the_end_needs_no_padding() {
 #[test]
 fn used_counts_published_bytes_until_they_are_freed() {
     let (mut writer, mut reader) = ring();
-    assert_eq!((reader.used(), reader.capacity()), (0, CAPACITY as u64));
+    assert_eq!((reader.used(), reader.window_size()), (0, CAPACITY as u64));
     put(&mut writer, 32, 0);
     put(&mut writer, 32, 1);
     assert_eq!(reader.used(), 128);

@@ -251,9 +251,9 @@ impl Store {
         }
     }
 
-    pub fn set_has_feeds(&mut self, partition: u32, has_feeds: bool) {
+    pub fn set_has_tail_readers(&mut self, partition: u32, has_tail_readers: bool) {
         if let Some(state) = self.partitions.get_mut(partition) {
-            state.readers_mut().has_feeds = has_feeds;
+            state.readers_mut().has_tail_readers = has_tail_readers;
         }
     }
 

@@ -56,6 +56,7 @@ pub fn run_seed(seed: u64) -> Result<Stats, String> {
     let scale = scale_of(seed);
     let mut harness = Harness::on_sim_disk(&disk, scale.config());
     harness.ring_capacity = scale.ring_capacity();
+    harness.ring_cache_size = (seed % 3) as usize * crate::ring::layout::CAPACITY_MIN;
     harness.config.aborted_spill = SpillLimits { count_min: 2, pages_max: 3 };
     let has_transactions = seed >= TRANSACTIONS_FROM && !seed.is_multiple_of(3);
     let mut workload = Workload::new(seed, WorkloadOptions { scale, has_transactions, ..WorkloadOptions::default() });

@@ -61,6 +61,8 @@ pub struct Harness {
     pub data: PathBuf,
     pub config: StoreConfig,
     pub ring_capacity: usize,
+    /// Comes on top of `ring_capacity`.
+    pub ring_cache_size: usize,
     pub catalog: Catalog,
     /// As a single node does, confirm the settings of each recovered partition and lead it. If false, the test assigns all roles.
     pub leads_partitions: bool,
@@ -118,6 +120,7 @@ impl Harness {
             data,
             config,
             ring_capacity: 128 << 10,
+            ring_cache_size: 0,
             catalog: Catalog::default(),
             leads_partitions: true,
             leader_epochs: LeaderEpochs::default(),
@@ -142,6 +145,7 @@ impl Harness {
             data,
             config,
             ring_capacity: 128 << 10,
+            ring_cache_size: 0,
             catalog: Catalog::default(),
             leads_partitions: true,
             leader_epochs: LeaderEpochs::default(),
@@ -202,7 +206,8 @@ impl Harness {
         for shard in recovered.shards {
             let mut store = Store::open((self.io_factory)(), config, shard, self.now())
                 .map_err(|error| OpenError::Io { what: "open the store".into(), error })?;
-            let (ring, reader) = OwnedRing::new(self.ring_capacity, 4).expect("a valid ring capacity").split();
+            let (ring, reader) =
+                OwnedRing::with_cache(self.ring_capacity, self.ring_cache_size, 4).expect("a valid ring capacity").split();
             store.attach_ring(reader);
             let (report, incarnation) = (recovered.report.clone(), recovered.incarnation.number);
             let leader_epochs = self.leader_epochs.clone();

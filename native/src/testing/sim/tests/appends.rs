@@ -222,10 +222,10 @@ fn poll_io_requests_a_tick_for_an_ack_but_not_for_a_segment_write() {
 #[test]
 fn blocked_claim_gets_space_when_the_store_goes_to_sleep() {
     let mut fixture = Fixture::with_partition(8, small_log());
-    let size = payload_size_max(fixture.store().ring(0).capacity() as usize);
+    let size = payload_size_max(fixture.store().ring(0).window_size() as usize);
     let mut rejected = 0;
     for content in 0..100 {
-        fixture.append(id(1), &batch_of(content, size / 3 - 100));
+        fixture.append_each(id(1), 10 * content..10 * content + 1 + content % 5, size * 2 / 3);
         fixture.run_until_idle();
         let shard = fixture.shard();
         let claim = shard.ring.claim(size).or_else(|error| {

@@ -97,3 +97,28 @@ fn batches_evicted_from_their_ring_are_untracked_even_behind_an_older_batch_in_a
     assert!(count <= fixture.harness.ring_capacity / 1000, "{count} batches are still tracked");
     assert_eq!(contents(&tail(&mut fixture, 499, 1 << 20)), vec![499]);
 }
+
+#[test]
+fn the_cache_of_a_ring_keeps_old_batches_but_does_not_lengthen_the_queue() {
+    let (window_size, cache_size) = (64 << 10, 512 << 10);
+    let mut fixture = Fixture::with_partition(4, small_log());
+    let (mut writer, reader) = OwnedRing::with_cache(window_size, cache_size, 1).expect("a valid ring capacity").split();
+    fixture.store().attach_ring(reader);
+    let mut marker = 0;
+    // Each round fills the ring while the store does nothing, as on a disk that hangs.
+    for _ in 0..40 {
+        let mut request_ids = Vec::new();
+        while let Some(claim) = writer.try_claim(batch_of(marker, 1000).len()) {
+            let batch = batch_of(marker, 1000);
+            request_ids.push(fixture.register_append(id(1), &batch));
+            claim.write(&batch);
+            writer.publish(claim, fixture.handle(id(1)), 0, request_ids[request_ids.len() - 1]);
+            marker += 1;
+        }
+        assert!(request_ids.len() <= window_size / 1000, "{} batches were waiting", request_ids.len());
+        request_ids.into_iter().for_each(|request_id| drop(fixture.await_response(request_id)));
+    }
+    let count = fixture.partition(id(1)).hot().len() as u64;
+    assert!((450..600).contains(&count) && count < marker, "{count} of {marker} batches are in the ring");
+    assert_eq!(contents(&tail(&mut fixture, marker - 450, 1)), vec![marker - 450]);
+}
