@@ -228,6 +228,10 @@ pub trait Io {
     fn name(&self) -> &'static str;
     /// Number of system calls made so far, for benchmarks.
     fn system_calls(&self) -> u64;
+    /// For how long in all the calling thread has waited for a core. Always 0 in the simulator.
+    fn run_delay_ms(&self) -> u64 {
+        0
+    }
 
     // The following methods block. Use them only at startup and on cold paths.
 
@@ -247,6 +251,10 @@ pub trait Io {
 /// Implements the methods of `Io` that only describe it, for a wrapper that keeps the wrapped `Io` in `self.inner`.
 macro_rules! forward_descriptions {
     () => {
+        fn run_delay_ms(&self) -> u64 {
+            self.inner.run_delay_ms()
+        }
+
         fn wakeup_fd(&self) -> Option<std::os::fd::RawFd> {
             self.inner.wakeup_fd()
         }

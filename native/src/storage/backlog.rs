@@ -4,6 +4,7 @@
 //! Weaker signs would mislead, because direct appends save bandwidth but cost CPU and latency:
 //! - A journal that is always busy may have many small writes, whose producers wait for the drive's latency.
 //! - A queue that is never empty may be due to busy cores. Direct appends would then slow the journal, and so keep the queue.
+//! - A write also looks slow if the shard's thread waits for a core before it sees the result, so that time does not count.
 //! - A single slow sync says nothing about the next.
 
 use super::journal::writer::JournalLoad;
@@ -73,23 +74,35 @@ pub struct Backlog {
     load: Option<JournalLoad>,
     /// The time with a backlog has been counted up to here.
     counted_ms: u64,
+    /// When the thread's total wait for a core was last read, and its value.
+    delay_read_ms: u64,
+    run_delay_ms: u64,
 }
 
 impl Backlog {
     #[must_use]
     pub fn new(config: BacklogConfig) -> Self {
-        Self { config, level: 0, observed_ms: 0, load: None, counted_ms: 0 }
+        Self { config, level: 0, observed_ms: 0, load: None, counted_ms: 0, delay_read_ms: 0, run_delay_ms: 0 }
     }
 
-    /// Call this whenever the journal's load may have changed, with `None` if it is idle.
-    pub fn observe(&mut self, now_ms: u64, load: Option<JournalLoad>) {
+    /// Call this whenever the journal's load may have changed, with `None` if it is idle. See `Io::run_delay_ms`.
+    pub fn observe(&mut self, now_ms: u64, load: Option<JournalLoad>, run_delay_ms: impl FnOnce() -> u64) {
         let BacklogConfig { write_ms_min, size_min, large_size_min, .. } = self.config;
         let is_backlog = |load: &JournalLoad| {
             load.size >= large_size_min || (load.size >= size_min && now_ms >= load.submitted_ms + write_ms_min)
         };
+        let slow = std::mem::replace(&mut self.load, load).filter(is_backlog);
+        // Reading the delay takes system calls, so it is done only when a large write may soon need it.
+        let is_delay_old = load.is_some_and(|load| load.size >= size_min) && now_ms > self.delay_read_ms + write_ms_min;
+        let mut starved_ms = 0;
+        if is_delay_old || (slow.is_some() && now_ms > self.counted_ms) {
+            let total_ms = run_delay_ms();
+            starved_ms = total_ms.saturating_sub(std::mem::replace(&mut self.run_delay_ms, total_ms));
+            self.delay_read_ms = now_ms;
+        }
         // A write turns out to be slow only after a while, and then all of its time counts.
-        if let Some(JournalLoad { submitted_ms, .. }) = std::mem::replace(&mut self.load, load).filter(is_backlog) {
-            self.level += (RISE + 1) * now_ms.saturating_sub(submitted_ms.max(self.counted_ms));
+        if let Some(JournalLoad { submitted_ms, .. }) = slow {
+            self.level += (RISE + 1) * now_ms.saturating_sub(submitted_ms.max(self.counted_ms) + starved_ms);
             self.counted_ms = now_ms;
         }
         let elapsed_ms = now_ms.saturating_sub(std::mem::replace(&mut self.observed_ms, now_ms));
@@ -131,7 +144,7 @@ mod tests {
         let mut backlog = Backlog::new(BacklogConfig::default());
         let observe = |now_ms: u64| {
             let age_ms = now_ms % (write_ms + pause_ms);
-            backlog.observe(now_ms, (age_ms < write_ms).then_some(JournalLoad { size, submitted_ms: now_ms - age_ms }));
+            backlog.observe(now_ms, (age_ms < write_ms).then_some(JournalLoad { size, submitted_ms: now_ms - age_ms }), || 0);
             backlog.is_standing()
         };
         let seen: Vec<bool> = (0..10_000).map(observe).collect();
@@ -149,12 +162,25 @@ mod tests {
     }
 
     #[test]
+    fn a_thread_that_waits_for_a_core_is_not_taken_for_a_slow_disk() {
+        for (starved_percent, is_standing) in [(10, true), (80, false)] {
+            let mut backlog = Backlog::new(BacklogConfig::default());
+            for now_ms in (0..5000).step_by(30) {
+                backlog.observe(now_ms, Some(JournalLoad { size: 1 << 20, submitted_ms: now_ms }), || {
+                    now_ms * starved_percent / 100
+                });
+            }
+            assert_eq!(backlog.is_standing(), is_standing);
+        }
+    }
+
+    #[test]
     fn a_long_backlog_ends_at_its_deadline_within_half_a_second() {
         let mut backlog = Backlog::new(BacklogConfig::default());
-        backlog.observe(0, Some(JournalLoad { size: 1 << 20, submitted_ms: 0 }));
-        backlog.observe(3_600_000, None);
+        backlog.observe(0, Some(JournalLoad { size: 1 << 20, submitted_ms: 0 }), || 0);
+        backlog.observe(3_600_000, None, || 0);
         assert_eq!((backlog.direct_append_size_min(), backlog.deadline_ms()), (24 << 10, Some(3_600_401)));
-        backlog.observe(3_600_401, None);
+        backlog.observe(3_600_401, None, || 0);
         assert_eq!((backlog.direct_append_size_min(), backlog.deadline_ms()), (384 << 10, None));
     }
 }

@@ -178,6 +178,10 @@ impl Io for FallbackIo {
         "fallback"
     }
 
+    fn run_delay_ms(&self) -> u64 {
+        crate::io::os::affinity::run_delay_ms()
+    }
+
     fn system_calls(&self) -> u64 {
         self.system_calls
     }

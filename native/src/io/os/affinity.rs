@@ -33,6 +33,12 @@ pub fn unpin_from_core() {
     }
 }
 
+/// For how long in all this thread has been ready to run without getting a core. 0 if the kernel does not say.
+pub fn run_delay_ms() -> u64 {
+    let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+    statistics.split(' ').nth(1).and_then(|delay_ns| delay_ns.parse::<u64>().ok()).unwrap_or(0) / 1_000_000
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

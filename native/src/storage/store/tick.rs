@@ -118,7 +118,8 @@ impl Store {
         self.commit_marker.write_if_due(&mut self.env, &mut self.journal);
         self.finish_tasks();
         self.submit_journal_writes();
-        self.env.backlog.observe(self.env.now.monotonic_ms, self.journal.load().filter(|_| self.env.offline.is_none()));
+        let load = self.journal.load().filter(|_| self.env.offline.is_none());
+        self.env.backlog.observe(self.env.now.monotonic_ms, load, || self.env.io.run_delay_ms());
     }
 
     /// Submits the journal writes that are due. Once the store is offline the journal is preserved as it is, and only a

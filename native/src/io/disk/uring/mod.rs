@@ -543,6 +543,10 @@ impl Io for UringIo {
         "uring"
     }
 
+    fn run_delay_ms(&self) -> u64 {
+        crate::io::os::affinity::run_delay_ms()
+    }
+
     fn system_calls(&self) -> u64 {
         self.ring.system_calls + self.cold_calls
     }
