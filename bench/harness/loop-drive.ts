@@ -11,12 +11,15 @@ export interface DeviceCounts {
   readonly bytes: number;
   readonly writes: number;
   readonly flushes: number;
+  readonly readBytes: number;
 }
 
 export interface DriveOptions {
   readonly filesystem: string;
   /** The limit on writes. Without it, the drive is as fast as the disk below it. */
   readonly bytesPerSecond?: number;
+  /** The drive is in memory and has no write cache, so that it syncs as fast as a server's NVMe drive. */
+  readonly isFast?: boolean;
 }
 
 const imageSize = '4G';
@@ -40,11 +43,15 @@ const formatOptions: Readonly<Record<string, readonly string[]>> = {
  * because a limit would otherwise pass to the device's next user. It has its own session, so it also does that after a SIGKILL.
  */
 const holderScript = `trap '' PIPE
-fallocate --length ${imageSize} "$0.image" && device=$(losetup --find --show --direct-io=on "$0.image")
-rm -f "$0.image"
+if [ -n "$1" ]; then image=/dev/shm/millrace-drive-$$ create='truncate --size'; else image=$0.image create='fallocate --length'; fi
+$create ${imageSize} "$image" && device=$(losetup --find --show --direct-io=on "$image")
+rm -f "$image"
 [ -n "$device" ] || exit 1
+cache=/sys/block/\${device#/dev/}/queue/write_cache
+[ -z "$1" ] || echo 'write through' > "$cache"
 echo "$device"
 read -r _
+[ -z "$1" ] || echo 'write back' > "$cache"
 [ -w ${limitsFile} ] && echo "$(cat /sys/block/\${device#/dev/}/dev) 0" > ${limitsFile}
 umount --lazy "$0"
 losetup --detach "$device"`;
@@ -65,13 +72,13 @@ export class LoopDrive {
     this.remove = remove;
   }
 
-  static async mount(path: string, { filesystem, bytesPerSecond }: DriveOptions): Promise<Peer<LoopDrive>> {
+  static async mount(path: string, { filesystem, bytesPerSecond, isFast }: DriveOptions): Promise<Peer<LoopDrive>> {
     const options = formatOptions[filesystem];
     if (options === undefined) throw new Error(`unknown filesystem "${filesystem}": expected ext4 or xfs`);
     if (bytesPerSecond !== undefined && !canLimit())
       return { unavailable: 'no bandwidth limit: it needs root, in the root cgroup of the blkio controller of cgroup v1' };
     mkdirSync(path, { recursive: true });
-    const holder = spawn('sh', ['-c', holderScript, path], { detached: true });
+    const holder = spawn('sh', ['-c', holderScript, path, isFast ? 'fast' : ''], { detached: true });
     const [errors, closed] = [text(holder.stderr), once(holder, 'close')];
     await once(holder.stdout, 'readable');
     const device = String(holder.stdout.read() ?? '').trim();
@@ -96,8 +103,13 @@ export class LoopDrive {
   meter(): () => DeviceCounts {
     const before = this.#counts();
     return () => {
-      const { bytes, writes, flushes } = this.#counts();
-      return { bytes: bytes - before.bytes, writes: writes - before.writes, flushes: flushes - before.flushes };
+      const { bytes, writes, flushes, readBytes } = this.#counts();
+      return {
+        bytes: bytes - before.bytes,
+        writes: writes - before.writes,
+        flushes: flushes - before.flushes,
+        readBytes: readBytes - before.readBytes,
+      };
     };
   }
 
@@ -105,7 +117,7 @@ export class LoopDrive {
   #counts(): DeviceCounts {
     const fields = this.#read('stat').split(/\s+/).map(Number);
     const [writes = 0, sectors = 0, flushes = 0] = [fields[4], fields[6], fields[15]];
-    return { bytes: sectors * sectorSize, writes, flushes };
+    return { bytes: sectors * sectorSize, writes, flushes, readBytes: (fields[2] ?? 0) * sectorSize };
   }
 
   #read(name: string): string {

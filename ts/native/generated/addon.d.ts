@@ -1448,8 +1448,6 @@ export interface LogTuning {
   readonly journalWritesMax?: number
   /** While other journal writes are in flight, a write waits until it has this many bytes or one of them completes. */
   readonly journalWriteSizeMin?: number
-  /** From this size on, a partition's share of a journal write goes directly to its segment. */
-  readonly directAppendSizeMin?: number
   /** Maximum in-flight segment writes per shard. */
   readonly segmentWritesMax?: number
   /** Maximum bytes preallocated in a segment at once. */
