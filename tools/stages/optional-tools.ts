@@ -37,6 +37,11 @@ export const optionalTools = {
     install:
       'root; apt-get install nftables iproute2 util-linux e2fsprogs xfsprogs libfaketime maven default-jdk-headless python3-venv, Python 3.11 to 3.14',
   },
+  // Delays packets between tap devices, as test/fault/network/zones.ts requires.
+  wirefilter: {
+    probe: ['sh', '-c', 'command -v wirefilter && command -v vde_switch && test -c /dev/net/tun'],
+    install: 'apt-get install vde-switch vde-wirefilter',
+  },
   // A Debian system that boots in a container, and the clients that test/packages points at it.
   debianContainer: {
     probe: [

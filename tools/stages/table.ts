@@ -120,7 +120,8 @@ const toolsByPath: readonly (readonly [RegExp, OptionalTool])[] = [
   [/fault\/disk\//, 'disks'],
   [/fault\/disk\/hung\.long/, 'clusterFaults'],
   [/fault\/network\//, 'tc'],
-  [/fault\/network\/(broken-links|linearizability)/, 'clusterFaults'],
+  [/fault\/network\/(broken-links|linearizability|zones)/, 'clusterFaults'],
+  [/fault\/network\/zones/, 'wirefilter'],
   [/linearizability/, 'porcupine'],
   [/fault\/network\/broken-links/, 'kcat'],
 ];
@@ -162,6 +163,9 @@ function fileStage(file: string): Stage {
   if (file.startsWith('test/fault/disk/')) return { ...unshared('mount', stageIn('disk-long')), lane: 'disks' };
   if (file.startsWith('test/fault/network/linearizability'))
     return afterScript('test/fault/network/download.mjs', unshared('net', stageIn('long')));
+  // These must not miss a timeout, or count the wake-ups of a busy machine.
+  if (file.endsWith('/zones.long.test.ts')) return { ...unshared('net', stageIn('long')), runsAlone: true };
+  if (file.endsWith('/cluster/large.long.test.ts')) return { ...stageIn('long'), runsAlone: true };
   if (file.startsWith('test/fault/network/')) return unshared('net', stageIn('long'));
   // With a fraction of a core for their 96 data threads, the nodes miss their own timeouts and cannot reach each other.
   if (file.endsWith('/many-threads.long.test.ts')) return { ...stageIn('long'), runsAlone: true };

@@ -235,6 +235,7 @@ export class Node {
       command: (name, args) => this.#command(name, args),
       offline: (shard, reason) => this.#drives.driveOf(shard)?.health.onOffline(shard, reason),
       isrProposals: (proposals) => this.#controlPlane.proposeIsrs(proposals),
+      linkOverdue: (nodeId) => this.#controlPlane.testLinksTo(nodeId),
       noSpace: (shard) => this.#drives.driveOf(shard)?.space.noSpace(),
       suspects: (suspects) => {
         for (const suspect of suspects) this.#repair.suspect(suspect);
@@ -435,10 +436,7 @@ export class Node {
   #createLease(durationMs: number, clock: Clock): MetadataLease {
     return new MetadataLease(durationMs, {
       clock,
-      commitIndex: async () => {
-        const quorum = await this.#controlPlane.commands.describeQuorum();
-        return quorum.ok ? quorum.value.commitIndex : undefined;
-      },
+      commitIndex: () => this.#controlPlane.controllerIndex(),
       appliedIndex: () => this.#controlPlane.appliedIndex,
       // A lease with time to spare reaches the data threads with the next usage report.
       onRenewed: () => (this.#broadcastLeaseEndMs < clock.monotonicMs() + 60_000 ? this.#health.broadcast() : undefined),

@@ -52,6 +52,7 @@ export interface ShardSubsystemOptions {
   /** Receives the changes that this shard proposes for the partitions it leads. A single node has none. */
   readonly onIsrProposals?: (proposals: readonly IsrProposal[]) => void;
   readonly onSuspects?: (suspects: readonly Suspect[]) => void;
+  readonly onLinkOverdue?: (nodeId: number) => void;
   readonly coordinators: CoordinatorSettings;
   readonly cluster: GroupCluster;
   /** Receives a message for the operator that says why some groups are currently unavailable. */
@@ -96,6 +97,7 @@ export function startShard(
   for (const link of links) new ThreadChannel(link.groups).serve(groups);
   const replication = new Replication({
     shard: number,
+    onLinkOverdue: options.onLinkOverdue,
     store,
     clock,
     receiveSizeMax: replicationSizeMax,

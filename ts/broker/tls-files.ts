@@ -39,6 +39,7 @@ export class TlsFiles {
   /** The result of the latest read, and whether it still has to be acted on. */
   #seen: Result<PemFiles, string>;
   #isSettling = false;
+  #versions = '';
   #hasReloadFailed = false;
   #cancelTimer: (() => void) | undefined;
 
@@ -76,7 +77,10 @@ export class TlsFiles {
       onStatus({ expiresAtMs: Date.parse(certificate?.validTo ?? '') || 0, hasReloadFailed: this.#hasReloadFailed });
     };
     const check = async () => {
-      const files = await readFiles(this.#config, this.#prefix);
+      const before = this.#versions;
+      this.#versions = await versionsOf(pathsOf(this.#config, this.#prefix));
+      const isUnchanged = this.#versions === before && this.#seen.ok && !this.#isSettling;
+      const files = isUnchanged ? this.#seen : await readFiles(this.#config, this.#prefix);
       if (this.#cancelTimer === undefined) return;
       if (this.#onRead(files)) report();
       schedule();
@@ -132,6 +136,12 @@ export function advertisedTlsHosts(config: BrokerConfig): readonly string[] {
 function pathsOf(config: BrokerConfig, prefix: Prefix) {
   const certificates = config[`${prefix}.certificate.location`] ?? '';
   return [certificates, config[`${prefix}.key.location`] ?? certificates, config[`${prefix}.ca.location`]] as const;
+}
+
+/** A text that changes whenever one of the files does. Reading and parsing them every second would be most of an idle node's work. */
+async function versionsOf(paths: readonly (string | undefined)[]): Promise<string> {
+  const all = await Promise.all(paths.map((path) => stat(path ?? '').catch(() => undefined)));
+  return all.map((stats) => `${stats?.dev} ${stats?.ino} ${stats?.size} ${stats?.ctimeMs}`).join();
 }
 
 async function readFiles(config: BrokerConfig, prefix: Prefix): Promise<Result<PemFiles, string>> {

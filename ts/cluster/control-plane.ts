@@ -23,7 +23,7 @@ import { LinkMonitor } from './controller/link-monitor.js';
 import { LongestLogElections } from './controller/longest-log-elections.js';
 import type { ControllerSettings } from './controller/settings.js';
 import { TopicGrowth } from './controller/topic-growth.js';
-import type { Image } from './metadata/image.js';
+import type { Image, NodeImage } from './metadata/image.js';
 import type { Delta } from './metadata/reducer.js';
 import { type ClusterCommands, createClusterCommands } from './node/admin-commands.js';
 import { CatchUp } from './node/catch-up.js';
@@ -164,6 +164,9 @@ export class ControlPlane {
   #waitingFor: string | undefined;
   #isReviewing = false;
   #needsReview = false;
+  /** The links, the metadata or the leader have changed since the last review. */
+  #hasNews = true;
+  #deadNodes: readonly NodeImage[] = [];
   #isRemoved = false;
   #cancelTick: (() => void) | undefined;
 
@@ -207,6 +210,7 @@ export class ControlPlane {
         ),
       onChange: () => {
         time?.onLinksChanged();
+        this.#hasNews = true;
         this.#review();
       },
     });
@@ -340,6 +344,13 @@ export class ControlPlane {
     return this.#replica.raft.appliedIndex;
   }
 
+  /** Resolves with the index up to which the controller has applied the metadata, or with `undefined` if none responds. */
+  controllerIndex(): Promise<number | undefined> {
+    return new Promise((resolve) =>
+      this.#client.call('readIndex', {}, ({ result, index }) => resolve(result.ok ? index : undefined)),
+    );
+  }
+
   /** The number of commands that have failed with an exception on this node. */
   get exceptionsCount(): number {
     return this.#log.exceptionsCount;
@@ -371,7 +382,7 @@ export class ControlPlane {
     if (peers !== undefined) log.guardVotes(ticksIn(settings.quorumRecoveryTimeoutMs));
     log.setElectionTicks(ticksIn(timeouts.electionMs));
     raft.start();
-    if (this.#bootstrap.isMember && raft.members.filter(({ isVoter }) => isVoter).length === 1) raft.campaign();
+    if (this.#bootstrap.isMember && raft.voters.length === 1) raft.campaign();
     if (this.#phase === 'stopped') return;
     this.#phase = 'joining';
     this.#time?.start();
@@ -458,6 +469,10 @@ export class ControlPlane {
       if (nodeId === this.#options.identity.nodeId && lookUp !== undefined && this.#phase !== 'stopped') lookUp(lookups, resolve);
       else this.#links.request(nodeId, lookupCall, lookups, (results = []) => resolve(results));
     });
+  }
+
+  testLinksTo(nodeId: number): void {
+    this.#links.ping(nodeId);
   }
 
   proposeIsrs(proposals: readonly IsrProposal[]): void {
@@ -550,6 +565,7 @@ export class ControlPlane {
     if (this.#phase === 'replaying' || this.#phase === 'stopped') return;
     this.#links.setTargets(this.#bootstrap.targets);
     this.#links.closeRejected();
+    this.#hasNews = true;
     this.#review();
   }
 
@@ -572,8 +588,12 @@ export class ControlPlane {
       return;
     }
     this.#bootstrap.review();
-    const deadNodes = [...image.nodes.values()].filter((node) => node.state !== 'fenced' && this.#links.isProcessDead(node));
-    const isLeaderDead = raft.state.leader !== 0 && deadNodes.some(({ memberId }) => memberId === raft.state.leader);
+    // On most ticks nothing has changed, and the work of one should not grow with the cluster.
+    const hasNews = this.#hasNews;
+    this.#hasNews = false;
+    if (hasNews)
+      this.#deadNodes = [...image.nodes.values()].filter((node) => node.state !== 'fenced' && this.#links.isProcessDead(node));
+    const isLeaderDead = raft.state.leader !== 0 && this.#deadNodes.some(({ memberId }) => memberId === raft.state.leader);
     if (isLeaderDead && this.#client.controller === 0 && this.#bootstrap.isMember) this.#campaigner.onLeaderDead();
     this.#controller.review();
     this.#elections.review();
@@ -582,8 +602,10 @@ export class ControlPlane {
     if (this.#bootstrap.isMember) this.#registration.review();
     this.#publications.review();
     const { controllerId } = this;
-    const voters = nodeIdsOf(raft.members.filter(({ isVoter }) => isVoter));
-    this.#publisher.setQuorumStatus({ controllerId, deadNodes: deadNodes.map(({ nodeId }) => nodeId), voters });
+    if (hasNews) {
+      const voters = nodeIdsOf(raft.members.filter(({ isVoter }) => isVoter));
+      this.#publisher.setQuorumStatus({ controllerId, deadNodes: this.#deadNodes.map(({ nodeId }) => nodeId), voters });
+    }
     if (this.#options.peers !== undefined) this.#log.onController(controllerId, raft.state.quorumEpoch);
     if (this.#phase === 'opened' && this.#bootstrap.isComplete) {
       this.#phase = 'ready';

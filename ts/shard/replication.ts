@@ -27,6 +27,8 @@ export interface ReplicationPorts {
   readonly log: ShardLog;
   readonly peerTls: PeerTls | undefined;
   readonly timeouts: FailureTimeouts;
+  /** A link to this node has had no response for a second. */
+  readonly onLinkOverdue?: ((nodeId: number) => void) | undefined;
   /** Runs the thread's tick loop. Called from the event loop. */
   readonly wake: () => void;
 }
@@ -34,6 +36,7 @@ export interface ReplicationPorts {
 const noticeTexts: Readonly<Record<ReplicationNotice['kind'], string>> = {
   'link-ended': 'a replication link was closed',
   'link-failed': 'a replication link failed; the follower will connect again',
+  'link-overdue': 'a replication link has had no response for a second',
   truncated: 'truncating a replica, because the leader does not have its last records',
   reset: "discarding a replica's log, because the leader's log does not continue it; it will be copied again",
   refused:
@@ -142,7 +145,7 @@ export class Replication {
       return;
     }
     const reason = this.#open().adopt(connection, true, { nodeId: from.nodeId, shard: plane.fromShard }, from.brokerEpoch);
-    if (reason !== undefined) this.#log({ kind: 'link-failed', nodeId: from.nodeId, reason });
+    if (reason !== undefined) this.#onNotice({ kind: 'link-failed', nodeId: from.nodeId, reason });
   }
 
   sampleMetrics(): void {
@@ -165,7 +168,7 @@ export class Replication {
     if (this.#native !== undefined) return this.#native;
     const { store, receiveSizeMax, timeouts } = this.#ports;
     const native = store.openReplication(receiveSizeMax, timeouts.sessionMs, () => {
-      for (const notice of native.binding.takeNotices()) this.#log(notice);
+      for (const notice of native.binding.takeNotices()) this.#onNotice(notice);
       if (native.binding.mayLackLinks()) this.#dialer.dialMissing();
       this.#ports.wake();
     });
@@ -175,10 +178,11 @@ export class Replication {
     return native;
   }
 
-  #log({ kind, nodeId, ...details }: ReplicationNotice): void {
+  #onNotice({ kind, nodeId, ...details }: ReplicationNotice): void {
     const { log, shard } = this.#ports;
     const fields = { shard, otherNode: nodeId, ...details };
-    if (kind === 'link-ended') log.debug(fields, noticeTexts[kind]);
+    if (kind === 'link-overdue') this.#ports.onLinkOverdue?.(nodeId);
+    if (kind === 'link-ended' || kind === 'link-overdue') log.debug(fields, noticeTexts[kind]);
     else if (kind === 'refused') log.error(fields, noticeTexts[kind]);
     else if (kind === 'truncated' || kind === 'reset') log.info(fields, noticeTexts[kind]);
     // A failure repeats with every retry, and only its numbers vary.

@@ -151,7 +151,7 @@ pub struct BindingLinkThrottle {
 #[napi(object, js_name = "ReplicationNotice")]
 pub struct BindingNotice {
     /// A link that `link-ended` reports was closed in the normal course of a restart.
-    #[napi(ts_type = "'link-ended' | 'link-failed' | 'truncated' | 'reset' | 'refused' | 'failed'")]
+    #[napi(ts_type = "'link-ended' | 'link-failed' | 'link-overdue' | 'truncated' | 'reset' | 'refused' | 'failed'")]
     pub kind: String,
     /// The other node.
     pub node_id: i32,
@@ -409,6 +409,7 @@ fn binding_notice(notice: Notice) -> BindingNotice {
             let is_normal = matches!(error, LinkError::Ended | LinkError::Superseded);
             (if is_normal { "link-ended" } else { "link-failed" }, peer.node, None, None, Some(error.to_string()))
         }
+        Notice::LinkOverdue { node } => ("link-overdue", node, None, None, None),
         Notice::Truncated { partition, leader, old_end, to } => ("truncated", leader, Some(partition), Some((old_end, to)), None),
         Notice::Reset { partition, leader, old_end, to } => ("reset", leader, Some(partition), Some((old_end, to)), None),
         Notice::Refused { partition, leader, high_watermark, to } => {

@@ -19,6 +19,7 @@
 //! 11 Fetch       follower  id u64 │ topic id [16] │ partition u32 │ leader epoch i32 │ offset u64
 //! 12 Fetched     leader    id u64 │ log start u64 │ high watermark u64 │ last stable u64 │ base u64 │ next u64 │
 //!                          leader epoch i32 │ record batches as stored, or none
+//! 13 Ping        either    empty
 //! ```
 //! The flags are `RESET` and `REBUILD` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. An `Ack` may
 //! have `HAS_CONSUMERS`. Frames have no checksum, because every record batch has its own.
@@ -36,7 +37,7 @@ use crate::storage::types::{Offset, PartitionId, TopicId};
 use std::fmt;
 
 const VERSION: u8 = 1;
-const HEADER_SIZE: usize = 8;
+pub(super) const HEADER_SIZE: usize = 8;
 /// Size of a `Batches` frame without its record batches.
 pub const BATCHES_HEADER_SIZE: usize = HEADER_SIZE + 40;
 /// Every frame without batches or text fits in this size.
@@ -58,6 +59,7 @@ const APPENDED: u8 = 9;
 const NOT_APPENDED: u8 = 10;
 const FETCH: u8 = 11;
 const FETCHED: u8 = 12;
+const PING: u8 = 13;
 
 const RESET: u16 = 1;
 const BUFFERED: u16 = 2;
@@ -190,7 +192,10 @@ pub enum Frame {
         header: BatchesHeader,
         size: usize,
     },
+    /// Confirms that bytes have arrived. It is the only frame that needs no such confirmation itself.
     Heartbeat,
+    /// Tests an idle link.
+    Ping,
     /// The sender chooses the id, and the response repeats it.
     Append {
         id: u64,
@@ -303,6 +308,7 @@ impl Frame {
                 (BATCHES, &[session.0, base.0, offsets.high_watermark.0, offsets.log_start.0, offsets.held_by_all.0])
             }
             Self::Heartbeat => (HEARTBEAT, &[]),
+            Self::Ping => (PING, &[]),
             Self::Append { id, append } => return encode_append(*id, append, out),
             Self::Appended { id, result } => return encode_appended(*id, result, out),
             Self::Fetch { id, fetch: None } => (FETCH, &[*id]),
@@ -390,6 +396,7 @@ fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame
             Frame::Batches { header, size: body.raw(body.left())?.len() }
         }
         HEARTBEAT => Frame::Heartbeat,
+        PING => Frame::Ping,
         APPEND => Frame::Append { id: body.u64()?, append: decode_append(body)? },
         APPENDED => Frame::Appended { id: body.u64()?, result: Ok(decode_appended(flags, body)?) },
         NOT_APPENDED => Frame::Appended { id: body.u64()?, result: Err(text(body.raw(body.left())?)?) },

@@ -1,10 +1,19 @@
 //! One connection between a follower's shard and a leader's shard: its socket, its buffers and its liveness.
+//!
+//! A link that the network has cut must be closed and dialled again, because TCP alone retransmits for minutes. But a shard in a
+//! large cluster has a hundred links, most of them idle, and a heartbeat a second on each would keep its thread awake.
+//!
+//! So silence counts only after a link has sent something. The receiver responds with its own frames, or else with a `Heartbeat` at
+//! its next check. Say a leader sends a batch at 0.1 s, and checks every 0.5 s. If nothing has come back at 1.5 s, the link is
+//! *overdue*, and the control plane tests the path to that node. At 3 s the leader closes the link.
+//!
+//! The follower may never have seen that batch, or the close. It finds out when it sends a `Ping`, which idle links do in turn.
 
-use super::frame::{Frame, FrameError};
+use super::frame::{Frame, FrameError, HEADER_SIZE};
 use super::inbox::{Frames, Inbox};
 use super::outbox::Outbox;
 use super::receive_memory::ReceiveMemory;
-use super::ReplicationSettings;
+use super::{Context, Notice, ReplicationSettings};
 use crate::io::socket::{Readiness, Receive, SocketId, SocketNumber, Sockets};
 use crate::io::IoError;
 use crate::storage::replica::NodeId;
@@ -19,6 +28,18 @@ const APPENDS_SIZE_MAX: usize = 256 << 10;
 const FETCHED_SIZE_MAX: usize = 1 << 20;
 /// Receives per link and run, so that no link starves the thread's other work.
 pub const RECEIVES_MAX: usize = 16;
+
+/// A shard pings this many links at each check, unless a round over all links would then take more than `PING_CHECKS_MAX` checks.
+const PINGS_PER_CHECK: usize = 2;
+const PING_CHECKS_MAX: usize = 40;
+/// A response takes up to one check interval and a round trip.
+const OVERDUE_CHECKS: u64 = 2;
+
+/// Whether it is the link's turn to send a `Ping` at this check, on a shard with this many links.
+pub fn is_ping_due(id: LinkId, checks_count: u64, links_count: usize) -> bool {
+    let round = links_count.div_ceil(PINGS_PER_CHECK).clamp(2, PING_CHECKS_MAX);
+    (id + checks_count).is_multiple_of(round as u64)
+}
 
 /// Identifies a link, and its socket in readiness events. Never reused.
 pub type LinkId = SocketNumber;
@@ -80,16 +101,29 @@ pub struct Link {
     has_ended: bool,
     /// The last send was short, and the socket has not been reported writable since.
     is_blocked: bool,
-    /// Whether anything was sent since the last liveness check.
-    has_sent: bool,
-    /// When bytes last arrived, or else when the link was made.
-    heard_ms: u64,
+    expecting: Expecting,
+    /// Bytes that have arrived since this end last sent anything, apart from heartbeats.
+    unconfirmed_size: usize,
+    /// The outbox starts with a heartbeat.
+    has_heartbeat: bool,
     has_heard: bool,
+}
+
+/// Whether the other end owes this one a sign of life.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Expecting {
+    Nothing,
+    /// Frames were sent after the last check.
+    Response,
+    /// A check has found the response missing at this time.
+    Since(u64),
+    /// The same, after the owner has been told.
+    Overdue(u64),
 }
 
 impl Link {
     /// `frame_size_max` limits incoming frames.
-    pub fn new(socket: SocketId, peer: Peer, frame_size_max: usize, settings: &ReplicationSettings, now_ms: u64) -> Self {
+    pub fn new(socket: SocketId, peer: Peer, frame_size_max: usize, settings: &ReplicationSettings) -> Self {
         Self {
             peer,
             socket,
@@ -101,8 +135,9 @@ impl Link {
             is_readable: true,
             has_ended: false,
             is_blocked: false,
-            has_sent: false,
-            heard_ms: now_ms,
+            expecting: Expecting::Response,
+            unconfirmed_size: 0,
+            has_heartbeat: false,
             has_heard: false,
         }
     }
@@ -123,12 +158,7 @@ impl Link {
     }
 
     /// Receives once. Returns `None` if the socket is drained or there is no memory.
-    pub fn receive(
-        &mut self,
-        sockets: &mut impl Sockets,
-        memory: &mut ReceiveMemory,
-        now_ms: u64,
-    ) -> Result<Option<Frames>, LinkError> {
+    pub fn receive(&mut self, sockets: &mut impl Sockets, memory: &mut ReceiveMemory) -> Result<Option<Frames>, LinkError> {
         let Some(target) = self.is_readable.then(|| self.inbox.begin(memory)).flatten() else { return Ok(None) };
         let mut receives = [Receive { socket: self.socket, target: target.unfilled(), result: Ok(0) }];
         sockets.receive(&mut receives);
@@ -139,10 +169,15 @@ impl Link {
             Err(error) => return Err(LinkError::Io(error)),
         };
         if count > 0 {
-            (self.heard_ms, self.has_heard) = (now_ms, true);
+            (self.expecting, self.has_heard) = (Expecting::Nothing, true);
+            self.unconfirmed_size += count;
         }
         self.is_readable = count == target.unfilled().size() || (self.has_ended && count > 0);
         Ok(Some(self.inbox.finish(memory, target, count)?))
+    }
+
+    pub fn on_heartbeat(&mut self) {
+        self.unconfirmed_size = self.unconfirmed_size.saturating_sub(HEADER_SIZE);
     }
 
     /// Queues the fast path's response to an `Append` or a `Fetch`.
@@ -164,9 +199,13 @@ impl Link {
                 let Some(append) = self.appends.pop_front() else { break };
                 self.outbox.push(&append);
             }
+            let is_only_heartbeat = std::mem::take(&mut self.has_heartbeat) && self.outbox.size() == HEADER_SIZE;
+            if !is_only_heartbeat && self.expecting == Expecting::Nothing {
+                self.expecting = Expecting::Response;
+            }
             self.outbox.send(sockets, self.socket).map_err(LinkError::Io)?;
             self.is_blocked = self.outbox.size() > 0;
-            self.has_sent = true;
+            self.unconfirmed_size = 0;
         }
         if self.outbox.size() > self.unsent_size_max {
             return Err(LinkError::Protocol("does not read what it is sent"));
@@ -174,20 +213,35 @@ impl Link {
         Ok(())
     }
 
-    /// Queues a heartbeat if the link is idle, and fails if the peer has gone silent. Call it once per heartbeat interval,
-    /// after polling the sockets.
-    pub fn check_liveness(&mut self, settings: &ReplicationSettings, now_ms: u64) -> Result<(), LinkError> {
-        // Input that waits for memory is not the peer's fault.
-        if self.is_readable {
-            self.heard_ms = now_ms;
-        }
-        if now_ms >= self.heard_ms + settings.silence_ms {
-            return Err(LinkError::Silent { silence_ms: now_ms - self.heard_ms });
-        }
+    /// Confirms what has arrived, and fails if the peer has not confirmed what was sent. Call it once per heartbeat interval, after
+    /// polling the sockets.
+    pub fn check_liveness<S>(&mut self, cx: &mut Context<'_, S>, is_ping_due: bool) -> Result<(), LinkError> {
+        let ReplicationSettings { heartbeat_ms, silence_ms, .. } = *cx.settings;
+        self.expecting = match self.expecting {
+            // Input that waits for memory is not the peer's fault.
+            _ if self.is_readable => Expecting::Nothing,
+            // A full socket sends nothing that could start the wait.
+            Expecting::Nothing if !self.is_blocked => Expecting::Nothing,
+            Expecting::Nothing | Expecting::Response => Expecting::Since(cx.now_ms),
+            Expecting::Since(since_ms) | Expecting::Overdue(since_ms) if cx.now_ms + heartbeat_ms >= since_ms + silence_ms => {
+                return Err(LinkError::Silent { silence_ms: cx.now_ms + heartbeat_ms - since_ms })
+            }
+            Expecting::Since(since_ms) if cx.now_ms >= since_ms + OVERDUE_CHECKS * heartbeat_ms => {
+                cx.report.notify(Notice::LinkOverdue { node: self.peer.node });
+                Expecting::Overdue(since_ms)
+            }
+            unchanged => unchanged,
+        };
         // The listener may not send before the dialer has, because the dialer may still be reading the handshake.
-        if !std::mem::take(&mut self.has_sent) && self.has_heard && self.outbox.size() == 0 {
-            self.outbox.shrink();
+        if !self.has_heard || self.outbox.size() > 0 {
+            return Ok(());
+        }
+        if self.unconfirmed_size > 0 || self.is_readable {
             self.outbox.push(&Frame::Heartbeat);
+            self.has_heartbeat = true;
+        } else if is_ping_due && self.expecting == Expecting::Nothing {
+            self.outbox.shrink();
+            self.outbox.push(&Frame::Ping);
         }
         Ok(())
     }

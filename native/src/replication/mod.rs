@@ -90,6 +90,7 @@ pub struct Replicator<S> {
     broker_epoch: Option<u64>,
     last_link: LinkId,
     liveness_due_ms: u64,
+    liveness_checks_count: u64,
     /// Scratch space, reused across calls.
     ready: Vec<Readiness>,
 }
@@ -105,6 +106,7 @@ impl<S: Sockets> Replicator<S> {
             broker_epoch: None,
             last_link: 0,
             liveness_due_ms: 0,
+            liveness_checks_count: 0,
             ready: Vec::new(),
         }
     }
@@ -248,9 +250,11 @@ impl<S: Sockets> Replicator<S> {
         let checks_liveness = self.links_count() > 0 && now.monotonic_ms >= self.liveness_due_ms;
         if checks_liveness {
             self.liveness_due_ms = now.monotonic_ms + self.settings.heartbeat_ms;
+            self.liveness_checks_count += 1;
             // After a stall of this thread, the sockets may hold heartbeats that it has not seen.
             self.poll_sockets();
         }
+        let (checks_count, links_count) = (self.liveness_checks_count, self.links_count());
         let (leader, follower, mut cx) = self.parts(store, now);
         cx.may_defer_offsets = may_defer_offsets;
         // Role changes come first, so that no frame is handled in a session that they have ended.
@@ -258,8 +262,9 @@ impl<S: Sockets> Replicator<S> {
         leader.receive(&mut cx);
         follower.receive(&mut cx);
         if checks_liveness {
-            leader.check_liveness(&mut cx);
-            follower.check_liveness(&mut cx);
+            let is_ping_due = |id| link::is_ping_due(id, checks_count, links_count);
+            leader.check_liveness(&mut cx, is_ping_due);
+            follower.check_liveness(&mut cx, is_ping_due);
         }
         send(leader, follower, cx, now)
     }

@@ -31,6 +31,10 @@ pub enum Notice {
         peer: Peer,
         error: LinkError,
     },
+    /// A link's response is late, so the network to that node may be failing.
+    LinkOverdue {
+        node: NodeId,
+    },
     /// This replica drops its records from `to` on, because the leader does not have them.
     Truncated {
         partition: PartitionId,

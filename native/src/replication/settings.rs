@@ -17,9 +17,9 @@ pub struct ReplicationSettings {
     pub offsets_delay_ms: u64,
     /// How long a follower waits before it opens a failed session again.
     pub reopen_delay_ms: u64,
-    /// A link that has sent nothing for this long sends a heartbeat.
+    /// The interval at which links confirm what they have received, and check that the other end does.
     pub heartbeat_ms: u64,
-    /// A link that has received nothing for this long is closed. TCP itself would retransmit for minutes, at intervals
+    /// A link that has had no response for this long is closed. TCP itself would retransmit for minutes, at intervals
     /// that keep doubling, so the link would stay useless long after the network has healed.
     pub silence_ms: u64,
 }

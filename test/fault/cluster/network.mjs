@@ -13,14 +13,15 @@ const ports = { kafka: 9092, gateway: 9080, peer: 9070 };
 /**
  * Blocks packets in one direction. `drop` loses all of them. `drop-dialled` loses only those of the peer connections that
  * `from` has dialled. `drop-large` loses only those above 1200 bytes, as a wrong MTU does, so heartbeats still pass.
- * `refuse` responds with TCP resets, as if the process were dead.
- * @typedef {{ from: number, to: number, how: 'drop' | 'drop-dialled' | 'drop-large' | 'refuse' }} Block
+ * `drop-some` loses one in a hundred. `refuse` responds with TCP resets, as if the process were dead.
+ * @typedef {{ from: number, to: number, how: 'drop' | 'drop-dialled' | 'drop-large' | 'drop-some' | 'refuse' }} Block
  */
 
 const actions = {
   drop: 'drop',
   'drop-dialled': `tcp dport ${ports.peer} drop`,
   'drop-large': 'meta length gt 1200 drop',
+  'drop-some': 'numgen random mod 100 == 0 drop',
   refuse: 'meta l4proto tcp reject with tcp reset',
 };
 

@@ -114,6 +114,7 @@ export class Broker {
     const ignore = () => undefined;
     const clusterThread = {
       ...{ offline: ignore, isrProposals: ignore, noSpace: ignore, suspects: ignore, log: ignore, usage: ignore },
+      linkOverdue: ignore,
       command: (/** @type {string} */ name, /** @type {unknown[]} */ args) => this.controlPlane.commands[name](...args),
       coordinatorProblem: (/** @type {number} */ _, /** @type {string} */ problem) => this.problems.push(problem),
     };

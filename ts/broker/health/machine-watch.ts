@@ -20,6 +20,8 @@ export const machineMetrics = {
 } as const;
 
 const intervalMs = 5000;
+/** A cgroup's limit can change, but finding it means looking for dozens of files. */
+const limitIntervalMs = 60_000;
 
 /** Cumulative counters since the machine booted. */
 export interface MachineTotals {
@@ -52,6 +54,7 @@ export class MachineWatch {
   readonly #clock: Clock;
   readonly #cores = coresAllowed();
   readonly #gauges: Readonly<Record<keyof typeof machineMetrics, Gauge>>;
+  #limit = { atMs: Number.NEGATIVE_INFINITY, size: 0 };
   #last: MachineTotals;
   #cancel: () => void;
 
@@ -64,8 +67,10 @@ export class MachineWatch {
   }
 
   memory() {
+    const atMs = this.#clock.monotonicMs();
+    if (atMs >= this.#limit.atMs + limitIntervalMs) this.#limit = { atMs, size: availableResources().memorySize };
     const own = { residentSize: process.memoryUsage.rss(), heapSize: getHeapStatistics().total_physical_size };
-    return { ...own, limitSize: availableResources().memorySize, hostFreeShare: freemem() / totalmem() };
+    return { ...own, limitSize: this.#limit.size, hostFreeShare: freemem() / totalmem() };
   }
 
   #totals(): MachineTotals {

@@ -146,6 +146,7 @@ export class DataThread {
       onOffline: (reason) => this.#cluster.offline(this.#number, reason),
       onIsrProposals: this.#cluster.isrProposals,
       onSuspects: this.#cluster.suspects,
+      onLinkOverdue: this.#cluster.linkOverdue,
       onNoSpace: () => this.#cluster.noSpace(this.#number),
       onGroupsProblem: (problem) => this.#cluster.coordinatorProblem(this.#number, problem),
     });

@@ -96,6 +96,7 @@ export interface ClusterThread {
   command(name: string, args: readonly unknown[]): Promise<Result<unknown, Failure>>;
   offline(shard: number, reason: string): void;
   isrProposals(proposals: readonly IsrProposal[]): void;
+  linkOverdue(nodeId: number): void;
   noSpace(shard: number): void;
   suspects(suspects: readonly Suspect[]): void;
   coordinatorProblem(shard: number, problem: string): void;

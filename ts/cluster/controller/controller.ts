@@ -129,7 +129,7 @@ export class Controller {
   /** The voters' node IDs, or `undefined` while an uncommitted entry may be changing them. */
   get settledVoters(): readonly number[] | undefined {
     if (this.#raft.state.lastIndex > this.#raft.appliedIndex) return undefined;
-    return this.#raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
+    return this.#raft.voters.map(nodeOf);
   }
 
   get #quorumState(): QuorumState {

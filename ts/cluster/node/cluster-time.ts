@@ -1,6 +1,6 @@
 // Finds the cluster's time, so that one wrong clock neither deletes data nor stamps it wrongly.
 //
-// Every second a node asks all others for their system clock. The cluster's time is the first of these that exists:
+// A node asks all others for their system clock: two each second, in turn, and also those that last disagreed with its own. The cluster's time is the first of these that exists:
 //
 //   1. The median, if more than half of all nodes, and at least two, are within the tolerated skew of it. A node that is itself
 //      that close uses its own clock.
@@ -56,6 +56,7 @@ interface Reading {
 }
 
 const intervalMs = 1_000;
+const routineQuestionsCount = 2;
 /** A longer gap between two reviews may be a jump of the monotonic clock, as after some migrations of a virtual machine. */
 const confirmedForMs = 10_000;
 
@@ -64,6 +65,7 @@ export class ClusterTime {
   readonly #ports: ClusterTimePorts;
   readonly #readings = new Map<TimePeer, Reading>();
   readonly #asking = new WeakSet<TimePeer>();
+  #questionsCount = 0;
   #steady: SteadyTime;
   /** The cluster's time when it was last found. */
   #agreedOffsetMs: number | undefined;
@@ -79,7 +81,14 @@ export class ClusterTime {
   start(): void {
     this.#cancelTick = this.#ports.clock.after(intervalMs, () => this.start());
     this.review();
-    for (const link of this.#ports.links()) this.#ask(link);
+    const ownMs = this.#options.systemMs() - this.#ports.clock.monotonicMs();
+    const links = this.#ports.links();
+    for (let count = 0; count < Math.min(routineQuestionsCount, links.length); count++)
+      this.#ask(links[this.#questionsCount++ % links.length] as TimePeer);
+    for (const link of links) {
+      const offsetMs = this.#readings.get(link)?.offsetMs ?? Number.POSITIVE_INFINITY;
+      if (Math.abs(offsetMs - ownMs) > this.#options.skewMaxMs) this.#ask(link);
+    }
   }
 
   stop(): void {

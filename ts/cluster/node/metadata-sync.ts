@@ -56,7 +56,7 @@ class VoterEpochs {
   }
 
   get #voters(): readonly number[] {
-    return this.#ports.replica.raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
+    return this.#ports.replica.raft.voters;
   }
 
   /** Whether a majority of the present voters knows no later epoch. They may differ from those that were asked. */

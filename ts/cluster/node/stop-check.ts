@@ -94,7 +94,7 @@ export class StopChecker {
       return failed({ ...failure, message: `node ${nodeId} does not have the latest metadata; ask another node` });
     const { image, raft } = replica;
     const responding = [...image.nodes.values()].filter((node) => node.nodeId === nodeId || probed.runIds.has(node.runId));
-    const voters = raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
+    const { voters } = raft;
     // The vote of a node that has lost its disk belongs to its former member ID, which no process has any more.
     const isCurrent = (member: number) =>
       image.nodes.get(nodeOf(member))?.memberId === member &&

@@ -90,8 +90,8 @@ export class Bootstrap {
   get knowledge(): ClusterKnowledge {
     const { own } = this;
     return this.#hasFormerLog
-      ? { own, image: emptyImage, members: [] }
-      : { own, image: this.#ports.replica.image, members: this.#raft.members };
+      ? { own, image: emptyImage, members: [], voters: [] }
+      : { own, image: this.#ports.replica.image, members: this.#raft.members, voters: this.#raft.voters };
   }
 
   /**
@@ -144,7 +144,7 @@ export class Bootstrap {
         ? 'start the other nodes in --quorum, and check that it lists their --peer addresses'
         : `no member answers at ${settings.join}; --join needs the --peer address of a running node`;
     }
-    const voters = replica.raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
+    const voters = replica.raft.voters.map(nodeOf);
     const wiped = voters.filter((voter) => links.all.some(({ peer }) => peer.nodeId === voter && peer.clusterId === ''));
     if (!this.#ports.isRegistered() && 2 * wiped.length >= voters.length && wiped.length > 0)
       return `too many voters (nodes ${wiped.join(', ')}) run with empty data directories; if their data is gone for good, see millrace cluster recover --help`;

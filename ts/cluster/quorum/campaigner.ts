@@ -69,7 +69,7 @@ export class Campaigner {
   /** A leader that has lost its majority steps down without telling the learners, and its links stay open. */
   #forgetSilentLeader(): void {
     const { member, leader } = this.#raft.state;
-    const isVoter = this.#raft.members.some((each) => each.member === member && each.isVoter);
+    const isVoter = this.#raft.voters.includes(member);
     this.#leaderSilenceTicks = isVoter || leader === 0 ? 0 : this.#leaderSilenceTicks + 1;
     if (this.#leaderSilenceTicks >= this.#leaderSilenceTicksMax) this.#raft.forgetLeader();
   }

@@ -4,20 +4,27 @@
 //   Raft       1 · the raft crate's protobuf message
 //   request    2 · JSON { id, name, body }
 //   response   3 · JSON { id, body }
+//   pong       4 · padding
 //
-// A path that drops only large packets, as with a wrong MTU, carries heartbeats but no records. Padded pings make it fail like a
-// cut one. Each end opens with such a ping, and sends nothing else until it has the other's. A second frame therefore proves both
+// A path that drops only large packets, as with a wrong MTU, carries heartbeats but no records. The padding makes it fail like a
+// cut one. Each end opens with a ping, and sends nothing else until it has the other's. A second frame therefore proves both
 // directions.
+//
+// Most links of a large cluster have nothing to carry, and such a link is quiet: it sends nothing, and its silence means nothing.
+// Silence counts once this end has sent a frame, or while links.ts watches the link. After a second of it the link sends a ping, and
+// after a session timeout it closes. A quiet link starts that count at one second, as if it had been pinged all along.
 
 import { PendingRequests } from '../../rpc/pending-requests.js';
 import { anything, type CallSchemas, count, matches, object, parseJson } from '../../rpc/schema.js';
 import { type Channel, type OpenChannel, tickMs } from './network.js';
 import type { RunIdentity } from './run-identity.js';
 
-const frameKinds = { ping: 0, raft: 1, request: 2, response: 3 } as const;
+const frameKinds = { ping: 0, raft: 1, request: 2, response: 3, pong: 4 } as const;
 
-/** A link that has sent nothing for a second sends a ping. */
+/** A link that has waited for a frame for a second sends a ping. */
 const idleTicksMax = 10;
+/** A busy link to a voter sends one every two seconds, because its other frames are small. */
+const busyPingTicks = 20;
 /** Larger than a jumbo frame. */
 const padding = new Uint8Array(9216);
 /** Limit on unanswered requests in each direction. */
@@ -35,6 +42,8 @@ export interface ControlLinkEvents {
   onRaftMessage(link: ControlLink, message: Uint8Array): void;
   /** `respond` must be called exactly once, unless the link is closed. */
   onRequest(link: ControlLink, name: string, body: unknown, respond: (body: unknown) => void): void;
+  /** The link has sent or received a frame, and needs ticks until it is quiet again. */
+  onActive(): void;
   onClose(link: ControlLink, reason: string): void;
 }
 
@@ -45,10 +54,11 @@ export class ControlLink {
   readonly #requests = new PendingRequests<(body: unknown) => void>();
   #unansweredCount = 0;
   /** The frames that wait for the other end's first one. The link closes if that takes a session timeout. */
-  #held: (readonly Uint8Array[])[] | undefined = [[Uint8Array.of(frameKinds.ping)]];
+  #held: (readonly Uint8Array[])[] | undefined = [];
   #isProven = false;
-  #ticks = 0;
-  #idleTicks = 0;
+  /** What this end has sent since the last frame arrived. */
+  #unanswered: 'nothing' | 'message' | 'ping' = 'ping';
+  #ticksSincePing = 0;
   #silentTicks = 0;
   #isClosed = false;
 
@@ -64,9 +74,23 @@ export class ControlLink {
     return this.#isProven;
   }
 
-  /** Ticks since the last frame arrived. */
+  /** Ticks since the last frame arrived. On a quiet link, the count stops at one second. */
   get silentTicks(): number {
     return this.#silentTicks;
+  }
+
+  /** Whether this end waits for a frame, and has had none for a second. */
+  get isOverdue(): boolean {
+    return this.#isWaiting && this.#silentTicks >= idleTicksMax;
+  }
+
+  /** Whether further ticks would change nothing, unless the link is watched. */
+  get isQuiet(): boolean {
+    return !this.#isWaiting && this.#silentTicks >= idleTicksMax;
+  }
+
+  get #isWaiting(): boolean {
+    return this.#unanswered !== 'nothing' || this.#requests.count > 0;
   }
 
   get isClosed(): boolean {
@@ -88,10 +112,18 @@ export class ControlLink {
     return true;
   }
 
-  tick(silentTicksMax: number, paddedPingTicks: number): void {
-    if (++this.#silentTicks >= silentTicksMax) this.close(`it has been silent for ${silentTicksMax * tickMs} ms`);
-    else if (++this.#ticks % paddedPingTicks === 0) this.#send(frameKinds.ping, padding);
-    else if (++this.#idleTicks >= idleTicksMax) this.#send(frameKinds.ping);
+  /** Tests the link, unless a test is running. */
+  ping(): void {
+    if (this.#unanswered === 'ping') return;
+    this.#send(frameKinds.ping, padding);
+    this.#unanswered = 'ping';
+    this.#ticksSincePing = 0;
+  }
+
+  tick(silentTicksMax: number, isWatched: boolean, isToVoter: boolean): void {
+    if (!isWatched && !this.#isWaiting) this.#silentTicks = Math.min(this.#silentTicks + 1, idleTicksMax);
+    else if (++this.#silentTicks >= silentTicksMax) this.close(`it has been silent for ${silentTicksMax * tickMs} ms`);
+    else if (this.#silentTicks >= idleTicksMax || (isToVoter && ++this.#ticksSincePing >= busyPingTicks)) this.ping();
   }
 
   close(reason: string): void {
@@ -103,7 +135,9 @@ export class ControlLink {
   }
 
   #send(kind: number, ...parts: readonly Uint8Array[]): void {
-    this.#idleTicks = 0;
+    this.#events.onActive();
+    const isAnswer = kind === frameKinds.pong || kind === frameKinds.response;
+    if (!isAnswer && this.#unanswered === 'nothing') this.#unanswered = 'message';
     if (this.#isClosed) return;
     if (this.#held === undefined) this.#channel.send(Uint8Array.of(kind), ...parts);
     else this.#held.push([Uint8Array.of(kind), ...parts]);
@@ -112,14 +146,17 @@ export class ControlLink {
   #receive(frame: Uint8Array): void {
     if (this.#isClosed) return;
     this.#silentTicks = 0;
+    this.#events.onActive();
     const held = this.#held;
     this.#held = undefined;
     this.#isProven = held === undefined;
+    this.#unanswered = held === undefined ? 'nothing' : 'ping';
     for (const parts of held ?? []) this.#channel.send(...parts);
     const kind = frame[0];
     const rest = frame.subarray(1);
     if (kind === frameKinds.raft) this.#events.onRaftMessage(this, rest);
-    else if (kind !== frameKinds.ping && !this.#receiveJson(kind, rest)) this.close('it sent a malformed frame');
+    else if (kind === frameKinds.ping) this.#send(frameKinds.pong, padding);
+    else if (kind !== frameKinds.pong && !this.#receiveJson(kind, rest)) this.close('it sent a malformed frame');
   }
 
   #receiveJson(kind: number | undefined, json: Uint8Array): boolean {

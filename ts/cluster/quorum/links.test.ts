@@ -18,7 +18,7 @@ const runOf = (nodeId: number, startCount: number): RunIdentity => ({
 });
 
 test('a frame on either link of a run ends its silence, and a frame from a later run does not', () => {
-  const knowledge = () => ({ own: runOf(1, 1), image: emptyImage, members: [] });
+  const knowledge = () => ({ own: runOf(1, 1), image: emptyImage, members: [], voters: [] });
   const clock = { monotonicMs: () => 0, wallMs: () => 0, after: () => ignore };
   const links = new ControlLinks(undefined, clock, 30, { knowledge, onChange: ignore, onRaftMessage: ignore, onRequest: ignore });
   const accept = (run: RunIdentity) => {

@@ -5,7 +5,7 @@ import type { Hello, Rejection, Welcome } from '../../rpc/peer/hello.js';
 import type { NodeImage } from '../metadata/image.js';
 import { ControlLink, type ControlLinkEvents, type NodeCall } from './link.js';
 import { nodeOf } from './members.js';
-import type { ControlNetwork, OpenChannel } from './network.js';
+import { type ControlNetwork, type OpenChannel, ticksIn } from './network.js';
 import {
   areFellowMembers,
   type ClusterKnowledge,
@@ -19,12 +19,15 @@ import {
 /** The first retry is quick, because a dying process may still accept the connection that follows its last one. */
 const retryMinMs = 10;
 const retryMaxMs = 250;
-/** A link that has delivered a frame within 1.5 s proves that its run is alive. An idle one pings every second. */
+/** A link that has delivered a frame within 1.5 s proves that its run is alive. A watched one pings every second. */
 const aliveTicksMax = 15;
-const paddedPingTicks = 20;
+/** Every second, a node pings this many of the links that it has dialled, in turn. With three nodes, those are all of them. */
+const routinePings = { count: 2, ticks: 10 };
+/** A node that starts has this many first dials in flight. With a hundred TLS handshakes at once, a busy node would finish none in time. */
+const firstDialsMax = 8;
 const linksMax = 2048;
 
-export interface ControlLinksEvents extends Omit<ControlLinkEvents, 'onClose'> {
+export interface ControlLinksEvents extends Omit<ControlLinkEvents, 'onActive' | 'onClose'> {
   knowledge(): ClusterKnowledge;
   /** A link has opened or closed, or an address has started or stopped refusing connections. */
   onChange(): void;
@@ -46,6 +49,10 @@ interface Target {
   /** Set while a dial or the delay before one is running. */
   isBusy: boolean;
   retryMs: number;
+  /** No dial starts before this tick. See `#postpone`. */
+  dueTick: number;
+  /** Whether any dial has ended. Until then, nothing is known about the link. */
+  wasDialed: boolean;
   /** Why the last dial failed. Cleared when a link to the node opens. */
   failure?: HandshakeFailure | undefined;
   /** The last dial succeeded, but the padded pings did not pass. */
@@ -55,6 +62,9 @@ interface Target {
 /**
  * This node's control links. It dials every target, accepts links from other nodes, and knows which nodes are alive, silent
  * or dead. Two nodes have two links, because replication and forwarding need connections to open in both directions.
+ *
+ * An idle node sends about the same number of frames in a cluster of any size. Raft's heartbeats test the links to the controller,
+ * and the voters watch each other. Any other link is pinged when its turn comes, or as soon as there is a reason to doubt it.
  */
 export class ControlLinks {
   /** A node that has been silent for this long is fenced, and its link is closed and dialled again. */
@@ -63,12 +73,18 @@ export class ControlLinks {
   readonly #clock: Clock;
   readonly #events: ControlLinksEvents;
   readonly #targets = new Map<string, Target>();
+  /** The targets that have no proven link. */
+  readonly #unlinked = new Set<Target>();
   readonly #links = new Set<ControlLink>();
-  /** The same links by node ID. Every tick looks up every node, and every Raft message its receiver. */
+  /** The same links by node ID. */
   readonly #byNode = new Map<number, readonly ControlLink[]>();
+  /** The nodes whose links need ticks. */
+  readonly #activeNodes = new Set<number>();
   /** For each node that had a link as a member, the tick of its last frame on a link that is now closed. */
   readonly #lastHeardTicks = new Map<number, number>();
   #ticks = 0;
+  #routinePingsCount = 0;
+  #firstDialsCount = 0;
   #isClosed = false;
 
   constructor(network: ControlNetwork | undefined, clock: Clock, silentTicksMax: number, events: ControlLinksEvents) {
@@ -84,7 +100,11 @@ export class ControlLinks {
 
   /** One link to each other member of this node's cluster. */
   get toMembers(): readonly ControlLink[] {
-    return this.all.filter((link) => this.toMember(link.peer.memberId) === link);
+    const { own } = this.#events.knowledge();
+    const isFirst = (link: ControlLink) =>
+      this.#linksTo(link.peer.nodeId).find(({ peer }) => peer.memberId === link.peer.memberId && areFellowMembers(own, peer)) ===
+      link;
+    return this.all.filter(isFirst);
   }
 
   isToMember(link: ControlLink): boolean {
@@ -138,29 +158,38 @@ export class ControlLinks {
 
   /** The targets without a link, each with the reason. */
   get failures(): readonly (HandshakeFailure & { readonly address: string; readonly nodeId: number })[] {
-    return [...this.#targets.values()].flatMap(({ address, nodeId, failure }) =>
-      failure ? [{ address, nodeId, ...failure }] : [],
-    );
+    return [...this.#unlinked].flatMap(({ address, nodeId, failure }) => (failure ? [{ address, nodeId, ...failure }] : []));
   }
 
   get report(): LinkReport {
     const targets = [...this.#targets.values()].filter(({ nodeId }) => nodeId !== noNode);
     const works = ({ link }: Target) => link?.isProven === true && link.silentTicks < (2 * this.silentTicksMax) / 3;
     const reached = new Set(targets.filter(works).map(({ nodeId }) => nodeId));
-    const failing = targets.flatMap(({ nodeId: to, dropsLargePackets = false }) =>
-      reached.has(to) ? [] : { to, dropsLargePackets },
-    );
+    const failing = targets
+      .filter(({ nodeId, wasDialed }) => wasDialed && !reached.has(nodeId))
+      .map(({ nodeId: to, dropsLargePackets = false }) => ({ to, dropsLargePackets }));
     return { reached: [...reached], failing };
   }
 
   /** Sets the addresses to keep links to, each with the node that is expected there. */
   setTargets(wanted: ReadonlyMap<string, number>): void {
-    for (const address of this.#targets.keys()) if (!wanted.has(address)) this.#targets.delete(address);
-    for (const [address, nodeId] of wanted) {
-      const target = this.#targets.get(address) ?? { address, nodeId, isBusy: false, retryMs: retryMinMs };
-      target.nodeId = nodeId;
-      this.#targets.set(address, target);
+    const { own, image } = this.#events.knowledge();
+    for (const [address, target] of this.#targets) {
+      if (wanted.has(address)) continue;
+      this.#targets.delete(address);
+      this.#unlinked.delete(target);
     }
+    for (const [address, nodeId] of wanted) {
+      const known = this.#targets.get(address);
+      const target = known ?? { address, nodeId, isBusy: false, retryMs: retryMinMs, dueTick: 0, wasDialed: false };
+      target.nodeId = nodeId;
+      if (known !== undefined) continue;
+      this.#targets.set(address, target);
+      this.#unlinked.add(target);
+      if (image.nodes.get(own.nodeId)?.runId === own.runId && !this.#byNode.has(nodeId)) this.#postpone(target);
+    }
+    // The metadata may give a reason to watch any of them.
+    for (const nodeId of this.#byNode.keys()) this.#activeNodes.add(nodeId);
     this.#dialAll();
   }
 
@@ -179,9 +208,19 @@ export class ControlLinks {
     if (run !== undefined) this.#add(run, open);
   }
 
-  /** Whether another run with this run's node ID is alive and a member. */
+  /**
+   * Whether another run with this run's node ID is alive and a member. A quiet link can outlast its run, so this also tests the
+   * links, for the caller's next attempt.
+   */
   isDuplicate({ nodeId, runId }: Pick<RunIdentity, 'nodeId' | 'runId'>): boolean {
-    return this.#memberLinksTo(nodeId).some((link) => link.peer.runId !== runId && link.silentTicks < aliveTicksMax);
+    const others = this.#memberLinksTo(nodeId).filter((link) => link.peer.runId !== runId);
+    for (const link of others) link.ping();
+    return others.some((link) => link.silentTicks < aliveTicksMax);
+  }
+
+  /** Tests the links to a node now. */
+  ping(nodeId: number): void {
+    for (const link of this.#linksTo(nodeId)) link.ping();
   }
 
   /** Closes the links of runs that the metadata now rules out. They learn why when they dial again. */
@@ -200,19 +239,32 @@ export class ControlLinks {
 
   tick(): void {
     this.#ticks += 1;
-    const voters = new Set(this.#events.knowledge().members.flatMap(({ member, isVoter }) => (isVoter ? member : [])));
-    // In a large cluster, the links to learners share one padded ping per tick.
-    const sharedTicks = Math.max(paddedPingTicks, this.#links.size);
-    for (const link of this.all) link.tick(this.silentTicksMax, voters.has(link.peer.memberId) ? paddedPingTicks : sharedTicks);
-    for (const target of this.#targets.values()) {
+    const { own, image, voters } = this.#events.knowledge();
+    for (const nodeId of this.#activeNodes) {
+      const links = this.#linksTo(nodeId);
+      const isVoter = links.some(({ peer }) => voters.includes(peer.memberId));
+      const isInDoubt = image.nodes.get(nodeId)?.state !== 'active' || links.some(({ isOverdue }) => isOverdue);
+      const isWatched = isInDoubt || (isVoter && voters.includes(own.memberId));
+      for (const link of links) link.tick(this.silentTicksMax, isWatched, isVoter);
+      if (links.every(({ isQuiet }) => isQuiet && !isWatched)) this.#activeNodes.delete(nodeId);
+    }
+    if (this.#ticks % routinePings.ticks === 0) this.#pingInTurn();
+    for (const target of this.#unlinked) {
       const { isProven = false, silentTicks = 0 } = target.link ?? {};
       if (isProven || silentTicks >= aliveTicksMax) target.dropsLargePackets = !isProven;
+      if (isProven) this.#unlinked.delete(target);
     }
+    this.#dialAll();
   }
 
   close(): void {
     this.#isClosed = true;
     for (const link of this.all) link.close('this node is shutting down');
+  }
+
+  #pingInTurn(): void {
+    const targets = [...this.#targets.values()];
+    for (let count = 0; count < routinePings.count; count++) targets[this.#routinePingsCount++ % targets.length]?.link?.ping();
   }
 
   #linksTo(nodeId: number): readonly ControlLink[] {
@@ -229,11 +281,14 @@ export class ControlLinks {
 
   #add(run: RunIdentity, open: OpenChannel, target?: Target): void {
     const { onRaftMessage, onRequest } = this.#events;
-    const link = new ControlLink(run, open, { onRaftMessage, onRequest, onClose: () => this.#remove(link) });
+    const onActive = () => void this.#activeNodes.add(run.nodeId);
+    const link = new ControlLink(run, open, { onRaftMessage, onRequest, onActive, onClose: () => this.#remove(link) });
+    onActive();
     this.#links.add(link);
     this.#byNode.set(run.nodeId, [...this.#linksTo(run.nodeId), link]);
     if (target !== undefined) target.link = link;
-    for (const each of this.#targets.values()) if (each === target || each.nodeId === run.nodeId) each.failure = undefined;
+    for (const each of this.#unlinked)
+      if (each === target || each.nodeId === run.nodeId) Object.assign(each, { failure: undefined, dueTick: 0 });
     this.#events.onChange();
   }
 
@@ -245,14 +300,18 @@ export class ControlLinks {
     const remaining = this.#linksTo(nodeId).filter((other) => other !== link);
     if (remaining.length === 0) this.#byNode.delete(nodeId);
     else this.#byNode.set(nodeId, remaining);
-    for (const target of this.#targets.values()) if (target.link === link) target.link = undefined;
+    for (const target of this.#targets.values()) {
+      if (target.link !== link) continue;
+      target.link = undefined;
+      this.#unlinked.add(target);
+    }
     if (this.#isClosed) return;
     this.#dialAll();
     this.#events.onChange();
   }
 
   #dialAll(): void {
-    for (const target of this.#targets.values()) this.#dial(target);
+    for (const target of this.#unlinked) this.#dial(target);
   }
 
   #dial(target: Target): void {
@@ -260,18 +319,41 @@ export class ControlLinks {
     const hasLink = target.link !== undefined;
     if (hasLink) target.retryMs = retryMinMs;
     if (hasLink || target.isBusy || this.#isClosed || this.#targets.get(address) !== target) return;
+    const isPaced = !target.wasDialed && !this.#byNode.has(nodeId) && this.#isLearner(nodeId);
+    if (this.#ticks < target.dueTick || (isPaced && this.#firstDialsCount >= firstDialsMax)) return;
+    if (isPaced) this.#firstDialsCount += 1;
     target.isBusy = true;
+    const startTick = this.#ticks;
     const { own } = this.#events.knowledge();
     this.#network?.dial(address, { ...introduce(own), to: nodeId, plane: { kind: 'control' } }, (result) => {
+      if (isPaced) this.#firstDialsCount -= 1;
+      target.wasDialed = true;
       // Every dial is followed by a delay, so that a link which closes at once is not dialled in a tight loop.
       this.#clock.after(target.retryMs, () => {
         target.isBusy = false;
         this.#dial(target);
       });
+      const wasSlow = this.#ticks > startTick + ticksIn(retryMaxMs);
+      if (!result.ok && (wasSlow || target.retryMs === retryMaxMs)) this.#postpone(target);
       target.retryMs = Math.min(2 * target.retryMs, retryMaxMs);
       if (result.ok) this.#onDialed(target, own, result.value.open, result.value.welcome);
       else this.#onDialFailed(target, own, result.error);
+      if (isPaced) this.#dialAll();
     });
+  }
+
+  #isLearner(nodeId: number): boolean {
+    const { image, voters } = this.#events.knowledge();
+    return image.nodes.has(nodeId) && !voters.some((member) => nodeOf(member) === nodeId);
+  }
+
+  /**
+   * Puts off the next dial of a learner, by about 7 s among 100 nodes. Otherwise the loss of a rack would cost every node a hundred
+   * dials a second, and a new node would get a hundred at once. This delays no link: a node that starts dials the others at its own
+   * pace, and each dials back at once.
+   */
+  #postpone(target: Target): void {
+    if (this.#isLearner(target.nodeId)) target.dueTick = this.#ticks + ticksIn(retryMaxMs) * Math.floor(this.#targets.size / 4);
   }
 
   #onDialed(target: Target, dialedAs: RunIdentity, open: OpenChannel, welcome: Welcome): void {

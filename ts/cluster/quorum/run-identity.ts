@@ -57,6 +57,8 @@ export interface ClusterKnowledge {
   readonly own: RunIdentity;
   readonly image: Image;
   readonly members: readonly ConsensusMember[];
+  /** The voters' member IDs. */
+  readonly voters: readonly number[];
 }
 
 /** Returns why a run may not have a control link to this node, or `undefined` if it may. */

@@ -17,7 +17,7 @@ export class VoterDisks {
 
   /** Asks the voters again, and returns whether a majority had working disks the last time. */
   poll(): boolean {
-    const voters = this.#raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
+    const { voters } = this.#raft;
     const working = voters.filter((member) => member !== this.#raft.state.member && !this.#slowMembers.has(member));
     for (const member of voters) {
       this.#links.toMember(member)?.request(diskCall, {}, (response) => {

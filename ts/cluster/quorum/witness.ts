@@ -56,7 +56,7 @@ export class Witness {
     const { raft, image } = this.#replica;
     if (this.#wasPaused) this.#runs.clear();
     this.#tickedMs = this.#clock.monotonicMs();
-    const voters = raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
+    const { voters } = raft;
     const present = voters.filter(
       (member) => image.nodes.get(nodeOf(member))?.state !== 'fenced' || this.#links.toMember(member)?.isProven,
     );

@@ -55,7 +55,8 @@ export class RaftHost {
   readonly #events: RaftEvents;
   readonly #proposals: Proposal[] = [];
   #state: ConsensusState;
-  #members: readonly ConsensusMember[];
+  #members: readonly ConsensusMember[] = [];
+  #voters: readonly number[] = [];
   #applied: LogPosition = { index: 0, quorumEpoch: 0 };
   #isProcessing = false;
   #hasMoreToProcess = false;
@@ -68,7 +69,7 @@ export class RaftHost {
     this.#log = log;
     this.#events = events;
     this.#state = log.state();
-    this.#members = log.members();
+    this.#readMembers();
   }
 
   /** Delivers the snapshot, and then all entries known to be committed. */
@@ -84,6 +85,11 @@ export class RaftHost {
   /** The members as of the last applied entry. Their log ends are current only in the result of `progress`. */
   get members(): readonly ConsensusMember[] {
     return this.#members;
+  }
+
+  /** The member IDs of the voters among them. */
+  get voters(): readonly number[] {
+    return this.#voters;
   }
 
   progress(): readonly ConsensusMember[] {
@@ -115,7 +121,7 @@ export class RaftHost {
   join(member: number): void {
     if (this.isBlank) this.#applied = { index: 0, quorumEpoch: 0 };
     this.#run(() => this.#log.join(member));
-    this.#members = this.#log.members();
+    this.#readMembers();
   }
 
   /** The snapshot and all entries after it, including those that may not be committed. */
@@ -131,7 +137,7 @@ export class RaftHost {
     this.#check(this.#log.foundWith(content));
     if (this.#isStopped) return;
     this.#state = this.#log.state();
-    this.#members = this.#log.members();
+    this.#readMembers();
     this.start();
   }
 
@@ -194,6 +200,11 @@ export class RaftHost {
     if (failure !== undefined && !wasStopped) this.#events.fail(failure);
   }
 
+  #readMembers(): void {
+    this.#members = this.#log.members();
+    this.#voters = this.#members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
+  }
+
   #run(action: () => Failure | undefined): void {
     if (this.#isStopped) return;
     this.#check(action());
@@ -225,7 +236,7 @@ export class RaftHost {
     const before = this.#state;
     const hasEntries = committed.length > 0 || snapshot !== undefined;
     this.#state = this.#log.state();
-    if (hasEntries) this.#members = this.#log.members();
+    if (hasEntries) this.#readMembers();
     for (const { to, message } of outgoing) this.#events.send(to, message);
     if (snapshot !== undefined) this.#restore(snapshot);
     for (const entry of committed) this.#commit(entry);

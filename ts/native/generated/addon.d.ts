@@ -1704,7 +1704,7 @@ export interface ReplicationNode {
 /** Something for the operator's log. */
 export interface ReplicationNotice {
   /** A link that `link-ended` reports was closed in the normal course of a restart. */
-  readonly kind: 'link-ended' | 'link-failed' | 'truncated' | 'reset' | 'refused' | 'failed'
+  readonly kind: 'link-ended' | 'link-failed' | 'link-overdue' | 'truncated' | 'reset' | 'refused' | 'failed'
   /** The other node. */
   readonly nodeId: number
   /** The topic id as 32 hexadecimal digits. Absent for links, as is the next field. */

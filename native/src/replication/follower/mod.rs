@@ -169,7 +169,7 @@ impl Follower {
     }
 
     pub fn add_link<S>(&mut self, cx: &mut Context<'_, S>, id: LinkId, socket: SocketId, peer: Peer) {
-        let link = Link::new(socket, peer, cx.settings.frame_size_max(), cx.settings, cx.now_ms);
+        let link = Link::new(socket, peer, cx.settings.frame_size_max(), cx.settings);
         self.links.insert(id, LeaderLink { link, settled_size: 0, credit_limit: 0 });
         self.open_where(cx, |state| matches!(state, State::Unlinked));
     }
@@ -332,7 +332,7 @@ impl Follower {
     fn receive_on<S: Sockets>(&mut self, cx: &mut Context<'_, S>, id: LinkId) -> Result<(), LinkError> {
         for _ in 0..RECEIVES_MAX {
             let link = &mut self.links.get_mut(&id).expect("the link is open").link;
-            let Some(mut frames) = link.receive(cx.sockets, &mut self.memory, cx.now_ms)? else { break };
+            let Some(mut frames) = link.receive(cx.sockets, &mut self.memory)? else { break };
             self.last_receiver = id;
             while let Some((frame, end)) = frames.next_frame()? {
                 self.on_frame(cx, id, frame, &frames.buffer, end)?;
@@ -373,7 +373,8 @@ impl Follower {
                 let Some(&mut Session { partition, .. }) = self.session_on(link, session) else { return Ok(()) };
                 self.set_state(partition, State::Delayed { until_ms: cx.now_ms + cx.settings.reopen_delay_ms });
             }
-            Frame::Heartbeat => {}
+            Frame::Heartbeat => self.leader(link).link.on_heartbeat(),
+            Frame::Ping => {}
             Frame::Appended { id, result } => cx.report.link_events.push((link, LinkEvent::Appended { id, result })),
             Frame::Fetched { id, fetched } => cx.report.link_events.push((link, LinkEvent::Fetched { id, fetched })),
             Frame::Open(_) | Frame::Append { .. } | Frame::Fetch { .. } | Frame::Ack { .. } | Frame::Credit { .. } => {
@@ -496,8 +497,8 @@ impl Follower {
         });
     }
 
-    pub fn check_liveness<S: Sockets>(&mut self, cx: &mut Context<'_, S>) {
-        self.for_each_link(cx, |follower, cx, id| follower.leader(id).link.check_liveness(cx.settings, cx.now_ms));
+    pub fn check_liveness<S: Sockets>(&mut self, cx: &mut Context<'_, S>, is_ping_due: impl Fn(LinkId) -> bool) {
+        self.for_each_link(cx, |follower, cx, id| follower.leader(id).link.check_liveness(cx, is_ping_due(id)));
     }
 
     pub fn deadline_ms(&self) -> Option<u64> {

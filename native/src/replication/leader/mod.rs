@@ -71,7 +71,7 @@ impl Leader {
     }
 
     pub fn add_link<S>(&mut self, cx: &Context<'_, S>, id: LinkId, socket: SocketId, peer: Peer) {
-        let link = Link::new(socket, peer, cx.settings.frame_size_max() + CONTEXT_SIZE_MAX, cx.settings, cx.now_ms);
+        let link = Link::new(socket, peer, cx.settings.frame_size_max() + CONTEXT_SIZE_MAX, cx.settings);
         let (partitions, waiting) = Default::default();
         let mut sender = Sender::new(id);
         sender.set_throttle(throttle_for(&self.throttles, peer));
@@ -110,7 +110,7 @@ impl Leader {
         self.for_each_link(cx, |leader, cx, id| {
             for _ in 0..RECEIVES_MAX {
                 let link = &mut leader.links.get_mut(&id).expect("the link is open").link;
-                let Some(mut frames) = link.receive(cx.sockets, &mut leader.memory, cx.now_ms)? else { break };
+                let Some(mut frames) = link.receive(cx.sockets, &mut leader.memory)? else { break };
                 while let Some((frame, _)) = frames.next_frame()? {
                     leader.on_frame(cx, id, frame)?;
                 }
@@ -128,7 +128,8 @@ impl Leader {
             }
             Frame::Credit { limit } => self.follower(id).sender.grant(limit),
             Frame::Close { session } => self.end_session(cx, id, session),
-            Frame::Heartbeat => {}
+            Frame::Heartbeat => self.follower(id).link.on_heartbeat(),
+            Frame::Ping => {}
             Frame::Append { id: append_id, append } => {
                 self.follower(id).link.unanswered_count += 1;
                 cx.report.link_events.push((id, LinkEvent::Append { id: append_id, append }));
@@ -224,8 +225,8 @@ impl Leader {
         });
     }
 
-    pub fn check_liveness<S: Sockets>(&mut self, cx: &mut Context<'_, S>) {
-        self.for_each_link(cx, |leader, cx, id| leader.follower(id).link.check_liveness(cx.settings, cx.now_ms));
+    pub fn check_liveness<S: Sockets>(&mut self, cx: &mut Context<'_, S>, is_ping_due: impl Fn(LinkId) -> bool) {
+        self.for_each_link(cx, |leader, cx, id| leader.follower(id).link.check_liveness(cx, is_ping_due(id)));
     }
 
     pub fn deadline_ms(&self) -> Option<u64> {

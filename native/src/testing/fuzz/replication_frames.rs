@@ -84,7 +84,8 @@ pub fn seeds() -> Vec<Seed> {
         seed("follower", encoded(&[open, Frame::Credit { limit: 1 << 20 }, ack, Frame::Close { session }])),
         seed(
             "leader",
-            [encoded(&[Frame::Heartbeat, Frame::Truncate { session, to: Offset(30) }, batches]), vec![7; 70]].concat(),
+            [encoded(&[Frame::Heartbeat, Frame::Ping, Frame::Truncate { session, to: Offset(30) }, batches]), vec![7; 70]]
+                .concat(),
         ),
     ]
 }
