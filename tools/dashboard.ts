@@ -27,15 +27,20 @@ const indicators: readonly Indicator[] = [
 ];
 
 const rate = (metric: string) => `rate(millrace_${metric}[$__rate_interval])`;
+/** A chart of a hundred nodes would hide the one that is in trouble, so charts show the ten worst. */
+const worst = (expression: string, choice = 'topk') => `${choice}(10, ${expression})`;
 const byNode = (expression: string, suffix = '', aggregate = 'sum'): Query => [
-  `${aggregate} by (instance) (${expression})`,
+  worst(`${aggregate} by (instance) (${expression})`),
   `{{instance}} ${suffix}`.trim(),
 ];
 const by = (label: string, expression: string): Query => [`sum by (${label}) (${expression})`, `{{${label}}}`];
-const byDrive = (expression: string): Query => [`sum by (instance, drive) (${expression})`, '{{instance}} {{drive}}'];
+const byDrive = (expression: string, choice?: 'bottomk'): Query => [
+  worst(`sum by (instance, drive) (${expression})`, choice),
+  '{{instance}} {{drive}}',
+];
 const total = (expression: string, legend: string): Query => [`sum(${expression})`, legend];
 const p99 = (histogram: string): Query => [
-  `histogram_quantile(0.99, sum by (instance, le) (${rate(`${histogram}_bucket`)}))`,
+  worst(`histogram_quantile(0.99, sum by (instance, le) (${rate(`${histogram}_bucket`)}))`),
   '{{instance}}',
 ];
 const chart = (title: string, unit: Chart['unit'], description: string, ...queries: Query[]): Chart => ({
@@ -46,6 +51,19 @@ const chart = (title: string, unit: Chart['unit'], description: string, ...queri
 });
 
 const sections: Readonly<Record<string, readonly Chart[]>> = {
+  Health: [
+    chart('Problems', 'short', 'The number of nodes that each problem of millrace cluster status concerns.', [
+      'count by (problem) (max by (problem, node) (millrace_health_problem))',
+      '{{problem}}',
+    ]),
+    chart('Nodes that do not respond', 'short', '1 while Prometheus cannot scrape the node.', byNode('1 - up{job="$job"}')),
+    chart(
+      'Replicas out of sync',
+      'short',
+      'By the node that is behind.',
+      byNode('millrace_replicas - millrace_in_sync_replicas'),
+    ),
+  ],
   Traffic: [
     chart(
       'Client traffic',
@@ -87,12 +105,6 @@ const sections: Readonly<Record<string, readonly Chart[]>> = {
   Replication: [
     chart('Leaders', 'short', 'Partitions that each node leads.', byNode('millrace_leader_partitions')),
     chart(
-      'Replicas out of sync',
-      'short',
-      'By the node that is behind.',
-      byNode('millrace_replicas - millrace_in_sync_replicas'),
-    ),
-    chart(
       'Follower lag',
       'short',
       'The most offsets by which a follower is behind, by leader.',
@@ -124,7 +136,7 @@ const sections: Readonly<Record<string, readonly Chart[]>> = {
       'Disk headroom',
       'bytes',
       'Space left on each drive before producers are rejected.',
-      byDrive('millrace_disk_headroom_bytes'),
+      byDrive('millrace_disk_headroom_bytes', 'bottomk'),
     ),
     chart('Replicas by drive', 'short', 'Replicas on each drive.', byDrive('millrace_drive_replicas')),
     chart(

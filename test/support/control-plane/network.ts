@@ -40,6 +40,8 @@ class Socket {
 }
 
 export class Network {
+  /** The frames that each node has sent, and the connections that it has dialled. */
+  readonly sentCounts = new Map<number, number>();
   readonly #scheduler: Scheduler;
   readonly #random: SeededRandom;
   readonly #hosts = new Map<number, Host>();
@@ -97,6 +99,7 @@ export class Network {
 
   #dial(from: number, process: Process, ...[address, hello, done]: Parameters<ControlNetwork['dial']>): void {
     const [near, far] = [new Socket(from), new Socket(Number(address.split(':')[1]))];
+    this.#count(from);
     [near.peer, far.peer, near.process] = [far, near, process];
     this.#sockets.add(near);
     let isDone = false;
@@ -131,12 +134,17 @@ export class Network {
     });
   }
 
+  #count(nodeId: number): void {
+    this.sentCounts.set(nodeId, (this.sentCounts.get(nodeId) ?? 0) + 1);
+  }
+
   #channelOf(socket: Socket): OpenChannel {
     return (events) => {
       socket.events = events;
       return {
         send: (...parts) => {
           const frame = Buffer.concat(parts);
+          this.#count(socket.nodeId);
           if (socket.state === 'open') this.#send(socket, () => this.#receive(socket, frame));
         },
         close: (reason) => this.#close(socket, reason),

@@ -1,7 +1,14 @@
 import type { NodeReport } from '@millrace/client/admin';
 import { durationText } from '@millrace/common/quantities';
-import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
-import { type ClusterHealth, consumerText, problemText } from '@millrace/protocol/admin/health';
+import {
+  type ClusterStatus,
+  clockProblems,
+  downNodesText,
+  type NodeStatus,
+  nodesShownMax,
+  troubledFirst,
+} from '@millrace/protocol/admin/cluster-status';
+import { type ClusterHealth, consumerText, mergedProblems, problemText } from '@millrace/protocol/admin/health';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import { columns, counted, nodeIdText, printable, sizeText } from '../client/columns.js';
 import { damageTable, droppedTable } from './scrub-page.js';
@@ -53,7 +60,8 @@ export function quorumCells({ controllerId, quorum }: ClusterStatus, nodeId: num
   return [nodeId === controllerId ? 'controller' : role, member?.lag ?? '-'];
 }
 
-function healthLines({ health: { verdict, problems } }: StatusReport): string {
+function healthLines({ health }: StatusReport): string {
+  const problems = mergedProblems(health.problems);
   const lines = problems.slice(0, unhealthyShownMax).map((problem) => {
     const { severity, summary, sinceMs, alert } = problem;
     const since = `since ${new Date(sinceMs).toISOString().slice(0, 19)}Z (${durationText(Math.max(0, Date.now() - sinceMs))})`;
@@ -61,7 +69,7 @@ function healthLines({ health: { verdict, problems } }: StatusReport): string {
     return `  ${severity}: ${summary}${details}\n    ${since}; runbook: docs/OPERATING.md#${alert.toLowerCase()}\n`;
   });
   const more = problems.length > lines.length ? `  and ${problems.length - lines.length} more; see --json\n` : '';
-  return `health: ${verdict}\n${lines.join('')}${more}`;
+  return `health: ${health.verdict}\n${lines.join('')}${more}`;
 }
 
 function summary({ cluster, node }: StatusReport): string {
@@ -78,6 +86,8 @@ function summary({ cluster, node }: StatusReport): string {
     controllerLine(cluster, node.nodeId),
     `partitions: ${underReplicated} under-replicated, ${underMinIsr} below min.insync.replicas, ${offline} offline`,
   ];
+  const down = downNodesText(cluster.nodes);
+  if (down !== '' && cluster.nodes.length > nodesShownMax) lines.push(`nodes that are down: ${down}`);
   const canElect = cluster.controllerId !== 0;
   if (offline > 0) lines.push('start the nodes that hold the offline partitions');
   if (offline > 0 && canElect)
@@ -86,8 +96,11 @@ function summary({ cluster, node }: StatusReport): string {
     lines.push(
       `${counted(notOnPreferredLeader, 'partition')} can return to the preferred leader: millrace cluster elect-leaders`,
     );
-  return `${[...lines, ...(cluster.linkProblems ?? []), ...(cluster.driveProblems ?? []), ...clockLines].join('\n')}\n`;
+  return `${[...lines, ...[cluster.linkProblems, cluster.driveProblems, clockLines].flatMap(firstFew)].join('\n')}\n`;
 }
+
+const firstFew = (lines: readonly string[] = []) =>
+  lines.length > 6 ? [...lines.slice(0, 5), `and ${lines.length - 5} more like these`] : lines;
 
 function controllerLine({ controllerId, quorum, nodes }: ClusterStatus, nodeId: number): string {
   // A node that was never a member has nothing to recover.
@@ -120,21 +133,24 @@ function nodeTable(report: StatusReport): string {
     'kafka',
     'peer',
   ];
-  const rows = report.cluster.nodes.map((node) => {
-    const { nodeId, leaders, replicas, rack = '-', version, gateway, kafka, peer = '-' } = node;
-    const addresses = [gateway, kafka.join(',') || '-', peer];
-    return [
-      nodeId,
-      plainState(stateOf(report, node)),
-      ...quorumCells(report.cluster, nodeId),
-      leaders,
-      replicas,
-      rack,
-      version,
-      ...addresses,
-    ];
-  });
-  return columns(heading, rows);
+  const { nodes } = report.cluster;
+  const rows = troubledFirst(nodes)
+    .slice(0, nodesShownMax)
+    .map((node) => {
+      const { nodeId, leaders, replicas, rack = '-', version, gateway, kafka, peer = '-' } = node;
+      const addresses = [gateway, kafka.join(',') || '-', peer];
+      return [
+        nodeId,
+        plainState(stateOf(report, node)),
+        ...quorumCells(report.cluster, nodeId),
+        leaders,
+        replicas,
+        rack,
+        version,
+        ...addresses,
+      ];
+    });
+  return columns(heading, rows) + (nodes.length > rows.length ? `and ${nodes.length - rows.length} more; see --tsv\n` : '');
 }
 
 function unhealthyTable({ unhealthy, counts }: ClusterStatus): string {

@@ -1,4 +1,10 @@
-import { type ClusterStatus, type NodeState, type NodeStatus, votersText } from '@millrace/protocol/admin/cluster-status';
+import {
+  type ClusterStatus,
+  type NodeState,
+  type NodeStatus,
+  troubledFirst,
+  votersText,
+} from '@millrace/protocol/admin/cluster-status';
 import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
 import { count, size } from '../format/numbers.js';
 import { duration } from '../format/times.js';
@@ -38,7 +44,7 @@ export function Nodes({ status, usages, onDrain }: NodesProps) {
           actionsColumn,
         ]}
       >
-        {nodes.map((node) => (
+        {troubledFirst(nodes).map((node) => (
           <NodeRow key={node.nodeId} status={status} usages={usages} onDrain={onDrain} node={node} hasRacks={hasRacks} />
         ))}
       </TitledTable>

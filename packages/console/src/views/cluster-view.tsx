@@ -1,4 +1,4 @@
-import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import { type ClusterStatus, clockProblems, downNodesText, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import { type NodeScrubStatus, offsetsText } from '@millrace/protocol/admin/scrub';
 import { count } from '../format/numbers.js';
 import { poll } from '../live/http.js';
@@ -45,14 +45,17 @@ function DamagedReplicas({ nodes }: { readonly nodes: readonly NodeScrubStatus[]
   );
 }
 
+const linkProblemsShownMax = 6;
+
 function LinkProblems({ status: { linkProblems = [] } }: { readonly status: ClusterStatus }) {
   if (linkProblems.length === 0) return null;
   return (
     <div class="banner" role="alert">
       <strong>Links between nodes are failing, and leaders avoid them:</strong>
-      {linkProblems.map((problem) => (
+      {linkProblems.slice(0, linkProblemsShownMax).map((problem) => (
         <div key={problem}>{problem}</div>
       ))}
+      {linkProblems.length > linkProblemsShownMax && <div>and {linkProblems.length - linkProblemsShownMax} more</div>}
     </div>
   );
 }
@@ -164,11 +167,12 @@ function Clocks({ status: { clocks } }: StatusProps) {
   );
 }
 
-function Facts({ status: { clusterId, controllerId, quorum, counts } }: StatusProps) {
+function Facts({ status: { clusterId, controllerId, quorum, counts, nodes } }: StatusProps) {
   return (
     <dl class="facts">
       <Fact name="Controller" value={controllerId === 0 ? 'none' : `Node ${controllerId}`} />
       <Fact name="Quorum epoch" value={count(quorum?.epoch)} />
+      <Fact name="Nodes down" value={downNodesText(nodes) || `0 of ${nodes.length}`} />
       <Fact name="Topics" value={count(counts.topics)} />
       <Fact name="Partitions" value={count(counts.partitions)} />
       <Fact name="Under-replicated" value={count(counts.underReplicated)} />

@@ -1,7 +1,7 @@
 // The cluster's health verdict, wherever the console shows it.
 
 import { ownersIn } from '@millrace/protocol/admin/group-status';
-import { type ConsumerLag, consumerText, type HealthProblem, problemText } from '@millrace/protocol/admin/health';
+import { type ConsumerLag, consumerText, type HealthProblem, mergedProblems, problemText } from '@millrace/protocol/admin/health';
 import { latency, size } from '../format/numbers.js';
 import { dayAndTime, duration } from '../format/times.js';
 import { gatewayOrigins } from '../live/http.js';
@@ -43,7 +43,7 @@ export function Problems() {
       <p class={`verdict state ${kind}`} role="status" aria-label="Current problems">
         {verdict === 'unknown' ? text : headlines[verdict]}
       </p>
-      <ProblemList problems={problems} />
+      <ProblemList problems={mergedProblems(problems)} />
       {consumers.length > 0 && (
         <ul class="problems" aria-label="Consumers that are behind">
           {consumers.slice(0, consumersShownMax).map((each) => (

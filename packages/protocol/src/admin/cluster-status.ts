@@ -1,7 +1,8 @@
 // The cluster's health as operators see it.
 
+import { groupBy } from '@millrace/common/collections';
 import { durationText } from '@millrace/common/quantities';
-import type { ClockStatus, ClusterStatus, VoterStatus } from './generated/api.js';
+import type { ClockStatus, ClusterStatus, NodeStatus, VoterStatus } from './generated/api.js';
 
 export type { ClockStatus, ClusterStatus, NodeStatus, QuorumStatus, VoterStatus } from './generated/api.js';
 
@@ -47,6 +48,31 @@ export function clockProblems({ nodeId, isConfirmed, skewed }: ClockStatus): rea
   });
   const pause = `no majority of the nodes has confirmed the clock of node ${nodeId}, so it does not compact or expire anything by age; start the other nodes, and check their clocks`;
   return isConfirmed ? differences : [pause, ...differences];
+}
+
+/** A cluster with more nodes does not fit on one screen. */
+export const nodesShownMax = 20;
+
+/** Names up to five nodes, and counts the rest. */
+export function nodeListText(nodeIds: readonly number[]): string {
+  const more = nodeIds.length > 5 ? ` and ${nodeIds.length - 5} more` : '';
+  return `${nodeIds.length === 1 ? 'node' : 'nodes'} ${nodeIds.slice(0, 5).join(', ')}${more}`;
+}
+
+/** The order in which to show the nodes. In a large cluster, those that are down, stopping or leaving come first. */
+export function troubledFirst(nodes: readonly NodeStatus[]): readonly NodeStatus[] {
+  const isFine = ({ state, departure }: NodeStatus) => Number(state === 'active' && departure === undefined);
+  return nodes.length > nodesShownMax ? [...nodes].sort((a, b) => isFine(a) - isFine(b)) : nodes;
+}
+
+/** For example "33 of 33 in rack b, 1 of 34 in rack c". Empty if no node is down. */
+export function downNodesText(nodes: readonly NodeStatus[]): string {
+  return [...groupBy(nodes, ({ rack }) => rack)]
+    .flatMap(([rack, members]) => {
+      const downCount = members.filter(({ state }) => state === 'fenced').length;
+      return downCount === 0 ? [] : `${downCount} of ${members.length}${rack === undefined ? '' : ` in rack ${rack}`}`;
+    })
+    .join(', ');
 }
 
 /** The voters and how they were chosen, for the CLI and the console. */
