@@ -8,6 +8,15 @@ import { initSecureCluster, millrace } from './security/init.js';
 
 export const rackOf = (nodeId: number) => `rack-${nodeId % 3}`;
 
+/** Beyond this size, any burst of work on two cores leaves some nodes without CPU for longer than the default timeouts. */
+const defaultTimeoutsSizeMax = 24;
+const longTimeouts = Object.entries({
+  'broker-session-timeout-ms': 12_000,
+  'controller-quorum-election-timeout-ms': 4000,
+  'replica-lag-time-max-ms': 15_000,
+  'disk-stall-timeout-ms': 15_000,
+}).map(([name, ms]) => `--${name}=${ms}`);
+
 export async function planLargeCluster(size: number) {
   const files = await initSecureCluster(Array.from({ length: size }, (_, index) => index + 1));
   const founders = [1, 2, 3];
@@ -21,9 +30,17 @@ export async function planLargeCluster(size: number) {
     sasl: { mechanism: 'SCRAM-SHA-256', ...files.login.auth },
   };
   const startOne = async (nodeId: number) => {
-    const options = ['--shards', '1', '--memory', '128MiB', '--rack', rackOf(nodeId)];
+    const options = [
+      '--shards',
+      '1',
+      '--memory',
+      '128MiB',
+      '--rack',
+      rackOf(nodeId),
+      ...(size > defaultTimeoutsSizeMax ? longTimeouts : []),
+    ];
     // The controller's work grows with the cluster. With an equal share of one machine's cores, it would have a fiftieth of one.
-    const launcher = founders.includes(nodeId) ? [] : ['nice'];
+    const launcher = founders.includes(nodeId) ? [] : ['nice', '-n', '5'];
     const config = ['--config', join(files.directoryOf(nodeId), 'millrace.config.json')];
     running.set(nodeId, await startNode(files.dataOf(nodeId), [...config, ...options], { launcher }));
   };

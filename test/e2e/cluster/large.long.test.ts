@@ -61,7 +61,7 @@ test('a cluster grows, restarts, loses its controller and a rack, and shrinks', 
   };
 
   await step('grew', () => cluster.start(nodeIds.slice(smallSize)));
-  await step('rebalanced', () => run('rebalance --execute --moves-per-node 20'));
+  await step('rebalanced', () => run('rebalance --execute --moves-per-node 8'));
   await load.stopAndCheck();
   const large = await measureIdle();
   for (const count of ['wakeups', 'messages'] as const) {

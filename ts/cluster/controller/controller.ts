@@ -53,6 +53,11 @@ type Respond<A> = (response: ControllerResponse<A>) => void;
 const notController: Failure = { error: 'no-controller' };
 const outcomeUnknown: Failure = { error: 'timed-out' };
 const pauseMsMax = 500;
+/**
+ * Every node syncs and applies every entry, and a large cluster has many leaders that change their ISRs. After each entry, such changes
+ * therefore gather for a time that grows with the nodes: not at all up to 10, and for 450 ms among 100. Any other command ends the wait.
+ */
+const gathering = { freeNodes: 10, msPerNode: 5 };
 
 /**
  * The duties of the node that leads the metadata quorum: it decides requests in order and commits their records, fences
@@ -72,6 +77,7 @@ export class Controller {
    * run, which does not make up for ticks that it has missed.
    */
   #pauseEndMs = Number.NEGATIVE_INFINITY;
+  #gatherEndMs = Number.NEGATIVE_INFINITY;
   #activeSince = { quorumEpoch: 0, ticks: 0 };
   #cancelDrain: (() => void) | undefined;
 
@@ -107,8 +113,9 @@ export class Controller {
       reject: (failure) => this.#respond(respond, failed(failure)),
       accept: (response) => this.#respond(respond, ok(response)),
     });
-    if (isQueued) this.#drainSoon();
-    else this.#respond(respond, failed({ error: 'overloaded' }));
+    if (!isQueued) this.#respond(respond, failed({ error: 'overloaded' }));
+    else if (name === 'alterIsr') this.#drainSoon();
+    else this.#hurry();
   }
 
   /** Acts on the current state of the links and the quorum. Called on every tick, and when either has changed. */
@@ -190,11 +197,22 @@ export class Controller {
     respond({ result, index: this.#raft.appliedIndex, quorumEpoch: this.#raft.state.quorumEpoch });
   }
 
+  /** Ends the wait for further changes of ISRs. */
+  #hurry(): void {
+    if (this.#isFencing || this.#gatherEndMs > this.#ports.clock.monotonicMs()) {
+      this.#cancelDrain?.();
+      this.#cancelDrain = undefined;
+    }
+    this.#gatherEndMs = Number.NEGATIVE_INFINITY;
+    this.#drainSoon();
+  }
+
   // Deferred, so that all requests that have already arrived share one entry and one sync.
   #drainSoon(): void {
     if (this.#isInFlight || this.#queue.isEmpty) return;
     const { clock } = this.#ports;
-    this.#cancelDrain ??= clock.after(this.#isFencing ? 0 : Math.max(0, this.#pauseEndMs - clock.monotonicMs()), () => {
+    const dueMs = this.#isFencing ? Number.NEGATIVE_INFINITY : Math.max(this.#pauseEndMs, this.#gatherEndMs);
+    this.#cancelDrain ??= clock.after(Math.max(0, dueMs - clock.monotonicMs()), () => {
       this.#cancelDrain = undefined;
       this.#drain();
       this.#drainSoon();
@@ -211,6 +229,8 @@ export class Controller {
     const batch = this.#queue.takeBatch(replica.image);
     const endMs = clock.monotonicMs();
     if (endMs - startMs > tickMs / 2) this.#pauseEndMs = endMs + Math.min(endMs - startMs, pauseMsMax);
+    const gatherMs = Math.min(pauseMsMax, gathering.msPerNode * (replica.image.nodes.size - gathering.freeNodes));
+    if (this.#queue.isEmpty) this.#gatherEndMs = endMs + gatherMs;
     if (batch.content.length === 0) {
       batch.accept();
       return;
@@ -239,9 +259,7 @@ export class Controller {
       accept: done,
       reject: done,
     });
-    this.#cancelDrain?.();
-    this.#cancelDrain = undefined;
-    this.#drainSoon();
+    this.#hurry();
   }
 
   /**

@@ -45,6 +45,8 @@ export class ViewPublisher {
   readonly #held = new Map<TopicId, Map<number, CompleteSettings>>();
   /** The topics as the gateways know them. */
   readonly #topics = new Map<TopicId, ViewedTopic>();
+  /** The metadata from which each of them was built. */
+  readonly #sources = new Map<TopicId, Pick<Image, 'nodes'> & Pick<TopicImage, 'partitions'>>();
   #sent = { image: emptyImage, quorumStatus: this.quorumStatus };
   #version = 0;
 
@@ -60,8 +62,14 @@ export class ViewPublisher {
     const results = this.#results.get(topicId);
     const local = localShards(this.#layout, topicId);
     const shardOf = shardsOfTopic(topicId);
+    const source = this.#sources.get(topicId);
+    const sentRoutes = source?.nodes === image.nodes ? this.#topics.get(topicId)?.route.partitions : undefined;
     const partitions = topic.partitions.map((state, partition): PartitionRoute => {
       const { leader, leaderEpoch, replicas, isr, elr, reassignment } = state;
+      // In a large cluster, most partitions have no replica here. Their routes follow from the metadata alone.
+      const sent = sentRoutes?.[partition];
+      if (sent !== undefined && source?.partitions[partition] === state && !replicas.includes(nodeId) && !sent.isMoving)
+        return sent;
       const shard = local.current(partition, state);
       const hasShard = shard < this.#layout.shardsCount;
       const known = replicas.includes(nodeId) && local.isInPlace(partition, state) ? results?.get(partition) : undefined;
@@ -149,6 +157,8 @@ export class ViewPublisher {
     for (const topicId of haveDisksChanged ? new Set([...topicIds, ...this.#topics.keys()]) : topicIds) {
       const topic = this.#viewedTopic(image, topicId);
       const known = this.#topics.get(topicId);
+      this.#sources.set(topicId, { nodes: image.nodes, partitions: image.topics.get(topicId)?.partitions ?? [] });
+      if (topic === undefined) this.#sources.delete(topicId);
       if (topic !== undefined && known !== undefined && differOnlyInRoutes(known, topic)) {
         const routes = topic.route.partitions.filter((route) => !isSameRoute(route, known.route.partitions[route.partition]));
         rerouted.push({ topicId, routes });
@@ -234,6 +244,7 @@ function differOnlyInRoutes(a: ViewedTopic, b: ViewedTopic): boolean {
 
 /** Tries identity first, which is much faster. A partition that has not changed keeps its lists from one image to the next. */
 function isSameRoute(route: PartitionRoute, known: PartitionRoute | undefined): boolean {
+  if (route === known) return true;
   const fields = Object.keys(route) as (keyof PartitionRoute)[];
   return (
     known !== undefined &&

@@ -162,7 +162,10 @@ export class ControlLinks {
   }
 
   get report(): LinkReport {
-    const targets = [...this.#targets.values()].filter(({ nodeId }) => nodeId !== noNode);
+    const { own, image, voters } = this.#events.knowledge();
+    // A learner's quiet link to a fenced node may have outlasted that node.
+    const isKnown = (nodeId: number) => voters.includes(own.memberId) || image.nodes.get(nodeId)?.state !== 'fenced';
+    const targets = [...this.#targets.values()].filter(({ nodeId }) => nodeId !== noNode && isKnown(nodeId));
     const works = ({ link }: Target) => link?.isProven === true && link.silentTicks < (2 * this.silentTicksMax) / 3;
     const reached = new Set(targets.filter(works).map(({ nodeId }) => nodeId));
     const failing = targets
@@ -243,8 +246,9 @@ export class ControlLinks {
     for (const nodeId of this.#activeNodes) {
       const links = this.#linksTo(nodeId);
       const isVoter = links.some(({ peer }) => voters.includes(peer.memberId));
-      const isInDoubt = image.nodes.get(nodeId)?.state !== 'active' || links.some(({ isOverdue }) => isOverdue);
-      const isWatched = isInDoubt || (isVoter && voters.includes(own.memberId));
+      // A node that is fenced may be overloaded, so only the voters keep testing it.
+      const isWanted = voters.includes(own.memberId) && (isVoter || image.nodes.get(nodeId)?.state !== 'active');
+      const isWatched = isWanted || !image.nodes.has(nodeId) || links.some(({ isOverdue }) => isOverdue);
       for (const link of links) link.tick(this.silentTicksMax, isWatched, isVoter);
       if (links.every(({ isQuiet }) => isQuiet && !isWatched)) this.#activeNodes.delete(nodeId);
     }

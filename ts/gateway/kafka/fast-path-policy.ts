@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
@@ -12,6 +13,16 @@ export function topicPolicyOf(topic: TopicRoute, batchSizeMax: number): TopicPol
   const policy = { topic: topic.topicId, name: topic.name, partitions };
   const produce = producePolicyOf(topic, batchSizeMax);
   return produce === undefined ? policy : { ...policy, produce };
+}
+
+/** Whether only partitions without a replica on this node have changed, and the topic's policy has not. */
+export function hasSamePolicy(before: TopicRoute, after: TopicRoute, batchSizeMax: number): boolean {
+  const isLocal = (route?: PartitionRoute) => route === undefined || route.handle >= 0 || route.followerHandle !== undefined;
+  return (
+    after.partitions.every(
+      (route, at) => route === before.partitions[at] || !(isLocal(route) || isLocal(before.partitions[at])),
+    ) && isDeepStrictEqual(producePolicyOf(before, batchSizeMax), producePolicyOf(after, batchSizeMax))
+  );
 }
 
 /** The part of a topic's policy that is for consumers with a rack. */

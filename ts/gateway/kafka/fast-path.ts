@@ -1,5 +1,6 @@
 import { runToEnd } from '@millrace/common/stepwise';
 import type { ErrorName } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import { encodeResponse, readRequestHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
@@ -13,7 +14,7 @@ import { FastPathGrants } from '../sockets/fast-path-grants.js';
 import { type FastPathSockets, resultsOf } from '../sockets/fast-path-results.js';
 import { closeOnError, producedResponse, withLeaderHints } from './apis/00-produce.js';
 import type { RequestContext } from './apis/handler.js';
-import { rackPolicyOf, topicPolicyOf } from './fast-path-policy.js';
+import { hasSamePolicy, rackPolicyOf, topicPolicyOf } from './fast-path-policy.js';
 
 export type { FastPathCounters };
 
@@ -61,18 +62,22 @@ export class KafkaFastPath {
       const hasRacks = cluster.view.nodes.some(({ rack }) => rack !== undefined);
       return { ...topicPolicyOf(topic, batchSizeMax), ...(hasRacks && rackPolicyOf(topic, ports.followerReads)) };
     };
-    const policiesOf = (names: Iterable<string>) =>
-      [...new Set(names)].flatMap((name) => {
-        const topic = cluster.view.topic(name);
+    /** The routes from which the installed policies were built. */
+    const installed = new Map<TopicId, TopicRoute>();
+    const update = (changed: readonly Pick<TopicRoute, 'topicId'>[]) => {
+      const policies = changed.flatMap(({ topicId }) => {
+        const [before, topic] = [installed.get(topicId), cluster.view.topicById(topicId)];
+        if (topic === undefined) installed.delete(topicId);
+        else installed.set(topicId, topic);
+        if (before !== undefined && topic !== undefined && hasSamePolicy(before, topic, batchSizeMax)) return [];
+        native.binding.removePolicy(topicId);
         return topic === undefined ? [] : policyOf(topic);
       });
-    native.setPolicies(policiesOf([...cluster.view.topics()].map(({ name }) => name)));
-    cluster.onChange((changed) => {
-      for (const { topicId } of changed) native.binding.removePolicy(topicId);
-      native.setPolicies(policiesOf(changed.map(({ name }) => name)));
+      native.setPolicies(policies);
       this.updateServedRack();
-    });
-    this.updateServedRack();
+    };
+    update([...cluster.view.topics()]);
+    cluster.onChange(update);
   }
 
   updateServedRack(): void {
