@@ -65,6 +65,7 @@ const exceptions = [
     also: ['ts/native(?=/(cursors|keys)\\.ts$)'],
   },
   { from: 'ts/cli/(commands/(load|qualify)\\.|load/)', also: ['ts/load', rpc] },
+  { from: 'ts/cli/client/kafka-login\\.', also: ['ts/kafka-client'] },
   { from: 'ts/cli/run\\.', also: ['ts/broker(?=/version\\.ts$)'] },
   { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['ts/broker'] },
   { from: 'ts/cli/(commands/(doctor|tune)\\.|doctor/|tune/)', also: ['ts/native'] },

@@ -58,6 +58,7 @@ interface LockEntry {
   readonly license?: string;
   readonly integrity?: string;
   readonly dev?: boolean;
+  readonly devOptional?: boolean;
   readonly link?: boolean;
 }
 
@@ -82,10 +83,10 @@ export function referenceComponents(): readonly Component[] {
   return ['node_modules/lunr', 'node_modules/typedoc'].map(npmPackage);
 }
 
-/** Every package that npm installs for production, on any platform, according to the lock file. */
+/** Every package that npm installs for production, on any platform, according to the lock file. Optional peers are not installed. */
 export function productionPackages(): readonly Pick<Component, 'name' | 'version' | 'license'>[] {
   return Object.entries(lockedPackages)
-    .filter(([path, { dev, link }]) => path.includes('node_modules/') && !dev && !link)
+    .filter(([path, { dev, devOptional, link }]) => path.includes('node_modules/') && !dev && !devOptional && !link)
     .map(([path, { version, license }]) => ({ name: packageNameIn(path), version, license }));
 }
 

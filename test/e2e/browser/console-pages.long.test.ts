@@ -109,7 +109,7 @@ test("the Rows tab shows a state topic's current rows by page and by prefix", as
   await cells('Rows', 'Key').toEqual(keys.slice(0, 50));
   await click('Next');
   await cells('Rows', 'Key').toEqual(keys.slice(50));
-  await page.getByRole('searchbox', { name: 'Key prefix' }).fill('item-101');
+  await page.getByRole('textbox', { name: 'Key prefix' }).fill('item-101');
   await cells('Rows', 'Value').toEqual(['new']);
   await expectAccessible(page);
 });

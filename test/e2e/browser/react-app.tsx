@@ -17,7 +17,7 @@ const root = createRoot(document.body.appendChild(document.createElement('div'))
 
 const app = {
   client: undefined as Client | undefined,
-  counts: { connect: 0, table: 0, scan: 0 },
+  counts: { connect: 0, table: 0, stream: 0 },
   /** What the hooks returned in each committed render. */
   renders: [] as unknown[],
   render: (props: Props | null) =>
@@ -51,7 +51,7 @@ Object.assign(window, { app });
 async function countingConnect(gateway: string): Promise<Client> {
   app.counts.connect++;
   app.client = await connect(gateway, { connectTimeoutMs: 1000, reconnect: { maxMs: 100 } });
-  for (const name of ['table', 'scan'] as const) {
+  for (const name of ['table', 'stream'] as const) {
     const open = app.client[name].bind(app.client) as (...args: unknown[]) => unknown;
     const counting = (...args: unknown[]) => {
       app.counts[name]++;

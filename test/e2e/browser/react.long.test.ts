@@ -105,7 +105,7 @@ test.for(modes)('with %s, the hooks follow a topic and leave nothing open, and z
   await expectAtNode({ connections: 2, subscriptions: 3 });
   // StrictMode subscribes twice, but only in development.
   const times = mode === 'a production build' ? 1 : 2;
-  const counts = { connect: 1, table: 2 * times, scan: times };
+  const counts = { connect: 1, table: 2 * times, stream: times };
   expect(await page.evaluate('app.counts')).toEqual(counts);
 
   // 1,000 records in one batch cause a few renders, and new inline options cause no new subscription.

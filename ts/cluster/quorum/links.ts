@@ -338,7 +338,9 @@ export class ControlLinks {
         this.#dial(target);
       });
       const wasSlow = this.#ticks > startTick + ticksIn(retryMaxMs);
-      if (!result.ok && (wasSlow || target.retryMs === retryMaxMs)) this.#postpone(target);
+      // A run that is still called a duplicate after a few seconds exits, so it must not wait with its next attempt.
+      const mayWait = !result.ok && result.error.code !== 'duplicate-node-id';
+      if (mayWait && (wasSlow || target.retryMs === retryMaxMs)) this.#postpone(target);
       target.retryMs = Math.min(2 * target.retryMs, retryMaxMs);
       if (result.ok) this.#onDialed(target, own, result.value.open, result.value.welcome);
       else this.#onDialFailed(target, own, result.error);

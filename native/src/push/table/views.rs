@@ -53,9 +53,12 @@ pub struct ViewStatus {
     pub may_fit: bool,
 }
 
+/// A topic's ID, and which of its views is meant.
+type ViewKey = ([u8; 16], ViewKind);
+
 #[derive(Default)]
 pub struct Views {
-    by_topic: Mutex<BTreeMap<([u8; 16], ViewKind), Arc<SharedView>>>,
+    by_topic: Mutex<BTreeMap<ViewKey, Arc<SharedView>>>,
     total_size: Arc<AtomicUsize>,
 }
 

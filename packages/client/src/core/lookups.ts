@@ -31,7 +31,7 @@ export async function listOffsets(
 }
 
 /** The request is retried until the client's timeout. */
-export function requestOffsets(
+function requestOffsets(
   context: Context,
   request: Draft<ListOffsetsRequest> & { readonly topic: string },
 ): Promise<ListOffsetsResponse> {

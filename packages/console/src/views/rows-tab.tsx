@@ -33,7 +33,7 @@ export function RowsTab({ topic }: { readonly topic: string }) {
   return (
     <>
       <div class="bar">
-        <TextInput type="search" aria-label="Key prefix" placeholder="Key prefix" value={prefix} onText={onPrefix} />
+        <TextInput aria-label="Key prefix" placeholder="Key prefix" value={prefix} onText={onPrefix} />
         <span class="grow" />
         <button type="button" disabled={after === undefined} onClick={() => setAfters(afters.slice(0, -1))}>
           Previous
