@@ -2,12 +2,12 @@
 #
 #   docker build --tag millrace --file Containerfile .
 
-# The image has the Node.js of the other packages. CI passes the oldest supported version, for its tests.
-ARG NODE_VERSION=24.16.0
+# The image has the Node.js of the other packages.
+ARG NODE_VERSION=26.10.0
 FROM docker.io/library/node:${NODE_VERSION}-bookworm-slim AS nodejs
 
 # This line is the only place that pins Rust. CI also builds in this stage, so Debian 12 sets the oldest glibc that a release runs on.
-FROM docker.io/library/rust:1.95.0-slim-bookworm AS toolchain
+FROM docker.io/library/rust:1.100.1-slim-bookworm AS toolchain
 COPY --from=nodejs /usr/local/bin /usr/local/bin
 COPY --from=nodejs /usr/local/lib /usr/local/lib
 

@@ -23,7 +23,7 @@ const ssr = { resolve: { conditions: [sourceCondition, 'node'] } };
 const common: Options = {
   setupFiles: ['test/support/setup.ts'],
   // Keeps the transformed modules on disk. Each stage would otherwise transform the same sources again.
-  experimental: { fsModuleCache: true },
+  fsModuleCache: true,
 };
 
 function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {

@@ -98,7 +98,7 @@ async function startNode(data: string, requested: Io): Promise<{ readonly node: 
 
 /** Collects counts from `source` until it ends or `ms` have passed. It always lets a workload finish. */
 async function collectFor(ms: number, source: AsyncIterator<Counts>, counts: Counts): Promise<void> {
-  for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + ms; performance.now() < endMs;) {
     const { done, value } = await source.next();
     if (done) return;
     Object.assign(counts, value);

@@ -37,7 +37,7 @@ function openFrames(address: string, sizeOf: (start: Buffer) => number, onFrame:
   const [buffer, start] = [Buffer.alloc(256 << 10), Buffer.alloc(backlogBatch.length)];
   let receivedSize = 0;
   const callback = (count: number) => {
-    for (let at = 0; at < count; ) {
+    for (let at = 0; at < count;) {
       const keptSize = Math.min(receivedSize, start.length);
       const known = start.subarray(0, keptSize + buffer.copy(start, keptSize, at, count));
       const size = sizeOf(known);

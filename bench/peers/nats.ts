@@ -140,7 +140,7 @@ async function sendRequests(port: number, requests: readonly { readonly to: stri
 
 /** Reads the payload line that follows the next MSG line, and throws if it is an error. */
 async function awaitReply(lines: AsyncIterator<string>): Promise<void> {
-  for (let isPayload = false; ; ) {
+  for (let isPayload = false; ;) {
     const { value: line, done } = await lines.next();
     if (done === true) throw new Error('NATS closed the connection');
     if (isPayload) {

@@ -1,7 +1,7 @@
 //! Runs a short fuzzing session on a stable toolchain: `cargo run --release --no-default-features --example fuzz_slice --
 //! [--seed S] [--seconds N] [--target T] [--write-corpus]`. The last line of output is `N run, N failed`.
 
-use millrace_native::testing::fuzz::{run_slice, write_corpus, SliceOptions, TARGETS};
+use millrace_native::testing::fuzz::{SliceOptions, TARGETS, run_slice, write_corpus};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -38,7 +38,7 @@ fn set(options: &mut SliceOptions, flag: &str, value: Option<String>) -> Result<
             return Err(format!(
                 "unknown target {value}; expected one of {}",
                 TARGETS.iter().map(|t| t.name).collect::<Vec<_>>().join(", ")
-            ))
+            ));
         }
         _ => return Err(format!("unknown option {flag}")),
     }

@@ -11,9 +11,9 @@
 //! Failing images are saved and printed with the arguments that reproduce them. The last line of output is `N run, N
 //! failed`.
 
-use millrace_native::io::{open_io, AlignedBuffer, Blocking, IoChoice, OpenMode, BLOCK_SIZE};
+use millrace_native::io::{AlignedBuffer, BLOCK_SIZE, Blocking, IoChoice, OpenMode, open_io};
 use millrace_native::testing::crash_images::binary::Binary;
-use millrace_native::testing::crash_images::campaign::{crash_points, Campaign, RecordScenario, Stats};
+use millrace_native::testing::crash_images::campaign::{Campaign, RecordScenario, Stats, crash_points};
 use millrace_native::testing::crash_images::omit_sync::OmittedSync;
 use millrace_native::testing::crash_images::scenario::Scenario;
 use millrace_native::testing::crash_images::trial::{CrashPoint, Trial};
@@ -61,11 +61,7 @@ fn main() -> ExitCode {
     match run(&options) {
         Ok((run, failed)) => {
             println!("{run} run, {failed} failed");
-            if run > 0 && failed == 0 {
-                ExitCode::SUCCESS
-            } else {
-                ExitCode::FAILURE
-            }
+            if run > 0 && failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
         Err(message) => exit_code(Err(message)),
     }
@@ -103,11 +99,13 @@ fn start_watchdog() -> Watchdog {
     const STEP_MAX: Duration = Duration::from_secs(90);
     let watchdog = Watchdog::default();
     let watched = watchdog.clone();
-    std::thread::spawn(move || loop {
-        std::thread::sleep(Duration::from_secs(1));
-        if let Some(what) = watched.stuck(STEP_MAX) {
-            println!("timed out: {what}\n1 run, 1 failed");
-            std::process::exit(1);
+    std::thread::spawn(move || {
+        loop {
+            std::thread::sleep(Duration::from_secs(1));
+            if let Some(what) = watched.stuck(STEP_MAX) {
+                println!("timed out: {what}\n1 run, 1 failed");
+                std::process::exit(1);
+            }
         }
     });
     watchdog
@@ -224,7 +222,7 @@ fn run_trace(options: &Options, trace: &Path, images: &Path) -> Result<(u64, u64
     let trial = Trial { scenario: &scenario, directory: &image, binary: binary.as_ref(), watchdog: &start_watchdog() };
     let points = match options.point {
         Some(point) if point > scenario.records.len() => {
-            return Err(format!("--point is out of range: the trace has {} records", scenario.records.len()))
+            return Err(format!("--point is out of range: the trace has {} records", scenario.records.len()));
         }
         Some(point) => vec![CrashPoint { point, seed: options.seed }],
         None => crash_points(&scenario, options.images.min(1000) as usize, options.seed),

@@ -2,7 +2,7 @@
 //! [--seconds N] [--target crashes]`. Each seed is a scenario of several node runs that end in power losses and kills. A
 //! violated guarantee prints its seed, which reproduces the scenario exactly. The last line of output is `N run, N failed`.
 
-use millrace_native::testing::sim::campaign::{run_seed, Stats};
+use millrace_native::testing::sim::campaign::{Stats, run_seed};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -16,16 +16,14 @@ fn main() -> ExitCode {
     let options = match parse(std::env::args().skip(1)) {
         Ok(options) => options,
         Err(message) => {
-            eprintln!("sim: {message}\nusage: sim [--seed S] [--runs N] [--seconds N] [--target crashes]\nexample: sim --seed 1 --runs 1");
+            eprintln!(
+                "sim: {message}\nusage: sim [--seed S] [--runs N] [--seconds N] [--target crashes]\nexample: sim --seed 1 --runs 1"
+            );
             return ExitCode::from(2);
         }
     };
     let failed = run(&options);
-    if failed == 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn run(options: &Options) -> u64 {

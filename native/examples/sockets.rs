@@ -5,8 +5,8 @@
 //! - pipelined: 8 connections, each with five 64 KiB frames in flight and 100-byte responses
 //! - ping-pong: 64 connections, each with one 100-byte frame in flight and 100-byte responses
 
-use millrace_native::io::socket::{open_sockets, SocketsChoice};
 use millrace_native::io::AlignedBuffer;
+use millrace_native::io::socket::{SocketsChoice, open_sockets};
 use millrace_native::net::{Net, NetEvent, NetSettings, SendChunk};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

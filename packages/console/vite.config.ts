@@ -49,7 +49,7 @@ export default defineConfig({
   build: {
     outDir: at('../../dist/console'),
     emptyOutDir: true,
-    target: 'es2022',
+    target: 'es2024',
     sourcemap: true,
     // There is a single script, so nothing needs preloading.
     modulePreload: { polyfill: false },

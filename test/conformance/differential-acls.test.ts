@@ -128,10 +128,9 @@ test('random ACLs allow and deny the same requests', async () => {
     const prefix = `r${round}-`;
     const cases = await Promise.all(brokers.map(async ({ admin }) => kafkaCases(await createResources(admin, prefix))));
     const needs = cases[0]?.flatMap(({ needs }) => needs) ?? [];
-    const [[acls, pick] = [[], 0]] = fc.sample(fc.tuple(randomAcls(prefix, needs), fc.nat()), {
+    const [[acls, pick] = [[], 0]] = await fc.sample(fc.noBias(fc.tuple(randomAcls(prefix, needs), fc.nat())), {
       seed: seed + round,
       numRuns: 1,
-      unbiased: true,
     });
     const [ours = [], theirs = []] = await Promise.all(
       brokers.map(async (broker, index) => {
@@ -170,7 +169,7 @@ test('random ACLs allow and deny the same requests', async () => {
 
 test('filters select the same ACLs', async () => {
   const needs = ['a', 'ab', 'abc'].flatMap((name) => [aclOf('topic', name, 'read'), aclOf('group', name, 'describe')]);
-  const [acls = []] = fc.sample(randomAcls('a', needs), { seed, numRuns: 1, unbiased: true });
+  const [acls = []] = await fc.sample(fc.noBias(randomAcls('a', needs)), { seed, numRuns: 1 });
   await Promise.all(brokers.map((broker) => install(broker, acls, 'marker')));
   const filter = fc.record({
     resourceTypeFilter: fc.constantFrom(1, 1, 2, 3),
@@ -181,7 +180,7 @@ test('filters select the same ACLs', async () => {
     operation: fc.constantFrom(1, 1, 2, 3, 8),
     permissionType: fc.constantFrom(1, 1, 2, 3),
   });
-  for (const each of fc.sample(filter, { seed, numRuns: 300 })) {
+  for (const each of await fc.sample(filter, { seed, numRuns: 300 })) {
     const [ours, theirs] = await Promise.all(brokers.map((broker) => listed(broker, each)));
     expect(ours, `seed ${seed}, ${JSON.stringify(each)}`).toEqual(theirs);
   }

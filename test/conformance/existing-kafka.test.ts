@@ -218,7 +218,7 @@ test('no table or stream of a mirror is live while it is behind: in the first co
     acknowledged += 1;
   };
   const rounds = async (count: number) => {
-    for (const end = acknowledged + count; acknowledged < end; ) await Promise.race([sleep(50), writing]);
+    for (const end = acknowledged + count; acknowledged < end;) await Promise.race([sleep(50), writing]);
   };
   let readers: ReturnType<typeof watch> | undefined;
   const wrong: string[] = [];

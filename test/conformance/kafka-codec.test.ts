@@ -77,7 +77,7 @@ describe.each(apis.map((api) => [api.name, api] as const))('%s', (_, api) => {
     `%s encoded by Millrace round-trips through Kafka (seed ${seed})`,
     async (_title, versioned) => {
       const { kind, message, version } = versioned;
-      const values = fc.sample(randomValue(message.fields, version), { numRuns: liveCount, seed });
+      const values = await fc.sample(randomValue(message.fields, version), { numRuns: liveCount, seed });
       const echoes = values.map(async (value) => {
         const bytes = hexOf(encoded(versioned, value));
         const echo = await kafka.call<KafkaMessage>('echo', { key: api.key, kind, version, bytes });

@@ -106,7 +106,7 @@ test('a node that restarts with wrong credentials calls no remote offset out of 
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');
   await cluster.kafka.restart(2);
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', cluster.s3.env.AWS_SECRET_ACCESS_KEY);
-  for (let errorCode = 0; errorCode !== kafkaErrors.KAFKA_STORAGE_ERROR.code; ) {
+  for (let errorCode = 0; errorCode !== kafkaErrors.KAFKA_STORAGE_ERROR.code;) {
     ({ errorCode } = await cluster.fetch(2, topic, 10, { maxWaitMs: 10 }));
     expect(errorCode).not.toBe(kafkaErrors.OFFSET_OUT_OF_RANGE.code);
     expect([-1, 10]).toContain((await cluster.listOffset(2, topic, -2))?.offset);

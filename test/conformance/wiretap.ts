@@ -44,18 +44,18 @@ export class Wiretap {
     // A killed node resets its connections, so the proxy does the same.
     node.on('close', () => client.destroy());
     client.on('error', () => node.destroy());
-    client.on('data', (chunk) => {
+    client.on('data', (chunk: Buffer) => {
       for (const frame of requests.push(chunk)) {
         const header = readRequestHeader(new Reader(frame));
         headers.set(header.correlationId, header);
         this.requests.push(frame);
       }
     });
-    node.on('data', (chunk) => {
+    node.on('data', (chunk: Buffer) => {
       for (const frame of responses.push(chunk)) this.responses.push({ to: headers.get(new Reader(frame).int32()), frame });
     });
     client.pipe(node);
-    node.on('data', (chunk) => client.write(this.#capVersions(chunk))).on('end', () => client.end());
+    node.on('data', (chunk: Buffer) => client.write(this.#capVersions(chunk))).on('end', () => client.end());
     client.resume();
   }
 

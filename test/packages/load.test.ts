@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { Client } from '@millrace/client';
-import { deferred } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { deleteRecords } from '@millrace/protocol/kafka/schema/topics';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -44,7 +43,7 @@ interface Subject {
 
 function startLoad({ options, environment }: Subject, more: string) {
   const args = ['load', ...options, ...`--json --rate 200 --record-size 100 --warmup 0 --partitions 3 ${more}`.split(' ')];
-  const { promise: finished, resolve } = deferred<{ status: number | null; stdout: string; stderr: string }>();
+  const { promise: finished, resolve } = Promise.withResolvers<{ status: number | null; stdout: string; stderr: string }>();
   const env = { PATH: join(directory, 'path'), ...environment };
   const child = execFile(join(directory, 'bin/millrace'), args, { env }, (_, stdout, stderr) =>
     resolve({ status: child.exitCode, stdout, stderr }),
@@ -66,7 +65,7 @@ async function firstRecord({ kafka }: Subject) {
   const topics = async () => [...(await cluster.metadata()).topics.keys()].filter((name) => name.startsWith('millrace-load-'));
   await expect.poll(topics, { timeout: 120_000 }).toContainEqual(expect.stringMatching(/-0-0$/));
   const topic = (await topics()).find((name) => name.endsWith('-0-0')) ?? '';
-  const { promise, resolve } = deferred<Uint8Array>();
+  const { promise, resolve } = Promise.withResolvers<Uint8Array>();
   await driver.openReader({ topic, partitions: [0] }, (bytes, from, end) => resolve(Uint8Array.from(bytes.subarray(from, end))));
   return { cluster, driver, topic, topics, value: await promise };
 }

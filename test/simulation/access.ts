@@ -176,7 +176,7 @@ export async function startAccess(context: WorkloadContext): Promise<Workload> {
 
   const writeTrusted = async () => {
     const producer = clients[0].producer({ deliveryTimeoutMs: patienceMs, requestTimeoutMs: 4000 });
-    for (; isProducing(); )
+    for (; isProducing();)
       for (const key of keys) await producer.send({ topic, key, value: newValue(stage, key) }).then(() => sleep(250));
   };
 

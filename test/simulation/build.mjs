@@ -1,7 +1,7 @@
 // Builds the simulator: its own addon, and one bundle of the node, the SDK and this folder on the simulated runtime.
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync } from 'node:fs';
+import { copyFileSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -40,10 +40,8 @@ export async function buildAddon() {
   const [, release] = /"([^"]*)\/libmillrace_native\.a"/.exec(stdout) ?? [];
   if (release === undefined) throw new Error('cargo reported no library for millrace-native');
   // Cargo does not report the shared library, whose name contains a hash of the flags.
-  const libraries = readdirSync(join(release, 'deps')).filter((name) => /^libmillrace_native-\w+\.so$/.test(name));
-  const [library = ''] = libraries
-    .map((name) => join(release, 'deps', name))
-    .sort((a, b) => statSync(b).mtimeMs - statSync(a).mtimeMs);
+  const libraries = globSync('build/millrace-native/*/out/libmillrace_native-*.so', { cwd: release });
+  const [library = ''] = libraries.map((name) => join(release, name)).sort((a, b) => statSync(b).mtimeMs - statSync(a).mtimeMs);
   mkdirSync(output, { recursive: true });
   copyFileSync(library, `${addon}.${process.pid}`);
   renameSync(`${addon}.${process.pid}`, addon);
@@ -60,7 +58,7 @@ export async function buildBundle(edits) {
     conditions: [sourceCondition],
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     sourcemap: true,
     sourcesContent: false,
     external: ['uWebSockets.js', '@bokuweb/zstd-wasm'],

@@ -344,7 +344,7 @@ class Mirror {
   #batches(client: Client, partition: number): Promise<readonly string[]> {
     return this.#retry(async () => {
       const [found, end] = [[] as string[], (await this.#endsAt(client))[partition] as number];
-      for (let offset = 0; offset < end; ) {
+      for (let offset = 0; offset < end;) {
         const { batches, nextOffset } = await client.admin.fetchBatches({ topic: this.name, partition, offset });
         for (const { header } of wholeBatchesOf(batches))
           found.push(`${header.isControl ? 'marker' : 'batch'} ${header.crc} at ${header.baseOffset}`);

@@ -87,7 +87,7 @@ export async function startSchedule({ nodes, clients, random, report, isProducin
       if (isPending && isBeforeDue(previous)) ban(previous, 'it was replaced before it was due');
       current = version;
       if (random.chance(0.4)) continue;
-      for (awaited.add(version); version.arrivedCount < version.allowedCount; ) await sleep(100);
+      for (awaited.add(version); version.arrivedCount < version.allowedCount;) await sleep(100);
       awaited.delete(version);
     }
   };

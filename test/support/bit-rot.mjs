@@ -89,7 +89,7 @@ export function segmentBatches(file) {
   const descriptor = openSync(file, 'r');
   const fileSize = fstatSync(descriptor).size;
   const batches = [];
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const size = 12 + read(descriptor, position, 12).readUint32BE(8);
     if (size === 12 || position + size > fileSize) break;
     batches.push({ file, position, size });

@@ -1,6 +1,5 @@
 import { type Client, type ConsumerOptions, type ConsumerRecord, text } from '@millrace/client';
 import { type StreamOptions, StreamSource } from '@millrace/client/internal/react/stream';
-import { groupBy } from '@millrace/common/collections';
 import { expect, onTestFinished } from 'vitest';
 
 export type Text = string | null;
@@ -13,7 +12,7 @@ export const placesOf = (records: readonly Placed[]) => records.map(({ partition
 
 /** The order that history promises, for records that are in offset order within each partition. */
 export function merged<T extends Placed>(records: readonly T[]): T[] {
-  const partitions = [...groupBy(records, ({ partition }) => partition).values()];
+  const partitions = [...Map.groupBy(records, ({ partition }) => partition).values()];
   const result: T[] = [];
   while (result.length < records.length) {
     const lasts = partitions.flatMap((rest) => rest.at(-1) ?? []);

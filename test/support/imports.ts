@@ -55,7 +55,7 @@ export class ImportedLog {
 
   async stored(): Promise<string> {
     const parts: Uint8Array[] = [];
-    for (let next = 0, end = await this.end(); next < end; ) {
+    for (let next = 0, end = await this.end(); next < end;) {
       const { batches, nextOffset } = await this.#client.admin.fetchBatches({ ...this.#name, offset: next });
       parts.push(batches);
       next = nextOffset;

@@ -80,7 +80,7 @@ export class MemoryScheduler {
   }
 
   #append(batches: Uint8Array): void {
-    for (let rest = batches; rest.length > 0; ) {
+    for (let rest = batches; rest.length > 0;) {
       const header = BatchHeader.parse(rest);
       if (!header.ok) throw new Error(header.error);
       this.#rows.push(...recordsIn(rest.subarray(0, header.value.size)).map((row) => ({ ...row, key: textOf(row.key) ?? '' })));

@@ -172,7 +172,7 @@ export class Site {
   async batches(topic: string, partition = 0): Promise<readonly string[]> {
     const parts: Uint8Array[] = [];
     const [start] = await this.admin.listOffsets(topic, 'beginning', [partition]);
-    for (let offset = start?.offset ?? 0; ; ) {
+    for (let offset = start?.offset ?? 0; ;) {
       const { batches, nextOffset, highWatermark } = await this.admin.fetchBatches({ topic, partition, offset });
       parts.push(batches);
       if (nextOffset >= highWatermark) return digestsOf(Buffer.concat(parts));
@@ -200,7 +200,7 @@ export class Site {
 /** The offset of each batch that has records, and a hash of all its bytes after the leader epoch. */
 export function digestsOf(log: Buffer): readonly string[] {
   const digests: string[] = [];
-  for (let at = 0; at < log.length; ) {
+  for (let at = 0; at < log.length;) {
     const batch = log.subarray(at, at + layout.prefixSize + log.readInt32BE(at + layout.length));
     const hash = createHash('sha1').update(batch.subarray(layout.magic)).digest('hex');
     if (batch.readInt32BE(layout.recordsCount) > 0) digests.push(`${batch.readBigInt64BE(0)} ${hash}`);

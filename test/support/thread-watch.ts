@@ -79,7 +79,7 @@ export class ThreadWatch {
   /** The kernel picks a connection's thread, so this connects until each has one, and keeps only the first. */
   async #connect(node: RunningNode): Promise<void> {
     const [watched, spare] = [new Set<string>(), [] as Client[]];
-    for (let isComplete = false; !isComplete; ) {
+    for (let isComplete = false; !isComplete;) {
       const client = await logIn(node.gateway, userAuth('admin'));
       const metrics = [...(await currentMetricsOf(node.url, `admin:${password}`))];
       const threads = metrics.filter(([series]) => series.startsWith('millrace_gateway_websocket_connections{'));

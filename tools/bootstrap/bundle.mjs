@@ -88,7 +88,7 @@ export async function buildBundle() {
     conditions: [sourceCondition, 'module'],
     format: 'esm',
     platform: 'browser',
-    target: 'es2022',
+    target: 'es2024',
     minify: true,
     metafile: true,
   };
@@ -127,7 +127,7 @@ export async function buildBundle() {
 /** Vite's minifier takes another 2.5 % off the compressed size of esbuild's output. @param {string} file */
 async function minifyAgain(file) {
   const { minify } = await import('vite');
-  const { code, errors } = await minify(file, readFileSync(file, 'utf8'), { module: true, compress: { target: 'es2022' } });
+  const { code, errors } = await minify(file, readFileSync(file, 'utf8'), { module: true, compress: { target: 'es2024' } });
   if (errors.length > 0) throw new Error(`cannot minify ${file}: ${errors[0]?.message}`);
   writeFileSync(file, code);
 }

@@ -55,7 +55,7 @@ export async function buildModules() {
   const stamp = inputs();
   const esbuild = await import('esbuild');
   /** @type {import('esbuild').BuildOptions} */
-  const options = { format: 'esm', platform: 'node', target: 'node20', sourcemap: true, sourcesContent: false };
+  const options = { format: 'esm', platform: 'node', target: 'node26', sourcemap: true, sourcesContent: false };
   await Promise.all([
     ...projects.map((project) =>
       esbuild.build({ ...options, entryPoints: modulesOf(project), outbase: project.source, outdir: project.output }),

@@ -43,7 +43,7 @@ export async function buildProgram(outdir = dist, plugins = []) {
     conditions: [sourceCondition],
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     sourcemap: true,
     sourcesContent: false,
     // These packages load files relative to their own location: binaries, WebAssembly or a worker script.

@@ -19,8 +19,8 @@ const required = [
   { command: 'cargo', install: 'install stable Rust: https://rustup.rs' },
   {
     command: 'rustc',
-    atLeast: [1, 90],
-    install: 'install stable Rust 1.90 or newer: https://rustup.rs, or "rustup update stable"',
+    atLeast: [1, 100],
+    install: 'install stable Rust 1.100 or newer: https://rustup.rs, or "rustup update stable"',
   },
   { command: 'cc', install: 'install a C compiler (Debian: apt install gcc libc6-dev; Fedora: dnf install gcc)' },
 ];
@@ -31,8 +31,8 @@ const required = [
  */
 export function requireHost({ platform, nodeVersion }) {
   if (platform !== 'linux') throw new UserError(`Millrace runs on Linux only; this is ${platform}.`);
-  if (!isAtLeast(nodeVersion, [20, 19])) {
-    throw new UserError(`Node ${nodeVersion} is too old: install Node 20.19 or newer: https://nodejs.org`);
+  if (!isAtLeast(nodeVersion, [26, 0])) {
+    throw new UserError(`Node ${nodeVersion} is too old: install Node 26 or newer: https://nodejs.org`);
   }
 }
 

@@ -2,18 +2,18 @@ import { expect, test } from 'vitest';
 import { isAtLeast, requireHost } from './requirements.mjs';
 
 test.each([
-  ['20.19.0', true],
-  ['22.1.0', true],
-  ['20.18.3', false],
-  ['18.20.0', false],
-  ['v20.19.0', true],
+  ['rustc 1.100.1', true],
+  ['2.0.0', true],
+  ['1.99.3', false],
+  ['0.120.0', false],
+  ['v1.100.0', true],
   ['', false],
-])('%j reaches 20.19: %s', (text, expected) => {
-  expect(isAtLeast(text, [20, 19])).toBe(expected);
+])('%j reaches 1.100: %s', (text, expected) => {
+  expect(isAtLeast(text, [1, 100])).toBe(expected);
 });
 
 test('reports an unsupported platform and an old Node version', () => {
-  expect(() => requireHost({ platform: 'darwin', nodeVersion: '22.0.0' })).toThrow('Linux only');
-  expect(() => requireHost({ platform: 'linux', nodeVersion: '18.0.0' })).toThrow('install Node 20.19');
-  expect(() => requireHost({ platform: 'linux', nodeVersion: '20.19.0' })).not.toThrow();
+  expect(() => requireHost({ platform: 'darwin', nodeVersion: '26.0.0' })).toThrow('Linux only');
+  expect(() => requireHost({ platform: 'linux', nodeVersion: '24.16.0' })).toThrow('install Node 26');
+  expect(() => requireHost({ platform: 'linux', nodeVersion: '26.0.0' })).not.toThrow();
 });

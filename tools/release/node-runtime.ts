@@ -8,7 +8,7 @@ import { PackagingError, run } from './run.js';
 // the SHA-256 of its archive and of each dependency. micromamba downloads them, and refuses an archive with another hash.
 
 /** The release line that we ship. The date is from the Node.js project's release schedule. */
-const releaseLine = { major: 24, endOfLife: '2028-04-30' };
+const releaseLine = { major: 26, endOfLife: '2029-04-30' };
 
 /** Lists conda-forge archives in the format of `sha256sum`. */
 export const pinFile = join(root, `packaging/node-linux-${process.arch}.sha256`);

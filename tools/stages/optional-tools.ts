@@ -9,9 +9,12 @@ place=$(mktemp -d) && ls /usr/lib/*/faketime && command -v fstrim resizepart >/d
   addpart "$device" 1 2048 4096 && mkfs.ext4 -q "\${device}p1" && mount "\${device}p1" disk' "$place"
 status=$?; rmdir "$place"; exit $status`;
 
+/** The pinned wheels are for this version. lz4, which the Kafka clients need, has none for 3.15. */
+const pythonProbe = "python3 -c 'import sys, venv, ensurepip; sys.exit(sys.version_info[:2] != (3, 14))'";
+
 const clusterFaultsProbe = `
 ip link add hub type bridge; nft add table inet probe; mvn --version; javac -version; losetup --find; mkfs.xfs -V; ls /usr/lib/*/faketime
-python3 -c 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 15))'`;
+${pythonProbe}`;
 
 // The tools that may be missing. A stage that needs one of them is skipped without it, while any other missing tool is a
 // failure. MILLRACE_NO_SKIP=1 (set in .ci/run) forbids skipping, except for the tools listed in MILLRACE_MAY_SKIP, which is
@@ -35,7 +38,7 @@ export const optionalTools = {
   clusterFaults: {
     probe: ['unshare', '--net', '--pid', '--fork', '--mount-proc', 'sh', '-ec', clusterFaultsProbe],
     install:
-      'root; apt-get install nftables iproute2 util-linux e2fsprogs xfsprogs libfaketime maven default-jdk-headless python3-venv, Python 3.11 to 3.14',
+      'root; apt-get install nftables iproute2 util-linux e2fsprogs xfsprogs libfaketime; JDK 25, Maven 3.10 and Python 3.14',
   },
   // Delays packets between tap devices, as test/fault/network/zones.ts requires.
   wirefilter: {
@@ -56,19 +59,14 @@ export const optionalTools = {
   // Java sources are run directly, and jars are downloaded.
   jvm: {
     probe: ['sh', '-c', 'mvn --version && javac -version'],
-    install: 'apt-get install maven default-jdk-headless, JDK 17 or later',
+    install: 'JDK 25 and Maven 3.10, or later ones',
   },
   // The TLS scanner testssl.sh, under the name that Debian gives it.
   testssl: { probe: ['sh', '-c', 'command -v testssl'], install: 'apt-get install testssl.sh' },
   // Go modules are downloaded, and they declare the Go version that they need.
   go: {
     probe: ['sh', '-c', 'cd test/conformance/go && go list -m'],
-    install: 'Go 1.26 or later, from go.dev or the distribution',
-  },
-  // The linearizability checker is built from source, and an older Go than the clients' is enough for it.
-  porcupine: {
-    probe: ['sh', '-c', 'cd test/support/state/porcupine && go list -m'],
-    install: 'apt-get install golang-go, Go 1.19 or later',
+    install: 'Go 1.27 or later, from go.dev',
   },
   // The shells, other than bash, for which millrace has completion.
   shells: { probe: ['sh', '-c', 'zsh --version && fish --version'], install: 'apt-get install zsh fish' },
@@ -92,15 +90,7 @@ export const optionalTools = {
   },
   clippy: { probe: ['cargo', 'clippy', '--version'], install: 'rustup component add clippy' },
   // Some distributions ship venv without the pip that it needs, which only importing ensurepip reveals.
-  python: {
-    probe: ['python3', '-c', 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 9))'],
-    install: 'apt-get install python3-venv, Python 3.9 or later',
-  },
-  // The Python versions for which the clients publish wheels.
-  python311: {
-    probe: ['python3', '-c', 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 15))'],
-    install: 'apt-get install python3-venv, Python 3.11 to 3.14',
-  },
+  python: { probe: ['sh', '-c', pythonProbe], install: 'Python 3.14, as .python-version says, with venv' },
   rustfmt: { probe: ['cargo', 'fmt', '--version'], install: 'rustup component add rustfmt' },
 } as const satisfies Readonly<Record<string, { readonly probe: readonly [string, ...string[]]; readonly install: string }>>;
 

@@ -122,7 +122,7 @@ const toolsByPath: readonly (readonly [RegExp, OptionalTool])[] = [
   [/fault\/network\//, 'tc'],
   [/fault\/network\/(broken-links|linearizability|zones)/, 'clusterFaults'],
   [/fault\/network\/zones/, 'wirefilter'],
-  [/linearizability/, 'porcupine'],
+  [/linearizability/, 'go'],
   [/fault\/network\/broken-links/, 'kcat'],
 ];
 
@@ -213,7 +213,7 @@ function conformanceStage(name: string, files: readonly string[], ...needs: Opti
   return needs.includes('go') ? { ...stage, lane: 'go' } : stage;
 }
 
-const everyClient = ['jvm', 'kcat', 'python311', 'go'] as const;
+const everyClient = ['jvm', 'kcat', 'python', 'go'] as const;
 /** The first stage in this lane installs PostgreSQL 18 for the others. */
 const postgres18Lane = 'postgres-18';
 
@@ -246,15 +246,15 @@ const otherClients: readonly Stage[] = [
   conformanceStage('request-reply', ['request-reply'], 'jvm'),
   conformanceStage('kafka-authentication', ['authentication'], 'jvm'),
   conformanceStage('login-java', ['login-java', 'login-kafkajs'], 'jvm'),
-  conformanceStage('login-librdkafka', ['login-librdkafka'], 'python311'),
+  conformanceStage('login-librdkafka', ['login-librdkafka'], 'python'),
   conformanceStage('login-go', ['login-franz-go'], 'go'),
   conformanceStage('login-web', ['login-web'], 'chromium'),
   conformanceStage('tls', ['tls', 'init'], 'jvm', 'kcat'),
   conformanceStage('shell-completion', ['shell-completion'], 'shells'),
   conformanceStage('actionlint', ['actionlint'], 'micromamba'),
   conformanceStage('testssl', ['testssl'], 'testssl'),
-  conformanceStage('kafka-python', ['confluent-kafka', 'aiokafka', 'kafka-python'], 'python311'),
-  conformanceStage('serializers', ['serializers'], 'python311'),
+  conformanceStage('kafka-python', ['confluent-kafka', 'aiokafka', 'kafka-python'], 'python'),
+  conformanceStage('serializers', ['serializers'], 'python'),
   conformanceStage('kafka-go', ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'], 'go'),
   conformanceStage(
     'kafka-tools',
@@ -285,8 +285,8 @@ const otherClients: readonly Stage[] = [
   { ...conformanceStage('postgres-failover', ['postgres-failover'], 'postgres', 'micromamba'), lane: postgres18Lane },
   conformanceStage('postgres-example', ['postgres-example'], 'postgres', 'chromium'),
   conformanceStage('debezium', ['debezium'], 'postgres', 'jvm'),
-  conformanceStage('s3-sink', ['s3-sink', 's3-sink-pipeline'], 'micromamba', 'python311'),
-  conformanceStage('postgres-lake', ['postgres-lake'], 'postgres', 'micromamba', 'python311'),
+  conformanceStage('s3-sink', ['s3-sink', 's3-sink-pipeline'], 'micromamba', 'python'),
+  conformanceStage('postgres-lake', ['postgres-lake'], 'postgres', 'micromamba', 'python'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus', 'postgres'),
   conformanceStage('backup', ['s3-client', 'backup-cli', 'backup-tiered'], 'micromamba'),
   conformanceStage('backup-cluster', ['backup-cluster'], 'micromamba'),
@@ -299,7 +299,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('tiered-storage', ['tiered-storage', 'tiered-failover'], 'micromamba', 'kcat'),
   conformanceStage('cluster-resize', ['cluster-resize'], 'jvm'),
   conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
-  conformanceStage('cluster-python', ['cluster-python'], 'python311'),
+  conformanceStage('cluster-python', ['cluster-python'], 'python'),
   conformanceStage('cluster-go', ['cluster-go'], 'go'),
   conformanceStage('follower-reads', ['follower-reads'], ...everyClient),
   conformanceStage('consumer-protocol', ['consumer-protocol'], ...everyClient),
@@ -309,7 +309,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('transactions-java', ['transactions-java', 'transactions-tools'], 'jvm'),
   conformanceStage('transactions-frameworks', ['transactions-frameworks'], 'jvm'),
   conformanceStage('transactions-node', ['transactions-node'], 'kcat'),
-  conformanceStage('transactions-python', ['transactions-python'], 'python311'),
+  conformanceStage('transactions-python', ['transactions-python'], 'python'),
   conformanceStage('transactions-go', ['transactions-go'], 'go'),
 ];
 

@@ -1,6 +1,5 @@
 import { fstatSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
-import { deferred } from '@millrace/common/async';
 import { type Logger, pino } from 'pino';
 import type { BrokerConfig } from '../model/config/broker-config.js';
 import { developmentLogin } from '../model/config/development.js';
@@ -34,7 +33,7 @@ export async function runUntilSignal(
 ): Promise<ExitReason> {
   const { log, flushLog } = openLog(config);
   // Install the signal handlers first, so that a node signalled during startup stops as soon as it is ready.
-  const { promise: stopping, resolve: stop } = deferred();
+  const { promise: stopping, resolve: stop } = Promise.withResolvers<void>();
   // Keep the listener installed, or a second SIGTERM would kill the process in the middle of the drain. Two signals are
   // common: systemd signals every process of a service, including a parent npm, which forwards its signal.
   process.on('SIGTERM', () => stop());

@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Worker } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';
-import { deferred } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { formatAddress, parseAddress } from '@millrace/common/quantities';
@@ -159,7 +158,7 @@ export class Node {
   readonly #redirector: ClientRedirector;
   /** Deduplicates log messages about failing requests that clients keep retrying. */
   readonly #logDedup: LogDeduplicator;
-  readonly #whenReady = deferred<true>();
+  readonly #whenReady = Promise.withResolvers<true>();
   readonly #localCommands: LocalCommands = {
     setLogLevel: async (level) => ok(this.#health.setLogLevel(level)),
     requireService: async (name) => ok(this.#services.require(name)),

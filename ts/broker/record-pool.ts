@@ -107,7 +107,8 @@ export class RecordPool implements RecordViews {
 
   #run(pool: Piscina, task: DecodeTask | ScanTask, name: string | undefined): Promise<unknown> {
     try {
-      return pool.run(task, { transferList: [task.batches.buffer], ...(name && { name }) });
+      // Piscina takes a list, but derives its type from the last overload of `postMessage`, which takes an object.
+      return pool.run(task, { transferList: [task.batches.buffer] as never, ...(name && { name }) });
     } catch (error) {
       // The thread could not even be created. The pool still holds the task, whose promise has no handler, so drop the pool
       // instead of letting `close` reject that promise.

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseArguments } from './options.js';
 import { UsageError } from './usage-error.js';
@@ -54,9 +54,9 @@ test('accepts positionals anywhere and treats everything after -- as positional'
   expect(parse('a', '--json', '-', '--', '--data').positionals).toEqual(['a', '-', '--data']);
 });
 
-test('parses a size in any unit', () => {
+test('parses a size in any unit', async () => {
   const units = { '': 1, KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3, TiB: 1024 ** 4 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat({ max: 8191 }), fc.constantFrom(...Object.entries(units)), (count, [unit, size]) => {
       expect(parse('--journal', `${count}${unit}`).options.journal).toBe(count * size);
     }),

@@ -1,6 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok } from '@millrace/common/result';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { HostedPartition, ShardAssignment } from '../model/assignment.js';
 import type { ExitReason } from '../model/exit-codes.js';
@@ -470,7 +470,7 @@ const run = fc.record({
 
 test('across random crashes, IDs are never reused, acknowledged changes survive and epochs increase', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(run, { maxLength: 6 }), async (runs) => {
+    fc.property(fc.array(run, { maxLength: 6 }), async (runs) => {
       const disk = new TestDisk();
       const producers: number[] = [];
       const topicIds: string[] = [];

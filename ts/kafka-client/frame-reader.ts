@@ -24,7 +24,7 @@ export class FrameReader {
 
   /** Copies the chunk, and yields the frames that it completes. Throws if the bytes cannot be Kafka's protocol. */
   *read(chunk: Uint8Array): Generator<Uint8Array> {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const target = this.#target;
       const part = chunk.subarray(at, at + target.length - this.#filledSize);
       target.set(part, this.#filledSize);

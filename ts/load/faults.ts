@@ -123,7 +123,7 @@ export async function watchEvents(
   const log = new EventLog();
   const startMs = systemClock.monotonicMs();
   const nowMs = () => systemClock.monotonicMs() - startMs;
-  for (let intervalMs = intervalsMs.max; !ended.aborted; ) {
+  for (let intervalMs = intervalsMs.max; !ended.aborted;) {
     const askedMs = nowMs();
     const cancel = systemClock.after(responseMsMax, () => log.add(askedMs / 1000, undefined, refusingIds()));
     const topology = await unlessAborted(describe(), ended).catch(() => undefined);

@@ -97,7 +97,7 @@ export class GroupMember {
 
   async #commitUntilRebalance(reading: Reading): Promise<void> {
     try {
-      for (let isStable = true; isStable && !this.#hasLeft; ) {
+      for (let isStable = true; isStable && !this.#hasLeft;) {
         await sleep(systemClock, commitIntervalMs);
         const beat = await this.#coordinator.request(heartbeat, [1, 3], this.#identity, ({ errorCode }) =>
           errorCode === REBALANCE_IN_PROGRESS.code ? 0 : errorCode,

@@ -1,7 +1,7 @@
 // A whole load test: the checks before any load, one run or a search for the highest rate, and the removal of its topics.
 
 import { randomBytes } from 'node:crypto';
-import { deferred, unlessAborted } from '@millrace/common/async';
+import { unlessAborted } from '@millrace/common/async';
 import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
 import { configsOfKind } from '@millrace/protocol/topic-kinds';
@@ -177,7 +177,7 @@ class LoadTest {
       const write = async () => writeRecord(await driver.openWriter(topic, 1), new Uint8Array(workload.recordSize), key);
       await this.#step('write a record', write(), signal);
       const group = hasGroups(workload) ? topic : undefined;
-      const { promise: received, resolve } = deferred();
+      const { promise: received, resolve } = Promise.withResolvers<void>();
       const reading = driver.openReader({ topic, partitions: [0], group }, () => resolve());
       await this.#step('start a consumer', reading, signal);
       if (group !== undefined) this.#created.groups.add(group);

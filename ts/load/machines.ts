@@ -5,7 +5,7 @@
 // result.
 
 import { createHash, randomUUID } from 'node:crypto';
-import { deferred, sleep, unlessAborted } from '@millrace/common/async';
+import { sleep, unlessAborted } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { messageOf } from '@millrace/common/result';
 import { count, object, oneOf, optional, parseJson, type TypeOf, text, union } from '../rpc/schema.js';
@@ -49,7 +49,7 @@ export class Machines {
   /** The offset after the last message that has been read. */
   #readUntil = 0;
   #step = 0;
-  #changed = deferred();
+  #changed = Promise.withResolvers<void>();
 
   /** `abort` is called if another machine gives up. */
   constructor(driver: Driver, topic: string, count: number, abort: (reason: Error) => void) {
@@ -163,11 +163,11 @@ export class Machines {
       if (message.failure !== undefined) this.#abort(new Error(`another machine gave up: ${message.failure}`));
     }
     this.#changed.resolve();
-    this.#changed = deferred();
+    this.#changed = Promise.withResolvers<void>();
   }
 
   async #until(isDone: () => boolean, activity: string, signal: AbortSignal): Promise<void> {
-    const timedOut = deferred<'timed-out'>();
+    const timedOut = Promise.withResolvers<'timed-out'>();
     const cancel = systemClock.after(waitMs, () => timedOut.resolve('timed-out'));
     try {
       while (!isDone()) {

@@ -4,7 +4,6 @@ import { connect } from '@millrace/client';
 import { nodeSender } from '@millrace/client/internal/http/node';
 import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
-import { groupBy } from '@millrace/common/collections';
 import { buckets, parseExposition, total } from '@millrace/common/metrics/parse';
 import { bucketsBetween, quantile, rateBetween } from '@millrace/common/metrics/rates';
 import { messageOf } from '@millrace/common/result';
@@ -130,7 +129,7 @@ function summarize(
   const inSpan = samples.filter(({ atMs }) => atMs >= fromSecond * 1000 && atMs <= endSecond * 1000 + intervalMsMin / 2);
   const measured = inSpan.length < 2 ? samples : inSpan;
   const resources = measured.flatMap(({ bottleneck }) => bottleneck ?? []);
-  const named = groupBy(resources, (resource) => resource);
+  const named = Map.groupBy(resources, (resource) => resource);
   const [resource, times] = [...named].toSorted(([, one], [, other]) => other.length - one.length)[0] ?? [];
   const bottleneck = resource === undefined ? undefined : { resource, share: (times?.length ?? 0) / measured.length };
   const first = measured[0] as NodeSample;

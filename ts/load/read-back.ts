@@ -157,7 +157,7 @@ export class ReadBack {
       onRecord(bytes, from, until, partition, offset);
       if (offset < end) empty.count--;
     };
-    for (let offset = 0; offset < end; ) {
+    for (let offset = 0; offset < end;) {
       let next = await this.#log.fetch(name, partition, offset, onFetched);
       if (next === undefined) {
         next = await this.#log.offsetAt(name, 'beginning', partition);

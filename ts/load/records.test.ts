@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NumberSet, noFindings, RecordCheck, valueLayout } from './records.js';
 import { defaultWorkload, type Workload } from './workload.js';
 
-test('a NumberSet agrees with a plain set for any order of arrival', () => {
-  fc.assert(
+test('a NumberSet agrees with a plain set for any order of arrival', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(30), { maxLength: 80, size: 'max' }), fc.nat(35), (numbers, limit) => {
       const [set, model] = [new NumberSet(), new Set<number>()];
       for (const number of numbers) {

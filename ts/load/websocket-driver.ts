@@ -307,7 +307,7 @@ const newBatch = (size: number) => new BatchWriter(Buffer.allocUnsafe(size));
 /** The SDK's transactions and requests take single records. */
 function* recordsIn(topic: string, partition: number, batch: BatchWriter) {
   for (const { header } of batchesOf(batch.finish())) {
-    for (const scan = new RecordScan(header, batch.records()); scan.next(); ) {
+    for (const scan = new RecordScan(header, batch.records()); scan.next();) {
       const key = scan.keyEnd === absent ? null : scan.bytes.subarray(scan.keyFrom, scan.keyEnd);
       yield { topic, partition, key, value: scan.bytes.subarray(scan.valueFrom, scan.valueEnd) };
     }

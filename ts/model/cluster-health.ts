@@ -1,6 +1,5 @@
 // Derives the cluster's status from a node's view of it. REST, the WebSocket protocol and /metrics all use these rules.
 
-import { groupBy } from '@millrace/common/collections';
 import { durationText } from '@millrace/common/quantities';
 import {
   type ClusterStatus,
@@ -158,12 +157,15 @@ function worstPartitions(topics: readonly TopicRoute[]): ClusterStatus['unhealth
 /** A sentence for each failing link. More than three of one node share a sentence. */
 export function linkProblems(nodes: Iterable<ClusterView['nodes'][number]>): readonly string[] {
   return [...nodes].flatMap(({ nodeId, failingLinks = [] }) =>
-    Array.from(groupBy(failingLinks, (link) => (failingLinks.length > 3 ? link.dropsLargePackets : link)).values(), (links) => {
-      const verb = links.length === 1 ? 'is' : 'are';
-      const rest = links[0]?.dropsLargePackets
-        ? ' with large packets; check the MTU'
-        : `, which ${verb} running; check the network`;
-      return `node ${nodeId} cannot reach ${nodeListText(links.map(({ to }) => to))}${rest} between them`;
-    }),
+    Array.from(
+      Map.groupBy(failingLinks, (link) => (failingLinks.length > 3 ? link.dropsLargePackets : link)).values(),
+      (links) => {
+        const verb = links.length === 1 ? 'is' : 'are';
+        const rest = links[0]?.dropsLargePackets
+          ? ' with large packets; check the MTU'
+          : `, which ${verb} running; check the network`;
+        return `node ${nodeId} cannot reach ${nodeListText(links.map(({ to }) => to))}${rest} between them`;
+      },
+    ),
   );
 }

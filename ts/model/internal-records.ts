@@ -15,7 +15,7 @@ export interface RecordRun {
 export function recordsFrom(bytes: Uint8Array, from: number): Result<readonly RecordRun[], Failure> {
   let run: RecordRun = { records: [] };
   const runs = [run];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const batch = bytes.subarray(at);
     const parsed = BatchHeader.parse(batch);
     if (!parsed.ok) return unreadable(parsed.error);

@@ -1,4 +1,3 @@
-import { deferred } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 
 /** A run starts at the latest this long after the one before. Between the nodes of one rack, most have ended by then. */
@@ -27,7 +26,7 @@ export function overlapping<T>(clock: Pick<Clock, 'monotonicMs' | 'after'>, work
     if (next !== undefined) return next.result;
     const delayMs = runningCount === 0 ? 0 : startedMs + intervalMs - clock.monotonicMs();
     const cancel = delayMs > 0 ? clock.after(delayMs, startNext) : undefined;
-    const { promise: result, resolve } = deferred<T>();
+    const { promise: result, resolve } = Promise.withResolvers<T>();
     const start = () => {
       cancel?.();
       resolve(run());

@@ -1,5 +1,5 @@
 // The cores and memory that this process may use: the host's, or less if its cgroup or one of that group's parents has a limit.
-// Node 20 ignores CPU quotas, and the limits of parent groups.
+// Node's own figures do not cover all of these limits.
 
 import { availableParallelism, totalmem } from 'node:os';
 import { tryReadText } from './system-files.js';

@@ -46,7 +46,7 @@ const howToInstall = "follow docs/operating/install.md for its makers' build or,
 export function serverAdvice({ error, glibc }: Pick<ServerLibrary, 'error' | 'glibc'>, node: string): string {
   if (isNotInstalled(error)) return howToInstall;
   if (/Cannot find module/.test(error)) {
-    return `there is no build for Node ${node} on this platform: with Node 20, 22 or 24, ${howToInstall}`;
+    return `there is no build for Node ${node} on this platform: follow docs/operating/install.md for its makers' build`;
   }
   const wanted = /GLIBC_([\d.]+)/.exec(error)?.[1];
   if (wanted !== undefined) {

@@ -49,7 +49,7 @@ export class TailReader {
 
   /** Calls `onTail` for each request in order. `onTail` must not read tails itself. */
   read(wanted: readonly TailRequest[], onTail: TailCallback): void {
-    for (let at = 0; at < wanted.length; ) {
+    for (let at = 0; at < wanted.length;) {
       const group = wanted.slice(at, at + requestsMax);
       const count = this.#native.readTails(this.#encode(group), group.length, this.#words);
       if (count === 0) {

@@ -117,7 +117,9 @@ export class ThreadChannel<Other = unknown> {
   #onCall({ id, method, args, hasCallback }: CallMessage): void {
     const respond = (result: unknown) => {
       if (id !== undefined)
-        this.#port.postMessage({ id, result } satisfies ResultMessage, this.#transferList?.(result as never, args as never));
+        this.#port.postMessage({ id, result } satisfies ResultMessage, [
+          ...(this.#transferList?.(result as never, args as never) ?? []),
+        ]);
     };
     const returned = callMethod(this.#served, method, hasCallback ? [...args, respond] : args);
     if (returned instanceof Promise) void returned.then(respond);

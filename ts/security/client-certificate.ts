@@ -49,7 +49,7 @@ const childrenOf = (element: Element | undefined) => elementsIn(required(element
 
 function elementsIn(bytes: Uint8Array): readonly Element[] {
   const elements: Element[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const first = required(bytes[at + 1]);
     const start = at + 2 + (first < 0x80 ? 0 : first - 0x80);
     const end = start + (first < 0x80 ? first : bytes.subarray(at + 2, start).reduce((size, byte) => size * 256 + byte, 0));

@@ -3,7 +3,7 @@ import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { StateTopic, type StateTopicPorts } from './state-topic.js';
 
@@ -63,7 +63,7 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 test('every update of three rival writers applies exactly once, although requests and responses are lost or late', async () => {
-  const property = fc.asyncProperty(fc.array(fc.constantFrom(...faults), { minLength: 10, maxLength: 30 }), async (plan) => {
+  const property = fc.property(fc.array(fc.constantFrom(...faults), { minLength: 10, maxLength: 30 }), async (plan) => {
     const open = faultyPartition([...plan]);
     const writers = [open(), open(), open()];
     const results = await settled(Promise.all([...writers, ...writers].map(increment)));

@@ -47,7 +47,7 @@ export class MeteredNode {
    */
   async connectToOtherThread<Client extends { close(): unknown }>(connect: () => Promise<Client>): Promise<Client> {
     const previous = this.counters().accepting_thread;
-    for (const unwanted: Client[] = []; unwanted.length < connectAttemptsMax; ) {
+    for (const unwanted: Client[] = []; unwanted.length < connectAttemptsMax;) {
       const client = await connect();
       if (this.#shards > 1 && this.counters().accepting_thread === previous) unwanted.push(client);
       else return Promise.all(unwanted.map((each) => each.close())).then(() => client);
@@ -57,7 +57,7 @@ export class MeteredNode {
 
   /** Waits until the node has made a system call since `before`, and then none for a millisecond. */
   async untilIdle(before: Counters): Promise<void> {
-    for (let last = before.system_calls; ; ) {
+    for (let last = before.system_calls; ;) {
       await sleep(1);
       const now = this.counters().system_calls;
       if (now === last && now !== before.system_calls) return;

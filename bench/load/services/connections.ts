@@ -86,7 +86,7 @@ async function nats({ system, address, topic, login }: Endpoint): Promise<Connec
     },
     get: async (key) => (await (await bucket()).get(key))?.value,
     async update(key, change) {
-      for (const store = await bucket(); ; ) {
+      for (const store = await bucket(); ;) {
         const old = await store.get(key);
         try {
           return await (old ? store.update(key, change(old.value), old.revision) : store.create(key, change(undefined)));

@@ -1,6 +1,6 @@
 module millrace.invalid/bench/peers/centrifugo
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/centrifugal/centrifugo/v6
 

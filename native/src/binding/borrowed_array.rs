@@ -1,6 +1,6 @@
 use super::typed_array::elements_of;
 use napi::bindgen_prelude::{FromNapiValue, TypeName, ValidateNapiValue};
-use napi::{sys, Result, ValueType};
+use napi::{Result, ValueType, sys};
 
 /// A `Float64Array` borrowed from JavaScript for the duration of one call.
 pub struct BorrowedArray<'call>(&'call mut [f64]);

@@ -3,9 +3,9 @@
 use super::cleaning::{cancellation_of, plan_of, set_result};
 use super::event_abi::exact;
 use super::guarded;
-use crate::compaction::{clean, CleanError, CleanOptions, CleanStats, CleanerThrottle};
+use crate::compaction::{CleanError, CleanOptions, CleanStats, CleanerThrottle, clean};
 use crate::io::disk::task::block_on;
-use crate::io::{lock, open_background_io, IoError, ProgressHandle};
+use crate::io::{IoError, ProgressHandle, lock, open_background_io};
 use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;
 use std::sync::{LazyLock, Mutex};

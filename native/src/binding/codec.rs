@@ -4,15 +4,15 @@ use super::failure::{BindingFailure, FailureCode};
 use super::shared_memory::SharedMemory;
 use super::{guarded, guarded_result};
 use crate::protocol::records::batch::{BatchError, BatchHeader};
-use crate::protocol::records::compression::{decompress, Compression, Decompressor};
-use crate::protocol::records::decode::{split_payload, RecordError};
-use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
+use crate::protocol::records::compression::{Compression, Decompressor, decompress};
+use crate::protocol::records::decode::{RecordError, split_payload};
+use crate::protocol::records::key_set::{KEY_SIZE_MAX, KeySet};
 use crate::protocol::records::placement::Placement;
 use crate::protocol::records::prefilter::Prefilter;
 use crate::protocol::records::recompress::recompress;
 use crate::protocol::records::rules::{TopicRules, Violation};
-use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX};
-use crate::protocol::records::schema_ids::{records_with_ids, schema_uses, SchemaId, SchemaUse};
+use crate::protocol::records::scan::{DECOMPRESSED_SIZE_MAX, RecordScanner, RecordSummary};
+use crate::protocol::records::schema_ids::{SchemaId, SchemaUse, records_with_ids, schema_uses};
 use crate::protocol::records::visitor::{Refusal, VisitorRules};
 use napi::bindgen_prelude::{AsyncTask, Either, Uint8Array};
 use napi::{Env, Task};
@@ -116,11 +116,7 @@ pub fn scan_cost(batch: &[u8], size_max: u32, elements_max: u32) -> f64 {
             RecordError::Compression(_) | RecordError::TooManyElements => Err(error),
             _ => scanner.skip_rest(),
         });
-        if result.is_err_and(|error| error.is_too_large()) {
-            -1.0
-        } else {
-            scanner.cost() as f64
-        }
+        if result.is_err_and(|error| error.is_too_large()) { -1.0 } else { scanner.cost() as f64 }
     })
 }
 

@@ -9,8 +9,8 @@ use super::{guarded, guarded_failure, guarded_result};
 use crate::consensus::{
     Compaction, Consensus, ConsensusError, FinishedWrite, JournalWrite, LogEntry, MemberChange, MemberChangeKind, ReadyOutput,
 };
-use crate::io::disk::task::Tasks;
 use crate::io::Io;
+use crate::io::disk::task::Tasks;
 use crate::storage::log::segment::DataPaths;
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;

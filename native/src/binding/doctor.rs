@@ -2,11 +2,11 @@
 
 use super::guarded;
 use crate::io::probe::{
-    hold_space, measure_disk, probe_directory, probe_uring, quantiles, space, DiskBenchmark, DiskMeasurement, DiskWorkload,
-    Spinners,
+    DiskBenchmark, DiskMeasurement, DiskWorkload, Spinners, hold_space, measure_disk, probe_directory, probe_uring, quantiles,
+    space,
 };
-use crate::io::socket::{open_sockets, SocketsChoice};
-use crate::io::{open_io, IoChoice, BLOCK_SIZE};
+use crate::io::socket::{SocketsChoice, open_sockets};
+use crate::io::{BLOCK_SIZE, IoChoice, open_io};
 use napi_derive::napi;
 use std::path::Path;
 use std::time::Duration;

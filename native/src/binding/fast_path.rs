@@ -16,7 +16,7 @@ use super::poll::Source;
 use super::replication::ReplicationSlot;
 use super::shared_memory::SharedMemory;
 use super::store::BindingStore;
-use super::wakeup::{mailbox_of, BindingWakeup};
+use super::wakeup::{BindingWakeup, mailbox_of};
 use super::{guarded, guarded_failure, guarded_result};
 use crate::fast_path::routing::{PartitionRoute, ProducePolicy, TopicPolicy};
 use crate::fast_path::{
@@ -28,8 +28,8 @@ use crate::latency_histogram::LatencyHistogram;
 use crate::net::{Net, NetEvent};
 use crate::protocol::websocket::NodeStatus;
 use crate::ring::{LeaseHolder, RingWriter};
-use crate::storage::types::TopicId;
 use crate::storage::Store;
+use crate::storage::types::TopicId;
 use napi::bindgen_prelude::{Either, Env, Function, Uint8Array};
 use napi_derive::napi;
 use std::cell::{Cell, RefCell};
@@ -592,11 +592,7 @@ impl BindingFastPath {
 }
 
 fn protocol_of(is_web_socket: bool) -> Protocol {
-    if is_web_socket {
-        Protocol::WebSocket
-    } else {
-        Protocol::Kafka
-    }
+    if is_web_socket { Protocol::WebSocket } else { Protocol::Kafka }
 }
 
 /// `rings` are the shard's batch ring and its follower ring. `own` is this thread's number.

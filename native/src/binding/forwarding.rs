@@ -3,7 +3,7 @@
 
 use super::data_directory::durability_name;
 use super::event_abi::exact;
-use super::fast_path::{export_outcome, BindingFastPath, BindingOutcome};
+use super::fast_path::{BindingFastPath, BindingOutcome, export_outcome};
 use super::guarded;
 use super::replication::BindingPeerShard;
 use crate::fast_path::forwarded::{ForwardedBatch, ForwardedEvent};

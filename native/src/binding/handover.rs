@@ -7,7 +7,7 @@ use super::failure::{BindingFailure, FailureCode};
 use super::store::BindingStore;
 use super::{guarded, guarded_failure, guarded_result};
 use crate::storage::types::{PartitionId, RequestId};
-use crate::storage::{shard_of, Handover, HandoverStep};
+use crate::storage::{Handover, HandoverStep, shard_of};
 use napi::bindgen_prelude::Either;
 use napi_derive::napi;
 use std::collections::HashMap;

@@ -1,6 +1,6 @@
 //! Exports the scans for a page of history. `push/history.rs` describes the calls.
 
-use super::cursors::{at, BindingCursors, BindingScan, BindingSelectionSpec};
+use super::cursors::{BindingCursors, BindingScan, BindingSelectionSpec, at};
 use crate::push::{HistorySpec, Match};
 use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;

@@ -14,13 +14,13 @@ use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
 use super::{guarded, guarded_result};
 use crate::io::{CancellableIo, ProgressHandle};
-use crate::storage::inspect::{inspect, inspect_segment, Finding, InspectedBatch, Inspection, VerifyOutcome};
+use crate::storage::inspect::{Finding, InspectedBatch, Inspection, VerifyOutcome, inspect, inspect_segment};
 use crate::storage::topics::was_initialized;
 use crate::storage::types::{PartitionId, TopicId};
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 use std::path::Path;
-use std::sync::mpsc::{channel, Receiver, Sender, TryRecvError};
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread::JoinHandle;
 
 /// Numbers per batch: index into `topics`, partition, base offset, last offset, leader epoch, CRC32C, segment, position, size,
@@ -253,7 +253,7 @@ impl BindingInspection {
         guarded(|| {
             let InspectionReport { batches, topic_ids, .. } = self.report();
             let mut count = 0;
-            for (batch, target) in batches[self.next..].iter().zip(words.words().chunks_exact_mut(BATCH_WORDS)) {
+            for (batch, target) in batches[self.next..].iter().zip(words.words().as_chunks_mut::<BATCH_WORDS>().0) {
                 let topic = topic_ids.binary_search(&batch.partition.topic).expect("all topics were collected");
                 target.copy_from_slice(&[
                     topic as f64,

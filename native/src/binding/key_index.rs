@@ -2,12 +2,12 @@
 //! by its id.
 
 use super::codec::latin1;
-use super::cursors::{client_id, BindingBatchRange};
+use super::cursors::{BindingBatchRange, client_id};
 use super::guarded;
 use super::registry::Registry;
 use super::store::BindingStore;
-use crate::io::{open_background_io, open_lookup_io, Instant, JobQueue, RepeatedJob, Workers};
-use crate::key_index::{delete_files, Found, KeyIndex, Limits, LogView, Query, Selected, Shared};
+use crate::io::{Instant, JobQueue, RepeatedJob, Workers, open_background_io, open_lookup_io};
+use crate::key_index::{Found, KeyIndex, Limits, LogView, Query, Selected, Shared, delete_files};
 use crate::protocol::records::key_set::KeySet;
 use crate::storage::types::Offset;
 use napi::bindgen_prelude::{Function, Uint8Array};

@@ -53,7 +53,7 @@ pub mod websocket;
 
 use crate::io::exit_immediately;
 use napi::bindgen_prelude::Either;
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// See ts/model/exit-codes.ts.
 const INVARIANT_BROKEN_EXIT_CODE: i32 = 13;

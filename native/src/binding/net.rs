@@ -7,13 +7,13 @@
 
 use super::borrowed_array::BorrowedArray;
 use super::clocks::Clocks;
-use super::connection_limiter::{address_of, BindingConnectionLimiter};
+use super::connection_limiter::{BindingConnectionLimiter, address_of};
 use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
 use super::fast_path::{BindingFastPath, BindingFastPathOptions, BindingMessageLimits, DriverSlot};
 use super::net_abi::{
-    apply_commands, encode, encode_flushed, COMMAND_WORDS, FLUSHED_HEADER_WORDS, NET_EVENT_WORDS, NET_HEADER_WORDS,
-    NOTHING_FLUSHED, PART_WORDS,
+    COMMAND_WORDS, FLUSHED_HEADER_WORDS, NET_EVENT_WORDS, NET_HEADER_WORDS, NOTHING_FLUSHED, PART_WORDS, apply_commands, encode,
+    encode_flushed,
 };
 use super::poll::Source;
 use super::shared_memory::SharedMemory;
@@ -24,7 +24,7 @@ use super::{guarded, guarded_result};
 use crate::fast_path::MessageLimits;
 use crate::io::open_sockets;
 use crate::io::socket::tls::{ClientAuth, TlsCredentials, TlsSockets};
-use crate::io::socket::{is_address_in_use, BufferSizes, OpenedSockets, Sockets, SocketsChoice};
+use crate::io::socket::{BufferSizes, OpenedSockets, Sockets, SocketsChoice, is_address_in_use};
 use crate::net::{ConnectionLimiter, Framing, Net, NetEvent, NetSettings, SendChunk, TlsListener, Unfinished};
 use napi::bindgen_prelude::{Either, Env, Function, Uint8Array};
 use napi_derive::napi;
@@ -145,7 +145,7 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         "uring" => SocketsChoice::Uring,
         "epoll" => SocketsChoice::Epoll,
         other => {
-            return Err(BindingFailure::wrong_setting(format!("unknown socket backend {other}: expected auto, uring or epoll")))
+            return Err(BindingFailure::wrong_setting(format!("unknown socket backend {other}: expected auto, uring or epoll")));
         }
     };
     let framing = match options.framing.as_str() {
@@ -300,7 +300,7 @@ impl BindingNet {
                 rejections.or_else(|| messages_driver.map(|driver| driver.fast_path.borrow().messages.js_tasks_count()));
             header[5] = exact(rejections.unwrap_or(0) as u64);
             let events = self.events.drain(..).map(|event| net.unmasked(event));
-            events.zip(body.chunks_exact_mut(NET_EVENT_WORDS)).for_each(|(event, words)| encode(event, words));
+            events.zip(body.as_chunks_mut::<NET_EVENT_WORDS>().0).for_each(|(event, words)| encode(event, words));
         });
     }
 

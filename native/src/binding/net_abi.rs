@@ -186,7 +186,7 @@ pub(super) fn encode_flushed(net: &Net, has_js_work: bool, unfinished: &[Unfinis
     header[1] = f64::from(u8::from(has_js_work || net.has_more()));
     header[2] = exact(net.buffered_memory() as u64);
     header[3] = net.deadline_ms().map_or(-1.0, exact);
-    for (one, words) in unfinished.iter().zip(body.chunks_exact_mut(FLUSHED_WORDS)) {
+    for (one, words) in unfinished.iter().zip(body.as_chunks_mut::<FLUSHED_WORDS>().0) {
         let sizes = [one.chunks_sent as u64, one.chunk_bytes_sent as u64, one.buffered as u64].map(exact);
         words[0] = exact(one.connection);
         words[1..].copy_from_slice(&sizes);

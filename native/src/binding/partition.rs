@@ -1,6 +1,6 @@
 //! Partitions and partition operations as JavaScript sees them.
 
-use super::data_directory::{durability, durability_name, log_config, partition_id, BindingTopicConfig};
+use super::data_directory::{BindingTopicConfig, durability, durability_name, log_config, partition_id};
 use super::event_abi::exact;
 use super::failure::BindingFailure;
 use crate::storage::log::config::LogConfig;

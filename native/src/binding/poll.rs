@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 // The libuv functions used here. Node exports them, and their ABI is stable within a major version.
 #[cfg(not(feature = "simulation"))]
-extern "C" {
+unsafe extern "C" {
     fn uv_handle_size(kind: c_int) -> usize;
     fn uv_handle_set_data(handle: *mut c_void, data: *mut c_void);
     fn uv_handle_get_data(handle: *const c_void) -> *mut c_void;
@@ -213,11 +213,7 @@ unsafe fn reference(env: sys::napi_env, value: sys::napi_value) -> Result<sys::n
     let mut reference = null_mut();
     // SAFETY: guaranteed by the caller.
     let status = unsafe { sys::napi_create_reference(env, value, 1, &raw mut reference) };
-    if status == sys::Status::napi_ok {
-        Ok(reference)
-    } else {
-        Err("failed to create a reference to the callback")
-    }
+    if status == sys::Status::napi_ok { Ok(reference) } else { Err("failed to create a reference to the callback") }
 }
 
 unsafe extern "C" fn poll_on_readable(handle: *mut c_void, _status: c_int, _events: c_int) {

@@ -1,7 +1,7 @@
 //! Encodes the results of reads as numbers in a `Float64Array` that JavaScript provides. A word is one array element.
 //! ts/native/slices.ts and ts/native/tails.ts are the decoders.
 
-use super::event_abi::{encode_file_region, exact, index_of, read_failure, FILE_REGION_WORDS, STORE_CODES};
+use super::event_abi::{FILE_REGION_WORDS, STORE_CODES, encode_file_region, exact, index_of, read_failure};
 use crate::storage::log::partition::Partition;
 use crate::storage::{HotSlice, ReadOutcome, Store, Tail};
 
@@ -32,7 +32,7 @@ pub fn encode_read(store: &Store, partition: u32, outcome: ReadOutcome, words: &
             FILE_REGION_RESULT
         }
         ReadOutcome::Hot(slices) => {
-            let targets = rest.chunks_exact_mut(SLICE_WORDS);
+            let targets = rest.as_chunks_mut::<SLICE_WORDS>().0;
             slices.iter().zip(targets).map(|(slice, target)| put_slice(store, slice, target)).count() as i32
         }
         ReadOutcome::Empty => 0,
@@ -81,7 +81,7 @@ pub fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first:
     words[2] = tail.map_or(-1.0, |tail| exact(tail.last_stable.0));
     words[3] = f64::from(tail.is_some_and(|tail| tail.is_committed));
     words[4] = count as f64;
-    let targets = words[TAIL_WORDS..].chunks_exact_mut(SLICE_WORDS);
+    let targets = words[TAIL_WORDS..].as_chunks_mut::<SLICE_WORDS>().0;
     slices.iter().zip(targets).for_each(|(slice, target)| put_slice(store, slice, target));
     Some(TAIL_WORDS + count * SLICE_WORDS)
 }

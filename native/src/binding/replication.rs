@@ -16,10 +16,10 @@ use super::wakeup::BindingWakeup;
 use super::{guarded, guarded_result};
 use crate::io::socket::tls::TlsSockets;
 use crate::io::socket::{Sockets, SocketsChoice};
-use crate::io::{open_sockets, IoResult, Timer};
+use crate::io::{IoResult, Timer, open_sockets};
 use crate::replication::{
-    is_replication_event, ForwardedFrames, LinkError, LinkId, LinkThrottle, NodeInfo, Notice, Peer, ReplicationSettings,
-    Replicator, Side, WhenFull,
+    ForwardedFrames, LinkError, LinkId, LinkThrottle, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side, WhenFull,
+    is_replication_event,
 };
 use crate::storage::{Now, Store};
 use napi::bindgen_prelude::{Either, Env, Function};

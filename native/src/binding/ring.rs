@@ -5,7 +5,7 @@ use super::shared_memory::SharedMemory;
 use super::wakeup::BindingDoorbell;
 use super::{guarded, guarded_result};
 use crate::io::prefer_large_pages;
-use crate::ring::{layout, ClaimError, RingError, RingMemory, RingReader, RingWriter};
+use crate::ring::{ClaimError, RingError, RingMemory, RingReader, RingWriter, layout};
 use napi::bindgen_prelude::{BigInt, Either, Uint8Array};
 use napi_derive::napi;
 

@@ -1,7 +1,7 @@
 use super::typed_array::elements_of;
 use crate::io::SharedSlice;
 use napi::bindgen_prelude::{FromNapiValue, TypeName, ValidateNapiValue};
-use napi::{sys, Result, ValueType};
+use napi::{Result, ValueType, sys};
 
 /// A view of memory that JavaScript allocated and shares between threads: a `SharedArrayBuffer` passed as a `Uint8Array`,
 /// because napi rejects the bare buffer. It holds only the address, so the buffer's creator must keep it alive until no

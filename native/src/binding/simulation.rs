@@ -31,37 +31,45 @@ thread_local! {
 
 /// The functions of libuv that `Poll` uses, on simulated descriptors. Each has the safety contract of its namesake.
 pub(super) mod uv {
-    use super::{c_int, c_void, machine, sys, CloseCallback, PollCallback, PollHandle, CLOSING, WATCHES};
+    use super::{CLOSING, CloseCallback, PollCallback, PollHandle, WATCHES, c_int, c_void, machine, sys};
 
     pub unsafe fn uv_handle_size(_kind: c_int) -> usize {
         size_of::<PollHandle>()
     }
 
     pub unsafe fn uv_handle_set_data(handle: *mut c_void, data: *mut c_void) {
-        (*handle.cast::<PollHandle>()).data = data;
+        unsafe {
+            (*handle.cast::<PollHandle>()).data = data;
+        }
     }
 
     pub unsafe fn uv_handle_get_data(handle: *const c_void) -> *mut c_void {
-        (*handle.cast::<PollHandle>()).data
+        unsafe { (*handle.cast::<PollHandle>()).data }
     }
 
     pub unsafe fn uv_poll_init(_event_loop: *mut sys::uv_loop_s, handle: *mut c_void, fd: c_int) -> c_int {
-        (*handle.cast::<PollHandle>()).fd = fd;
-        0
+        unsafe {
+            (*handle.cast::<PollHandle>()).fd = fd;
+            0
+        }
     }
 
     pub unsafe fn uv_poll_start(handle: *mut c_void, _events: c_int, callback: PollCallback) -> c_int {
-        let fd = (*handle.cast::<PollHandle>()).fd;
-        let earlier = WATCHES.with_borrow_mut(|watches| watches.insert(fd, (handle, callback)));
-        assert!(earlier.is_none(), "a simulated descriptor has only one watcher");
-        machine::notify_if_readable(fd);
-        0
+        unsafe {
+            let fd = (*handle.cast::<PollHandle>()).fd;
+            let earlier = WATCHES.with_borrow_mut(|watches| watches.insert(fd, (handle, callback)));
+            assert!(earlier.is_none(), "a simulated descriptor has only one watcher");
+            machine::notify_if_readable(fd);
+            0
+        }
     }
 
     pub unsafe fn uv_close(handle: *mut c_void, callback: CloseCallback) {
-        let fd = (*handle.cast::<PollHandle>()).fd;
-        WATCHES.with_borrow_mut(|watches| watches.remove(&fd));
-        CLOSING.with_borrow_mut(|closing| closing.push((handle, callback)));
+        unsafe {
+            let fd = (*handle.cast::<PollHandle>()).fd;
+            WATCHES.with_borrow_mut(|watches| watches.remove(&fd));
+            CLOSING.with_borrow_mut(|closing| closing.push((handle, callback)));
+        }
     }
 }
 

@@ -9,23 +9,23 @@
 use super::borrowed_array::BorrowedArray;
 use super::cleaning::Passes;
 use super::clocks::Clocks;
-use super::data_directory::{log_config, take_shard, BindingTopicConfig, Directory};
-use super::event_abi::{encode, exact, EVENT_WORDS, HEADER_WORDS};
+use super::data_directory::{BindingTopicConfig, Directory, log_config, take_shard};
+use super::event_abi::{EVENT_WORDS, HEADER_WORDS, encode, exact};
 use super::failure::{BindingFailure, FailureCode};
 use super::fast_path::DriverSlot;
 use super::key_index::{KeyIndexThreads, KeyIndexes};
-use super::partition::{describe, new_partition, parse_operation, BindingEpochEnd, BindingNewPartition, BindingPartition};
+use super::partition::{BindingEpochEnd, BindingNewPartition, BindingPartition, describe, new_partition, parse_operation};
 use super::poll::Source;
 use super::read_abi::{encode_read, failed_read, put_extent, put_tail};
 use super::replica::{BindingIsrProposal, BindingNodeEpoch, BindingRole};
 use super::replication::ReplicationSlot;
 use super::shared_memory::SharedMemory;
 use super::store_counters::BindingStoreCounters;
-use super::usage::{usage_by_topic, BindingTopicUsage};
+use super::usage::{BindingTopicUsage, usage_by_topic};
 use super::wakeup::{BindingDoorbell, BindingWakeup};
 use super::{guarded, guarded_failure, guarded_result};
 use crate::fast_path::is_fast_path;
-use crate::io::{descriptors_max, AlignedBuffer};
+use crate::io::{AlignedBuffer, descriptors_max};
 use crate::latency_histogram::LatencyHistogram;
 use crate::ring::{RingReader, RingWriter};
 use crate::storage::log::latest_offsets::KeyCondition;
@@ -409,7 +409,7 @@ impl BindingStore {
         let (header, body) = words.split_at_mut(HEADER_WORDS);
         let mut count = 0;
         let reads = &mut self.reads;
-        for target in body.chunks_exact_mut(EVENT_WORDS) {
+        for target in body.as_chunks_mut::<EVENT_WORDS>().0 {
             let Some(event) = self.events.pop_front() else { break };
             if let Event::AbortedFound { request_id, result: Ok(list), .. } = &event {
                 self.aborted.insert(request_id.0, list.clone());

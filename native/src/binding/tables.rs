@@ -1,9 +1,9 @@
 //! Exports a thread's views and tables (`push/table/`), and the scans for latest records. `Tables` describes the calls.
 
-use super::cursors::{at, BindingCursors, BindingScan, BindingSelectionSpec};
-use crate::fast_path::feeds::leader_offsets;
+use super::cursors::{BindingCursors, BindingScan, BindingSelectionSpec, at};
 use crate::fast_path::PartitionKey;
-use crate::push::table::{checkpoint, BackfillRange, Newest, PartitionEnds, ViewKind, ViewStatus};
+use crate::fast_path::feeds::leader_offsets;
+use crate::push::table::{BackfillRange, Newest, PartitionEnds, ViewKind, ViewStatus, checkpoint};
 use crate::push::{CursorId, SubscriptionId, ViewId};
 use crate::storage::types::TopicId;
 use napi::bindgen_prelude::Uint8Array;

@@ -1,8 +1,8 @@
 //! The log settings that an operator or a hardware profile may override. All others have values that were measured to work
 //! everywhere.
 
-use crate::storage::journal::writer::JournalConfig;
 use crate::storage::StoreConfig;
+use crate::storage::journal::writer::JournalConfig;
 use napi_derive::napi;
 
 /// Hardware-specific settings for each shard's log. An absent field keeps its default.

@@ -1,4 +1,4 @@
-use napi::{check_status, sys, Error, Result, Status};
+use napi::{Error, Result, Status, check_status, sys};
 use std::ffi::c_void;
 use std::ptr::null_mut;
 

@@ -1,8 +1,8 @@
 //! Disk usage of a store's partitions, summed by topic.
 
 use super::event_abi::exact;
-use crate::storage::types::TopicId;
 use crate::storage::Store;
+use crate::storage::types::TopicId;
 use napi_derive::napi;
 use std::collections::BTreeMap;
 

@@ -3,8 +3,8 @@
 
 use super::borrowed_array::BorrowedArray;
 use super::guarded;
-use super::net::{memory_of, BindingNet};
-use super::net_abi::{apply_commands, encode_flushed, COMMAND_WORDS, FLUSHED_HEADER_WORDS, NOTHING_FLUSHED, POST_WORDS};
+use super::net::{BindingNet, memory_of};
+use super::net_abi::{COMMAND_WORDS, FLUSHED_HEADER_WORDS, NOTHING_FLUSHED, POST_WORDS, apply_commands, encode_flushed};
 use super::shared_memory::SharedMemory;
 use crate::io::{FileSpan, SharedSlice};
 use crate::net::{SendChunk, Source};

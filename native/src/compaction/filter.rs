@@ -8,11 +8,11 @@
 //!   has `delete.retention.ms` to reach its tombstone or marker.
 //! - A batch with no records left is removed, unless its header is needed to rebuild producer state or for replication.
 
+use super::CleanError;
 use super::input::Batch;
 use super::key_map::KeyHash;
-use super::survey::{Survey, LOOKAHEAD};
+use super::survey::{LOOKAHEAD, Survey};
 use super::transactions::{Aborted, Remains, Unfinished};
-use super::CleanError;
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::decode::RecordError;
 use crate::protocol::records::rewrite::{BatchRewriter, RecordReader, StoredRecord, StoredRecords};
@@ -133,10 +133,8 @@ impl Rules<'_> {
         if remains == Remains::Records {
             return Ok(None);
         }
-        if !is_control {
-            if let Some(is_kept) = self.decide_unopened(header) {
-                return Ok((!is_kept).then_some(0));
-            }
+        if !is_control && let Some(is_kept) = self.decide_unopened(header) {
+            return Ok((!is_kept).then_some(0));
         }
         let mut records = reader.open(batch.bytes)?;
         self.kept.clear();

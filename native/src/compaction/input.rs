@@ -2,8 +2,8 @@
 
 use super::{CleanError, CleanStats, Proceed};
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, OpenMode, SharedSlice, BLOCK_SIZE};
-use crate::protocol::records::batch::{size_of_batch, validate, BatchHeader, BatchRules, PREFIX_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, FileId, OpenMode, SharedSlice};
+use crate::protocol::records::batch::{BatchHeader, BatchRules, PREFIX_SIZE, size_of_batch, validate};
 use crate::protocol::records::scan::DECOMPRESSED_SIZE_MAX;
 use crate::storage::cleaning::PlannedSegment;
 use std::fmt::Display;

@@ -80,11 +80,7 @@ pub enum CleanError {
 
 impl From<IoError> for CleanError {
     fn from(error: IoError) -> Self {
-        if error.is_no_space() {
-            Self::NoSpace
-        } else {
-            Self::Io(error)
-        }
+        if error.is_no_space() { Self::NoSpace } else { Self::Io(error) }
     }
 }
 

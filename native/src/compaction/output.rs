@@ -1,8 +1,8 @@
 //! Writes the segment that replaces a group of adjacent segments. Nothing is written until the group differs from its first
 //! segment, so a segment that a pass does not change costs no write and no disk space.
 
-use super::input::{Disk, Place};
 use super::CleanError;
+use super::input::{Disk, Place};
 use crate::io::{AlignedBuffer, FileId, IoError, OpenMode};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::cleaning::{CleaningPlan, PlannedSegment, Replacement};

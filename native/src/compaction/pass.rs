@@ -6,8 +6,8 @@ use super::output::Group;
 use super::survey::Survey;
 use super::transactions::Aborted;
 use super::{CleanError, CleanOptions, Cleaned, Proceed};
-use crate::io::disk::task::Files;
 use crate::io::AlignedBuffer;
+use crate::io::disk::task::Files;
 use crate::storage::cleaning::{CleaningPlan, CleaningResult, PendingRemoval, PlannedSegment, Replacement};
 use crate::storage::types::Offset;
 

@@ -1,11 +1,11 @@
 use super::{CleanError, CleanOptions};
 use crate::io::disk::sim::Random;
-use crate::protocol::records::batch::{stamp_compression, HEADER_SIZE};
+use crate::protocol::records::batch::{HEADER_SIZE, stamp_compression};
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::Compression;
 use crate::protocol::records::scan::DECOMPRESSED_SIZE_MAX;
 use crate::storage::types::Offset;
-use crate::testing::cleaner::{run_script, TestLog};
+use crate::testing::cleaner::{TestLog, run_script};
 use proptest::prelude::*;
 use std::ops::Range;
 

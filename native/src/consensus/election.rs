@@ -2,7 +2,7 @@
 
 use super::storage::LogStorage;
 use raft::eraftpb::{Message, MessageType};
-use raft::{Raft, StateRole, INVALID_ID};
+use raft::{INVALID_ID, Raft, StateRole};
 
 /// The caller ticks every 100 ms, so by default the first voter campaigns after 1.5 s without a heartbeat.
 pub const ELECTION_TICKS: usize = 15;

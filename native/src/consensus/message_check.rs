@@ -2,7 +2,7 @@
 //! malformed input. Other input would be stored, and keep the journal from opening again.
 
 use super::storage::{from_raft_snapshot, try_from_raft_entry};
-use super::stored::{StoredLog, NUMBER_MAX};
+use super::stored::{NUMBER_MAX, StoredLog};
 use crate::storage::journal::metadata::decode_records;
 use raft::eraftpb::{Message, MessageType};
 

@@ -27,16 +27,16 @@ pub use stored::{StoredLog, UNCLAIMED};
 
 use crate::io::disk::task::block_on;
 use crate::io::{Io, IoError};
-use crate::storage::journal::metadata::{self, decode_records, MetadataError, MetadataJournal};
+use crate::storage::journal::metadata::{self, MetadataError, MetadataJournal, decode_records};
 use election::{ELECTION_TICKS, HEARTBEAT_TICKS};
-use lost_entries::{contradicted_entry, VoteGuard};
+use lost_entries::{VoteGuard, contradicted_entry};
 use members::node_of;
 use persistence::Persistence;
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
-use raft::{RawNode, SnapshotStatus, StateRole, INVALID_ID};
+use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
 use std::path::{Path, PathBuf};
-use storage::{from_hard_state, from_raft_entry, from_raft_snapshot, LogStorage};
+use storage::{LogStorage, from_hard_state, from_raft_entry, from_raft_snapshot};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConsensusError {

@@ -15,7 +15,7 @@
 
 use super::record::{EngineRecord, LogEntry};
 use super::stored::StoredLog;
-use crate::io::disk::task::{block_on, Files};
+use crate::io::disk::task::{Files, block_on};
 use crate::io::{Io, IoResult};
 use crate::storage::journal::metadata::{MetadataJournal, Record};
 use raft::eraftpb::{Message, MessageType};

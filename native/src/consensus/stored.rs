@@ -1,8 +1,8 @@
 //! Reconstructs the Raft log from the journal's records at startup. Performs no I/O.
 
-use super::members::{node_of, Members};
+use super::members::{Members, node_of};
 use super::record::{EngineRecord, HardState, LogEntry, Snapshot};
-use crate::storage::journal::metadata::{decode_records, encode_records, Record};
+use crate::storage::journal::metadata::{Record, decode_records, encode_records};
 
 /// Placeholder voter id for a directory that no broker has opened yet. It is larger than any real node id.
 pub const UNCLAIMED: u64 = 1 << 32;
@@ -134,11 +134,7 @@ impl StoredLog {
     /// persisted commit index.
     #[must_use]
     pub fn known_committed_index(&self) -> u64 {
-        if self.is_standalone() {
-            self.last_index()
-        } else {
-            self.hard_state.commit
-        }
+        if self.is_standalone() { self.last_index() } else { self.hard_state.commit }
     }
 
     /// Returns all metadata records in order, each with its log index.

@@ -81,10 +81,10 @@ impl Client {
     /// of partitions, and one `recv` can return many such requests. Real consumers wait for each response. Once a connection has
     /// pipelined such fetches, all its fetches take the slow path, where their time counts against its quota.
     pub fn may_start_fetch(&mut self) -> bool {
-        let counts =
-            self.requests
-                .iter()
-                .map(|request| if let Request::Fetch(fetch) = request { fetch.collector.entries.len() } else { 0 });
+        let counts = self
+            .requests
+            .iter()
+            .map(|request| if let Request::Fetch(fetch) = request { fetch.collector.entries.len() } else { 0 });
         self.pipelines_fetches |= counts.sum::<usize>() > PIPELINED_PARTITIONS_MAX;
         !self.pipelines_fetches
     }

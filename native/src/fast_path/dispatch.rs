@@ -9,7 +9,7 @@ use super::produce::Produces;
 use super::sending::SendRound;
 use super::{Environment, FastPathSettings, Permissions};
 use crate::net::{ConnectionNumber, Net, NetEvent};
-use crate::protocol::kafka::{api_of, FETCH, PRODUCE};
+use crate::protocol::kafka::{FETCH, PRODUCE, api_of};
 use std::collections::VecDeque;
 
 /// API keys of requests that complete as soon as the log or the metadata has a result: Produce, ListOffsets, Metadata,
@@ -205,11 +205,11 @@ impl KafkaRequests {
         // Requests with acks=0 have an empty response, so they finish without a write.
         (0..client.remove_sent()).for_each(|_| net.complete_frame(connection));
         let op = PendingOp { connection, request: client.first, entry: 0 };
-        if let Some(Request::Fetch(fetch)) = client.requests.front_mut() {
-            if self.fetches.advance(env, &mut self.lookups, op, fetch) {
-                let (allowances, counters) = (&mut self.permissions.allowances, &mut env.counters);
-                client.requests[0] = Request::Response(self.fetches.build_response(allowances, counters, connection, fetch));
-            }
+        if let Some(Request::Fetch(fetch)) = client.requests.front_mut()
+            && self.fetches.advance(env, &mut self.lookups, op, fetch)
+        {
+            let (allowances, counters) = (&mut self.permissions.allowances, &mut env.counters);
+            client.requests[0] = Request::Response(self.fetches.build_response(allowances, counters, connection, fetch));
         }
         let is_lost = client.blocked_since_ms.is_none()
             && !self.sending.queue_responses(&mut env.links, &mut self.lookups, connection, client);

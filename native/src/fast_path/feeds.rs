@@ -3,18 +3,18 @@
 //! A feed of this node reads its partition's published tail (`tails.rs`), whichever shard has it. A feed of another node keeps
 //! one `Fetch` in flight on the replication link to the leader, which `served_feeds.rs` answers when the partition advances.
 
+use super::Environment;
 use super::links::Links;
 use super::mailbox::Message;
 use super::tail_reader::TailReader;
 use super::tails::PartitionKey;
 use super::websocket_output::Outgoing;
-use super::Environment;
 use crate::net::{ConnectionNumber, Net};
 use crate::push::{Broken, Cursors, Ends, FeedId, Host, Payload, Settings, SocketPush};
-use crate::replication::frame::{Fetch, Fetched, Frame};
 use crate::replication::LinkId;
-use crate::storage::types::Offset;
+use crate::replication::frame::{Fetch, Fetched, Frame};
 use crate::storage::ServedOffsets;
+use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 

@@ -23,7 +23,7 @@ use super::routing::PartitionRoute;
 use super::tails::PartitionKey;
 use super::{Environment, FastPathCounters, FastPathSettings, Permissions, ReadErrorCodes};
 use crate::net::ConnectionNumber;
-use crate::protocol::kafka::{write_fetch_response, FetchPartition, FetchPartitionResult, FetchRequest};
+use crate::protocol::kafka::{FetchPartition, FetchPartitionResult, FetchRequest, write_fetch_response};
 use crate::storage::types::Offset;
 
 /// Clients using older versions may not support zstd, which the slow path checks.

@@ -14,17 +14,17 @@
 //! Without the hold, a busy partition would never return to the fast path. Transactions and imports stay outside this order,
 //! because they come from other producers and always go to TypeScript.
 
-use super::forwarder::{size_in_window, InFlightLimits};
+use super::Environment;
+use super::forwarder::{InFlightLimits, size_in_window};
 use super::grants::Grant;
 use super::mailbox::AppendResult;
 use super::pending_ops::{PendingOp, PendingOps, Source};
-use super::produce::{entry_of, Entry};
+use super::produce::{Entry, entry_of};
 use super::rejection::Outcome;
-use super::Environment;
 use crate::protocol::kafka::TopicName;
 use crate::protocol::records::masked::Masked;
-use crate::replication::frame::{Append, Appended, Frame};
 use crate::replication::LinkId;
+use crate::replication::frame::{Append, Appended, Frame};
 use crate::storage::types::{Acks, Durability, Offset, PartitionId};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;

@@ -21,9 +21,9 @@ use super::pending_ops::is_fast_path;
 use super::rejection::Outcome;
 use crate::replication::frame::{Append, Appended, Frame};
 use crate::replication::{ForwardedFrames, LinkId};
+use crate::storage::AppendError;
 use crate::storage::log::partition::Ack;
 use crate::storage::types::{Acks, Durability, PartitionId, RequestId};
-use crate::storage::AppendError;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 use super::lookups::{Lookup, LookupResult};
 use super::rejection::Outcome;
 use super::tails::{PartitionKey, ShardTails};
-use crate::io::{lock, Doorbell, IoResult};
+use crate::io::{Doorbell, IoResult, lock};
 use crate::push::Hub;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};

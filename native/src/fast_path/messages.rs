@@ -17,7 +17,7 @@ use super::grants::Access;
 use super::mailbox::AppendResult;
 use super::pending_ops::{PendingOp, PendingOps, Source};
 use super::pings::Pings;
-use super::produce::{are_distinct, entry_of, Destination, Entry};
+use super::produce::{Destination, Entry, are_distinct, entry_of};
 use super::rejection::Outcome;
 use super::websocket_output::Outgoing;
 use super::{Environment, Permissions};
@@ -25,7 +25,7 @@ use crate::net::frame::websocket::WHOLE_MESSAGE;
 use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
 use crate::protocol::kafka::TopicName;
 use crate::protocol::records::masked::Masked;
-use crate::protocol::websocket::{read_credit, write_produce_reply, write_unacknowledged_reply, ProduceMessage, StoredBatch};
+use crate::protocol::websocket::{ProduceMessage, StoredBatch, read_credit, write_produce_reply, write_unacknowledged_reply};
 use crate::storage::types::{Acks, Durability, PartitionId};
 use std::collections::{HashMap, VecDeque};
 

@@ -78,7 +78,7 @@ use forwarded::Forwarded;
 use forwarder::{Forwarder, InFlightLimits};
 use grants::Grants;
 use mailbox::Message;
-use pending_ops::{source_of, Source};
+use pending_ops::{Source, source_of};
 use record_checks::RecordChecks;
 use routing::RoutingTable;
 use served_feeds::ServedFeeds;
@@ -176,11 +176,7 @@ impl Environment {
 
     /// The most bytes that a reader which is catching up may send before the thread serves others.
     fn catch_up_size_max(&self) -> usize {
-        if self.now.monotonic_ms < self.live_until_ms {
-            CATCH_UP_TURN_SIZE
-        } else {
-            usize::MAX
-        }
+        if self.now.monotonic_ms < self.live_until_ms { CATCH_UP_TURN_SIZE } else { usize::MAX }
     }
 
     /// Whether frames may be held until JavaScript finishes earlier requests. They may not while JavaScript is itself

@@ -4,7 +4,7 @@ use super::websocket_output::Outgoing;
 use crate::net::frame::websocket::WHOLE_MESSAGE;
 use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
 use crate::protocol::records::masked::Masked;
-use crate::protocol::websocket::{read_ping, write_pong, NodeStatus};
+use crate::protocol::websocket::{NodeStatus, read_ping, write_pong};
 use crate::storage::Now;
 use rustc_hash::FxHashSet;
 

@@ -13,7 +13,7 @@ use super::routing::{PartitionRoute, ProducePolicy};
 use super::tails::PartitionKey;
 use super::{Environment, FastPathSettings, Permissions};
 use crate::net::ConnectionNumber;
-use crate::protocol::kafka::{write_produce_response, ProducePartitionResult, ProduceRequest};
+use crate::protocol::kafka::{ProducePartitionResult, ProduceRequest, write_produce_response};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::masked::Masked;
 use crate::protocol::records::placement::Placement;
@@ -22,7 +22,7 @@ use crate::replication::frame::Append;
 use crate::ring::Claim;
 use crate::storage::log::partition::Ack;
 use crate::storage::types::Acks;
-use crate::storage::{Now, FLAG_ACKS_LEADER, FLAG_VALID_RECORDS};
+use crate::storage::{FLAG_ACKS_LEADER, FLAG_VALID_RECORDS, Now};
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::collections::VecDeque;
 use std::hash::Hash;
@@ -124,11 +124,7 @@ impl Entry {
 
     /// The log append time to report, or -1 if the batch keeps the producer's timestamps.
     pub fn reported_timestamp(&self, ack: &Ack) -> i64 {
-        if self.policy.is_log_append_time || self.is_from_visitor() {
-            ack.timestamp
-        } else {
-            -1
-        }
+        if self.policy.is_log_append_time || self.is_from_visitor() { ack.timestamp } else { -1 }
     }
 }
 

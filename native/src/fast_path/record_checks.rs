@@ -3,11 +3,11 @@
 //! This decodes all records, so the store does not decode them again. A batch that breaks a rule goes to TypeScript, which
 //! words the error. So does one that is expensive to decompress, because TypeScript charges its time to the client.
 
-use crate::protocol::records::compression::{check_java_compatible, Compression};
+use crate::protocol::records::compression::{Compression, check_java_compatible};
 use crate::protocol::records::decode::split_payload;
 use crate::protocol::records::placement::Placement;
 use crate::protocol::records::rules::TopicRules;
-use crate::protocol::records::scan::{RecordScanner, FREE_RATIO, INLINE_SIZE_MAX};
+use crate::protocol::records::scan::{FREE_RATIO, INLINE_SIZE_MAX, RecordScanner};
 
 /// The cost of the compressed batches that one run of the fast path may check. See `RecordScanner::cost`.
 const COST_PER_RUN: usize = 4 << 20;

@@ -1,8 +1,8 @@
 //! Outcomes of fast-path appends, and the rejected requests that go to TypeScript for an error response.
 
 use crate::net::ConnectionNumber;
-use crate::storage::log::partition::Ack;
 use crate::storage::AppendError;
+use crate::storage::log::partition::Ack;
 
 /// The outcome of appending one batch.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use crate::protocol::kafka::TopicName;
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::masked::Masked;
 use crate::protocol::records::rules::TopicRules;
-use crate::storage::types::TopicId;
 use crate::storage::Now;
+use crate::storage::types::TopicId;
 use std::collections::HashMap;
 use std::rc::Rc;
 

@@ -162,10 +162,10 @@ impl SendRound {
                 None => range.source = Source::NeedsLookup,
             }
         }
-        if let Some((op, lookup)) = op.zip(range.needed_lookup()) {
-            if lookups.send(links, range.key.shard, op, lookup, false) {
-                range.source = Source::AwaitsLookup;
-            }
+        if let Some((op, lookup)) = op.zip(range.needed_lookup())
+            && lookups.send(links, range.key.shard, op, lookup, false)
+        {
+            range.source = Source::AwaitsLookup;
         }
         false
     }

@@ -3,13 +3,13 @@
 //! A fetch waits until the partition has advanced, and gets one response. That always has the offsets. It has the new batches
 //! too if they are in memory and the link keeps up; otherwise the other node reads them by offset.
 
+use super::Environment;
 use super::tail_reader::TailReader;
 use super::tails::PartitionKey;
-use super::Environment;
 use crate::protocol::kafka::TopicName;
 use crate::push::Ends;
-use crate::replication::frame::{Fetch, Fetched, Frame};
 use crate::replication::LinkId;
+use crate::replication::frame::{Fetch, Fetched, Frame};
 use crate::storage::types::Offset;
 use std::collections::{BTreeMap, BTreeSet};
 

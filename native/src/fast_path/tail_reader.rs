@@ -5,8 +5,8 @@ use super::tails::{PartitionKey, PublishedTail};
 use crate::protocol::records::batch::BatchHeader;
 use crate::push::{Broken, Bytes, Ends, Payload};
 use crate::replication::frame::Fetch;
-use crate::storage::types::Offset;
 use crate::storage::ServedOffsets;
+use crate::storage::types::Offset;
 use std::sync::Arc;
 
 pub struct TailReader {

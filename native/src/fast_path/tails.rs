@@ -15,7 +15,7 @@
 
 use crate::storage::log::partition::HotBatch;
 use crate::storage::types::Offset;
-use crate::storage::{hot_slices, HotSlice, ReadError, ServedOffsets, Store};
+use crate::storage::{HotSlice, ReadError, ServedOffsets, Store, hot_slices};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -87,11 +87,7 @@ impl From<std::io::Error> for IoError {
 
 /// Converts the result of a system call, which is negative if the call has set `errno`.
 pub(super) fn checked<T: Default + PartialOrd>(result: T) -> IoResult<T> {
-    if result < T::default() {
-        Err(IoError::last())
-    } else {
-        Ok(result)
-    }
+    if result < T::default() { Err(IoError::last()) } else { Ok(result) }
 }
 
 /// Runs a system call, retrying on EINTR, and adds each attempt to `count`.

@@ -21,7 +21,7 @@ pub use disk::aligned::AlignedBuffer;
 pub use disk::background::BackgroundIo;
 pub use disk::blocking::Blocking;
 pub use disk::cancellable::{CancellableIo, ProgressHandle};
-pub use disk::direct_io::{take_front, BOUNCE_BUFFER_SIZE};
+pub use disk::direct_io::{BOUNCE_BUFFER_SIZE, take_front};
 pub use disk::error_path::ErrorPathIo;
 pub use disk::fallback::FallbackIo;
 pub use disk::open::{IoChoice, OpenedIo};
@@ -36,15 +36,15 @@ pub use os::allocator::set_mmap_threshold;
 pub use os::descriptors::{descriptors_max, duplicate_descriptor};
 pub use os::doorbell::Doorbell;
 pub use os::exit::exit_immediately;
-pub use os::large_pages::{prefer_large_pages, LARGE_PAGE_SIZE};
+pub use os::large_pages::{LARGE_PAGE_SIZE, prefer_large_pages};
 pub use os::prefetch::{prefetch, prefetch_next_slot};
 pub use os::supervisor::notify_supervisor;
 pub use os::workers::{JobQueue, RepeatedJob, Workers};
-pub use shared_slice::{size_of_slices, SharedSlice};
+pub use shared_slice::{SharedSlice, size_of_slices};
 
 // Everything through which a node reaches its machine. The cluster simulator's addon has simulated machines instead.
 #[cfg(feature = "simulation")]
-pub use machine::{is_directory, open_background_io, open_io, open_lookup_io, open_sockets, EventFd, Instant, Timer};
+pub use machine::{EventFd, Instant, Timer, is_directory, open_background_io, open_io, open_lookup_io, open_sockets};
 #[cfg(not(feature = "simulation"))]
 pub use {
     disk::open::{is_directory, open_background_io, open_io, open_lookup_io},

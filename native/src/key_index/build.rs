@@ -1,17 +1,17 @@
 //! Writes runs: a new one from the log, or one that replaces several.
 
-use super::files::{Disk, FileReader, DAMAGED};
-use super::log_view::LogView;
-use super::run::{encode_chunk, encode_key, Chunk, Extent, Merged, Posting, SortedRun};
-use super::tree::{shared_size, Target, TreeWriter};
 use super::Limits;
+use super::files::{DAMAGED, Disk, FileReader};
+use super::log_view::LogView;
+use super::run::{Chunk, Extent, Merged, Posting, SortedRun, encode_chunk, encode_key};
+use super::tree::{Target, TreeWriter, shared_size};
 use crate::compaction::Aborted;
-use crate::io::disk::task::block_on;
 use crate::io::IoResult;
+use crate::io::disk::task::block_on;
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::crc32c;
 use crate::protocol::records::scan::DECOMPRESSED_SIZE_MAX;
-use crate::push::walk::{walk_batch, Record};
+use crate::push::walk::{Record, walk_batch};
 use crate::storage::log::segment::Segment;
 use crate::storage::types::Offset;
 use std::ops::Range;

@@ -1,6 +1,6 @@
 //! Blocking, buffered access to the files of one step or one select.
 
-use crate::io::{AlignedBuffer, Blocking, FileId, Io, IoError, IoResult, Op, OpenMode, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, Blocking, FileId, Io, IoError, IoResult, Op, OpenMode};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -1,15 +1,15 @@
 //! Decides which runs a replica keeps, and which one to write next.
 
+use super::Shared;
 use super::build::{index_after, merge};
 use super::files::Disk;
 use super::log_view::LogView;
-use super::run::{self, range_of, SortedRun};
-use super::Shared;
+use super::run::{self, SortedRun, range_of};
 use crate::io::IoResult;
 use std::cmp::Reverse;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Runs are merged when the result is this many times as large as the oldest. Catching up with the log comes before fast reads.
 const GROWTH_CAUGHT_UP: u64 = 4;

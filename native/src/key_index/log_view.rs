@@ -1,13 +1,13 @@
 //! What the index knows about its log: a plain value that may cross threads.
 
 use super::run::SortedRun;
+use crate::storage::Store;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::Segment;
 use crate::storage::log::transactions::aborted_file::AbortedLookup;
 use crate::storage::types::partition_record::CompactionProgress;
 use crate::storage::types::{Generation, Offset, PartitionId};
-use crate::storage::Store;
 use std::path::PathBuf;
 
 /// The files may change after the view was taken. Checksums and `holds` catch that.
@@ -93,7 +93,7 @@ impl LogView {
     }
 
     /// The segments that have records after the run, each with the position of the first such batch.
-    pub(super) fn segments_after(&self, run: Option<&SortedRun>) -> impl Iterator<Item = (&Segment, u64)> {
+    pub(super) fn segments_after(&self, run: Option<&SortedRun>) -> impl Iterator<Item = (&Segment, u64)> + use<'_> {
         let (next, (base, position)) = run.map_or((self.start, (Offset(0), 0)), |run| (run.extent.next, run.extent.resume_at));
         let segments = self.segments.iter().skip(self.segment_of(next));
         segments

@@ -36,7 +36,7 @@ pub use log_view::LogView;
 pub use plan::Query;
 pub use select::{Found, Selected};
 
-use crate::io::{lock, Io, IoError};
+use crate::io::{Io, IoError, lock};
 use crate::storage::types::Offset;
 use files::Disk;
 use indexer::Indexer;

@@ -8,7 +8,7 @@
 //! key and an offset as its position. It holds no file, so the runs may be merged meanwhile.
 
 use super::files::Disk;
-use super::run::{encode_key, is_cut_off, Chunk, Merged, Posting, SortedRun};
+use super::run::{Chunk, Merged, Posting, SortedRun, encode_key, is_cut_off};
 use super::tree::Target;
 use super::{Limits, STEP_SIZE_MAX};
 use crate::io::{IoError, IoResult};

@@ -4,8 +4,8 @@
 //! the expense of the owner that holds the most. A pass is evicted only for an owner with fewer entries, so passes cannot keep
 //! evicting each other. A pass that finds no room is dropped, and its reader scans the log.
 
-use super::plan::{Query, Stage};
 use super::Limits;
+use super::plan::{Query, Stage};
 use crate::storage::types::{Generation, Offset};
 use std::cmp::Reverse;
 use std::ops::Range;

@@ -9,20 +9,20 @@
 //! ```
 //! Numbers are varints. A posting's offset, timestamp and position are differences from the posting before it.
 
-use super::files::{Disk, FileReader, FileWriter, DAMAGED};
+use super::files::{DAMAGED, Disk, FileReader, FileWriter};
 use super::log_view::LogView;
 use super::tree::{Pointer, Root, Target, TreeCursor, TreeWriter};
 use crate::io::IoResult;
 use crate::protocol::records::key_set::KEY_SIZE_MAX;
-use crate::protocol::records::sealed::{self, FormatError, ENVELOPE_SIZE};
+use crate::protocol::records::sealed::{self, ENVELOPE_SIZE, FormatError};
 use crate::protocol::records::varint::{take_varlong, write_varint};
 use crate::storage::types::{Generation, Offset};
 use std::cmp::Ordering;
 use std::collections::binary_heap::{BinaryHeap, PeekMut};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// Must equal the suffix in ts/broker/drives/replica-copy.ts.
 const SUFFIX: &str = ".keys";
@@ -159,7 +159,7 @@ impl SortedRun {
         let (Extent { base, next, generation, cleaned_size, depends_on, resume_at }, Root { pointer, height }) =
             (self.extent, self.root);
         let extent =
-            [base.0, next.0, generation.0, cleaned_size, depends_on.0 .0, depends_on.1 as u64, resume_at.0 .0, resume_at.1];
+            [base.0, next.0, generation.0, cleaned_size, depends_on.0.0, depends_on.1 as u64, resume_at.0.0, resume_at.1];
         let root = [pointer.position, pointer.size.into(), pointer.crc.into(), height.into()];
         let numbers = [log.partition.index.into()].into_iter().chain(extent).chain(root).flat_map(u64::to_le_bytes);
         sealed::seal(MAGIC, VERSION, &log.partition.topic.0.into_iter().chain(numbers).collect::<Vec<u8>>())

@@ -1,11 +1,11 @@
 //! Reads the records of a plan from the log's files.
 
-use super::files::{Disk, FileReader, DAMAGED};
+use super::files::{DAMAGED, Disk, FileReader};
 use super::log_view::LogView;
 use super::plan::{Pass, Query, Stage};
 use super::plan_cache::Entry;
-use super::run::{range_of, Posting, SortedRun};
-use super::{lock, Shared, STEP_SIZE_MAX};
+use super::run::{Posting, SortedRun, range_of};
+use super::{STEP_SIZE_MAX, Shared, lock};
 use crate::io::IoResult;
 use crate::protocol::records::batch::HEADER_SIZE;
 use crate::protocol::records::crc32c::crc32c;

@@ -1,7 +1,7 @@
 //! test/e2e/cluster/key-index.test.ts has the cases that need a node. It and test/e2e/node/link-key-index.test.ts count what
 //! reads cost.
 
-use crate::testing::sim::compaction::{run_with_crashes, Scenario};
+use crate::testing::sim::compaction::{Scenario, run_with_crashes};
 use crate::testing::sim::key_reads::KeyReads;
 use std::ops::Range;
 

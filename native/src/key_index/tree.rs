@@ -10,7 +10,7 @@
 //! An inner block has one entry for each child: the child's last key and rank, and a `Pointer`. Writing and reading both hold
 //! one block of each level, whatever the size of the tree.
 
-use super::files::{Disk, FileReader, FileWriter, DAMAGED};
+use super::files::{DAMAGED, Disk, FileReader, FileWriter};
 use crate::io::IoResult;
 use crate::protocol::records::crc32c::crc32c;
 use crate::protocol::records::varint::{take_varint, take_varlong, write_varint};

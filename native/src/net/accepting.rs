@@ -3,8 +3,8 @@
 use super::connections::{Connection, Counted, Phase};
 use super::handshakes::STEPS_PER_TICK;
 use super::{CloseReason, ConnectionNumber, Framing, Net, NetEvent, RejectReason};
-use crate::io::socket::tls::{Handshake, TlsSession};
 use crate::io::socket::SocketId;
+use crate::io::socket::tls::{Handshake, TlsSession};
 use crate::io::{Instant, IoError};
 use std::net::{IpAddr, SocketAddr};
 

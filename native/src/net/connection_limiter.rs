@@ -17,7 +17,7 @@
 use super::connections::COUNT_MAX;
 use super::event::RejectReason;
 use super::frame::Framing;
-use super::shared_port::{close_passed, ListeningThreads};
+use super::shared_port::{ListeningThreads, close_passed};
 use crate::io::lock;
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};

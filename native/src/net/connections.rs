@@ -9,8 +9,8 @@ use super::settings::NetSettings;
 use super::slow_path::SlowPathTracker;
 use super::traffic::Traffic;
 use super::unsent_buffer::UnsentBuffer;
-use crate::io::socket::{is_reset, SocketId};
 use crate::io::IoError;
+use crate::io::socket::{SocketId, is_reset};
 use std::net::{IpAddr, SocketAddr};
 
 const INDEX_BITS: u32 = 20;

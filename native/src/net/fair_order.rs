@@ -3,7 +3,7 @@
 //! One home has 256 IPv6 /64s, and one site has 256 homes. So the /48s take turns, within each of them the /56s, and within
 //! those the /64s. An address with a weight of N (`ConnectionLimiter::weights`) gets N places in each round.
 
-use super::connection_limiter::{prefix_of, ConnectionLimiter, WEIGHT_MAX};
+use super::connection_limiter::{ConnectionLimiter, WEIGHT_MAX, prefix_of};
 use super::connections::Connection;
 use super::event::ConnectionNumber;
 use std::collections::HashMap;

@@ -2,7 +2,7 @@
 
 use super::connections::{Connection, Connections, MemoryWait, Phase, RecvCursor};
 use super::event::{ConnectionNumber, NetEvent};
-use super::frame::{websocket, FrameError, FrameScan, FrameSize, Framing};
+use super::frame::{FrameError, FrameScan, FrameSize, Framing, websocket};
 use super::oversize_requests::OversizeRequests;
 use super::pool::{Kind, Pool, RecvBufferId};
 use super::receive_queue::ReceiveQueue;
@@ -421,11 +421,7 @@ impl Receiver {
     pub fn is_wanted_by_others(&self, connection: &Connection) -> bool {
         let is_oversize =
             connection.input.cursor.is_some_and(|cursor| matches!(self.pool.kind(cursor.buffer_id), Kind::Oversize(_)));
-        if is_oversize {
-            !self.oversize_requests.is_empty()
-        } else {
-            !self.wait_queue.is_empty()
-        }
+        if is_oversize { !self.oversize_requests.is_empty() } else { !self.wait_queue.is_empty() }
     }
 
     /// See `Net::release`.

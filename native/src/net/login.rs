@@ -11,7 +11,7 @@
 //! that, the oldest such connection of the address that has the most is closed. A connection that has not sent its HTTP request
 //! head counts among them even if its listener requires no login. The incomplete frames of visitors may keep another quarter.
 
-use super::connection_limiter::{prefix_of, ConnectionLimiter};
+use super::connection_limiter::{ConnectionLimiter, prefix_of};
 use super::connections::{Connection, Connections};
 use super::event::ConnectionNumber;
 use super::fair_order::fair_order;

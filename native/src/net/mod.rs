@@ -62,7 +62,7 @@ use listeners::Listeners;
 use login::LoginLimits;
 use output::{Flushed, Flusher};
 use pool::Pool;
-use send_buffered::{interrupt_sendfile, list_unsent, report_resumed, SendBuffers};
+use send_buffered::{SendBuffers, interrupt_sendfile, list_unsent, report_resumed};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

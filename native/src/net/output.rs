@@ -18,7 +18,7 @@ use super::connections::{Connection, Connections};
 use super::event::ConnectionNumber;
 use super::{CloseReason, Environment};
 use crate::io::socket::{Send, SendSpan, SocketId, Sockets};
-use crate::io::{FileSpan, IoError, SharedSlice, IOV_MAX};
+use crate::io::{FileSpan, IOV_MAX, IoError, SharedSlice};
 
 #[derive(Clone, Debug)]
 pub struct SendChunk {

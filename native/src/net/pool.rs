@@ -167,8 +167,8 @@ impl Pool {
             return None;
         }
         let mut free = 0;
-        for unit in self.lowest_free..self.taken.len() {
-            free = if self.taken[unit] { 0 } else { free + 1 };
+        for (unit, is_taken) in self.taken.iter().enumerate().skip(self.lowest_free) {
+            free = if *is_taken { 0 } else { free + 1 };
             if free == count {
                 return Some(unit + 1 - count);
             }

@@ -5,12 +5,12 @@
 //! Sending resumes without JavaScript when a socket becomes writable: first the unsent buffer, then the send queue. A caller of
 //! `flush` or `send_unbuffered` that still holds chunks gets `Writable` once the unsent buffer is empty.
 
+use super::Environment;
 use super::connections::Connection;
 use super::event::NetEvent;
 use super::frame::Framing;
 use super::output::{Flushed, SendChunk, Source};
 use super::unsent_buffer::SpareBuffers;
-use super::Environment;
 
 /// Fills and empties the connections' unsent buffers and send queues, and accounts for their memory.
 #[derive(Default)]

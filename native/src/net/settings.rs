@@ -1,4 +1,4 @@
-use super::frame::{Framing, FRAME_SIZE_LIMIT};
+use super::frame::{FRAME_SIZE_LIMIT, Framing};
 
 /// Limits and timeouts of a `Net`. Sizes are in bytes.
 #[derive(Clone, Copy, Debug)]

@@ -5,7 +5,7 @@
 //! kernel's choice breaks ties, because a fixed order would put every second connection of each client on the same threads.
 
 use crate::io::socket::{SocketId, SocketNumber, Sockets};
-use crate::io::{lock, EventFd, IoResult};
+use crate::io::{EventFd, IoResult, lock};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, OwnedFd};

@@ -26,11 +26,7 @@ impl SlowPathTracker {
     }
 
     pub fn state(&self) -> SlowPathState {
-        if self.state == SlowPathState::Idle && self.unprocessed > 0 {
-            SlowPathState::Quick
-        } else {
-            self.state
-        }
+        if self.state == SlowPathState::Idle && self.unprocessed > 0 { SlowPathState::Quick } else { self.state }
     }
 
     pub fn has_unprocessed(&self) -> bool {

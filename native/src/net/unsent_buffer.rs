@@ -1,4 +1,4 @@
-use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, SharedSlice};
 use std::collections::VecDeque;
 
 /// The most freed memory kept for reuse. Faulting in fresh pages costs more than the copy into them.

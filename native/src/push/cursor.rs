@@ -10,8 +10,8 @@ use super::{Counters, CursorId, Event, FeedId, Head, Host, OutletId, Position, S
 use crate::io::lock;
 use crate::protocol::records::batch::HEADER_SIZE;
 use crate::protocol::websocket::Push;
-use crate::storage::types::Offset;
 use crate::storage::Now;
+use crate::storage::types::Offset;
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};

@@ -17,13 +17,13 @@ use super::{
 };
 use crate::io::Doorbell;
 use crate::net::ConnectionNumber;
-use crate::storage::types::Offset;
 use crate::storage::Now;
+use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// A pass costs at most this many steps of filtering.
 const STEPS_PER_RUN: usize = 8;
@@ -498,7 +498,7 @@ impl Cursors {
         let feed = self.feeds.get_mut(&id).expect("the feed is open");
         match driving {
             Err(Broken) if matcher.is_some_and(|matcher| matcher.with(|matcher| matcher.progress().is_broken)) => {
-                return self.break_feed(id)
+                return self.break_feed(id);
             }
             Err(Broken) => return self.on_unwatched(id),
             Ok(Driving::Read) => self.env.events.push(Event::FeedRead { feed: id, from: *feed.read_from.insert(feed.end()) }),

@@ -1,7 +1,7 @@
 //! Selects records by key and by header. packages/protocol/src/record-filter.ts checks and normalizes the filters.
 
 use super::walk::Record;
-use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
+use crate::protocol::records::key_set::{KEY_SIZE_MAX, KeySet};
 use rustc_hash::FxHashMap;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -205,11 +205,7 @@ impl Outlet {
     }
 
     pub fn size_in_run(&self, run: u64) -> usize {
-        if self.round.0 == run {
-            self.round.1
-        } else {
-            0
-        }
+        if self.round.0 == run { self.round.1 } else { 0 }
     }
 
     /// Counts a read of the log, and returns the most bytes that it may push.

@@ -3,9 +3,9 @@
 
 use super::filter::{Candidate, Selection};
 use super::hub::Hub;
-use super::payload::{Selected, SelectedRecords, RECORD_OVERHEAD_MAX};
+use super::payload::{RECORD_OVERHEAD_MAX, Selected, SelectedRecords};
 use super::scan::{Chunk, Reach};
-use super::walk::{Input, Step, Walk, BYTES_PER_COST};
+use super::walk::{BYTES_PER_COST, Input, Step, Walk};
 use crate::storage::types::Offset;
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -7,7 +7,7 @@ use super::filter::{FilterIndex, Selection};
 use super::matcher::SharedMatcher;
 use super::table::Views;
 use super::{FeedId, ViewId};
-use crate::io::{lock, Doorbell};
+use crate::io::{Doorbell, lock};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, RwLock, Weak};

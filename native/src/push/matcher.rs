@@ -10,11 +10,11 @@
 //! 2. An audience has taken all its matches below `Pending::from`, or below `next` if nothing is pending.
 //! 3. An audience that cannot keep a match keeps `from`. Its cursors then read the log from there, so no limit loses a record.
 
+use super::Ends;
 use super::filter::{FilterIndex, Selection};
 use super::hub::{Hub, Inbox, Members};
 use super::payload::{Selected, SelectedRecords};
-use super::walk::{Input, Record, Step, Walk, BYTES_PER_COST};
-use super::Ends;
+use super::walk::{BYTES_PER_COST, Input, Record, Step, Walk};
 use crate::io::lock;
 use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;

@@ -94,11 +94,7 @@ impl Ends {
     /// The offset at which a read with this isolation level ends.
     #[must_use]
     pub fn visible(&self, is_committed: bool) -> Offset {
-        if is_committed {
-            self.last_stable
-        } else {
-            self.high_watermark
-        }
+        if is_committed { self.last_stable } else { self.high_watermark }
     }
 }
 

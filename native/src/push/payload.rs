@@ -43,11 +43,7 @@ impl Payload {
 
     #[must_use]
     pub fn parts_count(&self) -> usize {
-        if let Bytes::Ring(slices) = &self.bytes {
-            slices.len()
-        } else {
-            1
-        }
+        if let Bytes::Ring(slices) = &self.bytes { slices.len() } else { 1 }
     }
 
     #[must_use]

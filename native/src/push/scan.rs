@@ -6,16 +6,16 @@ use super::filter::{Candidate, Selection};
 use super::history::History;
 use super::hub::Hub;
 use super::matcher::{Recent, SharedMatcher};
-use super::payload::{Payload, Selected, SelectedRecords, RECORD_OVERHEAD_MAX};
+use super::payload::{Payload, RECORD_OVERHEAD_MAX, Selected, SelectedRecords};
 use super::table::Follower;
-use super::walk::{Input, KeyHash, Record, Step, Walk, BYTES_PER_COST};
+use super::walk::{BYTES_PER_COST, Input, KeyHash, Record, Step, Walk};
 use crate::storage::types::Offset;
 use rustc_hash::FxHashSet;
 use std::collections::HashMap;
 use std::ops::Range;
 use std::rc::Rc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// One catch-up scans about this many bytes and makes at most this many reads, and then lets other subscribers read.
 const CATCH_UP_SIZE_MAX: usize = 4 << 20;

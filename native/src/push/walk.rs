@@ -4,8 +4,8 @@
 //! selected records are sent with a new one.
 
 use super::payload::RECORD_SIZE_MAX;
-use crate::protocol::records::batch::{BatchHeader, ATTRIBUTES_AT, HEADER_SIZE};
-use crate::protocol::records::compression::{decompress, Compression, CompressionError};
+use crate::protocol::records::batch::{ATTRIBUTES_AT, BatchHeader, HEADER_SIZE};
+use crate::protocol::records::compression::{Compression, CompressionError, decompress};
 use crate::protocol::records::crc32c::crc32c;
 use crate::protocol::records::decode::split_payload;
 use crate::protocol::records::key_set::KEY_SIZE_MAX;
@@ -77,7 +77,7 @@ impl<'bytes> Record<'bytes> {
     }
 
     /// The name and value of each header.
-    pub fn headers(&self) -> impl Iterator<Item = (&'bytes [u8], Option<&'bytes [u8]>)> {
+    pub fn headers(&self) -> impl Iterator<Item = (&'bytes [u8], Option<&'bytes [u8]>)> + use<'bytes> {
         let mut rest = self.headers;
         std::iter::from_fn(move || Some((take_field(&mut rest).ok()??, take_field(&mut rest).ok()?)))
     }

@@ -41,11 +41,7 @@ pub fn continuation(leader: &LeaderLog<'_>, follower: &Open) -> Continuation {
             let start = restart_offset(leader, follower);
             let is_blank_at_start =
                 follower.epochs.latest().is_none() && (follower.log_start, follower.log_end) == (start, start);
-            if is_blank_at_start {
-                Continuation::Stream
-            } else {
-                Continuation::Reset(start)
-            }
+            if is_blank_at_start { Continuation::Stream } else { Continuation::Reset(start) }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Cuts a link's incoming bytes into frames, without moving them where possible.
 
-use super::frame::{frame_size, Frame, FrameError, CONTROL_SIZE_MAX};
+use super::frame::{CONTROL_SIZE_MAX, Frame, FrameError, frame_size};
 use super::receive_memory::ReceiveMemory;
 use crate::io::{AlignedBuffer, SharedSlice};
 use std::ops::Range;

@@ -14,8 +14,8 @@ use super::inbox::{Frames, Inbox};
 use super::outbox::Outbox;
 use super::receive_memory::ReceiveMemory;
 use super::{Context, Notice, ReplicationSettings};
-use crate::io::socket::{Readiness, Receive, SocketId, SocketNumber, Sockets};
 use crate::io::IoError;
+use crate::io::socket::{Readiness, Receive, SocketId, SocketNumber, Sockets};
 use crate::storage::replica::NodeId;
 use std::collections::VecDeque;
 use std::fmt;
@@ -224,7 +224,7 @@ impl Link {
             Expecting::Nothing if !self.is_blocked => Expecting::Nothing,
             Expecting::Nothing | Expecting::Response => Expecting::Since(cx.now_ms),
             Expecting::Since(since_ms) | Expecting::Overdue(since_ms) if cx.now_ms + heartbeat_ms >= since_ms + silence_ms => {
-                return Err(LinkError::Silent { silence_ms: cx.now_ms + heartbeat_ms - since_ms })
+                return Err(LinkError::Silent { silence_ms: cx.now_ms + heartbeat_ms - since_ms });
             }
             Expecting::Since(since_ms) if cx.now_ms >= since_ms + OVERDUE_CHECKS * heartbeat_ms => {
                 cx.report.notify(Notice::LinkOverdue { node: self.peer.node });

@@ -28,8 +28,8 @@ pub use link::{LinkError, LinkId, Peer};
 pub use report::{ForwardedFrames, LinkEvent, Notice, ReplicationCounters};
 pub use settings::ReplicationSettings;
 
-use crate::io::socket::{Readiness, SocketId, SocketNumber, Sockets};
 use crate::io::IoResult;
+use crate::io::socket::{Readiness, SocketId, SocketNumber, Sockets};
 use crate::storage::replica::NodeId;
 use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::{Event, Now, Store};

@@ -3,7 +3,7 @@
 
 use super::frame::Frame;
 use crate::io::socket::{Send, SocketId, Sockets};
-use crate::io::{AlignedBuffer, IoResult, SharedSlice, IOV_MAX};
+use crate::io::{AlignedBuffer, IOV_MAX, IoResult, SharedSlice};
 
 /// Smaller batches are copied, which costs less than a slice of their own in the vectored send.
 const BORROWED_SIZE_MIN: usize = 512;

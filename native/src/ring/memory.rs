@@ -1,8 +1,8 @@
-use super::header::{Header, Identity};
-use super::layout::{is_valid_capacity, SlotHeader, CAPACITY_MAX, FORMAT, HEADER_SIZE, MAGIC, SLOT_HEADER_SIZE, THREADS_MAX};
-use super::sync::full_fence;
 use super::RingError;
-use crate::io::{SharedSlice, BLOCK_SIZE};
+use super::header::{Header, Identity};
+use super::layout::{CAPACITY_MAX, FORMAT, HEADER_SIZE, MAGIC, SLOT_HEADER_SIZE, SlotHeader, THREADS_MAX, is_valid_capacity};
+use super::sync::full_fence;
+use crate::io::{BLOCK_SIZE, SharedSlice};
 
 /// A handle to a ring's shared memory, giving access to the header words and to raw bytes by position. The data area is
 /// never accessed through a Rust reference, because another thread may be writing to it (durability.md rule 21).

@@ -1,8 +1,8 @@
+use super::RingError;
 use super::header::Header;
-use super::layout::{slot_size, SlotHeader, SLOT_HEADER_SIZE, STATE_HOLE, STATE_PAD, STATE_PUBLISHED};
+use super::layout::{SLOT_HEADER_SIZE, STATE_HOLE, STATE_PAD, STATE_PUBLISHED, SlotHeader, slot_size};
 use super::memory::RingMemory;
 use super::sync::full_fence;
-use super::RingError;
 use crate::io::{Doorbell, SharedSlice};
 use std::sync::Arc;
 

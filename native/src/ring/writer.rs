@@ -11,7 +11,7 @@
 
 use super::header::Header;
 use super::layout::{
-    payload_size_max, slot_size, SlotHeader, SLOT_HEADER_SIZE, STATE_CLAIMED, STATE_HOLE, STATE_PAD, STATE_PUBLISHED, THREADS_MAX,
+    SLOT_HEADER_SIZE, STATE_CLAIMED, STATE_HOLE, STATE_PAD, STATE_PUBLISHED, SlotHeader, THREADS_MAX, payload_size_max, slot_size,
 };
 use super::memory::RingMemory;
 use super::sync::full_fence;

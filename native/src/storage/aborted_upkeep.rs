@@ -2,10 +2,10 @@
 //! needed and spills entries from memory. A partition has one such task at a time, so a name is free before it is used again.
 
 use super::environment::Environment;
-use super::log::transactions::aborted_file::{file_name, AbortedFile, Spill};
+use super::log::transactions::aborted_file::{AbortedFile, Spill, file_name};
 use super::types::Offset;
-use crate::io::disk::task::Files;
 use crate::io::IoResult;
+use crate::io::disk::task::Files;
 use crate::storage::log::partition::Partition;
 use std::path::PathBuf;
 

@@ -15,9 +15,9 @@ use super::partitions::Partitions;
 use super::rings::Rings;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
-use super::{roles, AppendError, JournalTag};
-use crate::io::{prefetch, FileId, IoResult, SharedSlice};
-use crate::protocol::records::batch::{stamp_assigned, stamp_log_append_time, validate, BatchHeader, BatchRules, OFFSET_MAX};
+use super::{AppendError, JournalTag, roles};
+use crate::io::{FileId, IoResult, SharedSlice, prefetch};
+use crate::protocol::records::batch::{BatchHeader, BatchRules, OFFSET_MAX, stamp_assigned, stamp_log_append_time, validate};
 use crate::protocol::records::marker::Marker;
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
@@ -515,11 +515,11 @@ fn plan(
     let rejected = |error| Err(Decision::Rejected(error));
     match append.origin {
         AppendOrigin::Follower { expected_end, .. } if expected_end != state.end() => {
-            return rejected(AppendError::UnexpectedEnd { end: state.end(), expected: expected_end })
+            return rejected(AppendError::UnexpectedEnd { end: state.end(), expected: expected_end });
         }
         AppendOrigin::Import { .. } if state.replica().is_under_min_isr() => return rejected(AppendError::NotEnoughReplicas),
         AppendOrigin::Import { expected_end: expected } if expected != state.end() => {
-            return rejected(AppendError::UnexpectedEnd { end: state.end(), expected })
+            return rejected(AppendError::UnexpectedEnd { end: state.end(), expected });
         }
         _ if append.acks == Acks::All && state.replica().is_under_min_isr() => return rejected(AppendError::NotEnoughReplicas),
         _ => {}

@@ -18,7 +18,7 @@ use super::partitions::Partitions;
 use super::reserve::{make_reserve, release_reserve};
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
-use super::{roles, JournalTag, Now, OfflineCause, TaskResult};
+use super::{JournalTag, Now, OfflineCause, TaskResult, roles};
 use crate::io::disk::task::Files;
 use crate::io::{IoError, IoResult, Op, OpenMode};
 use crate::storage::journal::ab_file::AbFile;

@@ -1,8 +1,8 @@
 //! Writes a commit marker for the last acknowledged journal write when the journal goes idle (durability.md rule 6). Without
 //! one, recovery could mistake corruption of that write for a torn write.
 
-use super::environment::Environment;
 use super::JournalTag;
+use super::environment::Environment;
 use crate::storage::journal::writer::Journal;
 
 #[derive(Default)]

@@ -6,11 +6,11 @@
 //! A file holds record batches back to back, as a segment does, and may have damaged parts. It gets its name only once it is
 //! durable, and only the operator deletes it. packages/protocol/src/admin/scrub.ts parses the names.
 
+use super::ReadError;
 use super::log::partition::Partition;
-use super::log::segment::{absent_is_empty, DataPaths, SegmentName};
+use super::log::segment::{DataPaths, SegmentName, absent_is_empty};
 use super::segments::walk::{self, SegmentFile, WalkStart};
 use super::types::{BatchOffsets, FilePosition, Offset, PartitionId};
-use super::ReadError;
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, OpenMode};
 use std::future::Future;
@@ -120,7 +120,7 @@ impl Output {
 }
 
 /// Returns the task that copies the batches from the one that contains `first` to the end of a drained log.
-pub fn keep_tail(files: Files, paths: DataPaths, log: &Partition, first: Offset) -> impl Future<Output = IoResult<()>> {
+pub fn keep_tail(files: Files, paths: DataPaths, log: &Partition, first: Offset) -> impl Future<Output = IoResult<()>> + use<> {
     let index = log.segments().index_of(first).unwrap_or(0);
     let next = log.segments().get(index + 1).map_or(log.end(), |next| next.base);
     let segment = log.segments().get(index).map(|segment| SegmentFile { base: segment.base, size: segment.size, next });
@@ -157,7 +157,12 @@ async fn position_of(files: &Files, path: &Path, segment: SegmentFile, offset: O
 }
 
 /// Returns the task that moves all segment files of a damaged replica out of its directory, before that is deleted.
-pub fn keep_segments(io: &mut dyn Io, files: Files, paths: DataPaths, log: &Partition) -> impl Future<Output = IoResult<()>> {
+pub fn keep_segments(
+    io: &mut dyn Io,
+    files: Files,
+    paths: DataPaths,
+    log: &Partition,
+) -> impl Future<Output = IoResult<()>> + use<> {
     // A quarantined replica has no list of segments.
     let entries = absent_is_empty(io.list(&paths.partition(&log.id())));
     let (id, leader_epoch) = (log.id(), log.leader_epoch());

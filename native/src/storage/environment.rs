@@ -3,7 +3,7 @@
 use super::backlog::Backlog;
 use super::repair::RepairNotices;
 use super::roles::SharedReplicaState;
-use super::{Event, Now, OfflineCause, StoreConfig, StoreCounters, TaskResult, TASK};
+use super::{Event, Now, OfflineCause, StoreConfig, StoreCounters, TASK, TaskResult};
 use crate::io::disk::task::{Files, Tasks};
 use crate::io::{Io, IoError};
 use crate::storage::log::segment::DataPaths;

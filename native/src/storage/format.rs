@@ -2,10 +2,10 @@
 //! directory stays exactly as it was.
 
 use super::OpenError;
-use crate::io::disk::task::block_on;
 use crate::io::Io;
-use crate::storage::journal::ab_file::{format_of, AbFile, FORMAT};
-use crate::storage::journal::metadata::{self, journal_path, MetadataError};
+use crate::io::disk::task::block_on;
+use crate::storage::journal::ab_file::{AbFile, FORMAT, format_of};
+use crate::storage::journal::metadata::{self, MetadataError, journal_path};
 use crate::storage::journal::superblock::{SUPERBLOCK_MAGIC, SUPERBLOCK_NAME};
 use crate::storage::log::segment::DataPaths;
 use std::path::{Path, PathBuf};

@@ -13,14 +13,14 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
-use super::topics::{is_fresh, ReadTopics, Topics};
-use super::{recover, Catalog, OpenError, OpenOptions, ReadError, Recovered};
+use super::topics::{ReadTopics, Topics, is_fresh};
+use super::{Catalog, OpenError, OpenOptions, ReadError, Recovered, recover};
 use crate::io::disk::task::block_on;
-use crate::io::{AlignedBuffer, Io, IoError, OpenMode, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, Io, IoError, OpenMode};
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::Partition;
-use crate::storage::log::segment::{absent_is_empty, DataPaths, SegmentName};
+use crate::storage::log::segment::{DataPaths, SegmentName, absent_is_empty};
 use crate::storage::types::{FilePosition, Generation, Offset, PartitionId, TopicId};
 use overlay::Overlay;
 use std::cell::RefCell;
@@ -93,7 +93,7 @@ pub struct Inspection<'io> {
 
 impl Inspection<'_> {
     /// The batches that reads would return, by partition and in offset order.
-    pub fn batches(&self) -> impl Iterator<Item = &InspectedBatch> {
+    pub fn batches(&self) -> impl Iterator<Item = &InspectedBatch> + use<'_> {
         self.batches.iter()
     }
 
@@ -116,11 +116,7 @@ impl Inspection<'_> {
             let count = files.read(file, position.0, buffer.io_slice(0, size as usize)).await;
             files.close(file).await?;
             let bytes = buffer.bytes()[..count?].to_vec();
-            if bytes.len() == size as usize {
-                Ok(bytes)
-            } else {
-                Err(IoError::UNEXPECTED_END)
-            }
+            if bytes.len() == size as usize { Ok(bytes) } else { Err(IoError::UNEXPECTED_END) }
         });
         read.map_err(|error| OpenError::Io { what, error })
     }

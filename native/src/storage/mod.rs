@@ -62,13 +62,13 @@ pub use backlog::BacklogConfig;
 pub use config::StoreConfig;
 pub use event::{AppendError, Event, OfflineCause, ReadBytes, ReadError, StoreError, TimestampMatch};
 pub use handover::{Handover, HandoverStep};
-pub use partition_ops::{PartitionOp, NO_REQUEST_ID};
+pub use partition_ops::{NO_REQUEST_ID, PartitionOp};
 pub use read::follower::{FollowerRead, StoredBatch};
-pub use read::hot::{hot_slices, HotSlice, Tail};
+pub use read::hot::{HotSlice, Tail, hot_slices};
 pub use read::served_offsets::ServedOffsets;
 pub use read::zero_copy::FileRegion;
 pub use read::{ReadOutcome, TryRead};
-pub use recovery::{recover, shard_of, Catalog, OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport};
+pub use recovery::{Catalog, OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport, recover, shard_of};
 pub use store::Store;
 
 use crate::io::{FileId, IoResult, Token};

@@ -10,10 +10,10 @@ const GROUP_MAX: usize = 256;
 pub(super) async fn create_directories(files: &Files, directories: Vec<(PathBuf, Vec<u8>)>, topics: PathBuf) -> IoResult<()> {
     let results = files.all(directories.iter().map(|(path, _)| Op::MakeDir { path: path.clone() }).collect()).await;
     for result in results {
-        if let Err(error) = result {
-            if error != IoError::EXISTS {
-                return Err(error);
-            }
+        if let Err(error) = result
+            && error != IoError::EXISTS
+        {
+            return Err(error);
         }
     }
     for group in directories.chunks(GROUP_MAX) {

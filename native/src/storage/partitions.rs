@@ -1,7 +1,7 @@
 //! A shard's partitions, indexed by handle. Handles are never reused, because a stale handle would write to another topic.
 
-use super::handle_set::HandleSet;
 use super::StoreError;
+use super::handle_set::HandleSet;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;

@@ -7,8 +7,8 @@
 //! its batches are also copied to the *follower ring*, from which they are served like a leader's. Nothing else depends on those
 //! copies, so they are never pinned.
 
-use super::partitions::Partitions;
 use super::JournalTag;
+use super::partitions::Partitions;
 use crate::io::SharedSlice;
 use crate::ring::{RingReader, RingWriter, Slot};
 use crate::storage::journal::writer::Journal;

@@ -6,7 +6,7 @@ use super::environment::Environment;
 use super::handle_set::HandleSet;
 use super::log::partition::Partition;
 use super::partitions::Partitions;
-use super::replica::{AckFailure, AckResult, IsrProposal, NodeId, Peers, Replica, ReplicaStatus, Role, RoleAssignment, NO_NODE};
+use super::replica::{AckFailure, AckResult, IsrProposal, NO_NODE, NodeId, Peers, Replica, ReplicaStatus, Role, RoleAssignment};
 use super::rings::Rings;
 use super::types::{Ack, Acks, Offset};
 use super::{AppendError, Event, StoreError};

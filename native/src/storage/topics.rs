@@ -156,10 +156,10 @@ fn reduce(stored: &StoredLog) -> Result<CatalogState, OpenError> {
     for (index, record) in stored.records().map_err(OpenError::Corrupt)? {
         let Some(change) = TopicRecord::decode(&record).map_err(OpenError::Corrupt)? else { continue };
         change.apply(&mut state.topics).map_err(OpenError::Corrupt)?;
-        if let TopicRecord::Deleted { id } = change {
-            if index > certain {
-                state.uncertain.insert(id);
-            }
+        if let TopicRecord::Deleted { id } = change
+            && index > certain
+        {
+            state.uncertain.insert(id);
         }
     }
     Ok(state)

@@ -2,7 +2,7 @@
 
 use crate::consensus::{Consensus, ConsensusError};
 use crate::io::Io;
-use crate::storage::journal::metadata::{encode_records, Record};
+use crate::storage::journal::metadata::{Record, encode_records};
 use crate::storage::log::config::LogConfig;
 use crate::storage::topics::record::{CONFIGURED, CREATED, DELETED, GROWN, LOG_APPEND_TIME, NONE, SKIPS_RECORD_VALIDATION};
 use crate::storage::topics::{TopicRecord, Topics};

@@ -1,10 +1,10 @@
 //! The reference model of compaction: the log as it was appended. A compacted log must hold a subset of
 //! its records, at the same offsets, from which a committed reader builds the same table.
 
-use super::cleaner::{decode, Row, StoredBatch};
+use super::cleaner::{Row, StoredBatch, decode};
 use super::sim::harness::Harness;
 use super::transactions::{self, LoggedBatch};
-use crate::compaction::{clean, CleanOptions};
+use crate::compaction::{CleanOptions, clean};
 use crate::io::disk::sim::{Random, SimDisk};
 use crate::io::disk::task::block_on;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};

@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { coalesced, deferred } from './async.js';
+import { coalesced } from './async.js';
 
 test('calls during a run share the next run, which starts even if the first one fails', async () => {
-  const firstEnd = deferred();
+  const firstEnd = Promise.withResolvers<void>();
   let runsCount = 0;
   const run = coalesced(async () => {
     runsCount += 1;

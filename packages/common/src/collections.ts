@@ -15,13 +15,6 @@ export function addToCount<Key>(counts: Map<Key, number>, key: Key, change: numb
   return count;
 }
 
-/** Like `Map.groupBy`, which Node 20 lacks. */
-export function groupBy<T, Key>(items: Iterable<T>, groupOf: (item: T) => Key): Map<Key, T[]> {
-  const groups = new Map<Key, T[]>();
-  for (const item of items) appendTo(groups, groupOf(item), item);
-  return groups;
-}
-
 /** Divides a list into consecutive slices of at most `countMax` items. */
 export function slicesOf<Item>(items: readonly Item[], countMax: number): Item[][] {
   const length = Math.ceil(items.length / countMax);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { exactJson, indentJson } from './json.js';
 
@@ -24,8 +24,8 @@ test('preserves numbers, keys and strings exactly as written', () => {
   );
 });
 
-test('matches JSON.stringify with an indent of 2 for any value', () => {
-  fc.assert(
+test('matches JSON.stringify with an indent of 2 for any value', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 6 }), fc.constantFrom(undefined, 1, 7), (value, space) => {
       expect(indentJson(JSON.stringify(value, null, space))).toBe(JSON.stringify(value, null, 2));
     }),

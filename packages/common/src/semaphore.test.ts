@@ -1,6 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { deferred } from './async.js';
 import { Semaphore } from './semaphore.js';
 
 test('grants reservations in FIFO order without exceeding the budget', () => {
@@ -70,7 +69,7 @@ test('a release wakes the oldest retry and reserves nothing for it, and the last
 test('runs a limited number of tasks at a time, in the order of the calls', async () => {
   const tasks = new Semaphore(2);
   const started: number[] = [];
-  const ends = Array.from({ length: 4 }, () => deferred<string>());
+  const ends = Array.from({ length: 4 }, () => Promise.withResolvers<string>());
   const results = ends.map((end, number) =>
     tasks.run(() => {
       started.push(number);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { hashOf, routeOf, tabs } from './route.js';
 import { actionOf, shortcuts } from './shortcuts.js';
@@ -16,26 +16,26 @@ test('parses URL hashes into routes', () => {
   }
 });
 
-test('a topic route round-trips through its URL hash', () => {
-  fc.assert(
+test('a topic route round-trips through its URL hash', async () => {
+  await fc.assert(
     fc.property(fc.string({ minLength: 1, unit: 'grapheme' }), fc.constantFrom(...tabs), (topic, tab) => {
       expect(routeOf(hashOf({ view: 'topic', topic, tab }))).toEqual({ view: 'topic', topic, tab });
     }),
   );
 });
 
-test('the parameters of a topic route round-trip through its URL hash, and empty ones are left out', () => {
+test('the parameters of a topic route round-trip through its URL hash, and empty ones are left out', async () => {
   const route = { view: 'topic', topic: 'a?b', tab: 'records' } as const;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ minLength: 1, unit: 'grapheme' }), (q) => {
       expect(routeOf(hashOf({ ...route, query: { q, at: undefined, to: '' } }))).toEqual({ ...route, query: { q } });
     }),
   );
 });
 
-test('a group route round-trips through its URL hash', () => {
+test('a group route round-trips through its URL hash', async () => {
   expect(routeOf('#/groups')).toEqual({ view: 'groups' });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ minLength: 1, unit: 'grapheme' }), (groupId) => {
       expect(routeOf(hashOf({ view: 'group', groupId }))).toEqual({ view: 'group', groupId });
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { divideNumbers, type NumberOwner } from './copartitioning.js';
 
@@ -12,9 +12,9 @@ function regroup(names: readonly string[], owners: readonly NumberOwner[], count
 
 const someNames = fc.uniqueArray(fc.constantFrom(...'abcdefg'), { minLength: 1 });
 
-test('every topic is spread evenly, whatever the members had before and in whatever order they are listed', () => {
+test('every topic is spread evenly, whatever the members had before and in whatever order they are listed', async () => {
   const someCounts = fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(someNames, someNames, someCounts, (before, names, counts) => {
       const previous = regroup(before, [], counts);
       const owners = regroup(names, previous, counts);
@@ -28,8 +28,8 @@ test('every topic is spread evenly, whatever the members had before and in whate
   );
 });
 
-test('when a member leaves, only its numbers move', () => {
-  fc.assert(
+test('when a member leaves, only its numbers move', async () => {
+  await fc.assert(
     fc.property(someNames, fc.integer({ min: 1, max: 40 }), (names, count) => {
       const before = regroup([...names, 'z'], [], [count]);
       const after = regroup(names, before, [count]);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { decodedSizeMax, keyTerm, parseQuery, parseTerms, quoted } from './record-query.js';
 
@@ -165,9 +165,9 @@ test.each([
   expect(decoder.onUndecoded).toHaveBeenCalled();
 });
 
-test('any key, header name and header value can be written in a query', () => {
+test('any key, header name and header value can be written in a query', async () => {
   const text = fc.oneof(fc.string(), fc.constantFrom('thé ☕', 'a\nb', '\ufeffa', '\0'));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.uint8Array(), fc.string().map(bytes)), fc.string(), text, (key, name, value) => {
       const query = parseQuery(`${keyTerm(key)} header.${quoted(name)}=${quoted(value)}`);
       expect([query.keys, query.conditionsCount]).toEqual([{ keys: [key], keyPrefixes: [] }, 1]);

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SortedMap } from './sorted-map.js';
 
-test('ranges equal those of a sorted array, across splits and emptied chunks', () => {
+test('ranges equal those of a sorted array, across splits and emptied chunks', async () => {
   const key = fc.nat(2000).map(String);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(key, { minLength: 1000, maxLength: 1500 }), key, key, key, fc.nat(600), (keys, cut, from, to, limit) => {
       const map = new SortedMap<string>();
       for (const each of keys) map.set(each, each);

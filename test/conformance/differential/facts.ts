@@ -102,7 +102,7 @@ function isRow(value: unknown): value is Row {
 function batchesIn(records: Uint8Array, leaderEpoch: number): readonly string[] {
   const bytes = Buffer.from(records);
   const batches: string[] = [];
-  for (let at = 0; at + layout.prefixSize <= bytes.length; ) {
+  for (let at = 0; at + layout.prefixSize <= bytes.length;) {
     const end = at + layout.prefixSize + bytes.readInt32BE(at + layout.length);
     if (end > bytes.length) break;
     batches.push(

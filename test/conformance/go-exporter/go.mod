@@ -1,6 +1,6 @@
 module millrace.invalid/test/conformance/go-exporter
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/grafana/kafka_exporter
 

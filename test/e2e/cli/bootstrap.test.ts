@@ -98,7 +98,7 @@ test('does not mistake a web server for a gateway', async () => {
 function kafkaLike(): Server {
   return createServer((socket) => {
     socket.on('error', () => undefined);
-    socket.once('data', (bytes) => {
+    socket.once('data', (bytes: Buffer) => {
       if (bytes.readInt32BE(0) > 1 << 20) return socket.destroy();
       const reply = Buffer.alloc(14);
       reply.writeInt32BE(10, 0);

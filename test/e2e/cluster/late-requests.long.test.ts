@@ -21,9 +21,9 @@ async function startProxy({ onTestFinished }: TestContext) {
   const server = createServer((near) => {
     const far = dial({ host, port: Number(port) }).on('error', () => undefined);
     sockets.push(near, far);
-    far.on('data', (bytes) => near.destroyed || near.write(bytes));
+    far.on('data', (bytes: Buffer) => near.destroyed || near.write(bytes));
     near.on('error', () => undefined);
-    near.on('data', (bytes) => {
+    near.on('data', (bytes: Buffer) => {
       // A ping is a frame of 12 bytes or less.
       if (!isHolding || bytes.length <= 12 || bytes.includes('GET /')) return void far.write(bytes);
       [held, isHolding] = [{ far, bytes }, false];

@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { json, text } from '@millrace/client';
-import { deferred } from '@millrace/common/async';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { errorNameOf } from '@millrace/protocol/proto/enums';
 import type { AcknowledgedRange, ClientMessage } from '@millrace/protocol/proto/generated/messages';
@@ -329,7 +328,7 @@ test("a dead letter has the handler's last error and the record's headers, excep
 
 test('close gives up on a handler that ignores its signal, and its record returns', async () => {
   await fill('ignored', ['job']);
-  const [started, released] = [deferred(), deferred()];
+  const [started, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const queue = queueOf(client, 'ignored', { onError: () => undefined });
   const running = queue.run({ eachMessage: () => Promise.all([started.resolve(), released.promise]) });
   await started.promise;

@@ -35,7 +35,7 @@ test('no request fails during a rolling restart', { timeout: 120_000 }, async ()
   await client.admin.createTopic('rolling', { partitions: 3 });
   const load = new SdkLoad(client, 'rolling', 3);
   // Each round restarts the client's node. That need not be the next one, because a client passes over a slow or isolated node.
-  for (const left = new Set<number>(cluster.nodeIds); left.size > 0; ) {
+  for (const left = new Set<number>(cluster.nodeIds); left.size > 0;) {
     await load.progress();
     const nodeId = client.nodeId ?? 0;
     expect(cluster.nodeIds).toContain(nodeId);

@@ -4,7 +4,7 @@ import { type Client, connect, type ProducerRecord } from '@millrace/client';
 import { type Admin, type AdminRequest, adminClient, type SearchPage } from '@millrace/client/admin';
 import { schemaTypes } from '@millrace/client/internal/registry/schema';
 import { schemaRegistry } from '@millrace/client/registry';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { CompactedPartition, eagerCleaner, eagerCompaction, patience, updates } from '../../support/compacted-topic.js';
@@ -114,7 +114,7 @@ test('any search returns exactly its matches, merged by time, also if records we
   const examples = directions.map(
     (direction) => [{ query: '', direction, limit: 1000, fromMs: undefined, toMs: undefined }] as [never],
   );
-  await fc.assert(fc.asyncProperty(requests, check), { numRuns: 12, examples, endOnFailure: true });
+  await fc.assert(fc.property(requests, check), { numRuns: 12, examples, endOnFailure: true });
 
   const atMs = startMs + 6_000_500;
   const sides = await Promise.all(directions.map((direction) => search({ topic: 'mixed', atMs, direction })));

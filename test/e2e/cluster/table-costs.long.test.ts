@@ -54,7 +54,7 @@ async function startCountingProxy() {
   const server = createServer({ noDelay: true }, (near) => {
     const far = createConnection({ host, port: Number(port), noDelay: true });
     let [unread, isUpgraded] = [Buffer.alloc(0), false];
-    far.on('data', (bytes) => {
+    far.on('data', (bytes: Buffer) => {
       unread = Buffer.concat([unread, bytes]);
       if (!isUpgraded && unread.includes('\r\n\r\n'))
         [unread, isUpgraded] = [unread.subarray(unread.indexOf('\r\n\r\n') + 4), true];

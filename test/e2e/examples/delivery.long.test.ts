@@ -70,7 +70,7 @@ test('the exactly-once example writes one invoice per order, although it is kill
   const order = () =>
     producer.send({ topic: 'shop-orders', value: JSON.stringify({ number: orders.push(orders.length) - 1, sum: 1 }) });
   const isOpen = async () => (await client.admin.describeTransaction('billing')).state === 'Ongoing';
-  for (let openCount = 0; openCount < 2; ) {
+  for (let openCount = 0; openCount < 2;) {
     await order();
     const { child, ended, waitForOutput } = folder.start(process.execPath, 'exactly-once.mjs');
     await waitForOutput(/invoiced/);

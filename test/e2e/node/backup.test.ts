@@ -2,7 +2,6 @@ import { randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { defineTopic, type ScheduleOptions } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
-import { deferred } from '@millrace/common/async';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { Keyring } from '../../../ts/services/backup/bucket/encryption.js';
 import { keys } from '../../../ts/services/backup/bucket/layout.js';
@@ -418,7 +417,7 @@ describe('pruning', () => {
   beforeEach(() => write('orders', 'a'));
 
   test('spares the objects of a backup that finishes after the manifests were read', async () => {
-    const [uploaded, released] = [deferred<void>(), deferred<void>()];
+    const [uploaded, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     store.before('PUT manifests/', () => {
       uploaded.resolve();
       return released.promise;

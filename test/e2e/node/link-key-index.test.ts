@@ -58,7 +58,7 @@ async function indexedLog() {
       const { batches, isUnfinished } = await select({ ...wanted, from, sender: 'honest' });
       if (isUnfinished === true) unfinishedCount += 1;
       else if (batches === undefined) expect.fail(`the index has nothing at ${from}`);
-      for (let bytes = batches?.parts[0] ?? new Uint8Array(0); bytes.length > 0; ) {
+      for (let bytes = batches?.parts[0] ?? new Uint8Array(0); bytes.length > 0;) {
         const header = unwrap(BatchHeader.parse(bytes));
         const record = new RecordScan(header, recordsOf(bytes.subarray(0, header.size), header), 'validated');
         while (record.next()) offsets.push(record.offset);

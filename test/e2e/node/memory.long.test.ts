@@ -49,7 +49,7 @@ async function produceWithRetries(client: Client, topic: string, batch: Uint8Arr
  * mid-frame. The node closes such a connection if others are waiting for its memory.
  */
 async function floodBy(port: number, topic: string, batch: Uint8Array, partition: number): Promise<void> {
-  for (let left = 32; left > 0; ) {
+  for (let left = 32; left > 0;) {
     const client = await Client.open(port);
     const produce = async () => {
       await produceWithRetries(client, topic, batch, partition);

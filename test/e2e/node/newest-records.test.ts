@@ -8,7 +8,7 @@ import {
   type RecordFilter,
 } from '@millrace/client';
 import { rethrow } from '@millrace/client/internal/core/invalid-records';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, linesOf } from '../../support/cli/command.js';
 import { eagerCleaner, eagerCompaction } from '../../support/compacted-topic.js';
@@ -78,7 +78,7 @@ test('pages, consumers and streams agree with a plain consumer, with any timesta
   const transactional = client.producer({ transactionalId: 'model' });
   const producers = { plain: client.producer(), gzip: client.producer({ compression: 'gzip' }) };
   let topicsCount = 0;
-  const property = fc.asyncProperty(writes, fc.integer({ min: 1, max: 40 }), async (writes, limit) => {
+  const property = fc.property(writes, fc.integer({ min: 1, max: 40 }), async (writes, limit) => {
     const topic = `model-${topicsCount++}`;
     const isCompacted = topicsCount % 3 === 0;
     await client.admin.createTopic(topic, { partitions: 4, configs: isCompacted ? eagerCompaction : {} });

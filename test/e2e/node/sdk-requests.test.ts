@@ -11,7 +11,6 @@ import {
   type ServeOptions,
   text,
 } from '@millrace/client';
-import { deferred } from '@millrace/common/async';
 import { afterAll, beforeAll, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
@@ -122,7 +121,7 @@ test('a slow request delays no other, even of its key, and is handled again if i
 });
 
 test('closing a server lets its handlers reply, and closing a client rejects its calls', async () => {
-  const [started, released] = [deferred(), deferred<string>()];
+  const [started, released] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()];
   const { own } = await serve('closing', () => {
     started.resolve();
     return released.promise;
@@ -162,7 +161,7 @@ test("a new caller's request waits while the only server restarts", async () => 
 
 /** Starts a server, has it answer "a", start "slow" and answer "b" if it can, and then starts a second server. */
 async function withSlowRequest(topic: string, concurrency = 100) {
-  const [handled, released] = [[] as Text[], deferred<string>()];
+  const [handled, released] = [[] as Text[], Promise.withResolvers<string>()];
   const handler: Parameters<typeof serve>[1] = ({ value }, { signal }) =>
     handled.push(value) === 2 ? Promise.race([released.promise, aborted(signal)]) : value;
   const first = await serve(topic, handler, { concurrency });
@@ -258,7 +257,7 @@ test("the handler's signal aborts at the deadline, and the caller gets a timeout
 
 test('a handler that never returns fails its request after handlerTimeoutMs, and frees its place', async () => {
   const options = { concurrency: 1, handlerTimeoutMs: 50 };
-  await serve('stuck', ({ value }) => (value === 'hang' ? deferred<string>().promise : value), options);
+  await serve('stuck', ({ value }) => (value === 'hang' ? Promise.withResolvers<string>().promise : value), options);
   await expect(call('stuck', 'hang')).rejects.toMatchObject({ name: 'RequestFailedError', remoteName: 'TimeoutError' });
   expect(await call('stuck', 'next')).toBe('next');
 });
@@ -269,7 +268,7 @@ test('a request that hangs past its deadline is committed, but only once its ser
   const { errors } = await serve('hung', ({ value }, { signal }) => {
     if (value !== 'hang') return value;
     signals.push(signal);
-    return deferred<string>().promise;
+    return Promise.withResolvers<string>().promise;
   });
   const request = (value: string, timeoutMs = 30_000) => client.request({ topic: 'hung', partition: 0, value }, { timeoutMs });
   const committed = async () => (await client.admin.describeGroup('hung')).partitions.map(({ offset }) => offset);
@@ -365,7 +364,7 @@ test("a visitor can call, but can neither read another's replies nor make the se
     return open({ token: (await client.admin.issueToken({ subject, ...limits })).token });
   };
   const [ann, eve] = [await visitor('ann'), await visitor('eve')];
-  const [stolen, released] = [deferred<Bytes>(), deferred<string>()];
+  const [stolen, released] = [Promise.withResolvers<Bytes>(), Promise.withResolvers<string>()];
   await serve('shop', ({ value, headers }) => {
     if (value !== 'wait') return value;
     stolen.resolve(headers[0]?.value ?? null);
@@ -410,7 +409,7 @@ test.each([
   await client.admin.createTopic(`${topic}.replies`, { partitions: 1, configs });
   await client.admin.createTopic(topic, { partitions: 1 });
   // The handlers end together, so that their replies share a batch.
-  const allStarted = deferred();
+  const allStarted = Promise.withResolvers<void>();
   let started = 0;
   const { errors } = await serve(topic, async (request) => {
     if (++started === 4) allStarted.resolve();

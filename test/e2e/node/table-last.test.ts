@@ -49,7 +49,7 @@ describe.each([
 
   test('has the rows of a model through writes out of order, deletions, trims, filters and reconnects', async () => {
     const producer = writer.producer();
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.constantFrom(1, 10),
       fc.array(aStep, { minLength: 12, maxLength: 12 }),
       async (last, steps) => {

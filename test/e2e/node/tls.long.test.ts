@@ -48,7 +48,7 @@ async function securedNodeOn(path: RequestPath, options: readonly string[]) {
 
 /** Reads the whole topic, and lets the node's socket fill up before each response. */
 async function fetchSlowly(client: KafkaSocket): Promise<void> {
-  for (let next = 0; next < count; ) {
+  for (let next = 0; next < count;) {
     const topics = [{ topic, partitions: [{ partition: 0, fetchOffset: next, partitionMaxBytes: 4 << 20 }] }];
     const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 4 << 20, topics, forgottenTopicsData: [], rackId: '' };
     client.socket.pause();

@@ -91,7 +91,7 @@ describe.each([
       for (const [index, filter] of filters.entries()) {
         const newest = placesOf(merged(await consumeToEnd(client, 'busy', { from: 'beginning', filter })).slice(-30));
         const stateOf = ({ status, records } = streams[index]?.read() ?? expect.unreachable()) => [status, placesOf(records)];
-        await expect.poll(stateOf, patience).toEqual(['live', newest]);
+        await expect.poll(() => stateOf(), patience).toEqual(['live', newest]);
       }
     };
     await check();
@@ -193,7 +193,7 @@ describe.each([
     await Promise.all(keys.splice(0, 500).map((key) => producer.send({ topic, key, value: null })));
     const list = async (prefix: string | undefined, limit: number) => {
       const rows = [];
-      for (let after: string | undefined; rows.length === 0 || after !== undefined; ) {
+      for (let after: string | undefined; rows.length === 0 || after !== undefined;) {
         const [page] = await Promise.all([
           client.admin.listRows({ topic: topic.name, prefix, limit, after }),
           after && write('new'),

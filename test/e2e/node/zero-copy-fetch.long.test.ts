@@ -134,7 +134,7 @@ function dropPages(path: string): void {
 test('scattered evicted pages are read and verified again, and the fetch still uses sendfile', async () => {
   const { node, client, data } = await filledNode([], 'fast', { durability: 'buffered' });
   const readAll = async () => {
-    for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
+    for (let next = 0; next < count;) next = checkBatches((await fetched(client, next)).records, next);
     return sentFromFiles(node.url);
   };
   const first = await readAll();
@@ -148,7 +148,7 @@ test('data from a previous run is verified on the first read and sent with sendf
   const restarted = await startNode(data, ['--memory', '192MiB', '--journal', '8MiB']);
   const client = await KafkaSocket.open(restarted.kafka);
   const readAll = async () => {
-    for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
+    for (let next = 0; next < count;) next = checkBatches((await fetched(client, next)).records, next);
     return sentFromFiles(restarted.url);
   };
   const first = await readAll();
@@ -184,7 +184,7 @@ test.each([
   [batchSize / 2, '2'],
 ])('a cold reader with a fetch size of %i bytes gets nearly everything with sendfile (shards: %s)', async (size, shards) => {
   const { node, client } = await coldNode(['--shards', shards]);
-  for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next, size)).records, next);
+  for (let next = 0; next < count;) next = checkBatches((await fetched(client, next, size)).records, next);
   // The exceptions are the two reads that establish sequential access, and the end of the active segment.
   expect(await sentFromFiles(node.url)).toBeGreaterThan(count * batchSize - 4 * mebibyte);
 });
@@ -194,7 +194,7 @@ test.each([
   [2, false],
 ])('data read %i times is evicted: %s', async (times, isEvicted) => {
   const { client, path } = await coldNode([]);
-  for (let next = 0; next < times * count; ) {
+  for (let next = 0; next < times * count;) {
     const from = next % count;
     next += checkBatches((await fetched(client, from)).records, from) - from;
   }
@@ -219,7 +219,7 @@ async function expectAllButCorruptBatch(client: KafkaSocket): Promise<void> {
     next = checkBatches(records, next);
   }
   expect((await fetched(client, next)).errorCode).toBe(kafkaErrors.CORRUPT_MESSAGE.code);
-  for (next++; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
+  for (next++; next < count;) next = checkBatches((await fetched(client, next)).records, next);
 }
 
 test.each(requestPaths)('a corrupt batch found by read-ahead is never sent (%s path)', async (requestPath) => {
@@ -229,7 +229,7 @@ test.each(requestPaths)('a corrupt batch found by read-ahead is never sent (%s p
 
 test('a batch corrupted after it was verified and evicted is never sent', async () => {
   const { client, path } = await coldNode([]);
-  for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
+  for (let next = 0; next < count;) next = checkBatches((await fetched(client, next)).records, next);
   corrupt(path);
   dropAllPages(path);
   await expectAllButCorruptBatch(client);
@@ -293,7 +293,7 @@ test('a truncated segment fails the fetch with an error instead of hanging', asy
   const [first] = segmentsIn(data) as [string];
   truncateSync(first, Math.floor(statSync(first).size / 2));
   const codes: number[] = [];
-  for (let next = 0; next < 40; ) {
+  for (let next = 0; next < 40;) {
     const { records, errorCode } = await fetched(client, next);
     codes.push(errorCode);
     const end = checkBatches(records, next);

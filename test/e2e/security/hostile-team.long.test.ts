@@ -1,7 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, defineTopic, RecordError } from '@millrace/client';
-import { deferred } from '@millrace/common/async';
 import { batchOf } from '@millrace/protocol/records/build';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import { SignJWT } from 'jose';
@@ -200,7 +199,7 @@ test('ten hostile teammates harm no honest call, and the logs name them', { time
 
   const reported = new Set<string | undefined>();
   const onError = (error: unknown) => void reported.add(error instanceof RecordError ? error.author : `${error}`);
-  const hung = deferred<string>();
+  const hung = Promise.withResolvers<string>();
   const refused = new Set<string | undefined>();
   const onRefused = (error: unknown) => error instanceof RecordError && error.code === 'overloaded' && refused.add(error.author);
   const server = backend.serve({ topic: calls, group: 'servers', onError: onRefused }, ({ author, value }) =>

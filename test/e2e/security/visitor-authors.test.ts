@@ -1,5 +1,4 @@
 import { type Client, type ConsumerRecord, connect, defineTopic, type RecordError, text } from '@millrace/client';
-import { deferred } from '@millrace/common/async';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { batchOf } from '@millrace/protocol/records/build';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -154,7 +153,7 @@ test('a visitor that holds turns on all its connections does not block a key, an
 });
 
 test("visitors without producer IDs each get a quarter of the handlers that the others leave, and others' calls run", async () => {
-  const release = deferred();
+  const release = Promise.withResolvers<void>();
   const running = new Map<string | undefined, number>();
   const server = backend.serve({ topic: 'calls', group: 'servers' }, async ({ author, value }) => {
     if (value !== null) return author ?? 'trusted';

@@ -77,7 +77,7 @@ test('64 MiB hold 600 visitors with two tables of 24 partitions, which are then 
     const response = await client?.request({ ping: {} });
     return response?.body === 'pong' && response.pong.paceMs;
   };
-  await expect.poll(paceOf, { ...patience, interval: 600 }).toBeGreaterThanOrEqual(6000);
+  await expect.poll(() => paceOf(), { ...patience, interval: 600 }).toBeGreaterThanOrEqual(6000);
   expect(await paceOf(await logIn(node.gateway, userAuth('admin')))).toBe(0);
 });
 

@@ -338,7 +338,7 @@ test("the SDK's producer stores each record once while its connections renew tok
   // The connection to the other leader opens later, so it also renews later.
   await sleep(1200);
   const lasting = client.producer();
-  for (let offset = 0; tokensCount < 3; ) {
+  for (let offset = 0; tokensCount < 3;) {
     for (const producer of [lasting, client.producer()]) {
       const sent = await Promise.all([0, 1].map((partition) => producer.send({ topic: 'renewed', partition, value: 'x' })));
       expect(sent).toMatchObject([{ offset }, { offset }]);

@@ -24,7 +24,7 @@ test('no mutated hello or Authorization header logs in, stops the node or keeps 
     return copy;
   };
 
-  const overWebSocket = fc.asyncProperty(auth, edits, async (credentials, changes) => {
+  const overWebSocket = fc.property(auth, edits, async (credentials, changes) => {
     const client = await dial(node.gateway);
     client.socket.send(mutate(encodeClientMessage({ requestId: 1, ...helloWith(credentials) }), changes));
     await client.until(() => client.messages.length > 0);
@@ -33,7 +33,7 @@ test('no mutated hello or Authorization header logs in, stops the node or keeps 
   });
   await fc.assert(overWebSocket, { numRuns: 1_500 });
 
-  const overHttp = fc.asyncProperty(auth, edits, async (credentials, changes) => {
+  const overHttp = fc.property(auth, edits, async (credentials, changes) => {
     const valid =
       'token' in credentials
         ? `Bearer ${credentials.token}`

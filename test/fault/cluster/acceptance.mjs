@@ -5,7 +5,6 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
-import { groupBy } from '@millrace/common/collections';
 import { startNode } from '../../support/node-process.mjs';
 import { shippedRules, startPrometheus } from '../../support/prometheus.mjs';
 import { ledger } from '../../support/transactions/workload.mjs';
@@ -328,5 +327,5 @@ async function readLedger(client) {
     Array.from({ length: ledger.partitions }, (_, partition) => readPartition(client, ledger.topic, partition)),
   );
   // A value is the transaction's ID, a slash and a number.
-  return groupBy(partitions.flat(), (line) => line.slice(line.lastIndexOf(' ') + 1, line.lastIndexOf('/')));
+  return Map.groupBy(partitions.flat(), (line) => line.slice(line.lastIndexOf(' ') + 1, line.lastIndexOf('/')));
 }

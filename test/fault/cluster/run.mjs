@@ -241,7 +241,7 @@ export class FaultCampaign {
     const spin = ['-e', `for (const end = Date.now() + ${seconds * 1000}; Date.now() < end; );`];
     const before = await this.#describeLeadership();
     const spinners = Array.from({ length: availableParallelism() }, () => spawn(process.execPath, spin, { stdio: 'ignore' }));
-    for (const endMs = monotonicMs() + seconds * 1000; monotonicMs() < endMs && this.#report.isClean; ) {
+    for (const endMs = monotonicMs() + seconds * 1000; monotonicMs() < endMs && this.#report.isClean;) {
       await sleep(Math.min(progressIntervalMs, endMs - monotonicMs()));
       const changes = (await this.#describeLeadership()).filter((line) => !before.includes(line));
       for (const change of changes) this.#report.onViolation('election', `without any fault, ${change}`);

@@ -76,7 +76,7 @@ export function planEpisodes(seed, seconds, kinds) {
   const overlapping = kinds.filter((kind) => !isExclusive(kind) && kind !== 'wipe');
   /** @type {Episode[]} */
   const episodes = [];
-  for (let plannedMs = 0; kinds.length > 0 && plannedMs < seconds * 1000; ) {
+  for (let plannedMs = 0; kinds.length > 0 && plannedMs < seconds * 1000;) {
     for (const kind of shuffled(kinds, random)) {
       const first = planFault(kind, 0, random);
       const second = isExclusive(kind) || !random.chance(0.3) ? undefined : shuffled(overlapping, random)[0];

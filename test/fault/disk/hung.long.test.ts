@@ -175,7 +175,7 @@ test.for([{ stallMs: 2500 }, { stallMs: 7000 }])(
     let isWriting = true;
     const write = async () => {
       // A node judges its disk by the last 15 s.
-      for (const endMs = performance.now() + 20_000; performance.now() < endMs; ) await producer.send({ topic, value: 'slow' });
+      for (const endMs = performance.now() + 20_000; performance.now() < endMs;) await producer.send({ topic, value: 'slow' });
       isWriting = false;
     };
     const refusals = new Set<string>();

@@ -3,7 +3,7 @@ import { decodedSizeMax, parseQuery } from '@millrace/protocol/record-query';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { folded, plainRun } from '@millrace/protocol/search-text';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { type ScanPorts, scanBatches } from '../../../ts/gateway/http/search/scan.js';
 import { prefilter } from '../../../ts/native/prefilter.js';
@@ -90,7 +90,7 @@ function testEach(written: readonly Written[], query: string) {
 
 const escapeOf = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 
-test('the prefilter changes neither the matches nor the count of undecoded records', () => {
+test('the prefilter changes neither the matches nor the count of undecoded records', async () => {
   const families = [
     ['kiss', 'KISS', '\u212aiss', 'kİss', 'kıss', 'kI\u0307ss', 'kiß', 'kiẞ'],
     ['müller', 'MU\u0308LLER', 'll', 'ü'],
@@ -122,7 +122,7 @@ test('the prefilter changes neither the matches nor the count of undecoded recor
     const term = fc.tuple(head, word).map(([start, each]) => start + JSON.stringify(each));
     return fc.tuple(fc.array(record, { minLength: 6 }), fc.array(term, { minLength: 1, maxLength: 2 }), fc.boolean());
   });
-  fc.assert(
+  await fc.assert(
     fc.property(cases, ([records, terms, isBackward]) => {
       expect(scanAll(records, terms.join(' '), isBackward)).toEqual(testEach(records, terms.join(' ')));
     }),

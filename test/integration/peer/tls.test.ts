@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls, createServer as createTlsServer } from 'node:tls';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
 import { defaultPeerName as name } from '../../../ts/model/config/tls-config.js';
 import { createTlsCredentials, startTlsSession, type TlsCredentials } from '../../../ts/native/tls.js';
@@ -61,7 +61,7 @@ async function listen(tls: PeerTls | undefined) {
 /** Sends the bytes and returns all that comes back before the connection closes. */
 function exchange(socket: Socket, bytes: Buffer): Promise<Buffer> {
   const chunks: Buffer[] = [];
-  socket.on('data', (chunk) => chunks.push(chunk)).on('error', ignore);
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', ignore);
   socket.write(bytes);
   return new Promise((resolve) => socket.on('close', () => resolve(Buffer.concat(chunks))));
 }
@@ -104,7 +104,9 @@ test("the same dialer with a node's certificate gets a response", async () => {
 
 test.each(impostors)('a listener with %s is sent no hello', async (_, impostor) => {
   const received: Buffer[] = [];
-  const server = createTlsServer(impostor, (socket) => socket.on('error', ignore).on('data', (chunk) => received.push(chunk)));
+  const server = createTlsServer(impostor, (socket) =>
+    socket.on('error', ignore).on('data', (chunk: Buffer) => received.push(chunk)),
+  );
   await once(server.listen(0, host), 'listening');
   const dialed = await dialPeer(`${host}:${(server.address() as AddressInfo).port}`, hello, node);
   await once(server.close(), 'close');
@@ -146,12 +148,12 @@ test('a flood of idle connections is bounded, and does not displace the handshak
   expect(accepted).toHaveLength(1);
 });
 
-test('no damaged client hello yields plaintext or a certificate', () => {
+test('no damaged client hello yields plaintext or a certificate', async () => {
   const client = startTlsSession(node.credentialsId, name);
   const valid = Buffer.alloc(client.recordsSize());
   client.takeRecords(valid);
   const edits = fc.array(fc.tuple(fc.nat(valid.length - 1), fc.nat(255)), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(edits, fc.uint8Array(), (changes, tail) => {
       const [bytes, server] = [Buffer.concat([valid, tail]), startTlsSession(node.credentialsId, undefined)];
       for (const [position, byte] of changes) bytes[position] = byte;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { attachRingWriter } from '../../../ts/native/ring.js';
 import { ringBytes } from '../../../ts/rpc/ring/memory.js';
@@ -107,22 +107,22 @@ function fromRust(first: bigint): Direction {
   };
 }
 
-it('Rust reads what TypeScript writes', () => {
-  fc.assert(
+it('Rust reads what TypeScript writes', async () => {
+  await fc.assert(
     fc.property(start, steps, (first, plan) => run(fromTypescript(first), plan)),
     { numRuns: 150 },
   );
 });
 
-it('TypeScript reads what Rust writes', () => {
-  fc.assert(
+it('TypeScript reads what Rust writes', async () => {
+  await fc.assert(
     fc.property(start, steps, (first, plan) => run(fromRust(first), plan)),
     { numRuns: 150 },
   );
 });
 
-it('both writers reject the same claims', () => {
-  fc.assert(
+it('both writers reject the same claims', async () => {
+  await fc.assert(
     fc.property(fc.array(size, { maxLength: 60 }), (sizes) => {
       const [one, other] = [fromTypescript(0n), fromRust(0n)];
       for (const [requestId, payloadSize] of sizes.entries()) {

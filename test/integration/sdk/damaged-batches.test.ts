@@ -4,7 +4,7 @@
 import { type CodecName, Codecs } from '@millrace/client/internal/core/compression/codec';
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import { layout } from '@millrace/protocol/records/header';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decompressRecords } from '../../../ts/native/codec.js';
 import { batchAround, sealed } from '../../support/hostile-batches.js';
@@ -13,7 +13,7 @@ import { randomRuns, testSeed } from '../../support/random-runs.js';
 const codecs = new Codecs(codecLoaders);
 const numbers = (numRuns: number) => fc.sample(fc.noBias(fc.nat()), { numRuns, seed: testSeed });
 /** Letters of unequal frequency, which zstd stores as Huffman-coded literals. */
-const letters = (size: number) => Buffer.from(numbers(size).map((each) => 97 + Math.sqrt(each % 900)));
+const letters = async (size: number) => Buffer.from((await numbers(size)).map((each) => 97 + Math.sqrt(each % 900)));
 
 async function compare(name: CodecName, batch: Buffer) {
   const ofNode = decompressRecords(sealed(batch), 64 << 20);
@@ -30,8 +30,8 @@ test.each<CodecName>(['gzip', 'snappy', 'lz4', 'zstd'])(
     const outcomes = new Set<string>();
     // zstd chooses the number of Huffman streams, and their decoder, by the size.
     for (const size of [200, 2000, 20_000]) {
-      const intact = batchAround(Buffer.concat([letters(size), letters(size / 4)]), name);
-      for (const [index, random] of numbers(randomRuns(2000)).entries()) {
+      const intact = batchAround(Buffer.concat([await letters(size), await letters(size / 4)]), name);
+      for (const [index, random] of (await numbers(randomRuns(2000))).entries()) {
         const batch = Buffer.from(intact);
         const range = index % 4 === 0 ? 32 : batch.length - layout.headerSize;
         const at = layout.headerSize + ((random >> 3) % range);
@@ -45,7 +45,7 @@ test.each<CodecName>(['gzip', 'snappy', 'lz4', 'zstd'])(
 
 test('zstd: the SDK agrees with the node on a match that reaches beyond the declared window', async () => {
   // A ring buffer for a window of 128 KiB wraps after 384 KiB, so the zeros overwrite the first copy of the text.
-  const batch = batchAround(Buffer.concat([letters(2000), Buffer.alloc(400_000), letters(2000)]), 'zstd');
+  const batch = batchAround(Buffer.concat([await letters(2000), Buffer.alloc(400_000), await letters(2000)]), 'zstd');
   batch[layout.headerSize + 5] = 0x38;
   // The library shrinks a reused buffer after 128 frames.
   for (let count = 0; count < 130; count++) expect(await compare('zstd', batch)).toMatch(/^(equal|rejected)$/);

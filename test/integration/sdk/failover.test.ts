@@ -264,7 +264,7 @@ describe('behind a load balancer', () => {
 
   test('moves a few times at most while each new connection starts with a message that takes 8 s', async () => {
     const { model, nodes, connection } = await balanced();
-    for (let session = 0; session < connection.session && session < 10; ) {
+    for (let session = 0; session < connection.session && session < 10;) {
       session = connection.session;
       const release = nodes[(connection.welcome?.nodeId ?? 0) - 1]?.congest();
       for (let ms = 0; ms < 8000 && connection.session === session; ms += 100) await model.run(100);

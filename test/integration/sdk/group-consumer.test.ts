@@ -1,5 +1,4 @@
 import { CommitFailedError, TransactionAbortedError } from '@millrace/client/internal/core/index';
-import { deferred } from '@millrace/common/async';
 import { describe, expect, test, vi } from 'vitest';
 import { until } from './model-client.js';
 import { joinModelGroup } from './model-group.js';
@@ -165,7 +164,7 @@ describe('rebalances', () => {
   });
 
   test('records wait for onPartitionsAssigned, which can seek', async () => {
-    const loaded = deferred();
+    const loaded = Promise.withResolvers<void>();
     const onPartitionsAssigned = async () => {
       await loaded.promise;
       consumer.seek('t', 0, { offset: 2 });
@@ -357,7 +356,7 @@ describe('the end of a membership', () => {
       const { group, client, consumer, append, settle } = await joinModelGroup({}, { closeTimeoutMs: 3_600_000 });
       await append(0, 'ab');
       group.assign(0);
-      const [started, resumed] = [deferred(), deferred()];
+      const [started, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
       const eachMessage = async () => {
         started.resolve();
         await resumed.promise;
@@ -494,7 +493,7 @@ describe('maxPollIntervalMs', () => {
     '%s that is stuck leaves the group, cannot commit, and joins when it returns',
     async (_, read) => {
       const { group, consumer, reported, pass, joined } = await setUp();
-      const returned = deferred();
+      const returned = Promise.withResolvers<void>();
       let callsCount = 0;
       void read(consumer, async (offset) => {
         if (offset === 1 && ++callsCount === 1) await returned.promise;

@@ -1,7 +1,6 @@
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import type { Producer } from '@millrace/client/internal/core/producer/producer';
 import { json, text } from '@millrace/client/internal/core/serde';
-import { deferred } from '@millrace/common/async';
 import { decodeClientMessage, decodeServerMessage } from '@millrace/protocol/proto/messages';
 import { expect, test, vi } from 'vitest';
 import { connectToModel, sleep, until } from './model-client.js';
@@ -519,7 +518,7 @@ test('a codec that fails to load fails the send with the reason, and the next se
 test('a codec that hangs fails the send at the delivery timeout, once, and does not hold up later batches', async () => {
   const server = new ModelServer();
   const codec = await codecLoaders.lz4();
-  const hang = deferred<Uint8Array>();
+  const hang = Promise.withResolvers<Uint8Array>();
   const lz4 = { ...codec, compress: vi.fn(codec.compress).mockReturnValueOnce(hang.promise) };
   const { client } = await connectToModel(server, {}, undefined, { ...codecLoaders, lz4: async () => lz4 });
   const onError = vi.fn();

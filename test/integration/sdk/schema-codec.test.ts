@@ -7,7 +7,7 @@ import {
   encodeClientMessage,
   encodeServerMessage,
 } from '@millrace/protocol/proto/messages';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 
 // Compares the codec of browsers with the generated one, on random messages of every type.
@@ -50,14 +50,14 @@ function plain(type: Field[2], value: unknown): unknown {
 
 const valueOrError = (type: number, result: Result<object, string>) => (result.ok ? plain(type, result.value) : result.error);
 
-test('the server reads the same from a request of either encoder', () => {
+test('the server reads the same from a request of either encoder', async () => {
   const read = (bytes: Uint8Array) => valueOrError(client, decodeClientMessage(bytes));
   const isSame = (message: object) => void expect(read(encode(message))).toEqual(read(encodeClientMessage(message)));
-  fc.assert(fc.property(messageOf(schema[client] ?? []), isSame), { numRuns: 400 });
+  await fc.assert(fc.property(messageOf(schema[client] ?? []), isSame), { numRuns: 400 });
   isSame({ fetch: { offset: Number.MAX_SAFE_INTEGER, maxWaitMs: 1.5 } });
 });
 
-test('both decoders read the same from a response, whole or cut short', () => {
+test('both decoders read the same from a response, whole or cut short', async () => {
   const isSame = (bytes: Uint8Array) =>
     expect(valueOrError(server, decode(bytes))).toEqual(valueOrError(server, decodeServerMessage(bytes)));
   const property = fc.property(messageOf(schema[server] ?? []), fc.nat(), (message, cut) => {
@@ -65,7 +65,7 @@ test('both decoders read the same from a response, whole or cut short', () => {
     isSame(bytes);
     isSame(bytes.subarray(0, cut % bytes.length));
   });
-  fc.assert(property, { numRuns: 400 });
+  await fc.assert(property, { numRuns: 400 });
   isSame(encodeServerMessage({ pong: { nowMs: Number.MAX_SAFE_INTEGER } }));
   // A pong whose time is 2^56, and then one with an unknown field of each wire type.
   isSame(Uint8Array.of(0x22, 10, 8, ...Array(8).fill(0x80), 1));

@@ -9,7 +9,7 @@ const command = fc.oneof(
   fc.oneof(fc.nat(50), fc.constant(10_000)).map((byMs) => ({ advance: byMs })),
 );
 
-test('every deadline that is not cancelled fires once, never early and at most two ticks late', () => {
+test('every deadline that is not cancelled fires once, never early and at most two ticks late', async () => {
   const property = fc.property(fc.array(command, { maxLength: 60, size: 'max' }), fc.nat(1e6), (commands, startMs) => {
     const clock = new ManualClock();
     clock.nowMs = startMs;
@@ -36,7 +36,7 @@ test('every deadline that is not cancelled fires once, never early and at most t
     clock.advance(1_000);
     expect([waiting.length, clock.timers]).toEqual([0, 0]);
   });
-  fc.assert(property, { numRuns: 1000 });
+  await fc.assert(property, { numRuns: 1000 });
 });
 
 test('a large clock jump fires all due deadlines in order', () => {

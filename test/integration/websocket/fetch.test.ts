@@ -436,13 +436,13 @@ class Reader extends Harness {
   }
 }
 
-test('in any event order, a consumer gets every batch once, waits only when caught up and is woken by new data', () => {
+test('in any event order, a consumer gets every batch once, waits only when caught up and is woken by new data', async () => {
   const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
     const reader = new Reader();
     for (const each of steps) reader.run(each);
     reader.finish();
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 test('returns an oversized batch alone once memory for it is available', () => {

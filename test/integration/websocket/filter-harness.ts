@@ -343,7 +343,7 @@ export class FilterHarness {
         BatchHeader,
         (SparseRecord & { key: ByteString | null })[],
       ];
-      for (const each = new ScannedRecord(header, recordsOf(bytes, header)); !header.isControl && each.next(); )
+      for (const each = new ScannedRecord(header, recordsOf(bytes, header)); !header.isControl && each.next();)
         records.push({
           offset: each.offset as Offset,
           timestamp: each.timestamp,

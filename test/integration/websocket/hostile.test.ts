@@ -347,7 +347,7 @@ async function applyStep(harness: Harness, each: Step): Promise<void> {
 
 test('a connection keeps its invariants for arbitrary client input', { timeout: 120_000 }, async () => {
   let opened = 0;
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.boolean(),
     fc.array(step, { minLength: 3, maxLength: 80, size: 'max' }),
     async (sendsHello, steps) => {

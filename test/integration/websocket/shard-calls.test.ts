@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { failed } from '@millrace/common/result';
 import type { Offset } from '@millrace/protocol/offset';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import type { AppendSubmitStatus, ShardPort } from '../../../ts/model/ports.js';
@@ -164,9 +164,9 @@ class LimitedShard {
   }
 }
 
-test('keeps each partition’s order and loses nothing, for any sequence of full and held states', () => {
+test('keeps each partition’s order and loses nothing, for any sequence of full and held states', async () => {
   const scenario = fc.array(queueEvent, { size: 'max', maxLength: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(scenario, (events) => {
       const shard = new LimitedShard();
       const calls = new ShardCalls(shard as unknown as ShardPort, { sizeMax: 1e6, countMax: 1000 });

@@ -418,7 +418,7 @@ test('every subscriber gets every batch from its start offset once, in order and
 }, async () => {
   let liveCount = 0;
   const steps = fc.array(step, { minLength: 1, maxLength: 120, size: 'max' });
-  const property = fc.asyncProperty(options, steps, async (chosen, scenario) => {
+  const property = fc.property(options, steps, async (chosen, scenario) => {
     const harness = new Harness(chosen);
     for (const each of scenario) {
       each.step(harness);

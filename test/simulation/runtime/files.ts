@@ -80,7 +80,7 @@ const readAt = (descriptor: number, position: number, size: number) =>
   checkedOn<Buffer>(descriptor, (file) => disk().read(file, position, size));
 
 function writeAt(descriptor: number, position: number, bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length; )
+  for (let at = 0; at < bytes.length;)
     at += checkedOn<number>(descriptor, (file) => disk().write(file, position + at, bytes.subarray(at)));
 }
 
@@ -91,7 +91,7 @@ export const configFiles = new Map<string, string>();
 
 function readFileSync(path: string | URL, encoding?: 'utf8'): Buffer | string {
   // The program's own files are named by URL.
-  if (path instanceof URL) return readRealFile(path, encoding);
+  if (path instanceof URL) return encoding === undefined ? readRealFile(path) : readRealFile(path, encoding);
   if (path === '/proc/net/unix') return '';
   if (configFiles.has(path)) return configFiles.get(path) as string;
   const bytes = withFile(path, 'r', (descriptor) => readAt(descriptor, 0, checked(disk().sizeOf(path), path)));

@@ -19,7 +19,7 @@ export async function writeBulk(client: Client, mebibytes: number): Promise<void
 /** A hash of the offsets, timestamps and values of `bulk`. */
 export async function hashBulk(client: Client): Promise<string> {
   const hash = createHash('sha256');
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const { records, next, highWatermark } = await client.fetch({ topic: 'bulk', partition: 0, offset: position });
     for (const { offset, timestamp, value } of records) hash.update(`${offset} ${timestamp}`).update(value ?? '');
     position = next.offset;

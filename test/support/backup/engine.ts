@@ -59,7 +59,7 @@ export function chunksOf({ topics }: ChunkIndex): BackupChunk[] {
 export async function readRecords(client: Client, topic: string, partition = 0) {
   const records: { offset: number; timestamp: number; key: string | null; value: string | null }[] = [];
   const options = { topic, partition, keyDeserializer: text.deserialize, valueDeserializer: text.deserialize };
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const fetched = await client.fetch({ ...options, offset: position, isolation: 'read_committed' });
     for (const { offset, timestamp, key, value } of fetched.records) records.push({ offset, timestamp, key, value });
     position = fetched.next.offset;

@@ -37,7 +37,7 @@ export function storeMarker(shard: MemoryShard, handle: number, producerId: numb
 /** The records in whole batches, apart from markers, as a client decodes them. Throws if a batch is invalid. */
 export function recordsIn(batches: Uint8Array): readonly { readonly offset: number; readonly value: string }[] {
   const records: { offset: number; value: string }[] = [];
-  for (let rest = batches; rest.length > 0; ) {
+  for (let rest = batches; rest.length > 0;) {
     const header = BatchHeader.parse(rest);
     if (!header.ok || !hasValidCrc(rest, header.value, crc32c)) throw new Error('invalid batch');
     for (const record of header.value.isControl ? [] : iterateRecords(header.value, recordsOf(rest, header.value))) {

@@ -155,7 +155,7 @@ export class RawProducer {
 /** Reads a partition as a read_committed consumer does, and says whether an open transaction holds it back. */
 export async function readCommitted(cluster: KafkaCluster, { name, leader }: Target) {
   const values: number[] = [];
-  for (let fetchOffset = 0; ; ) {
+  for (let fetchOffset = 0; ;) {
     const topics = [{ topic: name, partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 1 << 20 }] }];
     const { responses } = await cluster.request(leader, fetch, { maxWaitMs: 0, minBytes: 0, isolationLevel: 1, topics }, 12);
     const read = responses[0]?.partitions[0];

@@ -67,7 +67,7 @@ export class ReplicaFileCopy implements ReplicaCopy {
   copyClosedSegments(): Promise<void> {
     return this.#run(async () => {
       await mkdir(this.#staged, { recursive: true, mode: 0o700 });
-      for (let size = lastPassSizeMax; size >= lastPassSizeMax; ) {
+      for (let size = lastPassSizeMax; size >= lastPassSizeMax;) {
         // A write in flight could change a file without changing its version, so only segments without one are copied.
         const written = await this.#ports.writtenOffset();
         const files = await this.#listOriginal();

@@ -1,6 +1,5 @@
 // Reads a node's metrics from shared memory for the health conditions, as Prometheus would: by name, and summed by a label.
 
-import { groupBy } from '@millrace/common/collections';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { latencyBounds } from '@millrace/common/metrics/definitions';
 import { type StoredSeries, storedSeries } from '@millrace/common/metrics/exposition';
@@ -25,7 +24,7 @@ export class Readings {
 
   constructor(buffers: readonly MetricsBuffer[], monotonicMs: () => number) {
     this.#monotonicMs = monotonicMs;
-    this.#series = groupBy(buffers.flatMap(storedSeries), ({ metric }) => metric.name);
+    this.#series = Map.groupBy(buffers.flatMap(storedSeries), ({ metric }) => metric.name);
   }
 
   #named(name: string): readonly StoredSeries[] {

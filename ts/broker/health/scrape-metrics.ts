@@ -1,4 +1,3 @@
-import { groupBy } from '@millrace/common/collections';
 import { counter, gauge, type Metric, valuesOf } from '@millrace/common/metrics/definitions';
 import type { Collected, Sample } from '@millrace/common/metrics/registry';
 import { type ClockStatus, driveStates } from '@millrace/protocol/admin/cluster-status';
@@ -102,7 +101,7 @@ export function unlabelled(metric: Metric, value: number | undefined): Collected
 }
 
 export function topicMetrics(view: ClusterView, usage: readonly TopicUsage[]): readonly Collected[] {
-  const byTopic = [...groupBy(usage, ({ topicId }) => view.topicById(topicId as TopicId)?.name)];
+  const byTopic = [...Map.groupBy(usage, ({ topicId }) => view.topicById(topicId as TopicId)?.name)];
   const samples = (key: 'size' | 'segmentsCount' | 'appendedSize') =>
     byTopic.flatMap(([topic, ofShards]) =>
       topic === undefined ? [] : { labels: { topic }, value: ofShards.reduce((sum, each) => sum + each[key], 0) },

@@ -1,5 +1,4 @@
 import type { Clock } from '@millrace/common/clock';
-import { groupBy } from '@millrace/common/collections';
 import { retryOf } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Logger } from 'pino';
@@ -30,9 +29,9 @@ export class ShardFailures {
 
   /** Reports a shard's complete results for one assignment. */
   report(shard: number, results: readonly HostResult[]): void {
-    for (const [topicId, topicResults] of groupBy(results, (result) => result.topicId)) {
+    for (const [topicId, topicResults] of Map.groupBy(results, (result) => result.topicId)) {
       const dedupKey = `${shard} ${topicId}`;
-      const kinds = groupBy(topicResults.filter(isFailed), (result) => `${result.failure.error}: ${messageFor(result)}`);
+      const kinds = Map.groupBy(topicResults.filter(isFailed), (result) => `${result.failure.error}: ${messageFor(result)}`);
       const summary = [...kinds].map(([kind, { length }]) => `${length} ${kind}`).join();
       if (kinds.size === 0) this.#logDedup.forget(dedupKey);
       else if (this.#logDedup.isNew(dedupKey, summary))

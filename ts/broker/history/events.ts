@@ -1,7 +1,6 @@
 // The events of the history. Every node derives them from the metadata entries that it applies, so the survivors know when a node
 // failed. An event has the same ID on all nodes, by which their lists are merged.
 
-import { groupBy } from '@millrace/common/collections';
 import { type HistoryEvent, historyEventKinds } from '@millrace/protocol/admin/history';
 import type { Image, NodeImage, PartitionImage } from '../../cluster/metadata/image.js';
 import type { Delta } from '../../cluster/metadata/reducer.js';
@@ -127,7 +126,7 @@ function configChanges({ before, after, touched }: Delta): readonly Change[] {
  * cut off sees it late.
  */
 export function mergeEvents(recorded: readonly RecordedEvent[]): readonly HistoryEvent[] {
-  const distinct = [...groupBy(recorded, ({ id }) => id).values()].map((copies): HistoryEvent => {
+  const distinct = [...Map.groupBy(recorded, ({ id }) => id).values()].map((copies): HistoryEvent => {
     const { id: _, ...event } = Object.assign({}, ...copies) as RecordedEvent;
     const times = copies.map(({ timeMs }) => timeMs).sort((a, b) => a - b);
     return { ...event, timeMs: times[(times.length - 1) >> 1] ?? 0 };

@@ -1,7 +1,6 @@
 // How a request for the history is answered: every node divides its samples into the same steps, and the node that got the
 // request merges their reports.
 
-import { groupBy } from '@millrace/common/collections';
 import { latencyBounds } from '@millrace/common/metrics/definitions';
 import { quantile } from '@millrace/common/metrics/rates';
 import { driveStates } from '@millrace/protocol/admin/cluster-status';
@@ -91,7 +90,7 @@ export function queryOf(request: HistoryRequest, nowMs: number): HistoryQuery {
 /** Divides one node's samples into the query's steps. Their times may be in any order, because the clock may have jumped. */
 export function summarize(all: readonly Sample[], { fromMs, toMs, stepMs, topic, group }: HistoryQuery) {
   const samples = all.filter(({ timeMs }) => timeMs >= fromMs && timeMs < toMs);
-  const steps = [...groupBy(samples, ({ timeMs }) => timeMs - (timeMs % stepMs))].map(([timeMs, inStep]): Step => {
+  const steps = [...Map.groupBy(samples, ({ timeMs }) => timeMs - (timeMs % stepMs))].map(([timeMs, inStep]): Step => {
     const headrooms = inStep.flatMap(({ drives }) => drives.map(([, headroomSize]) => headroomSize));
     return {
       ...combineFigures(timeMs, inStep),
@@ -147,7 +146,7 @@ export function mergeReports(
   const chosen = [...reports].flatMap(([nodeId, each]) => (each && isChosen(nodeId) ? each : []));
   const events = mergeEvents(all.flatMap((each) => each.events));
   const oldestMs = smallest(all.map((each) => each.oldestMs));
-  const byTime = groupBy(
+  const byTime = Map.groupBy(
     chosen.flatMap(({ steps }) => steps),
     ({ timeMs }) => timeMs,
   );

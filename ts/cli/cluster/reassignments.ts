@@ -70,7 +70,7 @@ export async function awaitReassignments(addresses: Addresses, topics: readonly 
     return { count: Math.floor(copied / mebibyte), part: copied / (sum(peaks) || 1) };
   };
   await withProgress(terminal, 'MiB', snapshot, async () => {
-    for (let waiting = topics; waiting.length > 0; ) {
+    for (let waiting = topics; waiting.length > 0;) {
       const unfinished: string[] = [];
       for (const topic of waiting) {
         const { count, totalBytes, copiedBytes } = await admin.listReassignments({ topic });

@@ -1,5 +1,4 @@
 import { existsSync, statSync } from 'node:fs';
-import { deferred } from '@millrace/common/async';
 import { formatAddress, isLoopback, parseAddress } from '@millrace/common/quantities';
 import type { Logger } from '@millrace/connect/internal/api/connector';
 import { defaultGroup } from '@millrace/connect/internal/control/status';
@@ -77,7 +76,7 @@ export const command = defineCommand({
 
 async function runWorker(options: Omit<WorkerOptions, 'onFailure'>, terminal: Terminal): Promise<ExitReason> {
   const { ConnectWorker } = await import('@millrace/connect/internal/worker/worker');
-  const { promise: ended, resolve: end } = deferred<ExitReason>();
+  const { promise: ended, resolve: end } = Promise.withResolvers<ExitReason>();
   const onFailure = (error: unknown) => {
     terminal.error(`millrace: ${messageOf(error)}\n`);
     end('failed');

@@ -73,7 +73,7 @@ export async function search(
       // With `--from -N`, the search runs backward, so its records are printed only at its end.
       const held: FoundRecord[] = [];
       let wantedCount = isLast(from) ? from.last : max - printedCount;
-      for (page = undefined; wantedCount > 0 && (page === undefined || page.cursor !== undefined); ) {
+      for (page = undefined; wantedCount > 0 && (page === undefined || page.cursor !== undefined);) {
         page = await admin.searchRecords({ ...request, cursor: page?.cursor, limit: Math.min(wantedCount, pageCountMax) });
         wantedCount -= page.records.length;
         held.push(...page.records);

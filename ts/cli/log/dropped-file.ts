@@ -33,7 +33,7 @@ export class DroppedFileReader implements BatchSource {
   *batches(): Generator<InspectedBatch, void> {
     const { topic, partition, firstOffset: segment, cause } = this.#range;
     const seen = new Set<number>();
-    for (let position = 0, number = 0; position < this.#size; ) {
+    for (let position = 0, number = 0; position < this.#size;) {
       const header = this.#intactAt(position);
       if (header === undefined) {
         const next = this.#nextIntact(position);

@@ -15,7 +15,7 @@ function splitLines(chunks: readonly Buffer[], endsInput = true): string[] {
   return received;
 }
 
-test('yields the same lines however the input is chunked', () => {
+test('yields the same lines however the input is chunked', async () => {
   const letter = fc.constantFrom('\n', 'a', 'b', '\r', '\n', 'x'.repeat(60), '\xff');
   const text = fc.array(letter, { maxLength: 60 }).map((letters) => letters.join(''));
   const property = fc.property(fc.array(text, { maxLength: 8 }), (texts) => {
@@ -30,7 +30,7 @@ test('yields the same lines however the input is chunked', () => {
       ),
     ).toEqual(expected.slice(0, -1));
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 test('rejects an unterminated line before it exhausts memory', () => {

@@ -46,7 +46,7 @@ class Handovers {
   /** A breadth-first search for the shortest chain to a node that leads at least two partitions fewer. */
   searchFrom(start: LayoutNode): { end: LayoutNode | undefined; previous: ReadonlyMap<LayoutNode, LayoutNode> } {
     const previous = new Map([[start, start]]);
-    for (let level = [start]; level.length > 0; ) {
+    for (let level = [start]; level.length > 0;) {
       const next: LayoutNode[] = [];
       for (const node of level) {
         for (const follower of this.#byLeader.get(node)?.keys() ?? []) {

@@ -21,7 +21,7 @@ const choicesMax = 16;
 export function* evenOutReplicas({ targets }: Layout): Stepwise {
   const meanSize = targets.reduce((sum, { size }) => sum + size, 0) / targets.length;
   const sizeGap = Math.max(sizeGapMin, sizeTolerance * meanSize);
-  for (let hasMoved = true; hasMoved; ) {
+  for (let hasMoved = true; hasMoved;) {
     hasMoved = yield* levelPass(targets, (node) => node.replicasCount, 1, shiftReplica);
     hasMoved ||= yield* levelPass(targets, (node) => node.size, sizeGap, exchangeReplicas);
   }

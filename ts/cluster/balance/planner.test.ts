@@ -1,5 +1,5 @@
 import type { NodeShare, RebalancePlan } from '@millrace/protocol/admin/rebalance';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ClusterDescription, NodeDescription } from './layout.js';
 import { type PlanOptions, planningSteps } from './planner.js';
@@ -78,8 +78,8 @@ const anyCluster = clusters({ racks: true, sizes: true, obstacles: true });
 const someNodes = fc.subarray([1, 2, 3], { maxLength: 2 });
 
 describe('a plan for any cluster', () => {
-  it('keeps the replication factor, and leaves pinned partitions and unavailable nodes alone', () => {
-    fc.assert(
+  it('keeps the replication factor, and leaves pinned partitions and unavailable nodes alone', async () => {
+    await fc.assert(
       fc.property(anyCluster, someNodes, (cluster, nodesToEmpty) => {
         for (const { partition, from, to } of planRebalance(cluster, { nodesToEmpty }).moves) {
           expect(cluster.partitions[partition]).toMatchObject({ replicas: from, isPinned: false });
@@ -93,8 +93,8 @@ describe('a plan for any cluster', () => {
     );
   });
 
-  it('never puts a partition into fewer racks', () => {
-    fc.assert(
+  it('never puts a partition into fewer racks', async () => {
+    await fc.assert(
       fc.property(anyCluster, (cluster) => {
         for (const { from, to } of planRebalance(cluster).moves)
           expect(racksOf(cluster, to)).toBeGreaterThanOrEqual(racksOf(cluster, from));
@@ -102,8 +102,8 @@ describe('a plan for any cluster', () => {
     );
   });
 
-  it('spreads every partition over as many racks as the remaining nodes allow', () => {
-    fc.assert(
+  it('spreads every partition over as many racks as the remaining nodes allow', async () => {
+    await fc.assert(
       fc.property(clusters({ racks: true, sizes: true }), someNodes, (cluster, nodesToEmpty) => {
         const remaining = cluster.nodes.map(({ nodeId }) => nodeId).filter((nodeId) => !nodesToEmpty.includes(nodeId));
         for (const { replicas } of applied(cluster, planRebalance(cluster, { nodesToEmpty })).partitions) {
@@ -114,8 +114,8 @@ describe('a plan for any cluster', () => {
     );
   });
 
-  it('leads to the loads that it predicts, for which a second plan has no moves', () => {
-    fc.assert(
+  it('leads to the loads that it predicts, for which a second plan has no moves', async () => {
+    await fc.assert(
       fc.property(anyCluster, someNodes, (cluster, nodesToEmpty) => {
         const first = planRebalance(cluster, { nodesToEmpty });
         const second = planRebalance(applied(cluster, first), { nodesToEmpty });
@@ -125,8 +125,8 @@ describe('a plan for any cluster', () => {
     );
   });
 
-  it('empties the given nodes, and lists exactly the partitions that cannot leave', () => {
-    fc.assert(
+  it('empties the given nodes, and lists exactly the partitions that cannot leave', async () => {
+    await fc.assert(
       fc.property(anyCluster, someNodes, (cluster, nodesToEmpty) => {
         const plan = planRebalance(cluster, { nodesToEmpty, isEmptyingOnly: true });
         const isLeaving = (nodeId: number) => nodesToEmpty.includes(nodeId);
@@ -142,12 +142,12 @@ describe('a plan for any cluster', () => {
     );
   });
 
-  it('evens out replica counts to within one, whatever the sizes are', () => {
-    fc.assert(fc.property(clusters({ sizes: true }), (cluster) => spreadOf(planRebalance(cluster), 'replicas') <= 1));
+  it('evens out replica counts to within one, whatever the sizes are', async () => {
+    await fc.assert(fc.property(clusters({ sizes: true }), (cluster) => spreadOf(planRebalance(cluster), 'replicas') <= 1));
   });
 
-  it('copies the fewest replicas that can even out the counts', () => {
-    fc.assert(
+  it('copies the fewest replicas that can even out the counts', async () => {
+    await fc.assert(
       fc.property(clusters({}), (cluster) => {
         const plan = planRebalance(cluster);
         const counts = plan.nodes.map(({ before }) => before.replicas);

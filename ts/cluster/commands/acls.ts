@@ -1,4 +1,3 @@
-import { groupBy } from '@millrace/common/collections';
 import { failed, ok } from '@millrace/common/result';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import {
@@ -51,7 +50,7 @@ export function deleteAcls(
   const problem = filters.map(aclFilterProblem).find((each) => each !== undefined);
   if (problem !== undefined) return invalidRequest(problem);
   const all = Array.from(image.security.acls.keys(), aclOfKey);
-  const byName = groupBy(all, ({ resourceName }) => resourceName);
+  const byName = Map.groupBy(all, ({ resourceName }) => resourceName);
   const candidatesOf = ({ patternType, resourceName }: AclFilter) =>
     patternType === 'match' || resourceName === undefined ? all : (byName.get(resourceName) ?? []);
   const comparisons = filters.reduce((sum, filter) => sum + candidatesOf(filter).length, 0);

@@ -4,7 +4,7 @@
 
 import { requiredIsrCount, targetReplicas } from '@millrace/protocol/admin/reassignment';
 import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { noNode } from '../../model/cluster.js';
 import { emptyImage, type Image, type PartitionImage, unplaced } from '../metadata/image.js';
@@ -358,9 +358,9 @@ const configs = fc.record({
   'unclean.leader.election.enable': fc.constantFrom('false', 'false', 'false', 'true'),
 });
 
-test('random faults never leave an incomplete replica eligible or reuse a leader epoch, and healing restores the ISR', () => {
+test('random faults never leave an incomplete replica eligible or reuse a leader epoch, and healing restores the ISR', async () => {
   const seen = new Set<string>();
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 4 }),
       configs,

@@ -1,5 +1,5 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { logDefaults, settingsOf } from '../../model/config/topic-settings.js';
 import { assignAll, assignChanges } from '../assignments/diff.js';
@@ -99,8 +99,8 @@ function history(steps: readonly Step[]): {
 
 const steps = fc.array(step, { maxLength: 40 }).map((rest): readonly Step[] => [{ kind: 'start', by: 1 }, ...rest]);
 
-test('the reducer accepts the records of every command, and image invariants hold', () => {
-  fc.assert(
+test('the reducer accepts the records of every command, and image invariants hold', async () => {
+  await fc.assert(
     fc.property(steps, (given) => {
       const { images } = history(given);
       for (const [at, image] of images.entries()) {
@@ -125,8 +125,8 @@ test('the reducer accepts the records of every command, and image invariants hol
   );
 });
 
-test('a snapshot plus the later records yields the same image as the whole log', () => {
-  fc.assert(
+test('a snapshot plus the later records yields the same image as the whole log', async () => {
+  await fc.assert(
     fc.property(steps, fc.nat(40), (given, cut) => {
       const { images, batches } = history(given);
       const at = Math.min(cut, batches.length);
@@ -139,8 +139,8 @@ test('a snapshot plus the later records yields the same image as the whole log',
   );
 });
 
-test('a node start gives all its partitions a leader epoch above those of the starts that the metadata missed', () => {
-  fc.assert(
+test('a node start gives all its partitions a leader epoch above those of the starts that the metadata missed', async () => {
+  await fc.assert(
     fc.property(steps, (given) => {
       const image = history(given).images.at(-1) ?? emptyImage;
       const startCount = (image.nodes.get(1)?.startCount ?? 0) + 5;
@@ -154,8 +154,8 @@ test('a node start gives all its partitions a leader epoch above those of the st
   );
 });
 
-test('incremental assignments add up to the full assignment at startup', () => {
-  fc.assert(
+test('incremental assignments add up to the full assignment at startup', async () => {
+  await fc.assert(
     fc.property(steps, (given) => {
       const layout = { nodeId: 1, shardsCount: 3 };
       const hosted = new Map<string, unknown>();

@@ -58,7 +58,7 @@ const anyAcl: fc.Arbitrary<Acl> = fc.record({
   permission: fc.constantFrom('allow', 'allow', 'deny'),
 });
 
-test('after any additions and deletions, the index decides as a scan of all ACLs does', () => {
+test('after any additions and deletions, the index decides as a scan of all ACLs does', async () => {
   // Every distinct way for the patterns to cover a name.
   const names = ['z', ...patterns.flatMap((name) => [name, `${name}z`])];
   const property = fc.property(
@@ -81,7 +81,7 @@ test('after any additions and deletions, the index decides as a scan of all ACLs
       }
     },
   );
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 test('a denial of a host applies in each of its spellings', () => {

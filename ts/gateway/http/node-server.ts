@@ -86,7 +86,7 @@ export class NodeHttpServer implements HttpServer {
  */
 function parseInSlices(socket: Socket): void {
   const parsers = socket.listeners('data');
-  socket.removeAllListeners('data').on('data', (chunk: Buffer) => {
+  socket.removeAllListeners('data').on('data', (chunk: Buffer<ArrayBuffer>) => {
     for (let start = 0; start < chunk.length && !socket.destroyed; start += sliceSize) {
       // node:http asserts that it gets no data while it has paused the socket.
       if (socket.isPaused()) return socket.unshift(chunk.subarray(start));

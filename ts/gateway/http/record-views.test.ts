@@ -2,7 +2,7 @@ import { ok } from '@millrace/common/result';
 import { offset } from '@millrace/protocol/offset';
 import { BatchPlan, type NewRecord } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { RecordView } from './ports.js';
 import { decodeIfSmall, decodeRecords, recordSizeMax, truncatedLimits } from './record-views.js';
@@ -17,11 +17,11 @@ function pageOf(records: readonly Partial<NewRecord>[], { from = 0, sizeMax = 1 
   return { size: json.length, next, records: JSON.parse(Buffer.from(json).toString()) as readonly RecordView[] };
 }
 
-test('a page of several records stays within its size, counting escapes, base64 and headers', () => {
+test('a page of several records stays within its size, counting escapes, base64 and headers', async () => {
   const bytes = fc.oneof(fc.uint8Array({ maxLength: 300, size: 'max' }), fc.uint8Array({ max: 40, maxLength: 300, size: 'max' }));
   const headers = fc.array(fc.record({ name: bytes, value: fc.option(bytes) }));
   const records = fc.array(fc.record({ key: fc.option(bytes), value: fc.option(bytes), headers }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(records, fc.nat(20_000), (written, sizeMax) => {
       const page = pageOf(written, { sizeMax });
       expect(page.records.length).toBeGreaterThan(0);

@@ -52,7 +52,7 @@ export function decodeIfSmall(batches: Uint8Array, from: Offset, limits: ViewLim
 
 function fill(page: Page, batches: Uint8Array, decompress: Decompress): Result<DecodedRecords, Failure> {
   const from = page.next;
-  for (let at = 0; at + layout.headerSize <= batches.length && !page.isFull; ) {
+  for (let at = 0; at + layout.headerSize <= batches.length && !page.isFull;) {
     const parsed = BatchHeader.parse(batches.subarray(at));
     if (!parsed.ok || at + parsed.value.size > batches.length) return failed({ error: 'corrupt-log' });
     const header = parsed.value;

@@ -19,9 +19,7 @@ interface Gate<Request extends Fields, Response extends Fields> {
  * the allowed ones. A handler behind a gate does that too if the request also names topics.
  */
 export type AccessRule<Request extends Fields = Fields, Response extends Fields = Fields> =
-  | 'open'
-  | 'per-resource'
-  | Gate<Request, Response>;
+  'open' | 'per-resource' | Gate<Request, Response>;
 
 type AccessRules = {
   readonly [A in (typeof apis)[number] as A['key']]: A extends Api<number, infer Request, infer Response>

@@ -1,5 +1,5 @@
 import { Writer } from '@millrace/protocol/kafka/writer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Outbox } from './outbox.js';
 
@@ -22,11 +22,11 @@ function responseOf(head: Uint8Array, records: readonly Uint8Array[]) {
   return { encoded: writer.finish(), whole: [...whole, ...head] };
 }
 
-test('with arbitrary partial writes, sends every byte once and in order, and completes each response after its last byte', () => {
+test('with arbitrary partial writes, sends every byte once and in order, and completes each response after its last byte', async () => {
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 40 });
   const responses = fc.array(fc.tuple(bytes, fc.array(bytes, { maxLength: 4 })), { minLength: 1, maxLength: 5 });
-  fc.assert(
-    fc.property(responses, fc.infiniteStream(fc.nat(60)), (generated, writeSizes) => {
+  await fc.assert(
+    fc.property(responses, fc.iterator(fc.nat(60), { minLength: Number.POSITIVE_INFINITY }), (generated, writeSizes) => {
       const outbox = new Outbox();
       const wanted: number[] = [];
       const got: number[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { RequestMemoryLimiter } from './request-memory.js';
 
@@ -23,9 +23,9 @@ test('heavy connections wait, light ones continue, and none starts a request abo
   expect([limiter.total, limiter.mayStartRequest(late)]).toEqual([sizeMax / 8 + 100, true]);
 });
 
-test('the total matches the in-flight requests, and only the last one started can exceed the limit', () => {
+test('the total matches the in-flight requests, and only the last one started can exceed the limit', async () => {
   const steps = fc.array(fc.tuple(fc.nat(20), fc.nat(4000), fc.boolean()), { maxLength: 300 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (actions) => {
       const limiter = new RequestMemoryLimiter(sizeMax, 0);
       const connections = Array.from({ length: 21 }, () => ({ memory: limiter.open(() => 'ann'), inFlight: [] as number[] }));

@@ -61,7 +61,7 @@ function slicesOf(accepted: PartitionRequests<PartitionCommit>['accepted']): rea
   const slices: Slice[] = [];
   let freeCount = 0;
   for (const { topic, partitions: all } of accepted) {
-    for (let at = 0; at < all.length; ) {
+    for (let at = 0; at < all.length;) {
       if (freeCount === 0) {
         slices.push([]);
         freeCount = partitionsPerRequestMax;

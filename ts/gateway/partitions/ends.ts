@@ -220,7 +220,7 @@ async function skipFuture(
   { offset, end, fromMs, futureMs }: Readonly<Record<'offset' | 'end' | 'fromMs' | 'futureMs', number>>,
 ): Promise<number | undefined> {
   let start = offset;
-  for (let [low, high] = [offset, end]; low < high; ) {
+  for (let [low, high] = [offset, end]; low < high;) {
     const middle = Math.floor((low + high) / 2) as Offset;
     const read = await new Promise<Result<Batch | undefined, Failure>>((done) =>
       calls.call<ReadResult>(

@@ -154,7 +154,7 @@ export class DeadLetterWriter {
     const { produce, clock, events } = this.#ports;
     const { groupId, source } = request;
     const partition = source.route.partition % topic.partitions.length;
-    for (let sizeMax = Math.min(topic.batchSizeMax, produce.batchSizeMax); ; ) {
+    for (let sizeMax = Math.min(topic.batchSizeMax, produce.batchSizeMax); ;) {
       const letters = new DeadLetterBatch(request, Math.floor(clock.rawWallMs()), sizeMax);
       const failure = config.deadLettersCopyRecords ? yield* this.#copyRecords(source, letters) : undefined;
       if (failure !== undefined) return failed(failure);

@@ -98,7 +98,7 @@ export class LogReader {
 function batchesIn(parts: readonly Uint8Array[]): readonly Batch[] | undefined {
   const batches: Batch[] = [];
   for (const part of parts) {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       const parsed = BatchHeader.parse(part.subarray(at));
       if (!parsed.ok || at + parsed.value.size > part.length) return undefined;
       const { baseOffset: first, lastOffset: last, size, isControl, recordsCount } = parsed.value;

@@ -278,7 +278,7 @@ function placed<T extends { readonly gap: number; readonly size: number }>(start
   });
 }
 
-test('the window agrees with a model of single records, and its version changes whenever a record is finished, unlocked or given up', () => {
+test('the window agrees with a model of single records, and its version changes whenever a record is finished, unlocked or given up', async () => {
   const seen = new Set<string>();
   const property = fc.property(scenario, ({ rules, shapes, steps }) => {
     const log = placed(0, shapes);
@@ -357,6 +357,6 @@ test('the window agrees with a model of single records, and its version changes 
       );
     }
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
   expect([...seen].sort()).toEqual(['accepted', 'acquired', 'dead-lettered', 'discarded', 'expired', 'rejected', 'released']);
 });

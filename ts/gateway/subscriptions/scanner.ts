@@ -240,7 +240,7 @@ export class Scanner {
     const progress = { cost: 0, size: 0, stoppedAt: undefined as Offset | undefined };
     let next = from;
     try {
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const parsed = BatchHeader.parse(bytes.subarray(at));
         if (!parsed.ok) return failed(damaged(next, `its header is invalid (${parsed.error})`));
         const header = parsed.value;

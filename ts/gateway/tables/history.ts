@@ -243,7 +243,7 @@ class Page {
     const { reads, filter, isWanted } = this.#read;
     const { topic, flow } = this.#request;
     const query = { topic, keys: filter.keys, pass, sizeMax: readSize, needsHistory: true, ignoresTombstones: true, isWanted };
-    for (let scannedSize = 0; ; ) {
+    for (let scannedSize = 0; ;) {
       const end = yield* reads.all.readScheduler.inTurn(flow, readSize, isWanted, () => reads.run(scan, query));
       if (typeof end === 'object' && !isTemporary(end)) return failed(end);
       yield* reads.pauseAfter(end);

@@ -229,7 +229,7 @@ class KeySearch {
     const pass = new PartitionPass(this.#led.partition, from);
     const isWanted = () => leaders.clock.monotonicMs() < this.#endMs;
     let record: KeyRecord | undefined;
-    for (let next = from; next < until; ) {
+    for (let next = from; next < until;) {
       const scanned = yield* this.#reads.scanForKey(selection, next, until, { topic, pass, isWanted, ...how });
       this.#scannedSize += scanned.scannedSize;
       this.#indexMs += scanned.indexMs;

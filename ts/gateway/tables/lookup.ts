@@ -154,7 +154,7 @@ class ScanOfPartitions {
     const { topic, hiddenEnds } = ends.value;
     const { reads, isWanted } = this.#read;
     this.#startPass(ends.value, 0);
-    for (let waitsCount = 0; isWanted(); ) {
+    for (let waitsCount = 0; isWanted();) {
       const end = yield* reads.all.readScheduler.inTurn(this.#request.flow, keyReadSize, isWanted, () =>
         this.#readSome(ends.value),
       );

@@ -129,7 +129,7 @@ const event = fc.oneof(
   fc.constantFrom('text', 'large', 'malformed', 'time', 'unread', 'goodbye' as const),
 );
 
-test('for any event sequence, closes at most once, does nothing afterwards and bounds in-flight requests', () => {
+test('for any event sequence, closes at most once, does nothing afterwards and bounds in-flight requests', async () => {
   const property = fc.property(fc.array(event, { maxLength: 60, size: 'max' }), (events) => {
     const session = new Session(limits, 0);
     const inFlight = new Map<number, number>();
@@ -151,7 +151,7 @@ test('for any event sequence, closes at most once, does nothing afterwards and b
     expect(closes).toBeLessThanOrEqual(1);
     expect(session.isClosing).toBe(closes === 1);
   });
-  fc.assert(property, { numRuns: 2000 });
+  await fc.assert(property, { numRuns: 2000 });
 });
 
 function feed(session: Session, each: Incoming | number | string, nowMs: number) {

@@ -9,9 +9,7 @@ import { topicNameLengthMax } from '@millrace/protocol/topic-name';
 export type GroupConfigs = Readonly<Record<string, string>>;
 
 export type ShareOffsetReset =
-  | { readonly kind: 'latest' }
-  | { readonly kind: 'earliest' }
-  | { readonly kind: 'by_duration'; readonly durationMs: number };
+  { readonly kind: 'latest' } | { readonly kind: 'earliest' } | { readonly kind: 'by_duration'; readonly durationMs: number };
 
 type Isolation = 'read_uncommitted' | 'read_committed';
 

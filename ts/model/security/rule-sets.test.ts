@@ -1,5 +1,5 @@
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { keyLimitsProblem } from './key-limits.js';
 import { type Claims, fillRules, ruleSetProblem } from './rule-sets.js';
@@ -31,7 +31,7 @@ const templates = fc.array(
   { maxLength: 2 },
 );
 
-test('two subjects share a key only if they share a team, whatever their claims and whichever set is accepted', () => {
+test('two subjects share a key only if they share a team, whatever their claims and whichever set is accepted', async () => {
   const user = fc.record({ sub: hostileText, teams: hostile });
   let comparedCount = 0;
   const property = fc.property(templates, templates, fc.array(user, { minLength: 8, maxLength: 8 }), (keys, prefixes, users) => {
@@ -48,7 +48,7 @@ test('two subjects share a key only if they share a team, whatever their claims 
         if (overlap(one, other)) expect.fail(JSON.stringify({ set, one, other }));
       }
   });
-  fc.assert(property, { numRuns: 3000 });
+  await fc.assert(property, { numRuns: 3000 });
   expect(comparedCount).toBeGreaterThan(10_000);
 });
 
@@ -99,7 +99,7 @@ test.each<[string, string[], string | undefined]>([
   expect(notes).toEqual(note === undefined ? [] : [expect.stringContaining(note)]);
 });
 
-test('the users of two issuers never share a key, whatever their claims and separators, if both sets are accepted', () => {
+test('the users of two issuers never share a key, whatever their claims and separators, if both sets are accepted', async () => {
   const separator = fc.constantFrom('/', ':');
   const side = fc.record({ keys: templates, prefixes: templates, separator });
   const value = fc.array(fc.constantFrom('a', 'b', '/', ':'), { minLength: 1, maxLength: 3 }).map((each) => each.join(''));
@@ -116,7 +116,7 @@ test('the users of two issuers never share a key, whatever their claims and sepa
     for (const a of claims)
       for (const b of claims) if (overlap(granted(one, a), granted(other, b))) expect.fail(JSON.stringify({ one, other, a, b }));
   });
-  fc.assert(property, { numRuns: 3000 });
+  await fc.assert(property, { numRuns: 3000 });
   expect(comparedCount).toBeGreaterThan(500);
 });
 

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { dialPeer } from './dial.js';
 import { FrameStream } from './frame-stream.js';
@@ -38,7 +38,7 @@ async function listen() {
 /** Sends the bytes and returns all that comes back before the connection closes. */
 async function exchange(port: number, bytes: Buffer): Promise<Buffer> {
   const chunks: Buffer[] = [];
-  const socket = connect(port, '127.0.0.1').on('data', (chunk) => chunks.push(chunk));
+  const socket = connect(port, '127.0.0.1').on('data', (chunk: Buffer) => chunks.push(chunk));
   socket.write(bytes);
   await once(socket, 'close');
   return Buffer.concat(chunks);
@@ -113,8 +113,8 @@ test('connections that never send a handshake cannot lock a node out', async () 
   expect((await dialPeer(address, hello)).ok).toBe(true);
 });
 
-test('no input makes the handshake decoder throw', () => {
-  fc.assert(
+test('no input makes the handshake decoder throw', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.uint8Array(), (json, bytes) => {
       const decoded = decodeHandshake(encodeHandshake(json as never));
       expect(decoded.ok && isHello(decoded.value)).toBe(false);

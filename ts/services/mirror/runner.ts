@@ -1,4 +1,3 @@
-import { groupBy } from '@millrace/common/collections';
 import type { Sample } from '@millrace/common/metrics/registry';
 import { cutOverReasons, type MirrorProblem, type MirrorState, problemText } from '@millrace/protocol/admin/mirror';
 import { SourceCluster } from '../../kafka-client/cluster.js';
@@ -55,7 +54,7 @@ export class MirrorRunner {
 
   samples(): Readonly<Record<keyof typeof metricsByMirror, readonly Sample[]>> {
     const labels = { mirror: this.ports.mirror.name };
-    const lag = [...groupBy(this.#copier.copiers, ({ target }) => target.topic)].map(([topic, copiers]) => ({
+    const lag = [...Map.groupBy(this.#copier.copiers, ({ target }) => target.topic)].map(([topic, copiers]) => ({
       labels: { ...labels, topic },
       value: copiers.reduce((sum, each) => sum + (each.lag ?? Number.NaN), 0),
     }));

@@ -127,7 +127,7 @@ export class Rows {
     const rows = new Map<string, Row<Fields>>();
     for (const missing of keyFilters(wanted)) {
       // A key leaves the filter once it is found, so its older versions are not read.
-      for (let before: string | undefined; missing.size > 0; ) {
+      for (let before: string | undefined; missing.size > 0;) {
         const page = await this.#page<Fields>({ keys: [...missing] }, before, 2 * missing.size, needsValue);
         for (const [key, row] of page.rows) if (missing.delete(key)) rows.set(key, row);
         before = page.before;

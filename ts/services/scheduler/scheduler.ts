@@ -14,9 +14,8 @@
 
 import { setMaxListeners } from 'node:events';
 import { MillraceError } from '@millrace/client';
-import { deferred, sleep, unlessAborted } from '@millrace/common/async';
+import { sleep, unlessAborted } from '@millrace/common/async';
 import { clockSkewMsMax, expiryTimeOf } from '@millrace/common/clock';
-import { groupBy } from '@millrace/common/collections';
 import type { Schedule } from '@millrace/protocol/admin/generated/api';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { JobTopic, RunPermit, ScheduleChange, ScheduleChanged, SchedulerService } from '../../model/schedule.js';
@@ -60,8 +59,8 @@ export class Scheduler implements SchedulerService {
   readonly #topics = new Map<TopicId, TopicJobs>();
   readonly #requests: Request[] = [];
   /** Resolves when the next iteration of `run` has stored its changes. */
-  #turnEnded = deferred();
-  #wakeUp = deferred();
+  #turnEnded = Promise.withResolvers<void>();
+  #wakeUp = Promise.withResolvers<void>();
   #waitingSize = 0;
   /** The latest time that this scheduler has seen. */
   #latestMs = 0;
@@ -81,9 +80,9 @@ export class Scheduler implements SchedulerService {
       const rows = await this.#open();
       this.#recheckPaused().catch((error) => this.stop(error));
       while (!signal.aborted) {
-        this.#wakeUp = deferred();
+        this.#wakeUp = Promise.withResolvers<void>();
         const ended = this.#turnEnded;
-        this.#turnEnded = deferred();
+        this.#turnEnded = Promise.withResolvers<void>();
         const hasLoaded = await this.#load(rows);
         await this.#turn(rows);
         ended.resolve();
@@ -257,7 +256,7 @@ export class Scheduler implements SchedulerService {
   /** Returns the due jobs that are to be sent or postponed, and pauses the others. */
   async #admit(jobs: TopicJobs, due: readonly Timer[]): Promise<readonly DueTimer[]> {
     const admitted = new Map<Timer, DueTimer>();
-    const admitting = [...groupBy(due, ({ author }) => author)].map(async ([author, timers]) => {
+    const admitting = [...Map.groupBy(due, ({ author }) => author)].map(async ([author, timers]) => {
       const { count, reason = '' } = await this.#permit(jobs, author, timers);
       let room = count === timers.length ? 0 : this.#pausedCountMax - this.#pausedCount;
       for (const [index, timer] of timers.entries()) {

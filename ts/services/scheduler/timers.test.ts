@@ -1,11 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { endPosition, hexOf, type Position, positionOf, prefixesOf, rangeRecordsMax, Timers } from './timers.js';
 
 const aPosition = fc.bigInt(0n, endPosition - (1n << 60n));
 
-test('the prefixes of a range match exactly its positions', () => {
-  fc.assert(
+test('the prefixes of a range match exactly its positions', async () => {
+  await fc.assert(
     fc.property(aPosition, fc.bigInt(0n, 1n << 60n), fc.bigInt(-2n, 2n), (from, length, nearby) => {
       const until = from + length;
       const prefixes = prefixesOf(from, until);

@@ -37,7 +37,7 @@ export const parseHex = (hex: string): Position => BigInt(`0x${hex}`);
 /** Returns the prefixes of `hexOf` that cover exactly the positions from `from` up to `until`. */
 export function prefixesOf(from: Position, until: Position): readonly string[] {
   const prefixes: string[] = [];
-  for (let next = from; next < until; ) {
+  for (let next = from; next < until;) {
     let [span, digits] = [1n, digitsCount];
     for (; next % (span * 16n) === 0n && next + span * 16n <= until; digits--) span *= 16n;
     prefixes.push(hexOf(next).slice(0, digits));

@@ -7,11 +7,7 @@ import type { LocalLog, LocalLogs } from '../../model/tiering.js';
 import type { Catalog, CatalogTopic, Change } from './catalog.js';
 
 export type Activity =
-  | 'upload a segment'
-  | 'read from the bucket'
-  | 'delete from the bucket'
-  | 'update its metadata'
-  | 'finish a request';
+  'upload a segment' | 'read from the bucket' | 'delete from the bucket' | 'update its metadata' | 'finish a request';
 
 /** What the parts of the tier service share. */
 export interface TierPorts {

@@ -1,6 +1,6 @@
 // Assembles the tier service. docs/internals/tiered-storage.md describes its parts.
 
-import { deferred, sleep } from '@millrace/common/async';
+import { sleep } from '@millrace/common/async';
 import { failed, ok } from '@millrace/common/result';
 import { type ObjectStore, S3Client } from '@millrace/common/s3/client';
 import { S3Error } from '@millrace/common/s3/errors';
@@ -84,7 +84,7 @@ export class TierService implements RemoteLogs {
   async #run(): Promise<never> {
     const { clock, config } = this.#context;
     for (;;) {
-      const due = deferred();
+      const due = Promise.withResolvers<void>();
       this.#wake = due.resolve;
       await this.#runRound().catch((error) => this.#report('update its metadata', error));
       const cancel = clock.after(config['remote.log.manager.task.interval.ms'], this.#wake);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { folderOf } from './segment-index.js';
 import { batchAt, name, Replica, ServiceRun, type World } from './simulation.fixture.js';
@@ -85,7 +85,7 @@ class Simulation {
     const start = catalog.logOf(name).head?.start ?? 0;
     const until = Math.max(...this.nodes.map(({ replica }) => replica.start));
     expect(start).toBeLessThanOrEqual(this.#deletedBelow);
-    for (let from = start; from < until; ) {
+    for (let from = start; from < until;) {
       const range = { ...name, from, until };
       expect(await reader.find(range, from)).toMatchObject({ value: { offset: from } });
       const read = reader.read(range, 1 << 20);
@@ -107,7 +107,7 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 test('through elections, deposed leaders, restarts and lost requests, no record is lost and no object is left behind', async () => {
-  const property = fc.asyncProperty(steps, delays, async (plan, requestDelays) => {
+  const property = fc.property(steps, delays, async (plan, requestDelays) => {
     const simulation = new Simulation(requestDelays);
     const { world, nodes } = simulation;
     for (const [action, index, durationMs] of plan) {

@@ -1,6 +1,6 @@
 //! Centrifugo's protocols: protobuf over WebSocket for subscribers, and the HTTP API for publishers.
 
-use super::protobuf::{bytes_of, Fields};
+use super::protobuf::{Fields, bytes_of};
 use super::websocket::http_head_size;
 
 pub enum Reply<'bytes> {

@@ -1,6 +1,6 @@
 use crate::arrivals::Arrivals;
 use std::io::BufRead;
-use std::sync::mpsc::{channel, Receiver, TryRecvError};
+use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::thread;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@ use super::millrace;
 use super::nats;
 use super::options::{Options, Protocol};
 use super::socket::Socket;
-use super::websocket::{self, put_header, BINARY, PONG};
+use super::websocket::{self, BINARY, PONG, put_header};
 
 /// A received message, independent of the protocol.
 pub enum Incoming<'bytes> {

@@ -1,7 +1,7 @@
 //! The subset of the WebSocket protocol (docs/reference/websocket-protocol.md) that a subscriber and a publisher need, parsed in
 //! place.
 
-use super::protobuf::{bytes_of, put_varint, Fields, Value};
+use super::protobuf::{Fields, Value, bytes_of, put_varint};
 
 pub enum Message<'bytes> {
     /// Record batches in their stored form.
@@ -22,11 +22,11 @@ pub fn read(message: &[u8]) -> Result<Message<'_>, String> {
         match field {
             (PUSH, Value::Bytes(push)) => return Ok(Message::Push(batches_of(push)?)),
             (ERROR, Value::Bytes(error)) => {
-                return Err(format!("the server returned an error: {}", String::from_utf8_lossy(error)))
+                return Err(format!("the server returned an error: {}", String::from_utf8_lossy(error)));
             }
             (PRODUCE, Value::Bytes(reply)) => check_produce_reply(reply)?,
             (number, _) if EVENT_FIELDS.contains(&number) => {
-                return Err(format!("the server sent an unexpected event, field {number}"))
+                return Err(format!("the server sent an unexpected event, field {number}"));
             }
             _ => {}
         }

@@ -59,11 +59,7 @@ impl Poll {
         let mut event = libc::epoll_event { events: events as u32, u64: token as u64 };
         // SAFETY: the event outlives the call, and the callers keep the descriptors open.
         let outcome = unsafe { libc::epoll_ctl(self.descriptor.as_raw_fd(), operation, socket, &raw mut event) };
-        if outcome == 0 {
-            Ok(())
-        } else {
-            Err(Error::last_os_error())
-        }
+        if outcome == 0 { Ok(()) } else { Err(Error::last_os_error()) }
     }
 
     /// Fills `ready` with the tokens that are readable, or writable if that was requested. It returns at most `EVENTS_MAX`,

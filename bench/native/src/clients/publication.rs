@@ -1,7 +1,7 @@
-use super::centrifugo::{base64_of, BASE64_TIMESTAMP_SIZE};
+use super::centrifugo::{BASE64_TIMESTAMP_SIZE, base64_of};
 use super::millrace::put_request_id;
 use super::options::Protocol;
-use super::websocket::{put_header, BINARY};
+use super::websocket::{BINARY, put_header};
 use crc_fast::crc32_iscsi as crc32c;
 
 /// A pre-encoded request that is sent repeatedly. Only its record's timestamp changes.

@@ -4,9 +4,9 @@
 //! address, so this one also plays the load balancer: it picks a server at random, and another at once if that is down.
 
 use super::link::{Event, Link};
-use super::page::{Page, OWN, SHARED};
+use super::page::{OWN, Page, SHARED};
 use super::{Client, Context, Ms};
-use crate::clients::protobuf::{bytes_of, number_of, put_varint, Fields, Message, Value};
+use crate::clients::protobuf::{Fields, Message, Value, bytes_of, number_of, put_varint};
 
 const RECONNECT_MS_MIN: Ms = 500;
 const RECONNECT_MS_MAX: Ms = 20_000;

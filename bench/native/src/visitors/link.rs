@@ -1,7 +1,7 @@
 //! A browser's WebSocket: TCP, TLS and the upgrade, without blocking.
 
 use crate::clients::poll::Poll;
-use crate::clients::websocket::{self, put_header, Frame, BINARY, CLOSE, PONG};
+use crate::clients::websocket::{self, BINARY, CLOSE, Frame, PONG, put_header};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, HandshakeKind};
 use std::io::{ErrorKind, Read, Result, Write};

@@ -14,15 +14,15 @@ mod millrace;
 mod page;
 mod tls;
 
-use crate::clients::poll::{Poll, EVENTS_MAX};
+use crate::clients::poll::{EVENTS_MAX, Poll};
 use link::Link;
 use page::{Page, SHARED_ROWS};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::hash::{BuildHasher, RandomState};
 use std::net::Ipv4Addr;
-use std::sync::mpsc::{channel, TryRecvError};
 use std::sync::Arc;
+use std::sync::mpsc::{TryRecvError, channel};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Milliseconds. A point in time counts from the Unix epoch, so that other processes can compare it with theirs.
@@ -233,7 +233,7 @@ impl<C: Client> Crowd<C> {
     }
 
     fn fire_timers(&mut self, until_ms: Ms) {
-        while let Some(&Reverse((due_ms, index))) = self.timers.peek().filter(|timer| timer.0 .0 < until_ms) {
+        while let Some(&Reverse((due_ms, index))) = self.timers.peek().filter(|timer| timer.0.0 < until_ms) {
             self.timers.pop();
             if self.visitors[index].timer_ms != due_ms {
                 continue;

@@ -1,6 +1,6 @@
 //! A voter's disk loses an entry that only it and one other voter had.
 
-use super::membership::{member_id, Quorum};
+use super::membership::{Quorum, member_id};
 use super::*;
 
 const WAIT_TICKS: usize = 100;

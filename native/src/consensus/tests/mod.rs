@@ -5,7 +5,7 @@ mod slow_disks;
 
 use super::*;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk, SimIo};
-use crate::storage::journal::metadata::{encode_records, Record};
+use crate::storage::journal::metadata::{Record, encode_records};
 use proptest::prelude::*;
 
 const OWNER: Option<u64> = Some(3);

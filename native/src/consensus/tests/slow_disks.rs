@@ -1,6 +1,6 @@
 //! Raft while journal writes do not end. Node `n` is at index `n - 1`.
 
-use super::membership::{member_id, Quorum};
+use super::membership::{Quorum, member_id};
 use super::*;
 
 fn contents(numbers: &[u8]) -> Vec<u8> {

@@ -2,10 +2,10 @@
 
 use super::fake_javascript::FakeJavaScript;
 use super::fixture::{Client, Fixture, SETTINGS};
-use super::frames::{decode_produce_response, fetch, produce, FetchOptions, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, FetchOptions, decode_produce_response, fetch, produce};
 use crate::fast_path::{FastPathSettings, Outcome};
 use crate::io::disk::sim::SimDisk;
-use crate::testing::sim::harness::{small_config, small_log, Harness};
+use crate::testing::sim::harness::{Harness, small_config, small_log};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 
 fn send_without_acks(client: &Client, content: u64, size: usize) {

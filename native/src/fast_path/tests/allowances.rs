@@ -1,7 +1,7 @@
 //! Tests that the fast path moves no more bytes than a connection's allowance.
 
 use super::fixture::Fixture;
-use super::frames::{fetch, produce, FetchOptions, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, FetchOptions, fetch, produce};
 use super::grants::{connect, served};
 use crate::fast_path::{Access, Protocol};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};

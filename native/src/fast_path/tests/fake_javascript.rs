@@ -3,12 +3,12 @@
 use super::fixture::{Fixture, TOPIC};
 use crate::io::AlignedBuffer;
 use crate::protocol::kafka::{
-    api_of, write_fetch_response, write_produce_response, FetchPartitionResult, FetchRequest, ProducePartitionResult,
-    ProduceRequest,
+    FetchPartitionResult, FetchRequest, ProducePartitionResult, ProduceRequest, api_of, write_fetch_response,
+    write_produce_response,
 };
+use crate::storage::Event;
 use crate::storage::log::partition::{Ack, AppendOrigin};
 use crate::storage::types::{PartitionId, RequestId};
-use crate::storage::Event;
 
 /// A batch's request id, and its acknowledgement once that has arrived.
 type Appended = (u64, Option<Ack>);

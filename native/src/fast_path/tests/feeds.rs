@@ -2,7 +2,7 @@
 
 use super::fixture::{Fixture, TOPIC};
 use super::frames::produce;
-use super::messages::{batch, message, WebSocketClient, WebSocketFixture};
+use super::messages::{WebSocketClient, WebSocketFixture, batch, message};
 use super::replicated::{elect, following, receive};
 use super::threads::Pair;
 use crate::fast_path::feeds::Feeds;

@@ -1,13 +1,13 @@
 use super::fixture::{Client, Fixture, SETTINGS};
-use super::frames::{decode_fetch_response, fetch, produce, FetchOptions, Frame, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, FetchOptions, Frame, decode_fetch_response, fetch, produce};
 use crate::fast_path::FastPathSettings;
 use crate::io::disk::sim::SimDisk;
+use crate::storage::PartitionOp;
 use crate::storage::cleaning::CompactionConfig;
 use crate::storage::types::{Offset, RequestId};
-use crate::storage::PartitionOp;
 use crate::testing::cleaner::decode;
 use crate::testing::compacted::run_cleaner;
-use crate::testing::sim::harness::{small_config, small_log, Harness};
+use crate::testing::sim::harness::{Harness, small_config, small_log};
 use crate::testing::sim::tests::compaction::keyed;
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 

@@ -1,6 +1,6 @@
 //! Tests the session rules without sockets. test/e2e/node/fetch-sessions.test.ts covers both paths of a real node.
 
-use super::frames::{Frame, FETCH_VERSION};
+use super::frames::{FETCH_VERSION, Frame};
 use crate::fast_path::fetch_sessions::{FetchSessions, PartitionReport, SessionError, SessionRequest};
 use crate::io::disk::sim::Random;
 use crate::protocol::kafka::FetchRequest;

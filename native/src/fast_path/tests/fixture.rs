@@ -1,13 +1,13 @@
 //! Test fixture for one data thread: simulated sockets, a shard and the fast path. Tests act as the clients, and a stand-in
 //! for JavaScript records what it is handed.
 
-use super::frames::{decode_fetch_response, decode_produce_response, Fetched, Produced};
+use super::frames::{Fetched, Produced, decode_fetch_response, decode_produce_response};
 use crate::fast_path::forwarder::InFlightLimits;
 use crate::fast_path::routing::{PartitionRoute, ProducePolicy, TopicPolicy};
 use crate::fast_path::{FastPath, FastPathSettings, Link, Links, Mailbox, ReadErrorCodes};
+use crate::io::AlignedBuffer;
 use crate::io::disk::sim::SimDisk;
 use crate::io::socket::sim::{SimPeer, SimSockets};
-use crate::io::AlignedBuffer;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net, NetEvent, NetSettings, RecvBufferId};
 use crate::protocol::records::rules::TopicRules;
@@ -15,7 +15,7 @@ use crate::ring::OwnedRing;
 use crate::storage::log::config::LogConfig;
 use crate::storage::types::{PartitionId, RequestId, TopicId};
 use crate::storage::{Event, Now, Store};
-use crate::testing::sim::harness::{small_config, small_log, Harness, RunningShard};
+use crate::testing::sim::harness::{Harness, RunningShard, small_config, small_log};
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Tests both ends of forwarding. Each test runs one node's fast path, and stands in for its peer and for TypeScript.
 
-use super::fixture::{Fixture, FIRST_EPOCH, TOPIC};
-use super::messages::{batch, message, WebSocketClient, WebSocketFixture};
+use super::fixture::{FIRST_EPOCH, Fixture, TOPIC};
+use super::messages::{WebSocketClient, WebSocketFixture, batch, message};
 use super::record_checks::{keyed, visitor_rules};
 use crate::fast_path::forwarded::{ForwardedBatch, ForwardedEvent};
 use crate::fast_path::forwarder::{ForwarderEvent, InFlightLimits, RemoteRoute};
@@ -9,8 +9,8 @@ use crate::fast_path::{Access, Outcome, Protocol};
 use crate::net::SlowPathState;
 use crate::replication::frame::{Append, Appended, Frame};
 use crate::replication::{LinkEvent, LinkId};
-use crate::storage::types::{Offset, PartitionId};
 use crate::storage::AppendError;
+use crate::storage::types::{Offset, PartitionId};
 
 const LINK: LinkId = 9;
 /// The fixture's own partitions are 0 to 2.

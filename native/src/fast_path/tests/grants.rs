@@ -1,7 +1,7 @@
 //! Tests that Kafka requests stay off the fast path without a grant, and what a revocation does to those in flight.
 
 use super::fixture::{Client, Fixture, TOPIC};
-use super::frames::{fetch, produce, FetchOptions, Frame, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, FetchOptions, Frame, fetch, produce};
 use crate::fast_path::{Access, Protocol};
 use crate::net::ConnectionNumber;
 use crate::storage::types::TopicId;

@@ -1,7 +1,7 @@
 //! Tests connections that get responses from both JavaScript and the fast path.
 
 use super::fixture::Fixture;
-use super::frames::{decode_fetch_response, fetch, FetchOptions, Frame, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, FetchOptions, Frame, decode_fetch_response, fetch};
 use crate::io::AlignedBuffer;
 use crate::net::SendChunk;
 

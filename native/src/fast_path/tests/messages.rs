@@ -1,9 +1,9 @@
 //! Tests which WebSocket messages the fast path serves without JavaScript, and what JavaScript is handed for the rest.
 
-use super::fixture::{Fixture, FIRST_EPOCH, TOPIC};
+use super::fixture::{FIRST_EPOCH, Fixture, TOPIC};
 use crate::fast_path::{Access, MessageLimits, Outcome, Protocol};
-use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::AlignedBuffer;
+use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::net::{ConnectionNumber, Framing, Net, NetEvent, NetSettings, RecvBufferId, SlowPathState};
 use crate::protocol::records::masked::Mask;
 use crate::protocol::websocket::{ProduceEntry, ProduceMessage};

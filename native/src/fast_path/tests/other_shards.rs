@@ -1,14 +1,14 @@
 //! Fetches from partitions of another thread's shard. The first thread owns partitions 0 and 1, and the second 2 and 3.
 
 use super::fixture::{Client, SETTINGS, TOPIC};
-use super::frames::{decode_fetch_response, decode_produce_response, fetch, produce, FetchOptions, Fetched, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, FetchOptions, Fetched, decode_fetch_response, decode_produce_response, fetch, produce};
 use super::threads::Pair;
 use crate::fast_path::{Access, FastPathSettings, Protocol};
 use crate::io::disk::sim::{Random, SimDisk};
-use crate::io::{open_io, Io, IoChoice};
-use crate::storage::types::{Offset, RequestId};
+use crate::io::{Io, IoChoice, open_io};
 use crate::storage::PartitionOp;
-use crate::testing::sim::harness::{small_config, Harness};
+use crate::storage::types::{Offset, RequestId};
+use crate::testing::sim::harness::{Harness, small_config};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 use crate::testing::sim::tests::real_files::TempDir;
 use crate::testing::sim::tests::transactions::{data, marker};
@@ -230,11 +230,12 @@ impl Scenario {
             let thread = self.random.below(2) as usize;
             (0..=self.random.below(3)).for_each(|_| self.pair.0[thread].run());
             if !is_producing && self.consumers.iter().all(|consumer| consumer.positions == self.acknowledged) {
-                assert!(self
-                    .pair
-                    .0
-                    .iter()
-                    .all(|thread| thread.js_frames.is_empty() && thread.fast_path.kafka.lookups.memory.used() == 0));
+                assert!(
+                    self.pair
+                        .0
+                        .iter()
+                        .all(|thread| thread.js_frames.is_empty() && thread.fast_path.kafka.lookups.memory.used() == 0)
+                );
                 return self.pair;
             }
         }

@@ -1,11 +1,11 @@
 use super::fixture::{Fixture, SETTINGS};
-use super::frames::{fetch, produce, Frame, Produced, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, Frame, Produced, fetch, produce};
 use crate::fast_path::Outcome;
 use crate::io::disk::sim::SimDisk;
 use crate::protocol::records::batch::BatchError;
 use crate::storage::types::Offset;
 use crate::storage::{AppendError, StoreConfig};
-use crate::testing::sim::harness::{small_config, small_log, Harness};
+use crate::testing::sim::harness::{Harness, small_config, small_log};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of, sequenced};
 
 #[test]

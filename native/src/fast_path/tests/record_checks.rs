@@ -1,7 +1,7 @@
 //! Tests which batches the fast path stores when a topic's rules or a visitor's apply to their records.
 
 use super::fixture::TOPIC;
-use super::messages::{message, WebSocketClient, WebSocketFixture};
+use super::messages::{WebSocketClient, WebSocketFixture, message};
 use crate::fast_path::{Outcome, Protocol};
 use crate::net::SlowPathState;
 use crate::protocol::records::batch::HEADER_SIZE;

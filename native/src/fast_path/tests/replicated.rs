@@ -1,14 +1,14 @@
 //! The fast path over a partition with two replicas. The test plays the controller and the follower.
 
 use super::fixture::{Client, Fixture, SETTINGS};
-use super::frames::{fetch, produce, FetchOptions, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, FetchOptions, fetch, produce};
 use crate::fast_path::Outcome;
-use crate::io::disk::sim::SimDisk;
 use crate::io::AlignedBuffer;
+use crate::io::disk::sim::SimDisk;
+use crate::storage::AppendError;
 use crate::storage::replica::RoleAssignment;
 use crate::storage::types::{Offset, RequestId};
-use crate::storage::AppendError;
-use crate::testing::sim::harness::{small_config, small_log, Harness};
+use crate::testing::sim::harness::{Harness, small_config, small_log};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 use crate::testing::sim::tests::replica_fixture::leaders_batch;
 use std::rc::Rc;

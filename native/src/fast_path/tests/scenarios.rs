@@ -3,12 +3,12 @@
 
 use super::fake_javascript::FakeJavaScript;
 use super::fixture::{Client, Fixture, SETTINGS};
-use super::frames::{decode_fetch_response, decode_produce_response, fetch, produce, FetchOptions, Frame};
+use super::frames::{FetchOptions, Frame, decode_fetch_response, decode_produce_response, fetch, produce};
 use crate::fast_path::FastPathSettings;
 use crate::io::disk::sim::{Random, SimDisk};
-use crate::io::{open_io, Io, IoChoice};
+use crate::io::{Io, IoChoice, open_io};
 use crate::storage::log::config::LogConfig;
-use crate::testing::sim::harness::{small_config, small_log, Harness};
+use crate::testing::sim::harness::{Harness, small_config, small_log};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 use crate::testing::sim::tests::real_files::TempDir;
 use std::collections::{BTreeMap, VecDeque};

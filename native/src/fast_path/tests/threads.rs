@@ -2,15 +2,15 @@
 //! behaviour whichever thread owns the partition.
 
 use super::fixture::{Client, Fixture, SETTINGS};
-use super::frames::{decode_produce_response, fetch, produce, FetchOptions, Produced, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, FetchOptions, Produced, decode_produce_response, fetch, produce};
 use crate::fast_path::routing::PartitionRoute;
 use crate::fast_path::{FastPathSettings, Outcome};
 use crate::io::disk::sim::{Random, SimDisk};
 use crate::protocol::records::batch::BatchError;
+use crate::storage::AppendError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::types::Offset;
-use crate::storage::AppendError;
-use crate::testing::sim::harness::{small_config, small_log, Harness};
+use crate::testing::sim::harness::{Harness, small_config, small_log};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 use std::collections::VecDeque;
 
@@ -219,11 +219,9 @@ fn run_random_producers(seeds: std::ops::Range<u64>) {
         }
         (0..1500).for_each(|_| scenario.run());
         assert!(scenario.producers.iter().all(|producer| producer.pending.is_empty()));
-        assert!(scenario
-            .pair
-            .0
-            .iter()
-            .all(|fixture| fixture.js_frames.is_empty() && fixture.fast_path.request_memory_size() == 0));
+        assert!(
+            scenario.pair.0.iter().all(|fixture| fixture.js_frames.is_empty() && fixture.fast_path.request_memory_size() == 0)
+        );
         scenario.check_logs();
     }
 }

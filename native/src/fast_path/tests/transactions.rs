@@ -1,5 +1,5 @@
 use super::fixture::Fixture;
-use super::frames::{fetch, FetchOptions, DEFAULT_FETCH};
+use super::frames::{DEFAULT_FETCH, FetchOptions, fetch};
 use crate::protocol::records::batch::split_batches;
 use crate::testing::sim::tests::fixture::batch_of;
 use crate::testing::sim::tests::transactions::{data, marker};

@@ -1,5 +1,5 @@
-use crate::io::{prefer_large_pages, SharedSlice, BLOCK_SIZE, LARGE_PAGE_SIZE};
-use std::alloc::{alloc, dealloc, handle_alloc_error, Layout};
+use crate::io::{BLOCK_SIZE, LARGE_PAGE_SIZE, SharedSlice, prefer_large_pages};
+use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::sync::Arc;
 
 /// A zeroed, block-aligned buffer, backed by huge pages if it is large enough to fill one. Used for journal write headers,

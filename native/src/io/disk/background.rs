@@ -4,11 +4,11 @@
 //! blocks are written with direct I/O, and read with it unless they are cached already. On a file system without direct I/O,
 //! the pages are dropped after use.
 
-use super::calls::{open_flags, FILE_PERMISSIONS};
+use super::calls::{FILE_PERMISSIONS, open_flags};
 use super::cold;
 use super::shared_file::is_resident;
 use crate::io::probe::space;
-use crate::io::{Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, Token, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, Token};
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::os::fd::{AsRawFd, RawFd};

@@ -1,4 +1,4 @@
-use crate::io::{Completion, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, IOV_MAX};
+use crate::io::{Completion, FileId, IOV_MAX, Io, IoError, IoResult, Op, OpenMode, SharedSlice};
 use std::path::Path;
 
 /// Synchronous access to an `Io` that has nothing else in flight, for startup, recovery and `log verify`. It assigns its own

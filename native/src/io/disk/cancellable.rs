@@ -1,7 +1,7 @@
 use crate::io::{Completion, DirEntry, Io, IoError, IoResult, Op, Token};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Lets another thread observe the progress of long-running I/O work and cancel it.
 #[derive(Clone, Default)]
@@ -45,11 +45,7 @@ impl CancellableIo {
     }
 
     fn check(&self) -> IoResult<()> {
-        if self.progress.is_cancelled() {
-            Err(IoError::CANCELLED)
-        } else {
-            Ok(())
-        }
+        if self.progress.is_cancelled() { Err(IoError::CANCELLED) } else { Ok(()) }
     }
 
     fn take_cancelled(&mut self, completions: &mut Vec<Completion>) {

@@ -1,16 +1,12 @@
 use super::file_table::FileTable;
-use crate::io::{FileId, IoError, IoResult, Op, SharedSlice, BLOCK_SIZE, IOV_MAX};
+use crate::io::{BLOCK_SIZE, FileId, IOV_MAX, IoError, IoResult, Op, SharedSlice};
 
 /// Validates an operation and returns the file that it acts on, if any. Operations that the kernel accepts on some file
 /// systems and rejects on others are always rejected here.
 pub(in crate::io) fn file_of<T: Copy>(files: &FileTable<T>, op: &Op) -> IoResult<Option<FileId>> {
     let Some(file) = op.file() else { return Ok(None) };
     let open = files.find(file).ok_or(IoError::BAD_FILE)?;
-    if is_well_formed(open.is_direct, op) {
-        Ok(Some(file))
-    } else {
-        Err(IoError::INVALID)
-    }
+    if is_well_formed(open.is_direct, op) { Ok(Some(file)) } else { Err(IoError::INVALID) }
 }
 
 /// Whether the positions, sizes and alignment of an operation are valid.

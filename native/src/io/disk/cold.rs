@@ -1,7 +1,7 @@
 //! Blocking calls for startup and other cold paths.
 
 use crate::io::error::checked;
-use crate::io::{DirEntry, IoError, IoResult, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, DirEntry, IoError, IoResult};
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::ErrorKind;
 use std::os::fd::AsRawFd;

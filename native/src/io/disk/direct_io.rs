@@ -3,7 +3,7 @@
 //! than in their segment.
 
 use super::calls::c_string;
-use crate::io::{FileId, SharedSlice, LARGE_PAGE_SIZE};
+use crate::io::{FileId, LARGE_PAGE_SIZE, SharedSlice};
 use std::collections::{HashMap, VecDeque};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::path::Path;
@@ -76,8 +76,8 @@ pub(in crate::io) unsafe fn copy_to(target: &SharedSlice, slices: &[SharedSlice]
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::disk::suite::patterned;
     use crate::io::AlignedBuffer;
+    use crate::io::disk::suite::patterned;
     use proptest::prelude::*;
 
     impl DirectDescriptors {

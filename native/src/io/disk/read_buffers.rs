@@ -6,8 +6,8 @@
 use crate::io::AlignedBuffer;
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::atomic::{fence, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{Ordering, fence};
 
 const BUFFER_SIZE_MIN: usize = 64 << 10;
 /// Default size limit for pooled buffers. A larger buffer serves a single batch and is neither rounded up nor pooled.

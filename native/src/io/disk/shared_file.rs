@@ -5,7 +5,7 @@
 //! So threads exchange registry numbers instead, and a sender holds a reference to the file for the duration of the call. It
 //! sends either bytes of the right file or nothing.
 
-use crate::io::{lock, IoError, IoResult};
+use crate::io::{IoError, IoResult, lock};
 use std::collections::HashMap;
 use std::fs::File;
 use std::os::fd::{AsRawFd, RawFd};

@@ -10,7 +10,7 @@
 //! is no waker: the completion token identifies the task to resume.
 
 use crate::io::os::affinity::unpin_from_core;
-use crate::io::{take_front, AlignedBuffer, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, Token, IOV_MAX};
+use crate::io::{AlignedBuffer, FileId, IOV_MAX, Io, IoError, IoResult, Op, OpenMode, SharedSlice, Token, take_front};
 use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
 use std::future::Future;

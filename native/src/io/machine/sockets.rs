@@ -3,8 +3,8 @@
 //! `io::socket::sim` does the opposite for Rust tests: it has no network, and delays and splits bytes by itself. The two share
 //! the code that receives and sends.
 
-use super::{with_kernel, Descriptor, Kernel, Notice};
-use crate::io::socket::sim::{gather, Input};
+use super::{Descriptor, Kernel, Notice, with_kernel};
+use crate::io::socket::sim::{Input, gather};
 use crate::io::socket::{
     BorrowingSockets, BufferSizes, OpenedSockets, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets,
     SocketsChoice,

@@ -1,4 +1,4 @@
-use crate::io::error::{checked, IoResult};
+use crate::io::error::{IoResult, checked};
 
 /// The maximum number of files and sockets that this process may have open (RLIMIT_NOFILE).
 #[must_use]

@@ -1,5 +1,5 @@
 use crate::io::error::checked;
-use crate::io::{duplicate_descriptor, IoError, IoResult};
+use crate::io::{IoError, IoResult, duplicate_descriptor};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 

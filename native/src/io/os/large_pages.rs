@@ -19,7 +19,7 @@ pub fn prefer_large_pages(memory: *mut u8, size: usize) {
 
 #[cfg(test)]
 mod tests {
-    use super::{prefer_large_pages, LARGE_PAGE_SIZE};
+    use super::{LARGE_PAGE_SIZE, prefer_large_pages};
     use crate::io::AlignedBuffer;
 
     /// Whether huge pages were requested for the mapping at this address. The kernel may not have had any available.

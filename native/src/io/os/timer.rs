@@ -1,5 +1,5 @@
-use crate::io::error::checked;
 use crate::io::IoResult;
+use crate::io::error::checked;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 use crate::io::error::checked;
-use crate::io::{AlignedBuffer, IoError, IoResult, SharedFile, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, IoError, IoResult, SharedFile};
 use std::ffi::CString;
 use std::fs::{self, File, OpenOptions};
 use std::os::fd::AsRawFd;

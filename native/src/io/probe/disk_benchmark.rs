@@ -2,7 +2,7 @@
 //! soon as one completes.
 
 use super::directory::ScratchFile;
-use crate::io::{AlignedBuffer, Blocking, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, Blocking, Completion, FileId, Io, IoError, IoResult, Op, OpenMode};
 use std::path::Path;
 use std::time::{Duration, Instant};
 

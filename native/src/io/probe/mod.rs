@@ -6,10 +6,10 @@ mod disk_benchmark;
 mod spinners;
 mod uring;
 
-pub use directory::{hold_space, probe_directory, space, DirectoryProbe};
-pub use disk_benchmark::{measure_disk, DiskBenchmark, DiskMeasurement, DiskWorkload};
+pub use directory::{DirectoryProbe, hold_space, probe_directory, space};
+pub use disk_benchmark::{DiskBenchmark, DiskMeasurement, DiskWorkload, measure_disk};
 pub use spinners::Spinners;
-pub use uring::{probe_uring, UringProbe};
+pub use uring::{UringProbe, probe_uring};
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 use crate::io::pin_thread_to_core;
 use std::mem;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
 /// Keeps all cores out of sleep states until it is dropped. It runs one spinning thread per core at SCHED_IDLE priority,

@@ -1,6 +1,6 @@
 //! System calls shared by the epoll and io_uring implementations.
 
-use super::{congestion, BufferSizes, SocketId};
+use super::{BufferSizes, SocketId, congestion};
 use crate::io::error::checked;
 use crate::io::{IoError, IoResult};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};

@@ -5,7 +5,7 @@
 //! keeps it after the algorithm changes.
 
 use super::calls::local_address;
-use crate::io::error::{checked, IoResult};
+use crate::io::error::{IoResult, checked};
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::LazyLock;

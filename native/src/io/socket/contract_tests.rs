@@ -1,9 +1,9 @@
 //! Contract tests for `Sockets`, run against every implementation. The real implementations use loopback.
 
 use super::sim::{SimPeer, SimSockets};
-use super::tls::test_client::{server_session, TlsClient};
 use super::tls::TlsSockets;
-use super::{is_address_in_use, is_reset, EpollSockets, Readiness, Receive, Send, SendSpan, SocketId, Sockets};
+use super::tls::test_client::{TlsClient, server_session};
+use super::{EpollSockets, Readiness, Receive, Send, SendSpan, SocketId, Sockets, is_address_in_use, is_reset};
 use crate::io::{AlignedBuffer, FileSpan, IoError, IoResult, SharedFile};
 use std::collections::HashMap;
 use std::io::{ErrorKind, Read, Write};

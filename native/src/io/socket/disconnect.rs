@@ -3,7 +3,7 @@
 //! The sockets are found in /proc/self/fd, so this covers Node's HTTP server too and costs the owners nothing. No descriptor
 //! is closed. A connection is shut down, which the client sees at once and the owner when it runs again.
 
-use super::{calls, SocketId};
+use super::{SocketId, calls};
 use crate::io::duplicate_descriptor;
 use std::net::{Shutdown, TcpStream};
 use std::os::fd::{AsRawFd, FromRawFd, RawFd};

@@ -2,7 +2,7 @@
 //! transfer and none to change the interest set. The epoll descriptor itself is the wake-up descriptor.
 
 use super::uring::UringTransfers;
-use super::{calls, BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
+use super::{BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets, calls};
 use crate::io::disk::calls::iovec;
 use crate::io::disk::shared_file::send_span;
 use crate::io::error::{checked, retry_on_eintr};

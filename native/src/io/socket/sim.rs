@@ -7,7 +7,7 @@
 
 use super::{BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
 use crate::io::disk::sim::Random;
-use crate::io::{IoError, IoResult, SharedSlice, IOV_MAX};
+use crate::io::{IOV_MAX, IoError, IoResult, SharedSlice};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

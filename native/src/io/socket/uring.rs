@@ -9,7 +9,7 @@ use crate::io::disk::calls::iovec;
 use crate::io::disk::uring::setup;
 use crate::io::{IoError, IoResult, SharedSlice};
 use io_uring::squeue::Entry;
-use io_uring::{opcode, types, IoUring, Probe};
+use io_uring::{IoUring, Probe, opcode, types};
 
 const GETEVENTS: u32 = 1;
 

@@ -49,11 +49,7 @@ pub(super) fn scan(bytes: &[u8], size_max: u32) -> FrameScan {
         return FrameScan::Invalid(FrameError::TooLarge);
     }
     let total = prefix + size as usize;
-    if bytes.len() < total {
-        FrameScan::Partial(FrameSize::Exactly(total))
-    } else {
-        FrameScan::Complete { prefix, total }
-    }
+    if bytes.len() < total { FrameScan::Partial(FrameSize::Exactly(total)) } else { FrameScan::Complete { prefix, total } }
 }
 
 /// Appends the server-side header of an unfragmented binary message. Must match ts/gateway/websocket.

@@ -1,6 +1,6 @@
-use super::harness::{body, buffer_of, frame, settings, Harness};
-use crate::io::socket::sim::SimPeer;
+use super::harness::{Harness, body, buffer_of, frame, settings};
 use crate::io::IoError;
+use crate::io::socket::sim::SimPeer;
 use crate::net::{
     ClientKind, CloseReason, ConnectionLimiter, ConnectionLimits, Framing, NetEvent, NetSettings, PartialFrame, RejectReason,
 };

@@ -1,4 +1,4 @@
-use super::harness::{body, frame, settings, Harness, UNIT};
+use super::harness::{Harness, UNIT, body, frame, settings};
 use crate::net::frame::FrameError;
 use crate::net::{CloseReason, NetEvent, NetSettings};
 

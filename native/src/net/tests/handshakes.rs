@@ -1,10 +1,10 @@
 //! TLS listeners, and connections whose input is passed through. The sockets are simulated.
 
 use super::harness::frame;
-use crate::io::socket::sim::{SimPeer, SimSockets};
-use crate::io::socket::tls::test_client::{credentials, TlsClient};
-use crate::io::socket::tls::{ClientAuth, TlsSockets};
 use crate::io::AlignedBuffer;
+use crate::io::socket::sim::{SimPeer, SimSockets};
+use crate::io::socket::tls::test_client::{TlsClient, credentials};
+use crate::io::socket::tls::{ClientAuth, TlsSockets};
 use crate::net::handshakes::STEPS_PER_TICK;
 use crate::net::{Framing, Net, NetEvent, NetSettings, RejectReason, TlsListener};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,8 +1,8 @@
 //! Test harness: a `Net` over simulated sockets, a consumer that releases and completes frames when the test says so, and a
 //! record of events with invariant checks.
 
-use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::AlignedBuffer;
+use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::net::frame::FrameError;
 use crate::net::pool::CACHE_LINE_SIZE;
 use crate::net::{

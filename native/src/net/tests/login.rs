@@ -1,6 +1,6 @@
 //! Tests of the limits on connections that have not logged in.
 
-use super::harness::{body, frame, settings, Harness, UNIT};
+use super::harness::{Harness, UNIT, body, frame, settings};
 use crate::io::socket::sim::SimPeer;
 use crate::net::frame::FrameError;
 use crate::net::login::GRACE_MS;

@@ -1,10 +1,10 @@
 //! Tests over real loopback sockets, with epoll and io_uring.
 
 use super::harness::{body, buffer_of, frame};
-use crate::io::socket::tls::test_client::{credentials, tunnel, TlsClient};
+use crate::io::AlignedBuffer;
+use crate::io::socket::tls::test_client::{TlsClient, credentials, tunnel};
 use crate::io::socket::tls::{ClientAuth, TlsSockets};
 use crate::io::socket::{EpollSockets, Sockets};
-use crate::io::AlignedBuffer;
 use crate::net::{CloseReason, Net, NetEvent, NetSettings, SendChunk, TlsListener, Unfinished};
 use std::collections::HashMap;
 use std::io::{Read, Write};

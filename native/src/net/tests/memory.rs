@@ -1,6 +1,6 @@
 //! Tests of exhausted receive memory: waiting, overtaking, and freedom from starvation.
 
-use super::harness::{body, frame, settings, Harness, UNIT};
+use super::harness::{Harness, UNIT, body, frame, settings};
 use crate::net::{CloseReason, NetEvent, NetSettings};
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! Tests of muted connections.
 
-use super::harness::{body, frame, settings, Harness, UNIT};
+use super::harness::{Harness, UNIT, body, frame, settings};
 
 #[test]
 fn muted_connection_delivers_nothing_and_takes_no_memory_until_it_is_unmuted() {

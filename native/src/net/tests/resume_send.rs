@@ -1,5 +1,5 @@
 use super::caller::Caller;
-use super::harness::{body, buffer_of, frame, settings, Harness};
+use super::harness::{Harness, body, buffer_of, frame, settings};
 use crate::io::disk::sim::Random;
 use crate::io::{AlignedBuffer, FileSpan, SharedFile};
 use crate::net::{CloseReason, ConnectionNumber, NetEvent, NetSettings, SendChunk, Source};

@@ -1,7 +1,7 @@
 //! Randomised scenarios: for any fragmentation, ordering and memory pressure, exactly the sent frames are delivered and all
 //! memory is released.
 
-use super::harness::{body, frame, settings, Harness, UNIT};
+use super::harness::{Harness, UNIT, body, frame, settings};
 use crate::io::disk::sim::Random;
 use crate::net::NetSettings;
 use proptest::prelude::*;

@@ -1,5 +1,5 @@
 use super::caller::Caller;
-use super::harness::{body, buffer_of, frame, settings, Harness};
+use super::harness::{Harness, body, buffer_of, frame, settings};
 use super::resume_send::{of_file, owned};
 use crate::io::SharedFile;
 use crate::net::{CloseReason, FullSockets, NetEvent, NetSettings, SendChunk, Unfinished};

@@ -1,13 +1,13 @@
 //! Tests of a `Net` with WebSocket framing: client frames are delivered unmasked, and buffered sends arrive intact even for
 //! slow readers.
 
-use super::harness::{body, buffer_of, settings, Harness};
+use super::harness::{Harness, body, buffer_of, settings};
 use super::resume_send::{of_file, owned};
 use crate::io::disk::sim::Random;
 use crate::io::socket::sim::SimPeer;
 use crate::io::{AlignedBuffer, SharedFile};
-use crate::net::frame::websocket::HANDSHAKE;
 use crate::net::frame::FrameError;
+use crate::net::frame::websocket::HANDSHAKE;
 use crate::net::{CloseReason, ConnectionNumber, Framing, NetEvent, NetSettings, SendChunk};
 
 const HELLO: &[u8] = b"GET /v1 HTTP/1.1\r\nHost: here\r\n\r\n";
@@ -222,13 +222,10 @@ fn file_regions_arrive_intact_when_files_are_revoked_or_closed() {
             received.extend(peer.read(900));
             harness.events.clear();
             harness.tick();
-            let left = harness.events.iter().find_map(|event| {
-                if let NetEvent::SendfileInterrupted { left, .. } = event {
-                    Some(*left)
-                } else {
-                    None
-                }
-            });
+            let left = harness
+                .events
+                .iter()
+                .find_map(|event| if let NetEvent::SendfileInterrupted { left, .. } = event { Some(*left) } else { None });
             if let Some((from, to)) = left.map(|left| (end - left, end)).or(interrupted.take()) {
                 harness.net.resume_interrupted_sendfile(number, &bytes[from..to]);
             }

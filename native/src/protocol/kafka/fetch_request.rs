@@ -12,7 +12,7 @@
 
 use super::reader::Reader;
 use super::request::FETCH;
-use super::topics::{read_topics, RequestedTopic, TopicName, IDS_FROM};
+use super::topics::{IDS_FROM, RequestedTopic, TopicName, read_topics};
 use super::writer::Writer;
 use std::ops::Range;
 

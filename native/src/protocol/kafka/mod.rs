@@ -22,8 +22,8 @@ mod topics;
 mod writer;
 
 pub use fetch_request::{FetchPartition, FetchRequest};
-pub use fetch_response::{write_fetch_response, AbortedTransaction, FetchPartitionResult};
+pub use fetch_response::{AbortedTransaction, FetchPartitionResult, write_fetch_response};
 pub use produce_request::{ProducePartition, ProduceRequest};
-pub use produce_response::{write_produce_response, ProducePartitionResult};
-pub use request::{api_of, Api, FETCH, PRODUCE};
+pub use produce_response::{ProducePartitionResult, write_produce_response};
+pub use request::{Api, FETCH, PRODUCE, api_of};
 pub use topics::{RequestedTopic, TopicName};

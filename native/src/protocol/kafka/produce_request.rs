@@ -6,7 +6,7 @@
 
 use super::reader::Reader;
 use super::request::PRODUCE;
-use super::topics::{read_topics, RequestedTopic};
+use super::topics::{RequestedTopic, read_topics};
 use std::ops::Range;
 
 /// A decoded Produce request. Reused across requests, so decoding does not allocate once the vectors have grown.

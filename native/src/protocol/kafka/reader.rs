@@ -115,11 +115,7 @@ impl<'frame> Reader<'frame> {
     }
 
     fn array_length(&mut self) -> Option<i64> {
-        if self.is_flexible {
-            self.compact_size()
-        } else {
-            self.i32().map(i64::from)
-        }
+        if self.is_flexible { self.compact_size() } else { self.i32().map(i64::from) }
     }
 
     /// Reads a compact length, which is encoded as length + 1. Null therefore becomes -1, as in non-compact lengths.

@@ -1,7 +1,7 @@
 //! Builds record batches the way a client would. Used by filtered pushes, visitors' writes, benchmarks and tests.
 
 use super::batch::{Attributes, BatchHeader, HEADER_SIZE, NO_PRODUCER_ID, NO_TIMESTAMP, PREFIX_SIZE};
-use super::compression::{compress, Compression};
+use super::compression::{Compression, compress};
 use super::crc32c::crc32c;
 use super::varint::{varint_size, write_varint};
 

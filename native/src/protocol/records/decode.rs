@@ -11,7 +11,7 @@
 //! ```
 
 use super::batch::{BatchError, BatchHeader, HEADER_SIZE};
-use super::compression::{decompress, Compression, CompressionError};
+use super::compression::{Compression, CompressionError, decompress};
 use super::varint::{take_varint, take_varlong};
 use std::borrow::Cow;
 use std::fmt;

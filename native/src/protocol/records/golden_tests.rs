@@ -2,7 +2,7 @@
 //! rebuild the uncompressed ones. Users have this format on their disks, so an existing file must never change. To add a
 //! file, add a case and run this test once with MILLRACE_WRITE_GOLDEN=1, which writes only the missing files.
 
-use super::batch::{stamp_log_append_time, validate, Attributes, BatchHeader, BatchRules, NO_TIMESTAMP, OFFSET_MAX};
+use super::batch::{Attributes, BatchHeader, BatchRules, NO_TIMESTAMP, OFFSET_MAX, stamp_log_append_time, validate};
 use super::build::{BatchBuilder, NewRecord};
 use super::compression::Compression;
 use super::decode::{Record, Records};

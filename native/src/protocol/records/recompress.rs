@@ -1,8 +1,8 @@
 //! Recompresses a batch's records with the codec that its topic is configured for. In the header, only the length, the
 //! compression bits and the CRC change.
 
-use super::batch::{stamp_compression, validate, BatchHeader, BatchRules, HEADER_SIZE};
-use super::compression::{compress_with_level, Compression};
+use super::batch::{BatchHeader, BatchRules, HEADER_SIZE, stamp_compression, validate};
+use super::compression::{Compression, compress_with_level};
 use super::decode::{RecordError, Records};
 
 /// Returns the recompressed batch, or `None` if it already uses the codec `to`. `size_max` limits the decompressed size of

@@ -1,9 +1,9 @@
 //! Rebuilds a batch from some of its records, for compaction. The result keeps the base offset, last offset delta, leader
 //! epoch and producer fields of the original, so offsets and sequence numbers never change.
 
-use super::batch::{stamp_compacted, stamp_compression, Attributes, BatchHeader, HEADER_SIZE, NO_TIMESTAMP};
-use super::compression::{compress_with_level, Compression, Decompressor};
-use super::decode::{split_payload, Input, RecordError, RecordParser};
+use super::batch::{Attributes, BatchHeader, HEADER_SIZE, NO_TIMESTAMP, stamp_compacted, stamp_compression};
+use super::compression::{Compression, Decompressor, compress_with_level};
+use super::decode::{Input, RecordError, RecordParser, split_payload};
 use super::scan::DECOMPRESSED_SIZE_MAX;
 use super::varint::{take_varlong, varint_size, write_varint};
 

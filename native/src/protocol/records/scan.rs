@@ -3,7 +3,7 @@
 //! search use this.
 
 use super::compression::{Compression, CompressionError, Decompressor};
-use super::decode::{split_payload, Fields, Input, RecordError, RecordParser};
+use super::decode::{Fields, Input, RecordError, RecordParser, split_payload};
 use super::varint::{take_varint, take_varlong};
 
 /// The broker does not decompress a batch's records beyond this size. It bounds the time that one batch can take.
@@ -233,7 +233,7 @@ impl Input for Stream<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::records::batch::{stamp_compression, HEADER_SIZE};
+    use crate::protocol::records::batch::{HEADER_SIZE, stamp_compression};
     use crate::protocol::records::build::{BatchBuilder, NewRecord};
     use crate::protocol::records::compression::{check_java_compatible, compress};
     use crate::protocol::records::decode::Records;

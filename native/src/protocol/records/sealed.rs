@@ -149,11 +149,7 @@ impl<'bytes> Fields<'bytes> {
     /// # Errors
     /// `TrailingBytes` if unread bytes remain.
     pub fn end(&self) -> Result<(), FormatError> {
-        if self.rest.is_empty() {
-            Ok(())
-        } else {
-            Err(FormatError::TrailingBytes { count: self.rest.len() })
-        }
+        if self.rest.is_empty() { Ok(()) } else { Err(FormatError::TrailingBytes { count: self.rest.len() }) }
     }
 }
 

@@ -5,7 +5,7 @@
 //! so a leader on another node needs to know nothing about visitors. The log recognizes a retry by its sequence numbers, whatever
 //! its timestamp.
 
-use super::batch::{validate, Attributes, BatchRules};
+use super::batch::{Attributes, BatchRules, validate};
 use super::build::{BatchBuilder, NewRecord};
 use super::decode::{Record, RecordError, Records};
 use super::key_set::KeySet;

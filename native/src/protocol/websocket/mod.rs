@@ -16,9 +16,9 @@ mod rows;
 
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use fields::FieldWriter;
-pub use ping::{read_ping, write_pong, NodeStatus};
-pub use produce_message::{read_credit, ProduceEntry, ProduceMessage};
-pub use replies::{write_produce_reply, write_push_head, write_unacknowledged_reply, Push, StoredBatch};
+pub use ping::{NodeStatus, read_ping, write_pong};
+pub use produce_message::{ProduceEntry, ProduceMessage, read_credit};
+pub use replies::{Push, StoredBatch, write_produce_reply, write_push_head, write_unacknowledged_reply};
 pub use rows::{
-    compress_rows, encode_heartbeat, encode_row, encode_rows_head, write_log_start, write_stream_load, Rank, RowFields, RowsHead,
+    Rank, RowFields, RowsHead, compress_rows, encode_heartbeat, encode_row, encode_rows_head, write_log_start, write_stream_load,
 };

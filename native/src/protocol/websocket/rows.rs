@@ -2,8 +2,8 @@
 //! a body that equal tables share.
 
 use super::fields::FieldWriter;
-use flate2::write::GzEncoder;
 use flate2::Compression;
+use flate2::write::GzEncoder;
 use std::io::Write;
 
 const ROWS_FIELD: u8 = 29;

@@ -7,8 +7,8 @@ use crate::push::payload::Payload;
 use crate::push::walk::{Input, Step, Walk};
 use crate::storage::types::Offset;
 use std::rc::Rc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 #[derive(Clone)]
 pub struct Follower {

@@ -3,12 +3,12 @@
 use super::recent::Newest;
 use super::rows::{Key, Row};
 use super::view::View;
-use super::{offset_in, Mark, Offsets, Sequence};
+use super::{Mark, Offsets, Sequence, offset_in};
 use crate::protocol::websocket::compress_rows;
+use crate::push::ViewId;
 use crate::push::filter::Filter;
 use crate::push::payload::Payload;
 use crate::push::walk::BYTES_PER_COST;
-use crate::push::ViewId;
 use crate::storage::types::Offset;
 use std::collections::{HashMap, VecDeque};
 use std::ops::Bound::{Excluded, Included};

@@ -7,12 +7,12 @@
 //! Fewer than `last` keys may turn out to have a value, because a tombstone can replace or hide one after lower ranks were dropped.
 //! Long keys also leave room for fewer. The client then asks for more.
 
-use super::pages::{visit_keys, Place, VISITS_MAX};
-use super::rows::{rank_of, Key};
+use super::pages::{Place, VISITS_MAX, visit_keys};
+use super::rows::{Key, rank_of};
 use super::state::Unread;
 use super::view::View;
 use super::{Mark, Sequence};
-use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
+use crate::protocol::records::key_set::{KEY_SIZE_MAX, KeySet};
 use crate::protocol::websocket::Rank;
 use crate::push::filter::{Filter, Selection};
 use crate::push::scan::Latest;

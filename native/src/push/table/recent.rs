@@ -7,11 +7,11 @@
 //! filter, and the partition's offsets below 900 have been dropped. The load then has those 20, and says where they start. The
 //! client reads the other 30 from the log.
 
-use super::rows::{row_of, Key};
-use super::view::View;
 use super::Sequence;
+use super::rows::{Key, row_of};
+use super::view::View;
 use crate::protocol::websocket::write_stream_load;
-use crate::push::filter::{terms_of, Filter, Term};
+use crate::push::filter::{Filter, Term, terms_of};
 use crate::push::walk::Record;
 use crate::storage::types::Offset;
 use std::cmp::Reverse;

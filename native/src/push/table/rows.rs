@@ -1,7 +1,7 @@
 //! The rows of a view, by key and in the order of their changes.
 
 use super::Sequence;
-use crate::protocol::websocket::{encode_row, Rank, RowFields};
+use crate::protocol::websocket::{Rank, RowFields, encode_row};
 use crate::push::payload::{RECORD_SIZE_MAX, TIMESTAMP_LIMIT};
 use crate::push::walk::Record;
 use crate::storage::types::Offset;
@@ -70,7 +70,7 @@ impl Rows {
         self.by_key.get(key).map_or(&[], Vec::as_slice)
     }
 
-    pub fn keys_from(&self, start: Bound<&[u8]>) -> impl Iterator<Item = (&Key, &Vec<Row>)> {
+    pub fn keys_from(&self, start: Bound<&[u8]>) -> impl Iterator<Item = (&Key, &Vec<Row>)> + use<'_> {
         self.by_key.range::<[u8], _>((start, Unbounded))
     }
 

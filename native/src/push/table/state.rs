@@ -10,12 +10,12 @@
 //! A stream loads in the state Newest, with one page.
 
 use super::pages::{Draft, Extent, Page, Place, Query, Wanted};
-use super::ranking::{Ranking, CHANGES_MAX};
+use super::ranking::{CHANGES_MAX, Ranking};
 use super::recent::Newest;
 use super::rows::row_of;
 use super::view::View;
-use super::{checkpoint, offset_in, Mark, Offsets, Sequence};
-use crate::protocol::websocket::{write_log_start, Rank, RowsHead};
+use super::{Mark, Offsets, Sequence, checkpoint, offset_in};
+use crate::protocol::websocket::{Rank, RowsHead, write_log_start};
 use crate::push::filter::Selection;
 use crate::push::hub::Hub;
 use crate::push::scan::Latest;
@@ -320,13 +320,13 @@ impl Table {
             self.behind_since_ms.get_or_insert(now_ms);
             self.choose_source(view, now_ms);
         }
-        if let State::Backfilling(backfill) = &mut self.state {
-            if backfill.unread.is_empty() {
-                if std::mem::take(&mut backfill.is_overtaken) {
-                    self.goal_barrier = Some(barriers.next_number());
-                }
-                self.end_read();
+        if let State::Backfilling(backfill) = &mut self.state
+            && backfill.unread.is_empty()
+        {
+            if std::mem::take(&mut backfill.is_overtaken) {
+                self.goal_barrier = Some(barriers.next_number());
             }
+            self.end_read();
         }
         if let Some(page) = self.held.take() {
             return Need::Send(page);

@@ -6,12 +6,12 @@
 use super::follower::Follower;
 use super::pages::{Draft, Page, PageCache, PageName, Place, Query, Wanted};
 use super::ranking::Ranking;
-use super::state::{BackfillRange, Freshness, Need, Table, LIVE_BELOW_MS, STALE_ABOVE_MS};
+use super::state::{BackfillRange, Freshness, LIVE_BELOW_MS, Need, STALE_ABOVE_MS, Table};
 use super::view::{PartitionEnds, View};
 use super::views::{SharedView, ViewName, ViewStatus};
 use super::{Newest, Sequence};
-use crate::protocol::websocket::{encode_heartbeat, encode_rows_head, RowsHead};
-use crate::push::cursor::{Environment, Next, Pass, Refusal, Sender, FRAME_OVERHEAD};
+use crate::protocol::websocket::{RowsHead, encode_heartbeat, encode_rows_head};
+use crate::push::cursor::{Environment, FRAME_OVERHEAD, Next, Pass, Refusal, Sender};
 use crate::push::filter::Selection;
 use crate::push::flow::{Outlet, Subscription};
 use crate::push::hub::{Hub, Inbox, Source};

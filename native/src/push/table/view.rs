@@ -5,12 +5,12 @@
 
 use super::barriers::Barriers;
 use super::recent::RecentRecords;
-use super::rows::{row_of, Row, Rows};
+use super::rows::{Row, Rows, row_of};
 use super::{Mark, Offsets, Sequence, ViewKind};
 use crate::protocol::websocket::write_log_start;
 use crate::push::filter::{FilterIndex, Selection};
 use crate::push::hub::Members;
-use crate::push::walk::{Input, Record, Step, Walk, BYTES_PER_COST};
+use crate::push::walk::{BYTES_PER_COST, Input, Record, Step, Walk};
 use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
@@ -356,10 +356,11 @@ impl View {
         self.rows.insert(key, Row { sequence, partition, offset, timestamp, is_tombstone: record.value.is_none(), encoded });
         self.deleted_at = if record.value.is_none() { sequence } else { self.deleted_at };
         // While the view loads, a tombstone may yet have to hide a value of a partition that comes later.
-        if record.value.is_none() && !self.is_loading() {
-            if let Some(Row { partition, offset, .. }) = self.rows.forget_tombstone(self.memory_size / MEMORY_PER_TOMBSTONE) {
-                self.on_scanned(partition, Offset(0), offset + 1);
-            }
+        if record.value.is_none()
+            && !self.is_loading()
+            && let Some(Row { partition, offset, .. }) = self.rows.forget_tombstone(self.memory_size / MEMORY_PER_TOMBSTONE)
+        {
+            self.on_scanned(partition, Offset(0), offset + 1);
         }
         cost
     }

@@ -5,13 +5,13 @@ mod session;
 use super::frame::{BatchesHeader, FollowerTerms, Frame, Open, SessionId};
 use super::link::{Link, LinkError, LinkId, Peer, RECEIVES_MAX};
 use super::receive_memory::ReceiveMemory;
-use super::{request_id, Context, LinkEvent, NodeInfo, Notice, ReplicationSettings, REQUEST_BIT};
-use crate::io::socket::{SocketId, Sockets};
+use super::{Context, LinkEvent, NodeInfo, Notice, REQUEST_BIT, ReplicationSettings, request_id};
 use crate::io::AlignedBuffer;
-use crate::protocol::records::batch::{split_batches, BatchHeader};
+use crate::io::socket::{SocketId, Sockets};
+use crate::protocol::records::batch::{BatchHeader, split_batches};
 use crate::storage::replica::{NodeId, Role};
 use crate::storage::types::{BatchOffsets, Durability, Offset, PartitionId, RequestId};
-use crate::storage::{shard_of, PartitionOp, Store, StoreError};
+use crate::storage::{PartitionOp, Store, StoreError, shard_of};
 use rustc_hash::FxHashMap;
 use session::{Followed, Session, State};
 use std::collections::{BTreeMap, BTreeSet};
@@ -361,7 +361,7 @@ impl Follower {
             Frame::Batches { header, size } => self.on_batches(cx, link, &header, buffer, end - size..end)?,
             Frame::Truncate { session, to } => match self.session_on(link, session) {
                 Some(Session { is_accepted: true, .. }) => {
-                    return Err(LinkError::Protocol("truncated a log that it had accepted"))
+                    return Err(LinkError::Protocol("truncated a log that it had accepted"));
                 }
                 Some(&mut Session { partition, .. }) => {
                     let op = truncation_to(cx.store, partition, to);
@@ -378,7 +378,7 @@ impl Follower {
             Frame::Appended { id, result } => cx.report.link_events.push((link, LinkEvent::Appended { id, result })),
             Frame::Fetched { id, fetched } => cx.report.link_events.push((link, LinkEvent::Fetched { id, fetched })),
             Frame::Open(_) | Frame::Append { .. } | Frame::Fetch { .. } | Frame::Ack { .. } | Frame::Credit { .. } => {
-                return Err(LinkError::Protocol("sent a follower's frame as a leader"))
+                return Err(LinkError::Protocol("sent a follower's frame as a leader"));
             }
         }
         Ok(())

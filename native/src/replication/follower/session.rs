@@ -12,7 +12,7 @@ use crate::io::AlignedBuffer;
 use crate::protocol::records::batch::BatchHeader;
 use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
 use crate::replication::link::{LinkError, LinkId};
-use crate::replication::{request_id, Context};
+use crate::replication::{Context, request_id};
 use crate::storage::replica::{LogOffsets, NodeId, ReplicaStatus};
 use crate::storage::types::{BatchOffsets, Offset, PartitionId};
 use std::collections::VecDeque;

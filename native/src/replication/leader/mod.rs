@@ -11,8 +11,8 @@ mod throttle;
 
 pub use throttle::LinkThrottle;
 
-use super::divergence::{continuation, Continuation, LeaderLog};
-use super::frame::{Frame, Open, SessionId, CONTEXT_SIZE_MAX};
+use super::divergence::{Continuation, LeaderLog, continuation};
+use super::frame::{CONTEXT_SIZE_MAX, Frame, Open, SessionId};
 use super::link::{Link, LinkError, LinkId, Peer, RECEIVES_MAX};
 use super::receive_memory::ReceiveMemory;
 use super::{Context, LinkEvent};
@@ -136,7 +136,7 @@ impl Leader {
             }
             Frame::Fetch { id: feed, fetch } => cx.report.link_events.push((id, LinkEvent::Fetch { id: feed, fetch })),
             Frame::Appended { .. } | Frame::Fetched { .. } | Frame::Truncate { .. } | Frame::Batches { .. } => {
-                return Err(LinkError::Protocol("sent a leader's frame as a follower"))
+                return Err(LinkError::Protocol("sent a leader's frame as a follower"));
             }
         }
         Ok(())
@@ -215,13 +215,15 @@ impl Leader {
     }
 
     pub fn send<S: Sockets>(&mut self, cx: &mut Context<'_, S>) {
-        self.for_each_link(cx, |leader, cx, id| loop {
-            let FollowerLink { link, sender, .. } = leader.follower(id);
-            let ended = sender.send(cx, link)?;
-            if ended.is_empty() {
-                return Ok(());
+        self.for_each_link(cx, |leader, cx, id| {
+            loop {
+                let FollowerLink { link, sender, .. } = leader.follower(id);
+                let ended = sender.send(cx, link)?;
+                if ended.is_empty() {
+                    return Ok(());
+                }
+                ended.into_iter().for_each(|session| leader.close_session(cx, id, session));
             }
-            ended.into_iter().for_each(|session| leader.close_session(cx, id, session));
         });
     }
 

@@ -5,7 +5,7 @@ use super::throttle::{LinkThrottle, TokenBucket};
 use crate::io::socket::Sockets;
 use crate::replication::frame::SessionId;
 use crate::replication::link::{Link, LinkError, LinkId, Peer};
-use crate::replication::{request_id, Context, Notice, REQUEST_BIT};
+use crate::replication::{Context, Notice, REQUEST_BIT, request_id};
 use crate::storage::types::RequestId;
 use crate::storage::{FollowerRead, ReadBytes, ReadError, StoredBatch};
 use rustc_hash::FxHashMap;

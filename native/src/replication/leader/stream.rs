@@ -2,7 +2,7 @@
 
 use super::throttle::LinkThrottle;
 use crate::io::SharedSlice;
-use crate::protocol::records::batch::{split_batches, BatchHeader};
+use crate::protocol::records::batch::{BatchHeader, split_batches};
 use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
 use crate::replication::link::Peer;
 use crate::replication::outbox::Outbox;

@@ -1,4 +1,4 @@
-use super::{free_all, put, take, CAPACITY};
+use super::{CAPACITY, free_all, put, take};
 use crate::io::Doorbell;
 use crate::ring::{BelowFloor, ClaimError, LeaseHolder, OwnedRing, RingError, RingReader, RingWriter};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Compares the ring with a simple model (a queue of slots and a few positions) under random operations.
 
-use super::{fill, pattern, CAPACITY};
-use crate::ring::layout::{slot_size, LEASE_NONE};
+use super::{CAPACITY, fill, pattern};
+use crate::ring::layout::{LEASE_NONE, slot_size};
 use crate::ring::{BelowFloor, Claim, ClaimError, LeaseHolder, OwnedRing, RingReader, RingWriter};
 use proptest::prelude::*;
 use std::collections::VecDeque;

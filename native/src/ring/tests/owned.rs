@@ -1,4 +1,4 @@
-use super::layout::{is_valid_capacity, HEADER_SIZE};
+use super::layout::{HEADER_SIZE, is_valid_capacity};
 use super::memory::RingMemory;
 use super::{LeaseHolder, RingError, RingReader, RingWriter};
 use crate::io::AlignedBuffer;

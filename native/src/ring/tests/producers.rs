@@ -1,6 +1,6 @@
 //! Several producers on one ring.
 
-use super::{fill, free_all, put, take, CAPACITY};
+use super::{CAPACITY, fill, free_all, put, take};
 use crate::io::Doorbell;
 use crate::ring::{OwnedRing, RingReader, RingWriter};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Tests with one producer and one consumer on the same thread.
 
-use super::{fill, free_all, pattern, put, take, CAPACITY};
-use crate::io::{Doorbell, BLOCK_SIZE};
+use super::{CAPACITY, fill, free_all, pattern, put, take};
+use crate::io::{BLOCK_SIZE, Doorbell};
 use crate::ring::layout::slot_size;
 use crate::ring::{ClaimError, OwnedRing, RingMemory, RingReader, RingWriter};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Tests with real threads: a producer, a consumer, and readers that take leases while the floor moves.
 
-use super::{fill, pattern, CAPACITY};
+use super::{CAPACITY, fill, pattern};
 use crate::io::Doorbell;
 use crate::ring::{ClaimError, LeaseHolder, OwnedRing, RingReader, RingWriter};
-use std::sync::mpsc::{sync_channel, Receiver, SyncSender};
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 
 const SLOTS: u64 = 30_000;

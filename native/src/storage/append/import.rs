@@ -6,9 +6,9 @@
 use crate::io::{AlignedBuffer, SharedSlice};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::BatchBuilder;
+use crate::storage::NO_REQUEST_ID;
 use crate::storage::log::partition::{BatchMemory, Partition, PendingAppend};
 use crate::storage::types::{Acks, BatchOffsets, Offset};
-use crate::storage::NO_REQUEST_ID;
 
 /// The batch to append next, and what is left of the import after it. Returns `None` if the import is down to its last batch,
 /// or to malformed bytes, which validation rejects.

@@ -14,12 +14,12 @@
 //! other partitions, reads and acknowledgements go on in between.
 
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
-use crate::protocol::records::compression::{check_java_compatible, Compression};
-use crate::protocol::records::decode::{split_payload, RecordError};
-use crate::protocol::records::scan::{RecordScanner, DECOMPRESSED_SIZE_MAX, FREE_RATIO, INLINE_SIZE_MAX};
+use crate::protocol::records::compression::{Compression, check_java_compatible};
+use crate::protocol::records::decode::{RecordError, split_payload};
+use crate::protocol::records::scan::{DECOMPRESSED_SIZE_MAX, FREE_RATIO, INLINE_SIZE_MAX, RecordScanner};
+use crate::storage::TaskResult;
 use crate::storage::environment::Environment;
 use crate::storage::partitions::Partitions;
-use crate::storage::TaskResult;
 use rustc_hash::FxHashSet;
 use std::collections::VecDeque;
 use std::sync::Arc;

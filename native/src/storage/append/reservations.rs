@@ -1,12 +1,12 @@
 //! Rolls segments and preallocates their disk space, so that an append that has an offset cannot fail on a full disk.
 
 use super::Context;
-use crate::io::{Op, OpenMode, LARGE_PAGE_SIZE};
+use crate::io::{LARGE_PAGE_SIZE, Op, OpenMode};
+use crate::storage::TaskResult;
 use crate::storage::environment::Environment;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::segment::Segment;
 use crate::storage::types::{FilePosition, Offset};
-use crate::storage::TaskResult;
 use std::collections::VecDeque;
 
 /// Minimum preallocation step. Each step is as large as the segment already is, between this value and `reserve_size_max`.
@@ -87,11 +87,7 @@ impl Reservations {
 }
 
 fn step_max(env: &Environment) -> u64 {
-    if env.is_disk_full {
-        RESERVE_MIN
-    } else {
-        env.config.reserve_size_max
-    }
+    if env.is_disk_full { RESERVE_MIN } else { env.config.reserve_size_max }
 }
 
 fn start_reservation(cx: &mut Context<'_>, handle: u32, base: Offset, end: FilePosition) {

@@ -8,7 +8,7 @@ use crate::storage::log::rejected_batches::RejectedBatches;
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
 use crate::storage::types::{Offset, RequestId};
-use crate::storage::{roles, AppendError, Event, JournalTag, NO_REQUEST_ID};
+use crate::storage::{AppendError, Event, JournalTag, NO_REQUEST_ID, roles};
 
 /// Passes on the duplicates whose original batch is durable here. Like any append, they then wait for their guarantee (rule 14).
 pub fn ack_duplicates(env: &mut Environment, partitions: &mut Partitions, partition: u32) {

@@ -6,8 +6,8 @@ use crate::storage::environment::Environment;
 use crate::storage::log::leader_epochs::is_read_only_epoch;
 use crate::storage::log::partition::{AppendOrigin, Partition};
 use crate::storage::log::producer_state::ProducerState;
-use crate::storage::log::transactions::verifications::Verifications;
 use crate::storage::log::transactions::OPEN_TRANSACTIONS_MAX;
+use crate::storage::log::transactions::verifications::Verifications;
 use crate::storage::types::BatchOffsets;
 use crate::storage::{AppendError, Event};
 

@@ -1,11 +1,11 @@
 //! Deletes the files that swaps have replaced. A file stays while a checkpoint copy lists it, while it is being read, and for
 //! `file.delete.delay.ms`, so that responses that were half sent at the swap can continue from the same bytes.
 
+use crate::storage::TaskResult;
 use crate::storage::log::compaction::ReplacedSegment;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::partition_files::unlink_and_truncate;
 use crate::storage::partition_ops::Context;
-use crate::storage::TaskResult;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 

@@ -27,11 +27,7 @@ pub fn cleanable(state: &Partition, config: &CompactionConfig, expiry_ms: Option
     };
     let closed = state.segments().windows(2).map(|pair| (pair[0], pair[1].base)).filter(|(_, next)| *next > state.log_start());
     let found: Vec<_> = closed.take_while(|(segment, next)| *next <= bound && !is_too_young(segment, *next)).collect();
-    if found.last().is_some_and(|(_, end)| *end >= first_dirty(state)) {
-        found
-    } else {
-        Vec::new()
-    }
+    if found.last().is_some_and(|(_, end)| *end >= first_dirty(state)) { found } else { Vec::new() }
 }
 
 pub fn dirty_log(

@@ -195,7 +195,7 @@ impl<'io> Overlay<'io> {
         let pages_count = (end.div_ceil(PAGE_SIZE as u64) - first) as usize;
         let stored = AlignedBuffer::new(pages_count * PAGE_SIZE);
         self.read_below(&file, below, first * PAGE_SIZE as u64, stored.io_slice(0, pages_count * PAGE_SIZE))?;
-        for (number, stored) in (first..).zip(stored.bytes().chunks_exact(PAGE_SIZE).take(pages_count)) {
+        for (number, stored) in (first..).zip(stored.bytes().as_chunks::<PAGE_SIZE>().0.iter().take(pages_count)) {
             let start = number * PAGE_SIZE as u64;
             let (from, to) = (start.max(position), (start + PAGE_SIZE as u64).min(end));
             let part = &bytes[(from - position) as usize..(to - position) as usize];

@@ -4,11 +4,11 @@ use super::{Finding, InspectedBatch};
 use crate::io::disk::task::Files;
 use crate::io::{FileId, OpenMode};
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
+use crate::storage::ReadError;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::{DataPaths, Segment, SegmentName};
-use crate::storage::segments::walk::{is_batch_valid, Chunk};
+use crate::storage::segments::walk::{Chunk, is_batch_valid};
 use crate::storage::types::{BatchOffsets, FilePosition, Offset, PartitionId};
-use crate::storage::ReadError;
 
 /// The partition state that the scan needs.
 pub(super) struct StoredLog {

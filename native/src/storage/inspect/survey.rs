@@ -1,15 +1,15 @@
 //! Scans the journals before recovery runs, to find writes torn by a power loss and partitions that replay will truncate.
 
 use super::Finding;
-use crate::io::disk::task::{block_on, Files};
-use crate::io::{AlignedBuffer, Io, IoResult, OpenMode, BLOCK_SIZE};
+use crate::io::disk::task::{Files, block_on};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, Io, IoResult, OpenMode};
 use crate::storage::journal::ab_file::{AbFile, Copies};
-use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
+use crate::storage::journal::checkpoint::{CHECKPOINT_MAGIC, Checkpoint};
 use crate::storage::journal::entry::EntryKind;
 use crate::storage::journal::header::claimed_number;
 use crate::storage::journal::scan::{ScanStart, Scanner};
 use crate::storage::journal::space::JOURNAL_START;
-use crate::storage::journal::superblock::{Superblock, SUPERBLOCK_MAGIC, SUPERBLOCK_NAME};
+use crate::storage::journal::superblock::{SUPERBLOCK_MAGIC, SUPERBLOCK_NAME, Superblock};
 use crate::storage::log::segment::DataPaths;
 use crate::storage::types::PartitionId;
 use std::collections::BTreeSet;
@@ -110,7 +110,7 @@ async fn find_torn(files: &Files, start: &ScanStart, from: u64, number: u64) -> 
     let mut position = from;
     while position < until {
         let count = files.read(start.file, position, buffer.io_slice(0, READ_SIZE.min((until - position) as usize))).await?;
-        for (index, block) in buffer.bytes()[..count].chunks_exact(BLOCK_SIZE).enumerate() {
+        for (index, block) in buffer.bytes()[..count].as_chunks::<BLOCK_SIZE>().0.iter().enumerate() {
             if let Some(claimed) = claimed_number(block, &start.incarnation).filter(|claimed| *claimed >= number) {
                 return Ok(Some((claimed, position + (index * BLOCK_SIZE) as u64)));
             }

@@ -1,11 +1,11 @@
 use super::*;
 use crate::io::disk::sim::{Random, SimDisk, SimIo};
+use crate::storage::Catalog;
 use crate::storage::topics::TopicRecord;
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
-use crate::storage::Catalog;
 use crate::testing::catalog::CatalogWriter;
-use crate::testing::sim::audit::{read_all, Shutdown};
-use crate::testing::sim::harness::{handles, small_config, small_log, Harness, RunningShard};
+use crate::testing::sim::audit::{Shutdown, read_all};
+use crate::testing::sim::harness::{Harness, RunningShard, handles, small_config, small_log};
 use crate::testing::sim::workload::{Workload, WorkloadOptions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -4,9 +4,9 @@
 //! Journal space is freed only after a checkpoint that no longer needs it is durable (durability.md rule 7).
 
 use super::header::Incarnation;
+use crate::storage::types::Sequence;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
 use crate::storage::types::partition_record::PartitionRecord;
-use crate::storage::types::Sequence;
 
 pub const CHECKPOINT_MAGIC: u32 = 0x4d52_4350;
 

@@ -9,7 +9,7 @@
 //!   written as         [ copy  ][ in place ][ copy  ]       offsets within a block are preserved
 //! ```
 
-use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, SharedSlice};
 
 /// Batches further apart than this start a new run. Adjacent batches are separated only by a slot header and slot padding.
 const NEIGHBOUR_GAP: usize = 64;

@@ -3,7 +3,7 @@ use super::entry::{Entry, EntryKind};
 use super::gather::Gather;
 use super::header::{entries_end, header_block_count};
 use super::write_memory::SLOT_SIZE;
-use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE, IOV_MAX};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, IOV_MAX, SharedSlice};
 
 /// The entries of one future journal write (group commit), each with a tag that is returned to the caller once it is durable.
 pub struct Group<T> {
@@ -101,11 +101,7 @@ impl<T> Group<T> {
 
     /// Size of the whole journal write in bytes.
     pub fn size(&self) -> usize {
-        if self.is_packed() {
-            self.packed_size()
-        } else {
-            self.header_size() + self.gather.size()
-        }
+        if self.is_packed() { self.packed_size() } else { self.header_size() + self.gather.size() }
     }
 }
 

@@ -11,7 +11,7 @@
 //! incarnation or an earlier pass over the file, nor a client payload that imitates a header, can be mistaken for the
 //! expected header (durability.md rule 4).
 
-use super::entry::{Entry, ENTRY_SIZE};
+use super::entry::{ENTRY_SIZE, Entry};
 use crate::io::BLOCK_SIZE;
 use crate::protocol::records::crc32c::Crc32c;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
@@ -68,7 +68,7 @@ pub fn entries_end(entry_count: usize) -> usize {
 pub fn encode_header(header: &JournalWriteHeader, entries: &[Entry], out: &mut [u8]) {
     let block_count = header_block_count(entries.len());
     assert_eq!(out.len(), block_count * BLOCK_SIZE);
-    for (index, block) in out.chunks_exact_mut(BLOCK_SIZE).enumerate() {
+    for (index, block) in out.as_chunks_mut::<BLOCK_SIZE>().0.iter_mut().enumerate() {
         let from = index * ENTRIES_PER_BLOCK;
         let block_entries = &entries[from.min(entries.len())..(from + ENTRIES_PER_BLOCK).min(entries.len())];
         encode_block(header, block_count, index, block_entries, block);

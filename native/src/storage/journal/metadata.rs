@@ -21,7 +21,7 @@ pub use frame::FORMAT;
 pub use records::{decode_records, encode_records};
 
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode, SharedSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, FileId, IoError, IoResult, Op, OpenMode, SharedSlice};
 use crate::storage::reserve::{release_reserve, reserve_path};
 use frame::HeaderLookup;
 use std::path::{Path, PathBuf};

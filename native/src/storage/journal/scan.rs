@@ -3,11 +3,11 @@
 
 use super::direct_append::DirectAppendDescriptor;
 use super::entry::{Entry, EntryKind};
-use super::header::{decode_block, entries_end, header_block_count, HeaderBlock, Incarnation, JournalWriteHeader};
+use super::header::{HeaderBlock, Incarnation, JournalWriteHeader, decode_block, entries_end, header_block_count};
 use super::space::JOURNAL_START;
 use super::windows::Windows;
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, FileId, IoError, IoResult};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::types::BatchOffsets;

@@ -7,7 +7,7 @@
 //! ```
 
 use crate::io::disk::task::{Files, Group};
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, ReadBuffers, SharedSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, FileId, IoError, IoResult, Op, ReadBuffers, SharedSlice};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -176,9 +176,9 @@ async fn read_blocks(files: &Files, file: FileId, from: u64, target: SharedSlice
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::io::OpenMode;
     use crate::io::disk::sim::{FaultPlan, SimDisk, SimIo};
     use crate::io::disk::task::block_on;
-    use crate::io::OpenMode;
     use proptest::prelude::*;
     use proptest::test_runner::TestRunner;
     use std::path::Path;

@@ -4,7 +4,7 @@
 //! batch (decision 0037). A large write references its batches in place and needs a
 //! buffer only for its header and edge blocks.
 
-use crate::io::{AlignedBuffer, SharedSlice, LARGE_PAGE_SIZE};
+use crate::io::{AlignedBuffer, LARGE_PAGE_SIZE, SharedSlice};
 
 /// Journal writes up to this size are copied entirely.
 pub(super) const SLOT_SIZE: usize = 32 << 10;

@@ -11,10 +11,10 @@
 
 use super::entry::{Entry, EntryKind};
 use super::group::Group;
-use super::header::{encode_header, entries_end, Incarnation, JournalWriteHeader};
-use super::space::{JournalSpace, JOURNAL_START};
+use super::header::{Incarnation, JournalWriteHeader, encode_header, entries_end};
+use super::space::{JOURNAL_START, JournalSpace};
 use super::write_memory::{WriteBuffer, WriteMemory};
-use crate::io::{AlignedBuffer, FileId, Instant, Io, IoError, IoResult, Op, SharedSlice, Token, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, FileId, Instant, Io, IoError, IoResult, Op, SharedSlice, Token};
 use crate::latency_histogram::LatencyHistogram;
 use crate::storage::types::Sequence;
 use std::collections::VecDeque;
@@ -332,11 +332,7 @@ impl<T> Journal<T> {
 
     /// Assembles the write's memory. A small write is copied entirely; a large one copies only its edge blocks.
     fn gather(&mut self, group: &Group<T>) -> Gathered {
-        if group.is_packed() {
-            self.pack(group)
-        } else {
-            self.gather_in_place(group)
-        }
+        if group.is_packed() { self.pack(group) } else { self.gather_in_place(group) }
     }
 
     fn pack(&mut self, group: &Group<T>) -> Gathered {
@@ -556,11 +552,7 @@ impl<T> Journal<T> {
 
     /// The journal's capacity. It is below the configured maximum if the device had no space to extend the file.
     fn capacity(&self) -> u64 {
-        if matches!(self.extension, Extension::NoSpace) {
-            self.space.written_end
-        } else {
-            self.config.size_max
-        }
+        if matches!(self.extension, Extension::NoSpace) { self.space.written_end } else { self.config.size_max }
     }
 
     /// Whether a write is waiting for space. Only a checkpoint or an in-flight extension can unblock it.

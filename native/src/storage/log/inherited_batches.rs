@@ -6,7 +6,7 @@
 //! (KAFKA-9199). The entries here are limited in number and age, and are not persisted.
 
 use super::leader_epochs::LeaderEpochs;
-use super::producer_state::{ProducerState, StoredBatch, BATCHES_RETAINED};
+use super::producer_state::{BATCHES_RETAINED, ProducerState, StoredBatch};
 use crate::protocol::records::batch::BatchHeader;
 use std::collections::VecDeque;
 

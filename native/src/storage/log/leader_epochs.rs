@@ -6,7 +6,7 @@
 //! log from the first offset at which they differ. Two logs that share an epoch therefore agree on everything before it.
 
 use crate::protocol::records::batch::OFFSET_MAX;
-use crate::protocol::records::sealed::{open, seal, FormatError};
+use crate::protocol::records::sealed::{FormatError, open, seal};
 use std::fmt;
 
 const MAGIC: [u8; 4] = *b"MREP";
@@ -330,8 +330,8 @@ mod tests {
                         epochs.drop_below(model.start as i64);
                     }
                 }
-                for offset in model.start..model.epochs.len() {
-                    prop_assert_eq!(epochs.epoch_of(offset as i64), Some(model.epochs[offset]), "offset {}", offset);
+                for (offset, epoch) in model.epochs.iter().enumerate().skip(model.start) {
+                    prop_assert_eq!(epochs.epoch_of(offset as i64), Some(*epoch), "offset {}", offset);
                 }
                 let ascends = |pair: &[EpochStart]| pair[0].leader_epoch < pair[1].leader_epoch && pair[0].start_offset < pair[1].start_offset;
                 prop_assert!(epochs.entries().windows(2).all(ascends));

@@ -29,7 +29,7 @@
 mod chunk;
 
 use crate::protocol::records::batch::{BatchHeader, NO_TIMESTAMP};
-pub use chunk::{indexed_end, ChunkError, CHUNK_SIZE, ENTRIES_PER_CHUNK};
+pub use chunk::{CHUNK_SIZE, ChunkError, ENTRIES_PER_CHUNK, indexed_end};
 
 /// Default number of log bytes per index entry (`index.interval.bytes`).
 pub const INTERVAL_DEFAULT: u32 = 4096;

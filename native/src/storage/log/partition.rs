@@ -12,14 +12,14 @@ mod segments;
 pub use batches::{AppendOrigin, BatchMemory, HotBatch, HotBatches, PendingAppend, UnwrittenBatch, WriteQueue};
 pub use lifecycle::{Lifecycle, Transition};
 pub use local_log::{LocalLog, NewBatch, RecoveredLog};
-pub use positions::{producers_at, KnownBoundary, LogPosition, Spilled};
+pub use positions::{KnownBoundary, LogPosition, Spilled, producers_at};
 use positions::{LogPositions, RecoveryPoint};
 use segments::Segments;
 
 use super::config::LogConfig;
 use super::inherited_batches::InheritedBatches;
 use super::latest_offsets::LatestOffsets;
-use super::leader_epochs::{is_read_only_epoch, EpochEnd};
+use super::leader_epochs::{EpochEnd, is_read_only_epoch};
 use super::producer_state::{ProducerState, SequenceCheck};
 use super::rejected_batches::RejectedBatches;
 use super::segment::Segment;
@@ -222,11 +222,7 @@ impl Partition {
     /// high watermark, so on a replicated partition it is the log end.
     #[must_use]
     pub fn position_max(&self) -> Offset {
-        if self.replica.is_alone() {
-            self.high_watermark()
-        } else {
-            self.end()
-        }
+        if self.replica.is_alone() { self.high_watermark() } else { self.end() }
     }
 
     /// The leader epoch of the last record below the high watermark, or `None` if the log holds no such record.

@@ -122,19 +122,11 @@ impl BatchMetadata {
     }
 
     fn last_sequence(&self) -> i32 {
-        if self.base_sequence == NO_SEQUENCE {
-            NO_SEQUENCE
-        } else {
-            sequence_after(self.base_sequence, self.last_offset_delta)
-        }
+        if self.base_sequence == NO_SEQUENCE { NO_SEQUENCE } else { sequence_after(self.base_sequence, self.last_offset_delta) }
     }
 
     fn next_sequence(&self) -> i32 {
-        if self.base_sequence == NO_SEQUENCE {
-            0
-        } else {
-            sequence_after(self.last_sequence(), 1)
-        }
+        if self.base_sequence == NO_SEQUENCE { 0 } else { sequence_after(self.last_sequence(), 1) }
     }
 }
 

@@ -31,11 +31,7 @@ pub fn expired_start_under(config: &LogConfig, state: &LocalLog, expiry_ms: Opti
         let is_old = config.retention_ms.zip(expiry_ms).is_some_and(|(age_ms, wall_ms)| {
             let is_older = is_older(segment, age_ms, wall_ms, idle_ms);
             // A follower of a compacted log can close a segment that is still empty.
-            if next.is_some() {
-                is_older || segment.size == 0
-            } else {
-                is_older && idle_ms >= age_ms.min(READABLE_MIN_MS)
-            }
+            if next.is_some() { is_older || segment.size == 0 } else { is_older && idle_ms >= age_ms.min(READABLE_MIN_MS) }
         });
         let is_surplus = next.is_some() && config.retention_size.is_some_and(|size| remaining_size - segment.size >= size);
         if !is_old && !is_surplus {

@@ -8,7 +8,7 @@ use crate::storage::log::identity::Identity;
 use crate::storage::log::partition::{Lifecycle, Partition, Transition};
 use crate::storage::partition_files::create_directories;
 use crate::storage::types::{PartitionId, RequestId};
-use crate::storage::{roles, AppendError, Event, TaskResult};
+use crate::storage::{AppendError, Event, TaskResult, roles};
 
 /// One request's partitions, whose directories do not exist yet.
 struct Creation {

@@ -1,6 +1,6 @@
 //! Decides which records an operation must keep before it drops them (durability.md rule 49).
 
-use super::{spawn_op_task, Context, OpTaskResult, PartitionOp};
+use super::{Context, OpTaskResult, PartitionOp, spawn_op_task};
 use crate::storage::dropped;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::partition::Partition;

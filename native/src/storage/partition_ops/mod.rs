@@ -14,9 +14,9 @@ mod keeping;
 pub mod retention;
 mod truncation;
 
-use super::append::responses::{reject, reject_waiting};
 use super::append::AppendPath;
-use super::checkpointer::{partition_record, Checkpointer};
+use super::append::responses::{reject, reject_waiting};
+use super::checkpointer::{Checkpointer, partition_record};
 use super::cleaning::remove_replaced_now;
 use super::environment::Environment;
 use super::handover::Handovers;
@@ -27,7 +27,7 @@ use super::reserve::release_reserve;
 use super::rings::Rings;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
-use super::{read, repair, roles, AppendError, Event, JournalTag, ReadError, StoreError, TaskResult};
+use super::{AppendError, Event, JournalTag, ReadError, StoreError, TaskResult, read, repair, roles};
 use crate::io::{IoError, IoResult};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
@@ -211,11 +211,7 @@ impl PartitionOps {
         }
         let within = |to: Offset, end: Offset| {
             let is_within = to >= state.log_start() && to <= end;
-            if is_within {
-                Ok(())
-            } else {
-                Err(StoreError::OutOfRange { start: state.log_start(), end })
-            }
+            if is_within { Ok(()) } else { Err(StoreError::OutOfRange { start: state.log_start(), end }) }
         };
         match partition_op {
             PartitionOp::Truncate { to } => within(to, state.end()),

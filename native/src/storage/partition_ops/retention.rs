@@ -1,6 +1,6 @@
 //! Applies the decisions of `storage/log/retention.rs`: advances log start offsets and deletes the segments below them.
 
-use super::{Context, PartitionOp, PartitionOps, NO_REQUEST_ID};
+use super::{Context, NO_REQUEST_ID, PartitionOp, PartitionOps};
 use crate::storage::cleaning::unlink;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;

@@ -3,20 +3,20 @@
 //! Only the segment that contains the offset is read, from the nearest index entry on. The producer state comes from its own
 //! history. The whole log is read only if the truncation goes beyond that history, as after an unclean election.
 
-use super::{spawn_op_task, Context, OpTaskResult};
+use super::{Context, OpTaskResult, spawn_op_task};
 use crate::io::disk::task::Files;
 use crate::io::{FileId, OpenMode};
+use crate::storage::ReadError;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{KnownBoundary, Partition};
 use crate::storage::log::producer_state::file::read_saved;
-use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
+use crate::storage::log::producer_state::{PRODUCERS_MAX, ProducerState, Truncated};
 use crate::storage::log::segment::SegmentName;
 use crate::storage::log::transactions::aborted::AbortedIndex;
-use crate::storage::segments::index::{shorten, start_at_offset, IndexLookup};
+use crate::storage::segments::index::{IndexLookup, shorten, start_at_offset};
 use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
 use crate::storage::types::{BatchOffsets, FilePosition, Generation, Offset};
-use crate::storage::ReadError;
 use std::path::PathBuf;
 
 /// The end of the log after a truncation.

@@ -2,11 +2,11 @@
 //! chunks of any size, and runs on the thread that reads the data.
 
 use crate::io::Verifier;
-use crate::protocol::records::batch::{BatchHeader, ATTRIBUTES_AT, HEADER_SIZE};
+use crate::protocol::records::batch::{ATTRIBUTES_AT, BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::Crc32c;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::partition::Partition;
-use crate::storage::log::verified::{BatchStart, VerifiedRange, MARK_SPACING};
+use crate::storage::log::verified::{BatchStart, MARK_SPACING, VerifiedRange};
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 
 #[derive(Debug)]

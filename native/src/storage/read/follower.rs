@@ -2,7 +2,7 @@
 //! no memory: a follower that falls behind reads from the files. `copy_received` serves the consumers of a follower.
 
 use super::file_read::FileRead;
-use super::hot::{hot, HotSlice};
+use super::hot::{HotSlice, hot};
 use crate::io::{ReadBuffers, SharedSlice};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::partition::Partition;

@@ -8,7 +8,7 @@ use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::decode::RecordError;
-use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX, INLINE_SIZE_MAX};
+use crate::protocol::records::scan::{DECOMPRESSED_SIZE_MAX, INLINE_SIZE_MAX, RecordScanner, RecordSummary};
 use crate::storage::environment::Environment;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;

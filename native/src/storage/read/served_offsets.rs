@@ -1,9 +1,9 @@
 //! A snapshot of everything that decides what a consumer may read from this replica: the leader, or an in-sync follower.
 
 use super::served;
+use crate::storage::ReadError;
 use crate::storage::partitions::Partitions;
 use crate::storage::types::{Generation, Offset};
-use crate::storage::ReadError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServedOffsets {
@@ -48,11 +48,7 @@ impl ServedOffsets {
     /// The offset at which a read with this isolation level ends.
     #[must_use]
     pub fn end(&self, is_read_committed: bool) -> Offset {
-        if is_read_committed {
-            self.last_stable
-        } else {
-            self.high_watermark
-        }
+        if is_read_committed { self.last_stable } else { self.high_watermark }
     }
 
     /// Whether each offset below this high watermark still names the same bytes in the later snapshot.

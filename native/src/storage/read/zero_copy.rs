@@ -11,15 +11,15 @@
 //! at the limit, the oldest one is recalled.
 
 use super::file_read::FileRead;
-use super::{is_generation_gone, Context};
+use super::{Context, is_generation_gone};
 use crate::io::{FileSpan, SharedFile};
+use crate::storage::Event;
 use crate::storage::environment::Environment;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRanges};
 use crate::storage::partitions::Partitions;
 use crate::storage::types::{FilePosition, Offset};
-use crate::storage::Event;
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::ops::Range;

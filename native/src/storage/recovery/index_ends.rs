@@ -2,7 +2,7 @@
 
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoResult, Op, OpenMode};
-use crate::storage::log::offset_index::{indexed_end, CHUNK_SIZE};
+use crate::storage::log::offset_index::{CHUNK_SIZE, indexed_end};
 use crate::storage::types::{FilePosition, Offset, PartitionId};
 use std::collections::HashMap;
 use std::path::PathBuf;

@@ -1,22 +1,22 @@
 //! The first phase of recovery: reads the superblock, checkpoints, partition directories and identity files of the previous
 //! run. Unknown directories are quarantined, and those of deleted topics are renamed to tombstones.
 
-use super::{describe, OpenError, Recovery};
+use super::{OpenError, Recovery, describe};
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode};
 use crate::storage::format::describe_format;
 use crate::storage::journal::ab_file::{AbFile, Copies, FORMAT};
-use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
-use crate::storage::journal::superblock::{Superblock, SUPERBLOCK_MAGIC};
+use crate::storage::journal::checkpoint::{CHECKPOINT_MAGIC, Checkpoint};
+use crate::storage::journal::superblock::{SUPERBLOCK_MAGIC, Superblock};
 use crate::storage::log::identity::{Identity, IdentityError};
-use crate::storage::log::producer_state::file::read_saved;
 use crate::storage::log::producer_state::ProducerState;
-use crate::storage::log::segment::{absent_is_empty, ARRIVING_MARKER, TOMBSTONE_SUFFIX};
+use crate::storage::log::producer_state::file::read_saved;
+use crate::storage::log::segment::{ARRIVING_MARKER, TOMBSTONE_SUFFIX, absent_is_empty};
 use crate::storage::recovery::replay::Replay;
 use crate::storage::recovery::replay::ReplayError;
-use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::Offset;
 use crate::storage::types::PartitionId;
+use crate::storage::types::partition_record::PartitionRecord;
 use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 

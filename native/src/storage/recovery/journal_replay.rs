@@ -2,7 +2,7 @@
 
 use super::replay::{Payload, Replay, ReplayError};
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, FileId, IoError, IoResult, Op, OpenMode};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::direct_append::DirectAppendDescriptor;
@@ -124,11 +124,7 @@ pub(super) enum ReplayFailure {
 impl ReplayFailure {
     /// Classifies an error from reading the journal file itself.
     pub fn from_journal_error(error: IoError) -> Self {
-        if error.is_unreadable() {
-            Self::Unreadable(error)
-        } else {
-            Self::Io(error)
-        }
+        if error.is_unreadable() { Self::Unreadable(error) } else { Self::Io(error) }
     }
 }
 

@@ -2,18 +2,18 @@
 //! cleans up afterwards.
 
 use super::super::partition_files::{rename_durably, unlink_and_truncate};
-use super::{has_reserve, shard_of, OpenError, OpenOptions, Recovered, RecoveredShard, Recovery};
+use super::{OpenError, OpenOptions, Recovered, RecoveredShard, Recovery, has_reserve, shard_of};
 use crate::io::disk::task::Files;
-use crate::io::{FileId, IoError, IoResult, Op, OpenMode, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, FileId, IoError, IoResult, Op, OpenMode};
 use crate::storage::journal::ab_file::AbFile;
-use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
+use crate::storage::journal::checkpoint::{CHECKPOINT_MAGIC, Checkpoint};
 use crate::storage::journal::header::Incarnation;
-use crate::storage::journal::space::{batch_size_max, journal_size_min, JOURNAL_START};
+use crate::storage::journal::space::{JOURNAL_START, batch_size_max, journal_size_min};
 use crate::storage::journal::superblock::{JournalLocation, Superblock};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{Lifecycle, Partition};
-use crate::storage::log::segment::{absent_is_empty, JOURNALS_DIRECTORY};
-use crate::storage::recovery::journal_replay::{journal_identity, owner_of, write_first_step, write_zeros, Owner};
+use crate::storage::log::segment::{JOURNALS_DIRECTORY, absent_is_empty};
+use crate::storage::recovery::journal_replay::{Owner, journal_identity, owner_of, write_first_step, write_zeros};
 use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::{PartitionId, Sequence};
 use std::collections::HashSet;

@@ -2,11 +2,11 @@
 
 use crate::io::disk::task::Files;
 use crate::io::{FileId, IoError, IoResult, OpenMode};
-use crate::protocol::records::batch::{validate, BatchHeader, BatchRules, HEADER_SIZE};
+use crate::protocol::records::batch::{BatchHeader, BatchRules, HEADER_SIZE, validate};
 use crate::protocol::records::marker::Marker;
+use crate::storage::ReadError;
 use crate::storage::segments::walk::Chunk;
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
-use crate::storage::ReadError;
 
 /// Where a tail scan starts, and the offset and minimum leader epoch expected there.
 #[derive(Clone, Copy)]

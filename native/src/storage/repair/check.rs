@@ -1,7 +1,7 @@
 //! Verifies part of a segment. It reads with direct I/O, because the page cache may hold a good copy of a bad block.
 
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode, Verifier, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, FileId, IoError, IoResult, Op, OpenMode, Verifier};
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::storage::log::verified::BatchStart;
 use crate::storage::read::batch_verifier::{BatchOrder, BatchVerifier};
@@ -34,7 +34,7 @@ pub async fn verify(
     match files.open(path, OpenMode::Read).await {
         Ok(file) => files.close(file).await?,
         Err(error) if error == IoError::NOT_FOUND || error.is_unreadable() => {
-            return Ok(Found { size: 0, damage: Some(from), next: None })
+            return Ok(Found { size: 0, damage: Some(from), next: None });
         }
         Err(error) => return Err(error),
     }

@@ -18,7 +18,7 @@ use super::log::partition::Partition;
 use super::log::verified::BatchStart;
 use super::partition_ops::{Context, PartitionOps};
 use super::read::batch_verifier::BatchOrder;
-use super::read::file_read::{read_batches, FileRead, ReadTask};
+use super::read::file_read::{FileRead, ReadTask, read_batches};
 use super::segments::index::start_at_offset;
 use super::segments::walk::SegmentFile;
 use super::segments::written_part;

@@ -3,10 +3,10 @@
 
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoError, IoResult, OpenMode};
-use crate::protocol::records::batch::{split_batches, BatchHeader, ATTRIBUTES_AT};
+use crate::protocol::records::batch::{ATTRIBUTES_AT, BatchHeader, split_batches};
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::verified::BatchStart;
-use crate::storage::segments::walk::{is_batch_valid, SegmentFile};
+use crate::storage::segments::walk::{SegmentFile, is_batch_valid};
 use crate::storage::types::BatchOffsets;
 use std::ops::Range;
 use std::path::Path;

@@ -3,10 +3,10 @@
 
 use super::walk::{self, SegmentFile, WalkStart};
 use crate::io::disk::task::Files;
-use crate::io::{prefetch, FileId, IoResult, OpenMode};
+use crate::io::{FileId, IoResult, OpenMode, prefetch};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::environment::Environment;
-use crate::storage::log::offset_index::{OffsetIndex, ScanStart, CHUNK_SIZE, INTERVAL_DEFAULT};
+use crate::storage::log::offset_index::{CHUNK_SIZE, INTERVAL_DEFAULT, OffsetIndex, ScanStart};
 use crate::storage::log::open_files::FileKey;
 use crate::storage::partitions::Partitions;
 use crate::storage::types::{FilePosition, Offset};
@@ -181,11 +181,7 @@ pub fn start_at_timestamp(index: &OffsetIndex, segment: SegmentFile, timestamp: 
         found => start_of(found, segment),
     };
     let by_offset = start_at_offset(index, segment, offset);
-    if by_offset.position > by_time.position {
-        by_offset
-    } else {
-        by_time
-    }
+    if by_offset.position > by_time.position { by_offset } else { by_time }
 }
 
 fn covered_to(index: &OffsetIndex) -> FilePosition {

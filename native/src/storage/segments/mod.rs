@@ -6,7 +6,7 @@ pub mod walk;
 
 use super::environment::Environment;
 use super::partitions::Partitions;
-use super::{TaskResult, Waiter, IGNORED};
+use super::{IGNORED, TaskResult, Waiter};
 use crate::io::{FileId, Op, OpenMode};
 use crate::storage::log::open_files::{DirectoryEntry, FileKey, OpenFiles};
 use crate::storage::types::FilePosition;

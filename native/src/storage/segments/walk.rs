@@ -5,8 +5,8 @@ use crate::io::{AlignedBuffer, FileId, OpenMode};
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::crc32c;
 use crate::protocol::records::marker::Marker;
-use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use crate::storage::ReadError;
+use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use std::path::Path;
 
 /// Bytes per read. A larger batch is skipped using the size in its header.

@@ -4,7 +4,7 @@ use super::Store;
 use crate::storage::cleaning::{self, CleaningPlan, CleaningResult, CompactionConfig, DirtyLog};
 use crate::storage::read::file_read::FileRead;
 use crate::storage::types::{Generation, Offset, RequestId};
-use crate::storage::{roles, ReadOutcome, StoreError};
+use crate::storage::{ReadOutcome, StoreError, roles};
 use std::ops::Range;
 
 impl Store {

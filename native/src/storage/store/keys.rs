@@ -1,9 +1,9 @@
 //! The store's API for reads by key on a partition's leader (docs/internals/keys.md).
 
 use super::Store;
+use crate::storage::ServedOffsets;
 use crate::storage::log::latest_offsets::Latest;
 use crate::storage::types::{Offset, PartitionId};
-use crate::storage::ServedOffsets;
 
 impl Store {
     /// Limits the memory of the `LatestOffsets` of all partitions together.

@@ -16,20 +16,19 @@ use super::cleaning::Cleaning;
 use super::commit_marker::CommitMarker;
 use super::environment::Environment;
 use super::handover::Handovers;
-use super::partition_ops::retention::{apply_retention, remove_old_segments};
 use super::partition_ops::PartitionOps;
+use super::partition_ops::retention::{apply_retention, remove_old_segments};
 use super::partitions::Partitions;
+use super::read::ReadPath;
 use super::read::file_read::FileRead;
 use super::read::hot::tail;
-use super::read::ReadPath;
 use super::rings::Rings;
 use super::segments::SegmentCache;
-use super::writeback::direct_append::DirectAppender;
 use super::writeback::Writeback;
+use super::writeback::direct_append::DirectAppender;
 use super::{
-    append, checkpointer, partition_ops, read, writeback, Event, Handover, HandoverStep, JournalTag, Now, OfflineCause,
-    PartitionOp, ReadError, ReadOutcome, RecoveredShard, ServedOffsets, StoreConfig, StoreCounters, StoreError, Tail, TryRead,
-    JOURNAL,
+    Event, Handover, HandoverStep, JOURNAL, JournalTag, Now, OfflineCause, PartitionOp, ReadError, ReadOutcome, RecoveredShard,
+    ServedOffsets, StoreConfig, StoreCounters, StoreError, Tail, TryRead, append, checkpointer, partition_ops, read, writeback,
 };
 use crate::io::disk::task::block_on;
 use crate::io::{Completion, Io, IoError, IoResult, OpenMode, SharedSlice};

@@ -4,10 +4,10 @@ use super::Store;
 use crate::io::AlignedBuffer;
 use crate::storage::log::partition::{AppendOrigin, BatchMemory, PendingAppend};
 use crate::storage::read::file_read::{FileRead, Reader};
-use crate::storage::read::follower::{batches_in_memory, StoredBatch};
+use crate::storage::read::follower::{StoredBatch, batches_in_memory};
 use crate::storage::replica::{IsrProposal, NodeId, ReplicaStatus, RoleAssignment};
 use crate::storage::types::{Acks, Offset, RequestId};
-use crate::storage::{roles, Event, FollowerRead, Now, PartitionOp, StoreError};
+use crate::storage::{Event, FollowerRead, Now, PartitionOp, StoreError, roles};
 use std::ops::Range;
 use std::rc::Rc;
 

@@ -4,7 +4,7 @@ use super::Store;
 use crate::storage::log::partition::{LocalLog, Partition, RecoveredLog};
 use crate::storage::types::{Offset, Sequence};
 use crate::testing::sim::harness::small_log;
-use crate::testing::sim::tests::fixture::{batch_of, id, Fixture};
+use crate::testing::sim::tests::fixture::{Fixture, batch_of, id};
 
 /// A store whose only partition has several segments and one batch that is neither durable nor written.
 fn busy_store() -> Fixture {

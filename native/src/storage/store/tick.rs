@@ -3,22 +3,22 @@
 
 use super::Store;
 use crate::io::{Completion, FileId, IoError, IoResult, Token};
-use crate::storage::append::responses::{ack_duplicates, reject_all_waiting, reject_unconfirmed};
 use crate::storage::append::AppendPath;
+use crate::storage::append::responses::{ack_duplicates, reject_all_waiting, reject_unconfirmed};
 use crate::storage::checkpointer::{Checkpointer, RecordWritten};
 use crate::storage::cleaning::Cleaning;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
+use crate::storage::partition_ops::PartitionOps;
 use crate::storage::partition_ops::create::created;
 use crate::storage::partition_ops::retention::remove_all_old_segments;
-use crate::storage::partition_ops::PartitionOps;
 use crate::storage::read::aborted::on_searched;
 use crate::storage::read::{read_failed, search};
 use crate::storage::writeback::direct_append::{self, FinishedDirectAppend};
 use crate::storage::writeback::{SegmentWrite, Writeback};
 use crate::storage::{
-    repair, roles, Event, JournalTag, Now, OfflineCause, StoreError, TaskResult, Waiter, DIRECT_APPEND, IGNORED, JOURNAL,
-    KIND_SHIFT, SEGMENT_WRITE, TASK,
+    DIRECT_APPEND, Event, IGNORED, JOURNAL, JournalTag, KIND_SHIFT, Now, OfflineCause, SEGMENT_WRITE, StoreError, TASK,
+    TaskResult, Waiter, repair, roles,
 };
 use std::time::Duration;
 

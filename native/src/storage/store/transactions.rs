@@ -3,7 +3,7 @@
 use super::Store;
 use crate::storage::append::transaction_rules::begin_verification;
 use crate::storage::log::transactions::aborted::AbortedList;
-use crate::storage::read::aborted::{find, AbortedSearch};
+use crate::storage::read::aborted::{AbortedSearch, find};
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::{AppendError, ReadError};
 

@@ -1,7 +1,7 @@
 use super::*;
 use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::io::disk::task::block_on;
-use crate::storage::journal::metadata::{decode_records, encode_records, MetadataJournal, Record};
+use crate::storage::journal::metadata::{MetadataJournal, Record, decode_records, encode_records};
 use crate::storage::types::Durability;
 use crate::testing::catalog::CatalogWriter;
 use std::path::PathBuf;

@@ -16,10 +16,10 @@
 //! 4. Both checkpoint copies are newer than the partition's last truncation and move, so replay overwrites no appended byte.
 //! 5. A failure is reported at once, before a checkpoint can sync the file again without seeing it.
 
-use super::gather::GatheredWrite;
 use super::SegmentWrite;
+use super::gather::GatheredWrite;
 use crate::io::{
-    size_of_slices, take_front, FileId, IoError, IoResult, Op, SharedSlice, Token, BLOCK_SIZE, BOUNCE_BUFFER_SIZE, IOV_MAX,
+    BLOCK_SIZE, BOUNCE_BUFFER_SIZE, FileId, IOV_MAX, IoError, IoResult, Op, SharedSlice, Token, size_of_slices, take_front,
 };
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::checkpointer::sync_all;
@@ -31,7 +31,7 @@ use crate::storage::log::partition::{Partition, WriteQueue};
 use crate::storage::partitions::Partitions;
 use crate::storage::segments::SegmentCache;
 use crate::storage::types::{Durability, FilePosition, Offset};
-use crate::storage::{JournalTag, TaskResult, DIRECT_APPEND};
+use crate::storage::{DIRECT_APPEND, JournalTag, TaskResult};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Limits on the appends of a round that are being written. They bound the bounce buffers.

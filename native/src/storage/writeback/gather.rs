@@ -1,6 +1,6 @@
 //! Plans one segment write from a partition's queue of unwritten batches. This module does no I/O.
 
-use crate::io::{SharedSlice, BLOCK_SIZE, IOV_MAX};
+use crate::io::{BLOCK_SIZE, IOV_MAX, SharedSlice};
 use crate::storage::log::partition::UnwrittenBatch;
 use crate::storage::types::{FilePosition, Offset};
 use std::collections::VecDeque;

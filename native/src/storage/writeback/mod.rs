@@ -19,15 +19,15 @@ use super::partitions::Partitions;
 use super::read::ReadPath;
 use super::rings::{Rings, ShardRing};
 use super::segments::SegmentCache;
-use super::{roles, JournalTag, Waiter, IGNORED, KIND_SHIFT, SEGMENT_WRITE};
-use crate::io::{FileId, IoError, IoResult, Op, Token, BLOCK_SIZE};
+use super::{IGNORED, JournalTag, KIND_SHIFT, SEGMENT_WRITE, Waiter, roles};
+use crate::io::{BLOCK_SIZE, FileId, IoError, IoResult, Op, Token};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{BatchMemory, Partition, UnwrittenBatch};
 use crate::storage::log::verified::{BatchStart, VerifiedRangeBuilder};
 use crate::storage::types::{Durability, Offset};
 use direct_append::may_append_directly;
-use gather::{gather, GatheredWrite, WriteLimits};
+use gather::{GatheredWrite, WriteLimits, gather};
 use std::collections::{HashMap, VecDeque};
 
 pub struct SegmentWrite {
@@ -50,11 +50,7 @@ struct DueQueues {
 
 impl DueQueues {
     fn queue(&mut self, is_awaited: bool) -> &mut VecDeque<u32> {
-        if is_awaited {
-            &mut self.awaited
-        } else {
-            &mut self.background
-        }
+        if is_awaited { &mut self.awaited } else { &mut self.background }
     }
 }
 
@@ -211,11 +207,7 @@ impl Writeback {
         let total_excess = self.unwritten_size.saturating_sub(cx.env.config.unwritten_size_max + backlog_size);
         let in_ring = |(index, ring): (u32, &ShardRing)| {
             let excess = ring.pinned_size().saturating_sub(ring.reader.window_size() / 2) as usize;
-            if excess > 0 && waits_for_segment(cx.partitions, index, ring) {
-                excess
-            } else {
-                0
-            }
+            if excess > 0 && waits_for_segment(cx.partitions, index, ring) { excess } else { 0 }
         };
         cx.rings.iter().map(in_ring).max().unwrap_or(0).max(total_excess)
     }

@@ -1,11 +1,11 @@
 //! The closed segments of one partition on a simulated disk, with just enough of the store to plan and swap.
 
-use crate::compaction::{clean_with, Aborted, AbortedRange, CleanError, CleanOptions, Cleaned};
+use crate::compaction::{Aborted, AbortedRange, CleanError, CleanOptions, Cleaned, clean_with};
 use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::io::disk::task::block_on;
-use crate::protocol::records::batch::{split_batches, validate, BatchHeader, BatchRules};
-use crate::protocol::records::compression::{check_java_compatible, Compression};
-use crate::protocol::records::decode::{split_payload, Records};
+use crate::protocol::records::batch::{BatchHeader, BatchRules, split_batches, validate};
+use crate::protocol::records::compression::{Compression, check_java_compatible};
+use crate::protocol::records::decode::{Records, split_payload};
 use crate::storage::cleaning::{CleaningPlan, PlannedSegment};
 use crate::storage::log::compaction::CompactionConfig;
 use crate::storage::log::offset_index::OffsetIndex;

@@ -5,6 +5,6 @@ mod log;
 mod model;
 mod script;
 
-pub use log::{decode, Row, StoredBatch, TestLog};
+pub use log::{Row, StoredBatch, TestLog, decode};
 pub use model::{check_pass, table_of};
 pub use script::run_script;

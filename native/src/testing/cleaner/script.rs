@@ -3,7 +3,7 @@
 use super::log::TestLog;
 use super::model::check_pass;
 use crate::compaction::{AbortedRange, CleanError, CleanOptions};
-use crate::protocol::records::batch::{stamp_compacted, stamp_compression, stamp_log_append_time, Attributes, BatchHeader};
+use crate::protocol::records::batch::{Attributes, BatchHeader, stamp_compacted, stamp_compression, stamp_log_append_time};
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::Compression;
 use crate::storage::types::Offset;

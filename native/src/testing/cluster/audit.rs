@@ -3,9 +3,9 @@
 use super::model::KnownBatch;
 use super::node::Node;
 use super::world::World;
-use super::{cleaners, partition_id, NODES};
+use super::{NODES, cleaners, partition_id};
 use crate::io::disk::sim::FaultPlan;
-use crate::protocol::records::batch::{split_batches, validate, BatchHeader, BatchRules};
+use crate::protocol::records::batch::{BatchHeader, BatchRules, split_batches, validate};
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::DataPaths;
 use crate::storage::types::{BatchOffsets, Offset};

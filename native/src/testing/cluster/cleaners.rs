@@ -5,7 +5,7 @@ use crate::storage::cleaning::{CleaningPlan, CleaningResult};
 use crate::storage::replica::NodeId;
 use crate::storage::types::Offset;
 use crate::testing::cleaner::decode;
-use crate::testing::compacted::{run_cleaner, stored_batches, History};
+use crate::testing::compacted::{History, run_cleaner, stored_batches};
 use std::collections::BTreeMap;
 
 #[derive(Default)]

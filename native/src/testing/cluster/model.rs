@@ -47,10 +47,11 @@ impl Model {
         if Some(leader_epoch) < self.lossy_epoch {
             return Ok(());
         }
-        if let Some((other_base, other)) = self.committed.range(..batch.next).next_back() {
-            if other.next > base && (*other_base, *other) != (base, batch) {
-                return Err(format!("epoch {leader_epoch} committed {batch:?} at {base}, over {other:?} at {other_base}"));
-            }
+        if let Some((other_base, other)) = self.committed.range(..batch.next).next_back()
+            && other.next > base
+            && (*other_base, *other) != (base, batch)
+        {
+            return Err(format!("epoch {leader_epoch} committed {batch:?} at {base}, over {other:?} at {other_base}"));
         }
         self.committed.insert(base, batch);
         Ok(())

@@ -1,17 +1,17 @@
 //! One simulated node: a disk, and a process that runs the production store and replicator on it in one shard.
 
-use super::{partition_id, Counts, Plan, BATCH_SIZE_MAX};
-use crate::io::disk::sim::{SimDisk, SimOptions};
-use crate::io::socket::sim::SimSockets;
-use crate::io::socket::SocketId;
+use super::{BATCH_SIZE_MAX, Counts, Plan, partition_id};
 use crate::io::AlignedBuffer;
+use crate::io::disk::sim::{SimDisk, SimOptions};
+use crate::io::socket::SocketId;
+use crate::io::socket::sim::SimSockets;
 use crate::replication::{LinkError, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side, WhenFull};
-use crate::ring::layout::{payload_size_max, CAPACITY_MIN};
 use crate::ring::OwnedRing;
+use crate::ring::layout::{CAPACITY_MIN, payload_size_max};
 use crate::storage::log::partition::{AppendOrigin, Partition};
 use crate::storage::replica::{IsrProposal, NodeId, RoleAssignment};
 use crate::storage::types::{Acks, PartitionId, RequestId};
-use crate::storage::{Event, Now, Store, FLAG_ACKS_LEADER};
+use crate::storage::{Event, FLAG_ACKS_LEADER, Now, Store};
 use crate::testing::compacted::EAGER;
 use crate::testing::sim::harness::{Harness, RunningShard};
 use std::collections::{BTreeMap, BTreeSet};

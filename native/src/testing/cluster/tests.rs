@@ -12,7 +12,7 @@ mod throttling;
 
 use super::audit::{heal_and_audit, is_in_sync};
 use super::world::World;
-use super::{partition_id, pick, Counts, Plan, BATCH_SIZE_MAX, NODES};
+use super::{BATCH_SIZE_MAX, Counts, NODES, Plan, partition_id, pick};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::storage::replica::{LogOffsets, NodeId};
 use crate::storage::types::{Durability, Offset};

@@ -22,7 +22,7 @@ pub fn check_image(scenario: &Scenario, point: usize, seen: &SeenBatches) -> Res
     for (_, ack) in &scenario.acks {
         match at(&ack.topic, ack.partition, ack.base) {
             Some(batch) if batch.last != ack.last || batch.crc != ack.crc => {
-                return Err(format!("{ack} does not match the stored batch {batch:?}"))
+                return Err(format!("{ack} does not match the stored batch {batch:?}"));
             }
             _ => {}
         }

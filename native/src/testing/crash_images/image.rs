@@ -1,7 +1,7 @@
 //! Writes the contents of a simulated disk out as real files.
 
 use crate::io::disk::sim::{SimDisk, SimIo};
-use crate::io::{Io, IoError, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, Io, IoError};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;

@@ -1,14 +1,14 @@
 //! Opens a data directory with the production code and lists the batches that readers see.
 
-use crate::io::{open_io, Io, IoChoice};
-use crate::protocol::records::batch::{split_batches, validate, BatchHeader, BatchRules};
-use crate::storage::inspect::{inspect, VerifyOutcome};
-use crate::storage::log::segment::DataPaths;
-use crate::storage::topics::{is_fresh, Topics};
-use crate::storage::types::BatchOffsets;
+use crate::io::{Io, IoChoice, open_io};
+use crate::protocol::records::batch::{BatchHeader, BatchRules, split_batches, validate};
 use crate::storage::OpenError;
+use crate::storage::inspect::{VerifyOutcome, inspect};
+use crate::storage::log::segment::DataPaths;
+use crate::storage::topics::{Topics, is_fresh};
+use crate::storage::types::BatchOffsets;
 use crate::testing::sim::audit::read_at;
-use crate::testing::sim::harness::{handles, small_config, Harness, RunningShard};
+use crate::testing::sim::harness::{Harness, RunningShard, handles, small_config};
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-use super::ack_line::{AckLine, ACK_NOTE, BUFFERED_TOPIC_NOTE};
+use super::ack_line::{ACK_NOTE, AckLine, BUFFERED_TOPIC_NOTE};
 use crate::io::disk::sim::{Random, SimDisk, TraceDisk};
 use crate::io::disk::sim::{TraceError, TraceReader, TraceRecord, TracedOp};
 use std::collections::{BTreeSet, HashMap};

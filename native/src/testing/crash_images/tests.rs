@@ -1,4 +1,4 @@
-use super::ack_line::{AckLine, ACK_NOTE, BUFFERED_TOPIC_NOTE};
+use super::ack_line::{ACK_NOTE, AckLine, BUFFERED_TOPIC_NOTE};
 use super::campaign::{Campaign, Stats};
 use super::check::check_image;
 use super::image::write_out;

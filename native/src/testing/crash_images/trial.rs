@@ -1,11 +1,11 @@
 use super::binary::Binary;
 use super::check::check_image;
 use super::image::write_out;
-use super::opening::{inspect_batches, recover_batches, SeenBatches};
+use super::opening::{SeenBatches, inspect_batches, recover_batches};
 use super::scenario::Scenario;
 use super::watchdog::Watchdog;
-use crate::io::disk::sim::{Random, TraceDisk};
 use crate::io::IoChoice;
+use crate::io::disk::sim::{Random, TraceDisk};
 use std::fmt;
 use std::path::Path;
 

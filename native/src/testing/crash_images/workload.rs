@@ -1,11 +1,11 @@
 //! Runs random appends on real files and records their I/O trace, from which power losses are later simulated.
 
-use super::ack_line::{AckLine, ACK_NOTE, BUFFERED_TOPIC_NOTE};
+use super::ack_line::{ACK_NOTE, AckLine, BUFFERED_TOPIC_NOTE};
 use super::omit_sync::{OmitSyncIo, OmittedSync};
 use super::opening::open_topics;
 use crate::io::disk::sim::Random;
 use crate::io::disk::trace::{Trace, TraceIo};
-use crate::io::{open_io, AlignedBuffer, Io, IoChoice};
+use crate::io::{AlignedBuffer, Io, IoChoice, open_io};
 use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
@@ -58,11 +58,7 @@ pub fn run(seed: u64, data: &Path, trace: &Path, omitted_sync: Option<OmittedSyn
 /// The size preset for a seed. One seed in three gets `Scale::Large`, whose segment writes are large enough for direct I/O.
 #[must_use]
 pub fn scale_of(seed: u64) -> Scale {
-    if seed.is_multiple_of(3) {
-        Scale::Large
-    } else {
-        Scale::Small
-    }
+    if seed.is_multiple_of(3) { Scale::Large } else { Scale::Small }
 }
 
 fn config(scale: Scale, random: &mut Random) -> StoreConfig {

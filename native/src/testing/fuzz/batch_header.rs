@@ -1,8 +1,8 @@
 //! Fuzzes record batch header parsing, validation, splitting and stamping.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::protocol::records::batch::{
-    split_batches, stamp_assigned, stamp_log_append_time, validate, Attributes, BatchHeader, BatchRules, HEADER_SIZE, OFFSET_MAX,
+    Attributes, BatchHeader, BatchRules, HEADER_SIZE, OFFSET_MAX, split_batches, stamp_assigned, stamp_log_append_time, validate,
 };
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::Compression;

@@ -1,6 +1,6 @@
 //! A decoder with a deliberate bug. If a driver cannot find it, that driver is broken.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
 
 pub fn run(bytes: &[u8]) {
     let [b'm', b'i', b'l', b'l', size, rest @ ..] = bytes else { return };

@@ -1,9 +1,9 @@
 //! Fuzzes the checkpoint record and the A/B file that holds it.
 
 use super::superblock::read_copies;
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::storage::journal::ab_file::AbFile;
-use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
+use crate::storage::journal::checkpoint::{CHECKPOINT_MAGIC, Checkpoint};
 use crate::storage::journal::header::Incarnation;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};

@@ -2,11 +2,11 @@
 //! rejected as uncleanable, or keeps the latest value of every key.
 
 use super::batch_header::fix_checksums;
-use super::{records, seed, Seed};
+use super::{Seed, records, seed};
 use crate::compaction::{CleanError, CleanOptions};
 use crate::io::disk::sim::Random;
 use crate::protocol::records::batch::OFFSET_MAX;
-use crate::testing::cleaner::{decode, run_script, table_of, TestLog};
+use crate::testing::cleaner::{TestLog, decode, run_script, table_of};
 
 pub fn run(bytes: &[u8]) {
     match bytes.split_first() {

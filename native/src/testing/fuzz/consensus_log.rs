@@ -1,11 +1,11 @@
 //! Fuzzes the consensus log. The input is used both as the journal's records and as a snapshot's content, and the resulting
 //! log is opened and appended to.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::consensus::{Consensus, EngineRecord, HardState, LogEntry, MemberChange, MemberChangeKind, Snapshot, StoredLog};
 use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::io::disk::task::block_on;
-use crate::storage::journal::metadata::{decode_records, encode_records, MetadataJournal, Record};
+use crate::storage::journal::metadata::{MetadataJournal, Record, decode_records, encode_records};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::DataPaths;
 use crate::storage::topics::{TopicRecord, Topics};

@@ -1,9 +1,9 @@
 //! Fuzzes framing by sending a client byte stream through a complete `Net`. However the bytes are split on arrival, the
 //! frames must match those of a simple reference splitter, and all memory must be released afterwards.
 
-use super::{seed, Seed};
-use crate::io::socket::sim::SimSockets;
+use super::{Seed, seed};
 use crate::io::AlignedBuffer;
+use crate::io::socket::sim::SimSockets;
 use crate::net::frame::websocket::key_of;
 use crate::net::frame::{FrameScan, Framing};
 use crate::net::{CloseReason, Net, NetEvent, NetSettings};

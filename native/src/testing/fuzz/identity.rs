@@ -1,6 +1,6 @@
 //! Fuzzes the identity file of a partition directory.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::log::identity::Identity;
 use crate::storage::types::{Durability, PartitionId, TopicId};

@@ -1,16 +1,16 @@
 //! Fuzzes the journal scanner that recovery uses, with arbitrary bytes as the journal file.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::io::disk::sim::{SimDisk, SimIo};
-use crate::io::disk::task::{block_on, Files};
-use crate::io::{OpenMode, BLOCK_SIZE};
+use crate::io::disk::task::{Files, block_on};
+use crate::io::{BLOCK_SIZE, OpenMode};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::direct_append::DirectAppend;
-use crate::storage::journal::entry::{Entry, EntryKind, ENTRY_SIZE};
+use crate::storage::journal::entry::{ENTRY_SIZE, Entry, EntryKind};
 use crate::storage::journal::header::{
-    encode_header, entries_end, header_block_count, seal_block, Incarnation, JournalWriteHeader, ENTRIES_PER_BLOCK, PREFIX_SIZE,
+    ENTRIES_PER_BLOCK, Incarnation, JournalWriteHeader, PREFIX_SIZE, encode_header, entries_end, header_block_count, seal_block,
 };
 use crate::storage::journal::scan::{ScanError, ScanStart, Scanner};
 use crate::storage::journal::space::JOURNAL_START;
@@ -73,9 +73,9 @@ async fn scan_from(files: &Files, start: ScanStart) -> ScanResult {
 fn fix_checksums(file: &mut [u8]) {
     let mut magic = vec![0; BLOCK_SIZE];
     encode_header(&header(1, 0, BLOCK_SIZE as u64, 0), &[], &mut magic);
-    for block in file.chunks_exact_mut(BLOCK_SIZE).filter(|block| block[..4] == magic[..4]) {
+    for block in file.as_chunks_mut::<BLOCK_SIZE>().0.iter_mut().filter(|block| block[..4] == magic[..4]) {
         let count = usize::from(u16::from_le_bytes([block[ENTRY_COUNT_AT], block[ENTRY_COUNT_AT + 1]]));
-        for entry in block[PREFIX_SIZE..].chunks_exact_mut(ENTRY_SIZE).take(count.min(ENTRIES_PER_BLOCK)) {
+        for entry in block[PREFIX_SIZE..].as_chunks_mut::<ENTRY_SIZE>().0.iter_mut().take(count.min(ENTRIES_PER_BLOCK)) {
             let crc = crc32c(&entry[..ENTRY_SIZE - 4]);
             entry[ENTRY_SIZE - 4..].copy_from_slice(&crc.to_le_bytes());
         }

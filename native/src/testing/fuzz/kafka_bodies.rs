@@ -1,10 +1,10 @@
 //! Fuzzes the Produce and Fetch request decoders in every version. Decoded ranges must lie within the frame, the response
 //! must match its size prefix, and the outline must be equivalent to the request.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::protocol::kafka::{
-    api_of, write_fetch_response, write_produce_response, Api, FetchPartitionResult, FetchRequest, ProducePartitionResult,
-    ProduceRequest, RequestedTopic, TopicName, FETCH, PRODUCE,
+    Api, FETCH, FetchPartitionResult, FetchRequest, PRODUCE, ProducePartitionResult, ProduceRequest, RequestedTopic, TopicName,
+    api_of, write_fetch_response, write_produce_response,
 };
 
 pub fn run(bytes: &[u8]) {

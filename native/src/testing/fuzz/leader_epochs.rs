@@ -1,7 +1,7 @@
 //! Fuzzes the leader epoch history file.
 
-use super::{seed, Seed};
-use crate::protocol::records::sealed::{seal, ENVELOPE_SIZE};
+use super::{Seed, seed};
+use crate::protocol::records::sealed::{ENVELOPE_SIZE, seal};
 use crate::storage::log::leader_epochs::LeaderEpochs;
 
 pub fn run(bytes: &[u8]) {

@@ -1,8 +1,8 @@
 //! Fuzzes the metadata journal, both directly and through the topic catalog that opens it.
 
-use super::{seed, Seed};
-use crate::io::disk::sim::{SimDisk, SimIo};
+use super::{Seed, seed};
 use crate::io::BLOCK_SIZE;
+use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::metadata::{journal_path, recover};
 use crate::storage::log::config::LogConfig;

@@ -31,7 +31,7 @@ mod superblock;
 mod table_checkpoint;
 mod tls_handshake;
 
-pub use slice::{run_slice, write_corpus, Outcome, SliceOptions};
+pub use slice::{Outcome, SliceOptions, run_slice, write_corpus};
 
 /// A seed's file name and its bytes.
 pub type Seed = (String, Vec<u8>);

@@ -1,9 +1,9 @@
 //! Fuzzes the offset index file. Each input runs unchanged and again with every chunk's checksum recomputed.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::protocol::records::batch::{Attributes, BatchHeader};
 use crate::protocol::records::crc32c::crc32c;
-use crate::storage::log::offset_index::{LoadedIndex, OffsetIndex, ScanStart, CHUNK_SIZE};
+use crate::storage::log::offset_index::{CHUNK_SIZE, LoadedIndex, OffsetIndex, ScanStart};
 
 const BASE: i64 = 1_000;
 const INTERVAL: u32 = 100;
@@ -11,7 +11,7 @@ const INTERVAL: u32 = 100;
 pub fn run(bytes: &[u8]) {
     check(bytes);
     let mut fixed = bytes.to_vec();
-    for chunk in fixed.chunks_exact_mut(CHUNK_SIZE) {
+    for chunk in fixed.as_chunks_mut::<CHUNK_SIZE>().0 {
         let crc = crc32c(&chunk[8..]);
         chunk[4..8].copy_from_slice(&crc.to_le_bytes());
     }

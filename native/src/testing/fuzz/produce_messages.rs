@@ -1,9 +1,9 @@
 //! Fuzzes the WebSocket produce, credit and ping decoders. Decoded ranges must lie within the message, and re-encoding must give
 //! an equivalent message.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::protocol::records::masked::{Mask, Masked};
-use crate::protocol::websocket::{read_credit, read_ping, FieldWriter, ProduceEntry, ProduceMessage};
+use crate::protocol::websocket::{FieldWriter, ProduceEntry, ProduceMessage, read_credit, read_ping};
 
 pub fn run(bytes: &[u8]) {
     let mut message = ProduceMessage::default();

@@ -1,9 +1,9 @@
 //! Fuzzes the producer state snapshot and exercises the state decoded from it.
 
 use super::leader_epochs::reseal;
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::protocol::records::batch::{Attributes, BatchHeader, OFFSET_MAX};
-use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
+use crate::storage::log::producer_state::{PRODUCERS_MAX, ProducerState, Truncated};
 use crate::storage::log::transactions::Transactions;
 use crate::storage::types::Offset;
 

@@ -2,10 +2,10 @@
 //! produce validation must accept exactly the batches that decode, and filters must see the same records.
 
 use super::batch_header::fix_checksums;
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
-use crate::protocol::records::compression::{decompress, Compression};
+use crate::protocol::records::compression::{Compression, decompress};
 use crate::protocol::records::decode::{Record, Records};
 use crate::protocol::records::scan::RecordScanner;
 use crate::push::walk::{Input, Step, Walk};

@@ -1,7 +1,7 @@
 //! Fuzzes the frames of replication links, and the comparison of the epoch history that an `Open` carries.
 
-use super::{seed, Seed};
-use crate::replication::divergence::{continuation, Continuation, LeaderLog};
+use super::{Seed, seed};
+use crate::replication::divergence::{Continuation, LeaderLog, continuation};
 use crate::replication::frame::{
     Append, Appended, BatchesHeader, Fetch, Fetched, FollowerTerms, Frame, LeaderOffsets, Open, SessionId,
 };

@@ -5,9 +5,9 @@
 //! input: segment count u8, then per segment: base u64 · size u32 (little-endian), then the segments' bytes concatenated
 //! ```
 
-use super::{seed, Seed};
-use crate::io::disk::sim::{SimDisk, SimIo};
+use super::{Seed, seed};
 use crate::io::BLOCK_SIZE;
+use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::crc32c::crc32c;
@@ -17,7 +17,7 @@ use crate::storage::log::identity::Identity;
 use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::types::fields::FieldReader;
 use crate::storage::types::{Durability, Offset, PartitionId, TopicId};
-use crate::storage::{recover, Catalog, OpenError, OpenOptions};
+use crate::storage::{Catalog, OpenError, OpenOptions, recover};
 use std::collections::BTreeMap;
 use std::path::Path;
 

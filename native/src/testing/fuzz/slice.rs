@@ -1,10 +1,10 @@
 //! A fuzz driver for stable toolchains. It runs the committed corpus, then mutations of it until time is up. It is not
 //! coverage-guided. It is deterministic, so a seed and an input number are enough to reproduce a failure.
 
-use super::{mutate, Seed, Target, TARGETS};
+use super::{Seed, TARGETS, Target, mutate};
 use std::fs;
 use std::io;
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 

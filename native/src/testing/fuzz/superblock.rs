@@ -1,11 +1,11 @@
 //! Fuzzes the superblock and the A/B file that holds it.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
 use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::io::disk::task::block_on;
 use crate::storage::journal::ab_file::{AbFile, Copies};
 use crate::storage::journal::header::Incarnation;
-use crate::storage::journal::superblock::{JournalLocation, Superblock, SUPERBLOCK_MAGIC};
+use crate::storage::journal::superblock::{JournalLocation, SUPERBLOCK_MAGIC, Superblock};
 use std::path::Path;
 
 pub fn run(bytes: &[u8]) {

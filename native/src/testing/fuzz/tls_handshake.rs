@@ -1,12 +1,12 @@
 //! Fuzzes what an untrusted client can send before a TLS handshake is complete: to a client listener, which uses `TlsSockets`,
 //! and to the peer port, which uses `MemorySession`. The server's keys are new in each handshake, so no input can complete one.
 
-use super::{seed, Seed};
+use super::{Seed, seed};
+use crate::io::AlignedBuffer;
 use crate::io::socket::sim::SimSockets;
 use crate::io::socket::tls::test_client::credentials;
 use crate::io::socket::tls::{ClientAuth, Handshake, MemorySession, TlsSockets};
 use crate::io::socket::{Receive, Sockets};
-use crate::io::AlignedBuffer;
 use std::net::{Ipv4Addr, SocketAddr};
 
 pub fn run(bytes: &[u8]) {

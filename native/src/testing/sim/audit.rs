@@ -1,8 +1,8 @@
 //! Reads a whole partition after recovery and checks it against the reference model.
 
-use super::harness::{drive, Harness, RunningShard};
+use super::harness::{Harness, RunningShard, drive};
 use super::model::{ContentId, KnownBatch, PartitionModel};
-use crate::protocol::records::batch::{split_batches, BatchHeader};
+use crate::protocol::records::batch::{BatchHeader, split_batches};
 use crate::protocol::records::decode::Records;
 use crate::storage::types::{BatchOffsets, Durability, Offset, RequestId};
 use crate::storage::{Event, ReadOutcome};

@@ -1,13 +1,13 @@
 //! Runs the scenario for one seed: several runs of a node, most of which end in a crash.
 
-use super::audit::{check_transactions, read_all, Shutdown};
-use super::harness::{handles, Harness, Node};
+use super::audit::{Shutdown, check_transactions, read_all};
+use super::harness::{Harness, Node, handles};
 use super::scale::Scale;
-use super::workload::{open_until_up, Workload, WorkloadOptions};
+use super::workload::{Workload, WorkloadOptions, open_until_up};
 use super::{compaction, drives};
 use crate::io::disk::sim::{Random, SimDisk};
-use crate::storage::log::transactions::aborted::SpillLimits;
 use crate::storage::OpenError;
+use crate::storage::log::transactions::aborted::SpillLimits;
 
 /// Statistics of one scenario.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

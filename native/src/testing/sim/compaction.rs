@@ -2,7 +2,7 @@
 //! truncations and log start changes in random order, over several runs of the store.
 
 use super::audit::read_at;
-use super::harness::{drive, small_config, small_log, Harness, RunningShard};
+use super::harness::{Harness, RunningShard, drive, small_config, small_log};
 use super::key_reads::KeyReads;
 use super::transactions::prepare;
 use super::workload::open_until_up;
@@ -17,8 +17,8 @@ use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::log::transactions::aborted::SpillLimits;
 use crate::storage::types::{BatchOffsets, Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{Event, PartitionOp, StoreConfig};
-use crate::testing::cleaner::{decode, StoredBatch};
-use crate::testing::compacted::{run_cleaner, stored_batches, with_keyed_records, History, EAGER};
+use crate::testing::cleaner::{StoredBatch, decode};
+use crate::testing::compacted::{EAGER, History, run_cleaner, stored_batches, with_keyed_records};
 
 const ID: PartitionId = PartitionId { topic: TopicId([1; 16]), index: 0 };
 const REQUEST: RequestId = RequestId(1);

@@ -1,14 +1,14 @@
 //! Test harness that starts, crashes and recovers shards repeatedly on one simulated or real disk.
 
 use super::roles::LeaderEpochs;
-use crate::io::disk::sim::{SimDisk, SimIo, WALL_START_MS};
 use crate::io::Io;
+use crate::io::disk::sim::{SimDisk, SimIo, WALL_START_MS};
 use crate::ring::{OwnedRing, RingWriter};
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::types::PartitionId;
 use crate::storage::{
-    recover, shard_of, BacklogConfig, Catalog, Event, Now, OpenError, OpenOptions, RecoveryReport, Store, StoreConfig, StoreError,
+    BacklogConfig, Catalog, Event, Now, OpenError, OpenOptions, RecoveryReport, Store, StoreConfig, StoreError, recover, shard_of,
 };
 use std::collections::HashMap;
 use std::path::PathBuf;

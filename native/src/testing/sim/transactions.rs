@@ -4,8 +4,8 @@
 use crate::io::disk::sim::Random;
 use crate::protocol::records::batch::{Attributes, BatchHeader};
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
-use crate::storage::log::partition::AppendOrigin;
 use crate::storage::Store;
+use crate::storage::log::partition::AppendOrigin;
 
 const PRODUCER_IDS: (u64, u64) = (100, 102);
 

@@ -1,14 +1,14 @@
 //! Runs random operations against a store, recording every request and response in the reference model.
 
-use super::audit::{audit, content_of, read_at, Shutdown};
+use super::audit::{Shutdown, audit, content_of, read_at};
 use super::harness::{Harness, Node, RunningShard};
 use super::model::{ContentId, PartitionModel, PendingOp};
 use super::moves::{Move, Moves};
 use super::scale::Scale;
 use super::transactions;
-use crate::io::disk::sim::Random;
 use crate::io::AlignedBuffer;
-use crate::protocol::records::batch::{split_batches, BatchHeader};
+use crate::io::disk::sim::Random;
+use crate::protocol::records::batch::{BatchHeader, split_batches};
 use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
 use crate::storage::log::partition::Ack;

@@ -129,7 +129,7 @@ function messageOf(schema: Schema, messageType: number, bytes: Uint8Array): Mess
   const message: Message = {};
   for (const [, name, type, label] of fields)
     message[name] = label === 'repeated' ? [] : label !== undefined || typeof type === 'number' ? null : defaults[type];
-  for (const cursor = cursorAt(bytes); cursor.position < cursor.end; ) {
+  for (const cursor = cursorAt(bytes); cursor.position < cursor.end;) {
     const tag = takeVarint(cursor);
     const wireType = tag % 8;
     const field = fields.find(([number]) => number * 8 + wireType === tag);
@@ -146,7 +146,7 @@ function readField(schema: Schema, [, name, type, label]: Field, wireType: numbe
     else message[name] = value;
     if (label !== undefined && label !== 'repeated' && label !== 'optional') message[label] = name;
   } else if (label === 'repeated' && wireType === wireTypes.sized) {
-    for (const packed = cursorAt(takeBytes(cursor)); packed.position < packed.end; )
+    for (const packed = cursorAt(takeBytes(cursor)); packed.position < packed.end;)
       (message[name] as unknown[]).push(readValue(schema, type, packed));
   } else skip(cursor, wireType);
 }

@@ -1,4 +1,4 @@
-import { deferred, sleep } from '@millrace/common/async';
+import { sleep } from '@millrace/common/async';
 import { aNumber, checkOptions, checkRange, timerMsMax } from './arguments.js';
 import { whenDisconnectedFor } from './connection/disconnect-timeout.js';
 import type { Context } from './context.js';
@@ -14,8 +14,8 @@ const finishMsMin = 1_000;
 /** Decides how long a closing server or queue waits for its handlers. */
 export class Drain {
   readonly #context: Context;
-  readonly #gaveUp = deferred<MillraceError>();
-  readonly #ended = deferred();
+  readonly #gaveUp = Promise.withResolvers<MillraceError>();
+  readonly #ended = Promise.withResolvers<void>();
   #hasGivenUp = false;
 
   constructor(context: Context) {

@@ -1,4 +1,4 @@
-import { backoffMs, deferred } from '@millrace/common/async';
+import { backoffMs } from '@millrace/common/async';
 import type { Context } from './context.js';
 import { toMillraceError, type UnknownTopicError } from './errors.js';
 import { topicNotFound, topicWaitMs } from './recent-topics.js';
@@ -21,7 +21,7 @@ export function expectTopics(
   const deadline = clock.monotonicMs() + topicWaitMs;
   const missing = new Set(names);
   let cancelTimer: (() => void) | undefined;
-  const { promise: done, resolve } = deferred();
+  const { promise: done, resolve } = Promise.withResolvers<void>();
   const cancel = () => {
     missing.clear();
     cancelTimer?.();

@@ -56,7 +56,7 @@ function sendRequest(
       socket.destroy();
       resolve(found);
     };
-    socket.on('data', (bytes) => {
+    socket.on('data', (bytes: Buffer) => {
       response = Buffer.concat([response, bytes]);
       if (response.length < 8) return;
       const size = response.readInt32BE(0);

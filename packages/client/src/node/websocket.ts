@@ -20,7 +20,7 @@ export function dialWithSsl(ssl: SslOptions): Dial {
 }
 
 /**
- * Uses the `ws` package because Node 20 has no built-in WebSocket. Per-message compression is off, since producers already
+ * Uses the `ws` package because Node's built-in WebSocket does not give access to its socket. Per-message compression is off, since producers already
  * compress batches if they want to.
  */
 function open(url: string, events: Parameters<Dial>[1], hello: Uint8Array | undefined, tlsOptions: object): ReturnType<Dial> {

@@ -68,7 +68,7 @@ export class RegistryApi {
   /** The IDs and GUIDs of all subjects that this client may read, including soft-deleted ones. */
   async listIds(options: Pick<ReadOptions, 'signal'> = {}): Promise<Set<SchemaId>> {
     const ids = new Set<SchemaId>();
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const page = await this.#get<{ id: number; guid: string }[]>(`/schemas?deleted=true&offset=${offset}&limit=200`, options);
       if (page.length === 0) return ids;
       for (const { id, guid } of page) ids.add(id).add(guid);

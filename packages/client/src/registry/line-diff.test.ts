@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { diffLines } from './line-diff.js';
 
@@ -14,9 +14,9 @@ test('keeps the common lines between two changes', () => {
   ]);
 });
 
-test('both texts can be rebuilt from their diff', () => {
+test('both texts can be rebuilt from their diff', async () => {
   const lines = fc.array(fc.constantFrom('a', 'b', 'c'));
-  fc.assert(
+  await fc.assert(
     fc.property(lines, lines, (before, after) => {
       const without = (mark: string) => diffLines(before, after).flatMap((line) => (line.mark === mark ? [] : line.text));
       expect([without('+'), without('-')]).toEqual([before, after]);

@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { deferred } from '../async.js';
 import { S3Client } from './client.js';
 import type { S3Error } from './errors.js';
 import { s3SettingsOf } from './settings.js';
@@ -17,7 +16,7 @@ test.each<[string, (socket: Socket) => unknown, (client: S3Client) => Promise<un
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const events: (S3Error | undefined)[] = [];
-  const stalledTwice = deferred();
+  const stalledTwice = Promise.withResolvers<void>();
   const credentials = { accessKeyId: 'key', secretAccessKey: 'secret' };
   const client = new S3Client(s3SettingsOf({ url: 's3://bucket', endpoint }, {}, { credentials }), {
     stallMs: 50,

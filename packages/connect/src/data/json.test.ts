@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseJson, restoreTypes, stringifyJson } from './json.js';
 
-test('JSON survives parsing and writing unchanged, beside integers beyond 2^53 and strings of digits', () => {
-  fc.assert(
+test('JSON survives parsing and writing unchanged, beside integers beyond 2^53 and strings of digits', async () => {
+  await fc.assert(
     fc.property(fc.json(), fc.bigInt(), (json, integer) => {
       const texts = [`[${json},${integer},"\\"${integer}"]`, `{"__proto__":${integer},"a":"[${integer}]"}`, `${integer}`];
       for (const text of texts) expect(stringifyJson(parseJson(text))).toBe(text);

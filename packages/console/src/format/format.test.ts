@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { bytesOfHex, hex, json, preview, utf8 } from './bytes.js';
 import { count, latency, recordRate, short, size } from './numbers.js';
@@ -29,9 +29,9 @@ test.each([
   expect(size(value)).toBe(shown);
 });
 
-test('an abbreviated number has at most six characters', () => {
+test('an abbreviated number has at most six characters', async () => {
   const value = fc.double({ min: 0, max: 1e15, noNaN: true });
-  fc.assert(fc.property(value, (each) => short(each).length <= 6));
+  await fc.assert(fc.property(value, (each) => short(each).length <= 6));
 });
 
 test('formats counts, rates and latencies', () => {
@@ -74,8 +74,8 @@ test('formats bytes as a hex dump', () => {
   expect(hex(new Uint8Array(40), 1)).toMatch(/24 more bytes$/);
 });
 
-test('any bytes round-trip through hex', () => {
-  fc.assert(
+test('any bytes round-trip through hex', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), (given) => {
       const digits = [...given].map((byte) => byte.toString(16).padStart(2, '0')).join(' ');
       expect(bytesOfHex(digits)).toEqual(given);
@@ -85,8 +85,8 @@ test('any bytes round-trip through hex', () => {
   expect(bytesOfHex('zz')).toBeUndefined();
 });
 
-test('a preview of any bytes is a single line', () => {
+test('a preview of any bytes is a single line', async () => {
   expect(preview(bytes('a\n b\tc\u0001'))).toBe('a b c␁');
   expect(preview(bytes('ä'.repeat(1000)), 10)).toHaveLength(7);
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (given) => !/\p{Cc}/u.test(preview(given, 100))));
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (given) => !/\p{Cc}/u.test(preview(given, 100))));
 });

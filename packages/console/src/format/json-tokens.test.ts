@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { jsonTokens, tokensMax } from './json-tokens.js';
 
@@ -20,8 +20,8 @@ test('distinguishes keys, strings and literals, also in JSON that is cut off', (
   ]);
 });
 
-test('never changes the text', () => {
-  fc.assert(fc.property(fc.oneof(fc.json(), fc.string()), (source) => joined(source) === source));
+test('never changes the text', async () => {
+  await fc.assert(fc.property(fc.oneof(fc.json(), fc.string()), (source) => joined(source) === source));
 });
 
 test('limits the number of tokens in a large value', () => {

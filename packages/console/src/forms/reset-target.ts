@@ -4,8 +4,7 @@ import { parseJump } from '../tail/jump.js';
 export type ResetKind = 'earliest' | 'latest' | 'offset' | 'time' | 'shift';
 
 export type ParsedTarget =
-  | { readonly isValid: true; readonly to: ResetTarget }
-  | { readonly isValid: false; readonly why: string };
+  { readonly isValid: true; readonly to: ResetTarget } | { readonly isValid: false; readonly why: string };
 
 /** Parses the reset form. Offsets and times have the same formats as in the jump form. */
 export function parseResetTarget(kind: ResetKind, text: string, now: number): ParsedTarget {

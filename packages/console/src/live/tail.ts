@@ -215,7 +215,7 @@ export class Tail {
   async #fill(generation: number, direction: Direction, countMax: number): Promise<SearchPage | undefined> {
     const end = this.#ends[direction];
     let last: SearchPage | undefined;
-    for (let [left, size] = [countMax, 0]; end !== undefined && !end.search.isDone && left > 0 && size < pageSizeMax; ) {
+    for (let [left, size] = [countMax, 0]; end !== undefined && !end.search.isDone && left > 0 && size < pageSizeMax;) {
       const page = await end.search.fetch(left);
       const rows = page.records.map(rowOfFound);
       const isFiltered = this.#consumer !== undefined && !this.#filter.isEmpty;
@@ -329,7 +329,7 @@ export class Tail {
 
   /** Decodes a batch in chunks, so that its size does not determine memory use. */
   async #processBatch(generation: number, raw: RawBatch): Promise<void> {
-    for (let next = nextRecord(raw); next !== undefined && generation === this.#generation; ) {
+    for (let next = nextRecord(raw); next !== undefined && generation === this.#generation;) {
       const records: SourceRecord[] = [];
       for (; next !== undefined && records.length < chunkMax; next = nextRecord(raw)) records.push(next);
       await this.#loadSchemas(records);

@@ -1,6 +1,6 @@
 import { buckets, parseExposition, total } from '@millrace/common/metrics/parse';
 import { bucketsBetween, quantile, rateBetween } from '@millrace/common/metrics/rates';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 
 const page = `# HELP millrace_x_total Something.
@@ -28,8 +28,8 @@ test('parses the exposition format and skips invalid lines', () => {
   expect(buckets(read, 'none').size).toBe(0);
 });
 
-test('parsing arbitrary text never throws', () => {
-  fc.assert(fc.property(fc.string(), (source) => parseExposition(source).size >= 0));
+test('parsing arbitrary text never throws', async () => {
+  await fc.assert(fc.property(fc.string(), (source) => parseExposition(source).size >= 0));
 });
 
 test('computes per-second rates and handles counter resets', () => {
@@ -52,9 +52,9 @@ test('interpolates a quantile within its bucket', () => {
   expect(quantile(0.5, new Map([[1, 0]]))).toBeUndefined();
 });
 
-test('quantiles are monotonic', () => {
+test('quantiles are monotonic', async () => {
   const counts = fc.array(fc.nat(100), { minLength: 1, maxLength: 10 });
-  fc.assert(
+  await fc.assert(
     fc.property(counts, fc.double({ min: 0, max: 1, noNaN: true }), fc.double({ min: 0, max: 1, noNaN: true }), (given, a, b) => {
       const cumulative = new Map<number, number>();
       let sum = 0;

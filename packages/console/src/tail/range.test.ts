@@ -1,15 +1,15 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { rangeOf, scrollToRow } from './range.js';
 
-test('renders the visible rows plus overscan, and never rows that do not exist', () => {
+test('renders the visible rows plus overscan, and never rows that do not exist', async () => {
   const whole = fc.record({
     first: fc.nat(100_000),
     count: fc.nat(5_000),
     scrollTop: fc.nat(200_000),
     height: fc.nat(2_000),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(whole, ({ first, count, scrollTop, height }) => {
       const { from, to, top } = rangeOf(first, first + count, 24, { scrollTop, height });
       expect(from).toBeGreaterThanOrEqual(first);

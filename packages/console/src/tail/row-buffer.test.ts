@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Row, rowOf, sizeOf } from './row.js';
 import { RowBuffer } from './row-buffer.js';
@@ -6,9 +6,9 @@ import { RowBuffer } from './row-buffer.js';
 const row = (offset: number, size = 0): Row =>
   rowOf({ partition: 0, offset, timestamp: 1, key: null, value: new Uint8Array(size), headers: [] });
 
-test('keeps the newest rows within both limits, with stable row numbers', () => {
+test('keeps the newest rows within both limits, with stable row numbers', async () => {
   const sizes = fc.array(fc.nat(3_000), { maxLength: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, fc.integer({ min: 1, max: 20 }), fc.integer({ min: 400, max: 20_000 }), (given, countMax, sizeMax) => {
       const buffer = new RowBuffer({ countMax, sizeMax });
       const rows = given.map((size, index) => row(index, size));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Sampler } from './sampler.js';
 
@@ -31,9 +31,9 @@ test('shows every record again after a burst', () => {
   expect(sampler.pick(3, 1_000)).toEqual([0, 1, 2]);
 });
 
-test('never exceeds the window limit or picks an index twice', () => {
+test('never exceeds the window limit or picks an index twice', async () => {
   const step = fc.record({ count: fc.nat(5_000), afterMs: fc.nat(500) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const sampler = new Sampler(settings);
       let now = 0;

@@ -8,12 +8,7 @@ import type { Query } from '../route.js';
 
 /** Where the list starts. From `end` and `before` it grows towards older records, and from the others towards newer ones. */
 export type Start =
-  | 'live'
-  | 'beginning'
-  | 'end'
-  | { readonly offset: number }
-  | { readonly time: number }
-  | { readonly before: number };
+  'live' | 'beginning' | 'end' | { readonly offset: number } | { readonly time: number } | { readonly before: number };
 
 export interface RecordsView {
   readonly query: string;

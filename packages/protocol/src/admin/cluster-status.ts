@@ -1,6 +1,5 @@
 // The cluster's health as operators see it.
 
-import { groupBy } from '@millrace/common/collections';
 import { durationText } from '@millrace/common/quantities';
 import type { ClockStatus, ClusterStatus, NodeStatus, VoterStatus } from './generated/api.js';
 
@@ -67,7 +66,7 @@ export function troubledFirst(nodes: readonly NodeStatus[]): readonly NodeStatus
 
 /** For example "33 of 33 in rack b, 1 of 34 in rack c". Empty if no node is down. */
 export function downNodesText(nodes: readonly NodeStatus[]): string {
-  return [...groupBy(nodes, ({ rack }) => rack)]
+  return [...Map.groupBy(nodes, ({ rack }) => rack)]
     .flatMap(([rack, members]) => {
       const downCount = members.filter(({ state }) => state === 'fenced').length;
       return downCount === 0 ? [] : `${downCount} of ${members.length}${rack === undefined ? '' : ` in rack ${rack}`}`;

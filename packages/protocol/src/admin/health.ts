@@ -1,6 +1,5 @@
 // The cluster's health verdict. ts/broker/health/conditions.ts has the conditions.
 
-import { groupBy } from '@millrace/common/collections';
 import { counted, durationText } from '@millrace/common/quantities';
 import { nodeListText } from './cluster-status.js';
 import type { ConsumerLag, HealthProblem } from './generated/api.js';
@@ -22,7 +21,7 @@ const nodesListedMax = 3;
 export function mergedProblems(problems: readonly HealthProblem[]): readonly HealthProblem[] {
   const keyOf = (problem: HealthProblem) =>
     problem.nodeId === undefined || problem.group !== undefined ? problem : `${problem.alert} ${problem.severity}`;
-  const groups = groupBy(problems, keyOf);
+  const groups = Map.groupBy(problems, keyOf);
   return problems.flatMap((problem) => {
     const alike = groups.get(keyOf(problem)) ?? [];
     const others = [...new Set(alike.flatMap(({ nodeId = 0 }) => (nodeId === problem.nodeId ? [] : nodeId)))];

@@ -5,17 +5,7 @@ import type { Span } from './writer.js';
 // its tag, and its default value. The TypeScript types of decoded and encodable values are inferred from it.
 
 export type Scalar =
-  | 'boolean'
-  | 'int8'
-  | 'int16'
-  | 'uint16'
-  | 'int32'
-  | 'int64'
-  | 'float64'
-  | 'uuid'
-  | 'string'
-  | 'bytes'
-  | 'records';
+  'boolean' | 'int8' | 'int16' | 'uint16' | 'int32' | 'int64' | 'float64' | 'uuid' | 'string' | 'bytes' | 'records';
 
 export type Type = Scalar | { readonly array: Field } | { readonly struct: Fields };
 

@@ -67,12 +67,12 @@ test('uses the last of two bodies and leaves an unknown body undefined', () => {
   expect([decodeClient(unknown).requestId, decodeClient(unknown).body]).toEqual([5, undefined]);
 });
 
-test('decodes 64-bit numbers exactly and rejects unsafe ones', () => {
+test('decodes 64-bit numbers exactly and rejects unsafe ones', async () => {
   const property = fc.property(uint64, (offset) => {
     const message = decodeClient(encodeClientMessage({ requestId: 1, fetch: { offset } }));
     expect(message.body === 'fetch' && message.fetch.offset).toBe(offset);
   });
-  fc.assert(property);
+  await fc.assert(property);
   const fetchOf = (offset: bigint) => {
     const inner = [0x18];
     for (let rest = offset; ; rest >>= 7n) {
@@ -105,7 +105,7 @@ test('rejects a string that is not valid UTF-8', () => {
   expect(decodeClientMessage(bytes)).toMatchObject({ ok: false, error: 'malformed' });
 });
 
-test('a push prefix followed by its batches decodes as one message', () => {
+test('a push prefix followed by its batches decodes as one message', async () => {
   const property = fc.property(
     uint32,
     uint64,
@@ -129,10 +129,10 @@ test('a push prefix followed by its batches decodes as one message', () => {
       expect(Uint8Array.from(message.push.batches)).toEqual(batches);
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-test('a fetch reply prefix followed by its batches decodes as one message', () => {
+test('a fetch reply prefix followed by its batches decodes as one message', async () => {
   const property = fc.property(uint32, uint64, someBytes, (requestId, nextOffset, batches) => {
     const reply = { topicId, nextOffset, leaderEpoch: 3 };
     const bytes = Uint8Array.from([...fetchReplyFrame(requestId, reply, batches.length), ...batches]);
@@ -142,7 +142,7 @@ test('a fetch reply prefix followed by its batches decodes as one message', () =
     expect([message.fetch.nextOffset, message.fetch.leaderEpoch]).toEqual([nextOffset, 3]);
     expect(Uint8Array.from(message.fetch.batches)).toEqual(batches);
   });
-  fc.assert(property);
+  await fc.assert(property);
   const diverged = decodeServer(fetchReplyFrame(9, { offsetOutOfRange: { requestedOffset: 1, offset: 5 } }, 0));
   expect(diverged.body === 'fetch' && diverged.fetch.diverged).toBe('offsetOutOfRange');
 });
@@ -157,7 +157,7 @@ const samples = [
   encodeServerMessage({ requestId: 8, metadata: { topics: [{ name: 't', partitions: [{ replicas: [1, 2, 300] }] }] } }),
 ];
 
-test('never throws on arbitrary or corrupted bytes', () => {
+test('never throws on arbitrary or corrupted bytes', async () => {
   const damaged = fc
     .tuple(
       fc.constantFrom(...samples),
@@ -175,15 +175,15 @@ test('never throws on arbitrary or corrupted bytes', () => {
       else if (decoded.value.body !== undefined) expect(Object.keys(decoded.value)).toContain(decoded.value.body);
     }
   });
-  fc.assert(property, { numRuns: 3000 });
+  await fc.assert(property, { numRuns: 3000 });
 });
 
-test('round-trips any message that decodes', () => {
+test('round-trips any message that decodes', async () => {
   const property = fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
     const first = decodeServerMessage(bytes);
     if (first.ok) expect(decodeServer(encodeServerMessage(first.value))).toEqual(first.value);
   });
-  fc.assert(property, { numRuns: 1000 });
+  await fc.assert(property, { numRuns: 1000 });
 });
 
 test('a client message with too many fields, list items or long strings is rejected', () => {

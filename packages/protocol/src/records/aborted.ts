@@ -17,7 +17,7 @@ export function emptyAborted(bytes: Uint8Array, aborted: readonly Aborted[]): nu
   const producers = new Set<number>();
   let begunCount = 0;
   let end = 0;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const parsed = BatchHeader.parse(bytes.subarray(at));
     if (!parsed.ok || at + parsed.value.size > bytes.length) return undefined;
     const { size, lastOffset, isControl, isTransactional } = parsed.value;

@@ -14,7 +14,7 @@ const record: fc.Arbitrary<NewRecord> = fc.record({
   headers: fc.array(fc.record({ name: bytes, value: fc.option(bytes) }), { maxLength: 3 }),
 });
 
-test('appending records one by one gives the same bytes as BatchPlan', () => {
+test('appending records one by one gives the same bytes as BatchPlan', async () => {
   const property = fc.property(fc.array(record, { minLength: 1, maxLength: 40 }), (records) => {
     const writer = new BatchWriter();
     for (const { timestamp, key, value, headers } of records) {
@@ -30,7 +30,7 @@ test('appending records one by one gives the same bytes as BatchPlan', () => {
     expect(Buffer.compare(batch, expected)).toBe(0);
     expect([writer.count, writer.size]).toEqual([records.length, plan.size]);
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });
 
 test('restamping a batch changes its producer and keeps the CRC valid', () => {

@@ -21,10 +21,10 @@ test('matches known test vectors', () => {
   expect(crc32c(Uint8Array.from({ length: 32 }, (_, index) => index))).toBe(0x46dd794e);
 });
 
-test('matches the reference at any length and buffer offset', () => {
+test('matches the reference at any length and buffer offset', async () => {
   const property = fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(9), (bytes, from) => {
     const part = bytes.subarray(Math.min(from, bytes.length));
     expect(crc32c(part)).toBe(reference(part));
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });

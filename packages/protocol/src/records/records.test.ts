@@ -29,7 +29,7 @@ const record: fc.Arbitrary<NewRecord> = fc.record({
   headers: fc.array(fc.record({ name: bytes, value: nullable }), { maxLength: 3 }),
 });
 
-test('round-trips records and writes exactly the planned size', () => {
+test('round-trips records and writes exactly the planned size', async () => {
   const property = fc.property(fc.array(record, { minLength: 1, maxLength: 100 }), fc.maxSafeInteger(), (records, number) => {
     const baseOffset = offset(Math.floor(Math.abs(number) / 2));
     const plan = new BatchPlan(records);
@@ -46,7 +46,7 @@ test('round-trips records and writes exactly the planned size', () => {
     expect(read(batch)).toEqual(records.map((original, index) => ({ ...original, offset: baseOffset + index })));
     expect([...memory.subarray(0, 7), ...memory.subarray(7 + plan.size)].every((byte) => byte === 0xee)).toBe(true);
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });
 
 test('round-trips the batch attributes', () => {
@@ -114,10 +114,10 @@ test('a timestamp outside the safe integer range counts as none', () => {
   expect(read(batch)).toMatchObject([{ timestamp: -1 }]);
 });
 
-test('terminates on arbitrary record bytes', () => {
+test('terminates on arbitrary record bytes', async () => {
   const byte = fc.oneof(fc.integer({ min: 0, max: 255 }), fc.integer({ min: 0, max: 4 }));
   const property = fc.property(fc.array(byte, { maxLength: 60 }), fc.integer({ min: 1, max: 6 }), (records, count) => {
     expect(read(batchWithRecords(records, count)).length).toBeLessThanOrEqual(count + 1);
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });

@@ -20,7 +20,7 @@ function headerOf(batch: Uint8Array): BatchHeader {
   return parsed.value;
 }
 
-test('appendPart gives the same batch as append, and a scan reads it back', () => {
+test('appendPart gives the same batch as append, and a scan reads it back', async () => {
   const property = fc.property(fc.array(record, { minLength: 1, maxLength: 30 }), (records) => {
     const whole = Buffer.concat(records.map(({ value }) => value));
     const parts = new BatchWriter();
@@ -44,10 +44,10 @@ test('appendPart gives the same batch as append, and a scan reads it back', () =
     }
     expect([scan.next(), scan.problem, scan.next()]).toEqual([false, undefined, false]);
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });
 
-test('a scan of corrupted records terminates, and a reader reports the same error once', () => {
+test('a scan of corrupted records terminates, and a reader reports the same error once', async () => {
   const writer = new BatchWriter();
   for (let count = 0; count < 5; count++)
     writer.append(count, null, Uint8Array.of(1, 2, 3), [{ name: Uint8Array.of(4), value: null }]);
@@ -65,5 +65,5 @@ test('a scan of corrupted records terminates, and a reader reports the same erro
     const results = [...iterateRecords(header, bad)].map((result) => result.ok || result.error);
     expect(results).toEqual([...Array(count).fill(true), ...(scan.problem ? [scan.problem] : [])]);
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

@@ -47,7 +47,7 @@ const edge = fc.integer({ min: 0, max: 53 }).chain((bits) => {
   return fc.constantFrom(bound, bound - 1, -bound, -bound + 1);
 });
 
-test('round-trips every safe integer', () => {
+test('round-trips every safe integer', async () => {
   const property = fc.property(fc.oneof(edge, fc.maxSafeInteger(), fc.integer()), fc.nat(3), (value, padding) => {
     const bytes = encoded(value);
     expect(varintSize(value)).toBe(bytes.length);
@@ -57,5 +57,5 @@ test('round-trips every safe integer', () => {
     expect(cursor.position).toBe(bytes.length);
     expect(takeVarint(cursorOver(bytes))).toBe(value === (value | 0) ? value + 0 : undefined);
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

@@ -86,7 +86,7 @@ function windowQueries(layout: WindowLayout): (keys: KeyCodec) => StoreQueries {
 }
 
 function* leadingNumbers(store: ReadonlyStore): Generator<string> {
-  for (let from = ''; ; ) {
+  for (let from = ''; ;) {
     const prefix = store.range(from, afterNumbers, 1)[0]?.[0].slice(0, numberSize);
     if (prefix === undefined) return;
     yield prefix;

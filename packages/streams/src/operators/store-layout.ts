@@ -51,7 +51,7 @@ const pageLength = 512;
 
 /** Iterates over a range a page at a time. The caller may change the store meanwhile. */
 export function* scan(store: ReadonlyStore, from: StoreKey, to: StoreKey | undefined): Generator<[StoreKey, StoreEntry]> {
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     const page = store.range(next, to, pageLength);
     yield* page;
     const last = page[pageLength - 1];

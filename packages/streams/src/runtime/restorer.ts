@@ -139,7 +139,7 @@ export class Restorer {
     const { topic, partition } = feed;
     const table = this.database.table(feed.table);
     const valueDeserializer = watchedPrepareOnly(this.#context.stuckCalls, feed.prepare);
-    for (let until = end; ; ) {
+    for (let until = end; ;) {
       const checkpoint = this.#checkpointOf(feed);
       const offset = checkpoint?.offset ?? 0;
       if (this.isComplete && offset === until && startedAtMs - (checkpoint?.currentAtMs ?? 0) < checkpointRenewalMs) return true;

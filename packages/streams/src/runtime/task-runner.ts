@@ -99,7 +99,7 @@ export class TaskRunner {
   /** Resolves after `stop` and the last commit. Rejects with an error that a retry would not cure. */
   async run(afterLastCommit: () => Promise<void>): Promise<void> {
     try {
-      for (let failuresCount = 0, isLast = false; !isLast; ) {
+      for (let failuresCount = 0, isLast = false; !isLast;) {
         try {
           isLast = await this.#cycle(failuresCount > 0);
           failuresCount = 0;

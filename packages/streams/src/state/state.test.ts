@@ -1,7 +1,7 @@
 import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
 import type { StoreEntry } from '../contract.js';
 import { CachedStore } from './cached-store.js';
@@ -75,7 +75,7 @@ test('a store equals a map through evictions and aborts, and its snapshot and ch
     store.shrinkTo(0);
     expect(store.size).toBe(0);
   });
-  fc.assert(property, { numRuns: 150 });
+  await fc.assert(property, { numRuns: 150 });
   await database.close();
 });
 

@@ -152,7 +152,7 @@ export class TestDriver {
 
   /** Waits for all asynchronous calls and forwards all held updates, as a commit does. */
   async commit(): Promise<void> {
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       const hadCalls = this.#pendingTime < Infinity;
       for (const task of this.#tasks.flat()) await task.drain();
       isBusy = hadCalls || this.#queue.length > 0;

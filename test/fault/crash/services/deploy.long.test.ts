@@ -7,7 +7,6 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Client, connect, text } from '@millrace/client';
-import { deferred } from '@millrace/common/async';
 import { appendTo } from '@millrace/common/collections';
 import { afterAll, test } from 'vitest';
 import { ProcessCluster } from '../../../support/cluster-process.mjs';
@@ -82,7 +81,7 @@ class Load {
     const child = spawn(process.execPath, [program, this.#kind, gateways.join(), password], {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
-    const [{ pid }, ready] = [child, deferred<number>()];
+    const [{ pid }, ready] = [child, Promise.withResolvers<number>()];
     this.kills.push(() => child.kill('SIGKILL'));
     createInterface(child.stdout).on('line', (line) => {
       const [event, id] = [line.split(' ')[0], Number(line.split(' ')[1])];

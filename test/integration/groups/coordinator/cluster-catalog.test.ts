@@ -1,5 +1,5 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClusterCatalog } from '../../../../ts/coordinator/groups/cluster/cluster-catalog.js';
 import { excludeInternalPrefix } from '../../../../ts/model/groups/group-cluster.js';
@@ -78,7 +78,7 @@ test('a result that takes longer than a slice is announced later', () => {
   expect([seen.notifications, catalog.matching('t.*')]).toEqual([1, names]);
 });
 
-test('results follow any sequence of creations and deletions, also while they are being computed', () => {
+test('results follow any sequence of creations and deletions, also while they are being computed', async () => {
   const steps = fc.array(fc.tuple(fc.subarray(['a1', 'a2', 'a3', 'a4', 'a5', 'b1', 'b2', 'b3']), fc.nat(30)), { maxLength: 12 });
   const property = fc.property(steps, (each) => {
     const clock = new BusyClock();
@@ -95,7 +95,7 @@ test('results follow any sequence of creations and deletions, also while they ar
     for (const regex of seen.regexes)
       expect(catalog.matching(regex)).toEqual(existing.filter((name) => RegExp(regex).test(name)));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test.each([

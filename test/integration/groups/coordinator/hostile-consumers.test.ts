@@ -1,5 +1,5 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { typeOf } from '../../../../ts/coordinator/groups/machine/group.js';
 import { encodeAssignment } from '../../../../ts/coordinator/groups/records/consumer-protocol.js';
@@ -50,13 +50,13 @@ function sendAny(server: LoggedGroup, choose: <T>(...values: T[]) => T): void {
   )();
 }
 
-test('requests that follow no protocol break no assertion, write only readable records and get no partition assigned twice', () => {
+test('requests that follow no protocol break no assertion, write only readable records and get no partition assigned twice', async () => {
   const types = new Set<string>();
-  const property = fc.property(fc.noBias(fc.infiniteStream(fc.nat(1_000))), (numbers) => {
+  const property = fc.property(fc.noBias(fc.iterator(fc.nat(1_000), { minLength: Number.POSITIVE_INFINITY })), (numbers) => {
     const server = new LoggedGroup();
     server.cluster.setTopic('a', 3, topicId);
     for (let count = 0; count < 150; count++) {
-      sendAny(server, <T>(...values: T[]) => values[numbers.next().value % values.length] as T);
+      sendAny(server, <T>(...values: T[]) => values[(numbers.next().value as number) % values.length] as T);
       types.add(typeOf(server.group));
       const { modern } = server.group.stored;
       const held = [...(modern?.members.keys() ?? [])]
@@ -67,6 +67,6 @@ test('requests that follow no protocol break no assertion, write only readable r
     server.checkReplay();
     expect(server.violations).toEqual([]);
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
   expect(types).toEqual(new Set(['classic', 'consumer']));
 });

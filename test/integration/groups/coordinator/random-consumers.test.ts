@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Move, type Population, RandomConsumers, slots } from './random-consumers.js';
 
@@ -32,16 +32,19 @@ test.each<[Population, readonly (keyof RandomConsumers['reached'])[]]>([
   ['consumer', ['handover', 'commit', 'olderEpochCommit', 'fencedCommit', 'rejection']],
   ['mixed', ['handover', 'upgrade', 'downgrade', 'commit', 'fencedCommit', 'rejection']],
   ['share', ['rejection']],
-])('a group of %s members keeps its invariants under random actions, lost responses and crashes', (population, expected) => {
-  const reached: Record<string, number> = {};
-  const property = fc.property(moves, (each) => {
-    const consumers = new RandomConsumers(population);
-    expect(consumers.play(each)).toEqual([]);
-    for (const name of expected) reached[name] = (reached[name] ?? 0) + consumers.reached[name];
-  });
-  fc.assert(property, { numRuns: population === 'mixed' ? 120 : 50 });
-  for (const name of expected) expect(reached[name], name).toBeGreaterThan(5);
-});
+])(
+  'a group of %s members keeps its invariants under random actions, lost responses and crashes',
+  async (population, expected) => {
+    const reached: Record<string, number> = {};
+    const property = fc.property(moves, (each) => {
+      const consumers = new RandomConsumers(population);
+      expect(consumers.play(each)).toEqual([]);
+      for (const name of expected) reached[name] = (reached[name] ?? 0) + consumers.reached[name];
+    });
+    await fc.assert(property, { numRuns: population === 'mixed' ? 120 : 50 });
+    for (const name of expected) expect(reached[name], name).toBeGreaterThan(5);
+  },
+);
 
 const rounds = (count: number) => Array<Move>(count).fill(['round', 0, 0]);
 const thenSettle = (...some: readonly Move[]): readonly Move[] => [...some, ...rounds(5), ['commit', 0, 1], ['commit', 2, 3]];

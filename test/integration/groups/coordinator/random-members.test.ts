@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Move, RandomMembers } from './random-members.js';
 
@@ -23,7 +23,7 @@ const move: fc.Arbitrary<Move> = fc.tuple(kind, fc.nat(3), fc.nat(40));
 test('group invariants hold under random member actions, timing and log failures', async () => {
   const allowed: Record<string, number> = {};
   await fc.assert(
-    fc.asyncProperty(fc.array(move, { minLength: 100, maxLength: 300, size: 'max' }), async (moves) => {
+    fc.property(fc.array(move, { minLength: 100, maxLength: 300, size: 'max' }), async (moves) => {
       const members = new RandomMembers();
       await members.play(moves);
       for (const [operation, count] of Object.entries(members.allowed)) allowed[operation] = (allowed[operation] ?? 0) + count;

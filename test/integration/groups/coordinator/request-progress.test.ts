@@ -1,6 +1,6 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isActiveIn } from '../../../../ts/coordinator/groups/machine/subscription.js';
 import type { StoredProgress } from '../../../../ts/model/groups/request-progress.js';
@@ -74,7 +74,7 @@ test.each(['', 'requests 4 90  a', 'requests 5 90  a a:-1', 'requests 5 99999999
   },
 );
 
-test('no request is skipped, however commits are lost, repeated or delayed, and however small the metadata must be', () => {
+test('no request is skipped, however commits are lost, repeated or delayed, and however small the metadata must be', async () => {
   const kinds = fc.constantFrom(
     'start',
     'start',
@@ -123,5 +123,5 @@ test('no request is skipped, however commits are lost, repeated or delayed, and 
     const unfinished = Array.from({ length: end?.offset ?? 0 }, (_, offset) => offset).filter((offset) => !done.has(offset));
     expect(unfinished.filter((offset) => !abandoned.includes(offset) || offset < (stored(scenario)?.offset ?? 0))).toEqual([]);
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });

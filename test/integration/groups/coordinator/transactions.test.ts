@@ -188,7 +188,7 @@ function expectedOf({ history }: MemoryLog, partition: number) {
 
 test('in any order of commits, markers, deletions, compaction and crashes, the last committed record in the log wins', async () => {
   const steps = fc.array(fc.tuple(fc.nat(15), fc.nat(2), fc.nat(1), fc.nat(4)), { maxLength: 60, size: 'max' });
-  const property = fc.asyncProperty(steps, async (all) => {
+  const property = fc.property(steps, async (all) => {
     // Every record is an append of its own, so a marker can come between those of one request.
     const harness = await loadedHarness({ appendSizeMax: 1 });
     const { log } = harness;

@@ -118,7 +118,7 @@ class ShareSimulation {
     this.actions.cutPower(0);
     world.elect();
     await world.settle();
-    for (let heldCount = 1; heldCount > 0; ) {
+    for (let heldCount = 1; heldCount > 0;) {
       this.actions.fetch(3);
       await world.settle();
       this.observe();
@@ -150,7 +150,7 @@ const steps = fc.array(fc.noBias(fc.tuple(fc.constantFrom(...names), fc.nat(10_0
 
 test('every committed record is delivered, none is accepted twice, and the leader delivers none that was accepted', async () => {
   const seen = new Set<string>();
-  const property = fc.asyncProperty(steps, async (steps) => {
+  const property = fc.property(steps, async (steps) => {
     const config = { shareRecordLockDurationMs: lockMs, shareDeliveryCountLimit: 1000, sharePartitionMaxRecordLocks: 8 };
     const run = new ShareSimulation(await World.start({ ...config, shareIsolationLevel: 'read_committed' }), seen);
     for (const [name, pick] of steps) {

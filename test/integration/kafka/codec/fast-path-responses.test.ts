@@ -40,7 +40,7 @@ const sizePrefixLength = 4;
 const linesPerVersion = 2;
 
 test('the golden fast path responses match this codec', async () => {
-  const lines = loadCases().map((line) => {
+  const lines = (await loadCases()).map((line) => {
     const { bytes, gaps } = 'produce' in line ? produceResponse(line.produce, line.stored) : fetchResponse(line);
     const answer = Buffer.from(bytes).toString('hex');
     return `${JSON.stringify({ ...line, answer, gaps: gaps.map(({ position }) => position) })}\n`;
@@ -48,7 +48,7 @@ test('the golden fast path responses match this codec', async () => {
   await expect(lines.join('')).toMatchFileSnapshot(path);
 });
 
-function loadCases(): readonly GoldenCase[] {
+async function loadCases(): Promise<readonly GoldenCase[]> {
   const file = new URL(path, import.meta.url);
   if (!existsSync(file)) return randomCases();
   const lines = readFileSync(file, 'utf8').trim().split('\n');
@@ -98,27 +98,34 @@ const stored = fc.record({ errorCode, baseOffset: offset, logAppendTimeMs: offse
 const recordsSize = fc.oneof(fc.constant(0), fc.nat(300), fc.nat(2 ** 24));
 const fetched = fc.record({ errorCode, highWatermark: offset, lastStableOffset: offset, logStartOffset: offset, recordsSize });
 
-function randomCases(): readonly GoldenCase[] {
-  const produceFrames = randomFrames(produce, ({ topicData }) => topicData.flatMap(({ partitionData }) => partitionData).length);
-  const fetchFrames = randomFrames(fetch, ({ topics }) => topics.flatMap(({ partitions }) => partitions).length);
-  return [
-    ...produceFrames.map(({ frame, count, seed }) => ({ produce: frame, stored: fc.sample(stored, { numRuns: count, seed }) })),
-    ...fetchFrames.map(({ frame, count, seed, version }) => {
+async function randomCases(): Promise<readonly GoldenCase[]> {
+  const produceFrames = await randomFrames(
+    produce,
+    ({ topicData }) => topicData.flatMap(({ partitionData }) => partitionData).length,
+  );
+  const fetchFrames = await randomFrames(fetch, ({ topics }) => topics.flatMap(({ partitions }) => partitions).length);
+  return Promise.all<GoldenCase>([
+    ...produceFrames.map(async ({ frame, count, seed }) => ({
+      produce: frame,
+      stored: await fc.sample(stored, { numRuns: count, seed }),
+    })),
+    ...fetchFrames.map(async ({ frame, count, seed, version }) => {
       const sessionId = version < 7 ? 0 : seed * 1_000_000;
-      return { fetch: frame, sessionId, fetched: fc.sample(fetched, { numRuns: count, seed }) };
+      return { fetch: frame, sessionId, fetched: await fc.sample(fetched, { numRuns: count, seed }) };
     }),
-  ];
+  ]);
 }
 
 /** Generates a few requests per version, each with at least one partition, along with their partition counts. */
-function randomFrames<Request extends Fields>(api: Api<number, Request>, countOf: (request: Decoded<Request>) => number) {
-  return versionsOf(api).flatMap(({ kind, version }) => {
+async function randomFrames<Request extends Fields>(api: Api<number, Request>, countOf: (request: Decoded<Request>) => number) {
+  const byVersion = versionsOf(api).map(async ({ kind, version }) => {
     if (kind !== 'request') return [];
     const requests = randomValue(api.request.fields, version).filter((value) => countOf(value as Decoded<Request>) > 0);
-    return fc.sample(requests, { numRuns: linesPerVersion, seed: version }).map((value, index) => {
+    return (await fc.sample(requests, { numRuns: linesPerVersion, seed: version })).map((value, index) => {
       const encoded = encodeRequest(api, version, { correlationId: version, clientId: 'mill' }, value as Encodable<Request>);
       const frame = Buffer.from(toWireBytes(encoded).subarray(sizePrefixLength)).toString('hex');
       return { frame, count: countOf(value as Decoded<Request>), seed: version + index, version };
     });
   });
+  return (await Promise.all(byVersion)).flat();
 }

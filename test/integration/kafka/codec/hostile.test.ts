@@ -71,18 +71,21 @@ function mutated(bytes: Uint8Array, { place, removed, added }: Mutation): Uint8A
 }
 
 describe.each(apis.map((api) => [api.name, api] as const))('%s', (_, api) => {
-  test.each(versionsOf(api).map((versioned) => [versioned.title, versioned] as const))('%s survives', (_title, versioned) => {
-    const { message, version } = versioned;
-    const arbitraryBytes = fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => checkDecode(versioned, bytes));
-    fc.assert(arbitraryBytes, { numRuns: randomRuns(7) });
-    const mutatedMessages = fc.property(randomValue(message.fields, version), mutations, (value, steps) => {
-      checkDecode(versioned, steps.reduce(mutated, encoded(versioned, value)));
-    });
-    fc.assert(mutatedMessages, { numRuns: randomRuns(10) });
-  });
+  test.each(versionsOf(api).map((versioned) => [versioned.title, versioned] as const))(
+    '%s survives',
+    async (_title, versioned) => {
+      const { message, version } = versioned;
+      const arbitraryBytes = fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => checkDecode(versioned, bytes));
+      await fc.assert(arbitraryBytes, { numRuns: randomRuns(7) });
+      const mutatedMessages = fc.property(randomValue(message.fields, version), mutations, (value, steps) => {
+        checkDecode(versioned, steps.reduce(mutated, encoded(versioned, value)));
+      });
+      await fc.assert(mutatedMessages, { numRuns: randomRuns(10) });
+    },
+  );
 });
 
-test('arbitrary header bytes either decode or throw a CodecError', () => {
+test('arbitrary header bytes either decode or throw a CodecError', async () => {
   const property = fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(80), fc.nat(20), (rest, key, version) => {
     try {
       readRequestHeader(new Reader(Uint8Array.from([0, key, 0, version, ...rest])));
@@ -90,5 +93,5 @@ test('arbitrary header bytes either decode or throw a CodecError', () => {
       if (!(error instanceof CodecError)) throw error;
     }
   });
-  fc.assert(property, { numRuns: 2000 });
+  await fc.assert(property, { numRuns: 2000 });
 });

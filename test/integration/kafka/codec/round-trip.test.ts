@@ -10,14 +10,14 @@ import { randomRuns } from '../../../support/random-runs.js';
 describe.each(apis.map((api) => [api.name, api] as const))('%s', (_, api) => {
   test.each(versionsOf(api).map((versioned) => [versioned.title, versioned] as const))(
     '%s round-trips random values',
-    (_title, versioned) => {
+    async (_title, versioned) => {
       const { message, version } = versioned;
       const property = fc.property(randomValue(message.fields, version), (value) => {
         const reader = new Reader(encoded(versioned, value));
         expect(message.decode(version, reader)).toEqual(withDefaults(message.fields, value));
         expect(reader.remaining).toBe(0);
       });
-      fc.assert(property, { numRuns: randomRuns(7) });
+      await fc.assert(property, { numRuns: randomRuns(7) });
     },
   );
 });

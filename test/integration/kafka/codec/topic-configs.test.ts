@@ -34,6 +34,7 @@ test('defines the same topic configs as Kafka, plus those that Kafka lacks', () 
     'read.only',
     'confluent.key.schema.validation',
     'confluent.value.schema.validation',
+    'mirror.link',
   ];
   expect(Object.keys(definitions).sort()).toEqual([...kafkaConfigs.map(({ name }) => name), ...added].sort());
 });

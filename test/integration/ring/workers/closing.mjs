@@ -28,7 +28,7 @@ async function worker(end, then = () => undefined) {
   const bell = createDoorbell();
   const source = new URL(`data:text/javascript,${encodeURIComponent(workerSource)}`);
   const thread = new Worker(source, { workerData: { dist, bell: bell.id, end } });
-  thread.on('error', (error) => {
+  thread.on('error', (/** @type {Error} */ error) => {
     if (error.message !== 'on purpose') throw error;
   });
   // `once` from node:events is unsuitable: it rejects on the error, and the exit could fire before the next listener is added.

@@ -1,5 +1,5 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { logDefaults } from '../../../model/config/topic-settings.js';
 import { unplaced } from '../image.js';
@@ -171,10 +171,10 @@ test.each<[string, keyof typeof kindNumbers, readonly number[], string]>([
   expect(decodeMessage(type, bytes)).toMatchObject({ ok: false, error: { reason } });
 });
 
-test('a 64-bit field keeps every safe integer, and no field accepts a number that it would change', () => {
+test('a 64-bit field keeps every safe integer, and no field accepts a number that it would change', async () => {
   const taken = (end: number, nodeId = 1): readonly MetadataRecord[] => [{ type: 'producer-ids-taken', nodeId, end }];
   const roundTrips = (end: number) => void expect(decoded(taken(end))).toEqual(taken(end));
-  fc.assert(fc.property(fc.maxSafeNat(), roundTrips), { examples: [[Number.MAX_SAFE_INTEGER]] });
+  await fc.assert(fc.property(fc.maxSafeNat(), roundTrips), { examples: [[Number.MAX_SAFE_INTEGER]] });
   for (const records of [taken(2 ** 53), taken(-1), taken(0.5), taken(1, 2 ** 32)])
     expect(() => encodeRecords(records)).toThrow('is not an integer from 0 to');
 });
@@ -190,7 +190,7 @@ test('strings and map keys keep a byte order mark and the name __proto__', () =>
   expect(JSON.stringify(decoded(records))).toBe(JSON.stringify(records));
 });
 
-test('arbitrary bytes decode to records or an error, and never throw', () => {
+test('arbitrary bytes decode to records or an error, and never throw', async () => {
   const seeds = Object.values(examples).map((record) => encodeRecords([record]));
   const mutated = fc
     .tuple(fc.constantFrom(...seeds), fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { maxLength: 4 }))
@@ -199,7 +199,7 @@ test('arbitrary bytes decode to records or an error, and never throw', () => {
       for (const [at, value] of changes) bytes[at % bytes.length] = value;
       return bytes;
     });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), mutated), (bytes) => {
       const first = decodeRecords(bytes);
       if (first.ok) expect(decodeRecords(encodeRecords(first.value))).toEqual(first);

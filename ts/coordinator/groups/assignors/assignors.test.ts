@@ -1,6 +1,6 @@
 import { runToEnd } from '@millrace/common/stepwise';
 import type { TopicId } from '@millrace/protocol/ids';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Assignment, Assignor, AssignorMember } from './assignor.js';
 import { assignRange } from './range.js';
@@ -69,8 +69,8 @@ function groups(subscriptions: 'alike' | 'mixed'): fc.Arbitrary<Group> {
 
 const anyGroup = fc.oneof(groups('alike'), groups('mixed'));
 
-function forAll(arbitrary: fc.Arbitrary<Group>, check: (group: Group) => void): void {
-  fc.assert(fc.property(arbitrary, check), { numRuns: Number(process.env['RUNS'] ?? 150) });
+async function forAll(arbitrary: fc.Arbitrary<Group>, check: (group: Group) => void): Promise<void> {
+  await fc.assert(fc.property(arbitrary, check), { numRuns: Number(process.env['RUNS'] ?? 150) });
 }
 
 describe.each([
@@ -78,8 +78,8 @@ describe.each([
   ['range', assignRange],
   ['share', assignShared],
 ])('%s', (name, assign) => {
-  test('every subscribed partition is assigned, only to subscribers, and in a consumer group only once', () => {
-    forAll(anyGroup, (group) => {
+  test('every subscribed partition is assigned, only to subscribers, and in a consumer group only once', async () => {
+    await forAll(anyGroup, (group) => {
       const { members } = assigned(assign, group);
       const all = members.flatMap(({ assignment }) => namesOf(assignment)).sort();
       expect(name === 'share' ? [...new Set(all)] : all).toEqual(subscribedPartitions(group));
@@ -93,8 +93,8 @@ describe.each([
     });
   });
 
-  test('the order of members and topics does not matter, nor whether members share their subscription arrays', () => {
-    forAll(anyGroup, (group) => {
+  test('the order of members and topics does not matter, nor whether members share their subscription arrays', async () => {
+    await forAll(anyGroup, (group) => {
       const members = group.members.toReversed().map((each) => {
         return { ...each, topics: each.topics.toReversed(), assignment: new Map([...each.assignment].reverse()) };
       });
@@ -102,8 +102,8 @@ describe.each([
     });
   });
 
-  test('assigning an unchanged group again returns the same objects', () => {
-    forAll(name === 'share' ? groups('alike') : anyGroup, (group) => {
+  test('assigning an unchanged group again returns the same objects', async () => {
+    await forAll(name === 'share' ? groups('alike') : anyGroup, (group) => {
       const { members, counts } = assigned(assign, group);
       const targets = runToEnd(assign(members, counts));
       for (const { memberId, assignment } of members) expect(targets.get(memberId)).toBe(assignment);
@@ -112,8 +112,8 @@ describe.each([
 });
 
 describe('uniform', () => {
-  test('no member could pass a partition to a subscriber that has at least two fewer', () => {
-    forAll(anyGroup, (group) => {
+  test('no member could pass a partition to a subscriber that has at least two fewer', async () => {
+    await forAll(anyGroup, (group) => {
       const { members } = assigned(assignUniform, group);
       for (const giver of members) {
         const takers = members.filter(({ topics }) => topics.some((topicId) => giver.assignment.has(topicId)));
@@ -122,8 +122,8 @@ describe('uniform', () => {
     });
   });
 
-  test('with equal subscriptions, as many partitions stay as any even assignment could keep', () => {
-    forAll(groups('alike'), (group) => {
+  test('with equal subscriptions, as many partitions stay as any even assignment could keep', async () => {
+    await forAll(groups('alike'), (group) => {
       const valid = subscribedPartitions(group);
       const held = group.members.map(({ assignment }) => namesOf(assignment).filter((name) => valid.includes(name)).length);
       const quotaAt = (rank: number) => Math.floor(valid.length / held.length) + Number(rank < valid.length % held.length);
@@ -167,8 +167,8 @@ describe('range', () => {
     });
   });
 
-  test('ranges are consecutive and even, and topics with equal partition counts are assigned alike', () => {
-    forAll(groups('alike'), (group) => {
+  test('ranges are consecutive and even, and topics with equal partition counts are assigned alike', async () => {
+    await forAll(groups('alike'), (group) => {
       const { members, counts } = assigned(assignRange, group);
       for (const topicId of members[0]?.topics ?? []) {
         const ranges = members.map(({ assignment }) => assignment.get(topicId) ?? []);
@@ -182,15 +182,15 @@ describe('range', () => {
 });
 
 describe('share', () => {
-  test('every member whose topics have partitions gets one', () => {
-    forAll(anyGroup, (group) => {
+  test('every member whose topics have partitions gets one', async () => {
+    await forAll(anyGroup, (group) => {
       for (const each of assigned(assignShared, group).members)
         expect(loadOf(each) > 0).toBe(each.topics.some((topicId) => (group.counts.get(topicId) ?? 0) > 0));
     });
   });
 
-  test('with equal subscriptions, members and partitions are both even, and nothing is shared needlessly', () => {
-    forAll(groups('alike'), (group) => {
+  test('with equal subscriptions, members and partitions are both even, and nothing is shared needlessly', async () => {
+    await forAll(groups('alike'), (group) => {
       const { members } = assigned(assignShared, group);
       const [all, partitions] = [members.flatMap(({ assignment }) => namesOf(assignment)), subscribedPartitions(group)];
       expect(all.length).toBe(partitions.length === 0 ? 0 : Math.max(partitions.length, members.length));

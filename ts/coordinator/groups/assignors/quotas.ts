@@ -37,7 +37,7 @@ export function* balance(pools: readonly PoolQuotas[]): Stepwise {
     if (isEndOfStep(quotas.length)) yield;
   }
   let visits = 0;
-  for (let isBalanced = false; !isBalanced && visits < visitsMax; ) {
+  for (let isBalanced = false; !isBalanced && visits < visitsMax;) {
     isBalanced = true;
     for (const pool of pools) {
       visits += pool.quotas.length;

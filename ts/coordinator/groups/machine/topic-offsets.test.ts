@@ -1,5 +1,5 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { CommittedOffset } from '../../../model/groups/group-requests.js';
 import { TopicOffsets } from './topic-offsets.js';
@@ -13,8 +13,8 @@ const aCommit = fc.record({
   expiresAtMs: fc.constantFrom(undefined, 5),
 }) as fc.Arbitrary<CommittedOffset>;
 
-test('behaves as a map from partitions to offsets', () => {
-  fc.assert(
+test('behaves as a map from partitions to offsets', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(6), fc.option(aCommit)), { size: 'medium' }), (changes) => {
       const offsets = new TopicOffsets('a' as TopicId);
       const model = new Map<number, CommittedOffset>();

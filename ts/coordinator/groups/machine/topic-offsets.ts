@@ -62,7 +62,7 @@ export class TopicOffsets {
   /** Where the partition's row is, or would be inserted. */
   #rowOf(partition: number): number {
     let low = 0;
-    for (let high = this.size; low < high; ) {
+    for (let high = this.size; low < high;) {
       const middle = (low + high) >>> 1;
       if ((this.#rows[middle * rowLength] as number) < partition) low = middle + 1;
       else high = middle;

@@ -1,6 +1,6 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import { offset, offsetMax } from '@millrace/protocol/offset';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { CommittedOffset } from '../../../model/groups/group-requests.js';
 import type { GroupMetadata } from './group-metadata.js';
@@ -205,8 +205,8 @@ const record: fc.Arbitrary<GroupRecord> = fc.oneof(
   fc.record({ kind: fc.constant('group' as const), groupId: text, metadata: optional(metadata) }),
 );
 
-test('every record round-trips', () => {
-  fc.assert(
+test('every record round-trips', async () => {
+  await fc.assert(
     fc.property(record, (written) => {
       expect(decodeRecord(encodeRecord(written, 0))).toEqual({ ok: true, value: written });
     }),
@@ -214,9 +214,9 @@ test('every record round-trips', () => {
   );
 });
 
-test('returns an error for corrupt bytes and never throws', () => {
+test('returns an error for corrupt bytes and never throws', async () => {
   const broken = fc.record({ record, cut: fc.nat(400), flipped: fc.nat(400), mask: fc.integer({ min: 1, max: 255 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(broken, ({ record: whole, cut, flipped, mask }) => {
       const { key, value } = encodeRecord(whole, 0);
       const damaged = (value ?? key).slice(0, cut);

@@ -268,7 +268,7 @@ export class Search {
   async #scanWithSchemas(task: Omit<ScanTask, 'schemas'>): Outcome<ScanResult> {
     const { records, requests } = this.#context;
     const size = task.batches.length;
-    for (let { batches } = task; ; ) {
+    for (let { batches } = task; ;) {
       // The worker takes ownership of the batches' buffer.
       const scanned = await records.scan({ ...task, batches, schemas: this.#schemas.loaded });
       if (!scanned.ok) return scanned;
@@ -289,7 +289,7 @@ export class Search {
    */
   async #read(lane: Lane): Outcome<Read | undefined> {
     const sizeMax = readSizeMin * lane.scale;
-    for (let lengthMax = Number.POSITIVE_INFINITY; ; ) {
+    for (let lengthMax = Number.POSITIVE_INFINITY; ;) {
       const length = Math.max(1, Math.floor(Math.min(lengthMax, (0.8 * sizeMax) / lane.offsetSize)));
       const offset = this.#isBackward ? Math.max(lane.start, lane.end - length) : lane.start;
       const read = await this.#fetch(lane, offset, sizeMax);

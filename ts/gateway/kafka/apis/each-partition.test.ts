@@ -1,12 +1,12 @@
 import { runToEnd } from '@millrace/common/stepwise';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { mapBounded } from '../../requests/map-bounded.js';
 import { eachPartition } from './each-partition.js';
 
-test('starts calls in order with bounded concurrency, and returns results in order however they complete', () => {
-  fc.assert(
-    fc.property(fc.nat(300), fc.infiniteStream(fc.nat(3)), (count, random) => {
+test('starts calls in order with bounded concurrency, and returns results in order however they complete', async () => {
+  await fc.assert(
+    fc.property(fc.nat(300), fc.iterator(fc.nat(3), { minLength: Number.POSITIVE_INFINITY }), (count, random) => {
       const items = Array.from({ length: count }, (_, index) => index);
       const started: number[] = [];
       const waiting: (() => void)[] = [];

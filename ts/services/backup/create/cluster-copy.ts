@@ -90,7 +90,7 @@ export class ClusterCopy {
 
   async #catchUp(): Promise<void> {
     const { job, cluster } = this.#ports;
-    for (let count = 0, lostCount = 0; count < passesMax; ) {
+    for (let count = 0, lostCount = 0; count < passesMax;) {
       const startMs = performance.now();
       const { loss } = await this.#copyAll(await describeSourceTopics(cluster), undefined);
       if (loss === undefined) {

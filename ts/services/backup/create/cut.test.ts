@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { ClusterClient } from '../cluster-client.js';
 import type { Commit } from '../commits.js';
@@ -64,13 +64,12 @@ async function isWhole(model: ModelCluster): Promise<boolean> {
 
 const marker = { arbitrary: fc.record({ marker: fc.nat(20) }), weight: 3 };
 const scripts = fc.array(fc.array(fc.oneof(fc.record({ decidedMs: fc.nat(100) }), marker), { maxLength: 6 }), { minLength: 20 });
-const neverTears = (hidesCommits: boolean) =>
-  fc.asyncProperty(scripts, (script) => isWhole(new ModelCluster(script, hidesCommits)));
+const neverTears = (hidesCommits: boolean) => fc.property(scripts, (script) => isWhole(new ModelCluster(script, hidesCommits)));
 
 test('no order of markers and no clock tears a transaction', async () => {
   await fc.assert(neverTears(false), { numRuns: 500 });
 });
 
 test('without the waits for pending commits, the same check finds a torn transaction', async () => {
-  expect((await fc.check(neverTears(true), { numRuns: 500, seed: 1, endOnFailure: true })).failed).toBe(true);
+  await expect(fc.assert(neverTears(true), { numRuns: 500, seed: 1, endOnFailure: true })).rejects.toThrow('Property failed');
 });

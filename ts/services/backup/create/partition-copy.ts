@@ -203,7 +203,7 @@ export class PartitionCopy {
     if (this.#unconfirmed === undefined) return true;
     const { baseOffset, endOffset, recordsCount } = this.#unconfirmed;
     let count = 0;
-    for (let offset = baseOffset; offset < endOffset; ) {
+    for (let offset = baseOffset; offset < endOffset;) {
       const fetched = await this.#fetch(offset);
       if (fetched === undefined) return false;
       count += countRecords([...batchesOf(fetched.batches)].filter(({ header }) => header.baseOffset < endOffset));

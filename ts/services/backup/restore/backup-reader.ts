@@ -116,7 +116,7 @@ export class BackupReader {
       const next = await chunks.next();
       return next.done ? undefined : { chunk: next.value, bytes: await next.value.read() };
     };
-    for (let current = await download(); current !== undefined; ) {
+    for (let current = await download(); current !== undefined;) {
       const readAhead = inBackground(download());
       const { chunk, bytes } = current;
       this.#job.progress.size += bytes.length;

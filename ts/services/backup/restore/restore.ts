@@ -81,7 +81,7 @@ async function restoreSchemas(job: Job, cluster: ClusterClient, source: Partitio
 async function checkSameHistory(cluster: ClusterClient, crcs: ReadonlyMap<number, number>, endOffset: number): Promise<void> {
   const isRetriable = (error: unknown) => isTransient(error) || isTopicGone(error);
   const sharedEnd = Math.min(endOffset, await cluster.call(() => cluster.offsetOf(target, 'end'), isRetriable));
-  for (let offset = 0; offset < sharedEnd; ) {
+  for (let offset = 0; offset < sharedEnd;) {
     const { batches, nextOffset } = await cluster.fetchBatches({ ...target, offset, maxWaitMs: 1000 });
     for (const { header } of batchesOf(batches)) {
       const isCompacted = header.recordsCount <= header.lastOffsetDelta;

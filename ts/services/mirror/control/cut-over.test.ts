@@ -10,7 +10,11 @@ const progress = { partitions: [], pendingCount: 0, lag: 0, endsDigest: undefine
 /** The ports of a running mirror whose source answers DescribeLogDirs with these directories. */
 function portsWith(results: readonly object[] = []): MirrorPorts {
   const request = async () => ({ apiKeys: [{ apiKey: 35 }], errorCode: 0, results });
-  const ports = { mirror: { topics: '.*' }, store: { stateOf: () => 'running' }, source: { connection: () => ({ request }) } };
+  const ports = {
+    mirror: { topics: '.*' },
+    store: { stateOf: () => 'running', copiesOf: () => [] },
+    source: { connection: () => ({ request }) },
+  };
   return ports as unknown as MirrorPorts;
 }
 

@@ -2,7 +2,6 @@
 //
 // Each check returns findings, and a link is safe only if there are none. A check that fails or takes too long is a finding too.
 
-import { groupBy } from '@millrace/common/collections';
 import {
   type CutOver,
   type CutOverReason,
@@ -92,7 +91,7 @@ export function assessCutOver(
     ...problems.flatMap(problemFindings),
     ...comparisons.flatMap((each) => each.findings),
   ];
-  const byReason = groupBy(findings, ({ reason }) => reason);
+  const byReason = Map.groupBy(findings, ({ reason }) => reason);
   const obstacles = cutOverReasons.flatMap((reason) => {
     const found = byReason.get(reason) ?? [];
     const details = found.slice(0, detailsMax).map(({ topic, partition, subject, message }) => ({

@@ -2,7 +2,6 @@
 // mirror has yet to discover or create. Offsets are looked up at the leaders on both sides, so no figure is an old report.
 
 import { hash } from 'node:crypto';
-import { groupBy } from '@millrace/common/collections';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { MirroredPartition } from '@millrace/protocol/admin/mirror';
 import { partitionKey, type TopicPartition } from '@millrace/protocol/ids';
@@ -167,7 +166,7 @@ export class ActivityWatch {
     if (endsDigest === undefined) return { writtenTopics: [] };
     const previous = this.#topics;
     this.#topics = new Map();
-    for (const [topic, ofTopic] of groupBy(partitions, (each) => each.topic)) {
+    for (const [topic, ofTopic] of Map.groupBy(partitions, (each) => each.topic)) {
       const digest = digestOfEnds(ofTopic);
       const seen = previous.get(topic);
       this.#topics.set(topic, seen?.digest === digest ? seen : { digest, sinceMs: endMs, hasChanged: seen !== undefined });

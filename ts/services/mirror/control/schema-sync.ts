@@ -6,7 +6,6 @@
 // 4. Soft deletions are followed. Nothing is deleted permanently, because copied records may still need it.
 
 import { hash } from 'node:crypto';
-import { groupBy } from '@millrace/common/collections';
 import type { MirrorProblem } from '@millrace/protocol/admin/mirror';
 import type { SourceMetadata } from '../../../kafka-client/cluster.js';
 import { type SubjectVersion, schemasTopic } from '../../../model/schema-registry.js';
@@ -111,7 +110,7 @@ export class SchemaSync {
 
   /** Returns the reason for each version of the source that cannot be imported. */
   async #findConflicts(versions: readonly SchemaVersion[], local: ReadonlyMap<string, SchemaVersion>, signal?: AbortSignal) {
-    const localById = groupBy(local.values(), ({ id }) => id);
+    const localById = Map.groupBy(local.values(), ({ id }) => id);
     const conflicts = new Map<SchemaVersion, string>();
     const equalPairs = new Set<string>();
     for (const each of versions) {

@@ -2,7 +2,6 @@
 
 import { coalesced, unlessAborted } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
-import { groupBy } from '@millrace/common/collections';
 import type {
   CutOverReason,
   MirroredPartition,
@@ -166,10 +165,10 @@ export function problemsOf({ cluster, mirror, store }: MirrorPorts): readonly Mi
 
 /** Merges the repetitions of a passing problem, such as an unreachable source, and keeps the first 100. */
 export function condensed(problems: readonly MirrorProblem[]): readonly MirrorProblem[] {
-  const merged = [...groupBy(problems, ({ message }) => message)].flatMap(([message, same]): readonly MirrorProblem[] => {
+  const merged = [...Map.groupBy(problems, ({ message }) => message)].flatMap(([message, same]): readonly MirrorProblem[] => {
     const general = same.find(({ topic }) => topic === undefined);
     if (general !== undefined) return [general];
-    const ofTopics = [...groupBy(same, ({ topic }) => topic)];
+    const ofTopics = [...Map.groupBy(same, ({ topic }) => topic)];
     return ofTopics.flatMap(([topic, ofTopic]) =>
       ofTopic.length > repeatsMax && ofTopic[0]?.kind === 'retrying' ? [{ kind: 'retrying', topic, message }] : ofTopic,
     );

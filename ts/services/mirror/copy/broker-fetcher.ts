@@ -1,4 +1,4 @@
-import { deferred, sleep } from '@millrace/common/async';
+import { sleep } from '@millrace/common/async';
 import { partitionKey } from '@millrace/protocol/ids';
 import type { SourceConnection } from '../../../kafka-client/connection.js';
 import { recycle } from '../../../kafka-client/frame-reader.js';
@@ -34,7 +34,7 @@ export class BrokerFetcher {
   readonly #connection: SourceConnection;
   #attachments: Attachment[];
   #bufferedSize = 0;
-  #wakeUp = deferred();
+  #wakeUp = Promise.withResolvers<void>();
 
   constructor(ports: MirrorPorts, first: Attachment) {
     this.#ports = ports;
@@ -90,7 +90,7 @@ export class BrokerFetcher {
     if (validated.length === 0) return;
     const ready = validated.filter(({ copier }) => copier.canFetch);
     if (ready.length === 0 || this.#bufferedSize >= bufferedSizeMax) {
-      this.#wakeUp = deferred();
+      this.#wakeUp = Promise.withResolvers<void>();
       return this.#wakeUp.promise;
     }
     const { isolation, lingerMs } = modes[this.#ports.mirror.mode];

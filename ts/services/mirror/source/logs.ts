@@ -1,6 +1,5 @@
 // Requests to the leaders of the source's partitions. Each names the leader epoch, so that a new leader rejects it.
 
-import { groupBy } from '@millrace/common/collections';
 import { failed, type Result } from '@millrace/common/result';
 import { partitionKey, type TopicId, type TopicPartition } from '@millrace/protocol/ids';
 import type { Decoded } from '@millrace/protocol/kafka/field';
@@ -41,7 +40,7 @@ const consumerReplicaId = -1;
 const fetchSizeMax = 8 * 2 ** 20;
 const partitionFetchSizeMax = 2 ** 20;
 
-const byTopic = <T extends TopicPartition>(partitions: readonly T[]) => [...groupBy(partitions, ({ topic }) => topic)];
+const byTopic = <T extends TopicPartition>(partitions: readonly T[]) => [...Map.groupBy(partitions, ({ topic }) => topic)];
 
 /** The log start offsets, high watermarks or last stable offsets of partitions that one broker leads. */
 export async function offsetsAtBroker(
@@ -81,7 +80,7 @@ export async function sourceOffsets(
       fail(each, error);
     }
   }
-  const requests = [...groupBy(led, ({ broker }) => broker)].map(async ([broker, ofBroker]) => {
+  const requests = [...Map.groupBy(led, ({ broker }) => broker)].map(async ([broker, ofBroker]) => {
     try {
       for (const [key, result] of await offsetsAtBroker(source.connection(broker), ofBroker, boundary)) results.set(key, result);
     } catch (error) {

@@ -4,7 +4,6 @@
 // messages are never sorted, and an entry type that precedes a declared message is printed as a message. The index is then the
 // same whether a client counts in the text or in the descriptor.
 
-import { groupBy } from '@millrace/common/collections';
 import {
   camelCase,
   type Declaration,
@@ -111,7 +110,7 @@ class ProtoPrinter {
     for (const nested of nestedType.slice(0, printedCount)) this.#message(nested, scope);
     const ordered = this.#isNormalized ? fields.toSorted((left, right) => left.number - right.number) : fields;
     // The fields of a oneof form one group, and every other field is alone in its group.
-    for (const group of groupBy(ordered, (field) => oneofOf(field) ?? field).values()) {
+    for (const group of Map.groupBy(ordered, (field) => oneofOf(field) ?? field).values()) {
       const first = group[0] as Field;
       const oneof = oneofDecl[oneofOf(first) ?? -1];
       const entry = entries.get(typeOf(first));

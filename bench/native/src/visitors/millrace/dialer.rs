@@ -3,8 +3,8 @@
 
 use super::super::link::{Event, Link};
 use super::super::{Context, Ms};
-use super::{Welcome, ERROR, GOODBYE, WELCOME};
-use crate::clients::protobuf::{bytes_of, number_of, Message};
+use super::{ERROR, GOODBYE, WELCOME, Welcome};
+use crate::clients::protobuf::{Message, bytes_of, number_of};
 
 const CONNECT_TIMEOUT_MS: Ms = 5_000;
 const HURRIED_TIMEOUT_MS: Ms = 1_500;

@@ -8,7 +8,7 @@ mod watch;
 use super::link::{Event, Link};
 use super::page::Page;
 use super::{Client, Context, Ms};
-use crate::clients::protobuf::{bytes_of, number_of, Fields, Message, Value};
+use crate::clients::protobuf::{Fields, Message, Value, bytes_of, number_of};
 use dialer::{Dialer, Outcome};
 use watch::{Action, Watch};
 

@@ -9,7 +9,7 @@ use super::job::{Client, ClientId, Handle, Job, Outcome, Payload, Work};
 use super::namespace::InodeId;
 use super::random::Random;
 use crate::io::disk::check::is_well_formed;
-use crate::io::{AlignedBuffer, Completion, IoError, IoResult, Op, OpenMode, ReadAheadOp, SharedSlice, Token, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, Completion, IoError, IoResult, Op, OpenMode, ReadAheadOp, SharedSlice, Token};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;

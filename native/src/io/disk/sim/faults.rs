@@ -1,5 +1,5 @@
 use super::random::Random;
-use crate::io::{IoError, Op, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, IoError, Op};
 
 /// The kinds of operation that a fault can target. A durable write counts as a `Write` followed, if that succeeds, by a
 /// separate `Sync`.

@@ -2,7 +2,7 @@
 //! between. Versions are tracked per sector, because a sector reaches the device atomically. If a sector was written three
 //! times since the last sync, a power cut may leave any of those three states or the synced one.
 
-use super::content::{sector_of, sectors_of, Content, Sector, SECTOR_SIZE};
+use super::content::{Content, SECTOR_SIZE, Sector, sector_of, sectors_of};
 use super::random::Random;
 use super::ranges::Ranges;
 use crate::io::BLOCK_SIZE;

@@ -1,8 +1,8 @@
+use super::WALL_START_MS;
 use super::file_image::{Effect, FileImage};
 use super::namespace::{InodeId, Name, Namespace, ROOT};
 use super::random::Random;
-use super::WALL_START_MS;
-use crate::io::{DirEntry, IoError, IoResult, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, DirEntry, IoError, IoResult};
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
 

@@ -3,7 +3,7 @@
 use super::faults::OpKind;
 use super::file_image::Effect;
 use super::namespace::InodeId;
-use crate::io::{Completion, EventFd, IoError, IoResult, OpenMode, ReadAheadOp, SharedSlice, Token, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, Completion, EventFd, IoError, IoResult, OpenMode, ReadAheadOp, SharedSlice, Token};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;

@@ -78,11 +78,7 @@ impl SimIo {
     }
 
     fn check_alive(&self) -> IoResult<()> {
-        if self.disk.engine().serves(self.client) {
-            Ok(())
-        } else {
-            Err(IoError::POWER_LOST)
-        }
+        if self.disk.engine().serves(self.client) { Ok(()) } else { Err(IoError::POWER_LOST) }
     }
 }
 

@@ -5,7 +5,7 @@ use super::faults::FaultPlan;
 use super::file_system::{FileSystem, WriteOutcome};
 use super::job::{Job, Work};
 use super::random::Random;
-use crate::io::{IoError, OpenMode, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, IoError, OpenMode};
 
 /// The engine state stored in a snapshot. It holds no clients, no queue and no references to caller memory.
 #[derive(Clone)]

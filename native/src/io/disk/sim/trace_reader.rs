@@ -1,6 +1,6 @@
 //! Reads the files that `io::disk::trace` writes.
 
-use crate::io::disk::trace::format::{frame, FRAME_SIZE, HEADER_SIZE, MAGIC, OPEN_MODES, VERSION};
+use crate::io::disk::trace::format::{FRAME_SIZE, HEADER_SIZE, MAGIC, OPEN_MODES, VERSION, frame};
 use crate::io::{FileId, IoError, IoResult, OpenMode};
 use std::ffi::OsStr;
 use std::fmt;

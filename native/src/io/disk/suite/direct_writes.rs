@@ -1,8 +1,8 @@
 //! Tests of `Op::DirectWrite`: whole blocks from arbitrarily aligned memory, past the page cache.
 
-use super::fixture::{call, contents, finish, open, patterned, Fixture};
+use super::fixture::{Fixture, call, contents, finish, open, patterned};
 use super::{over_all, over_real};
-use crate::io::{FileId, IoError, Op, OpenMode, SharedFile, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, FileId, IoError, Op, OpenMode, SharedFile};
 
 over_all!(
     a_write_larger_than_a_bounce_buffer_reads_back_unchanged,

@@ -1,6 +1,6 @@
 //! Differential test: all implementations return the same results and leave the same files.
 
-use super::fixture::{patterned, Fixture};
+use super::fixture::{Fixture, patterned};
 use crate::io::{AlignedBuffer, Blocking, FileId, Io, IoResult, Op, OpenMode};
 use proptest::prelude::*;
 use std::collections::BTreeMap;

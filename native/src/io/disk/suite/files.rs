@@ -1,8 +1,8 @@
 //! Tests of file contents: reads, writes, sizes, durability and invalid operations.
 
-use super::fixture::{call, contents, filled, finish, open, patterned, write, Fixture};
+use super::fixture::{Fixture, call, contents, filled, finish, open, patterned, write};
 use super::over_all;
-use crate::io::{AlignedBuffer, Blocking, FileId, IoError, IoResult, Op, OpenMode, SharedSlice, BLOCK_SIZE, IOV_MAX};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, Blocking, FileId, IOV_MAX, IoError, IoResult, Op, OpenMode, SharedSlice};
 
 over_all!(
     vectored_writes_land_in_order,

@@ -1,8 +1,8 @@
 //! Tests of concurrent operations and of an `Io`'s lifecycle.
 
-use super::fixture::{contents, filled, finish, open, patterned, Fixture};
+use super::fixture::{Fixture, contents, filled, finish, open, patterned};
 use super::over_all;
-use crate::io::{AlignedBuffer, IoError, Op, OpenMode, SharedSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, IoError, Op, OpenMode, SharedSlice};
 use std::collections::BTreeSet;
 
 over_all!(

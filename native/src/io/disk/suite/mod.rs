@@ -11,7 +11,7 @@ mod restricted;
 pub mod run_again;
 mod wakeup;
 
-pub use fixture::{finish, patterned, Fixture};
+pub use fixture::{Fixture, finish, patterned};
 
 /// Generates one test per implementation for each listed function.
 macro_rules! over_all {

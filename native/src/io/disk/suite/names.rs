@@ -1,6 +1,6 @@
 //! Tests of path operations: open, mkdir, rename, unlink, list and lock.
 
-use super::fixture::{call, contents, open, write, Fixture};
+use super::fixture::{Fixture, call, contents, open, write};
 use super::over_all;
 use crate::io::{AlignedBuffer, Blocking, DirEntry, Io, IoError, IoResult, Op, OpenMode};
 use std::path::Path;

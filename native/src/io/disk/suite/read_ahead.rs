@@ -1,15 +1,15 @@
 //! Tests of read-ahead: the verifier receives exactly the requested bytes, in order.
 
-use super::fixture::{call, open, patterned, write, Fixture};
+use super::fixture::{Fixture, call, open, patterned, write};
 use super::{over_all, over_real};
 use crate::io::disk::read_ahead::tests::collecting;
-use crate::io::{FileId, Io, Op, OpenMode, ReadAheadOp, LARGE_PAGE_SIZE};
+use crate::io::{FileId, Io, LARGE_PAGE_SIZE, Op, OpenMode, ReadAheadOp};
 use std::ops::Range;
 
 over_all!(the_verifier_receives_the_file_contents, the_verifier_can_stop_early);
 
 mod real {
-    use super::{the_consumed_range_is_evicted_and_the_new_range_is_cached, Fixture};
+    use super::{Fixture, the_consumed_range_is_evicted_and_the_new_range_is_cached};
     super::over_real!(the_consumed_range_is_evicted_and_the_new_range_is_cached);
 }
 

@@ -1,8 +1,8 @@
 //! Tests on restricted machines: no io_uring, little lockable memory, a file size limit, or few threads.
 
-use super::fixture::{call, contents, filled, finish, open, Fixture};
-use super::run_again::{self, is_child, BLOCKS_ALLOWED, MEMLOCK_ALLOWED};
-use crate::io::{open_io, Blocking, FallbackIo, FileId, Io, IoChoice, IoError, Op, OpenMode, SharedSlice, UringIo, BLOCK_SIZE};
+use super::fixture::{Fixture, call, contents, filled, finish, open};
+use super::run_again::{self, BLOCKS_ALLOWED, MEMLOCK_ALLOWED, is_child};
+use crate::io::{BLOCK_SIZE, Blocking, FallbackIo, FileId, Io, IoChoice, IoError, Op, OpenMode, SharedSlice, UringIo, open_io};
 
 /// Also checks that the restriction itself is effective.
 #[test]

@@ -1,9 +1,9 @@
 //! Tests of the wake-up descriptor, which an event loop polls instead of calling `wait`.
 
-use super::fixture::{filled, open, Fixture};
+use super::fixture::{Fixture, filled, open};
 use super::over_real;
 use crate::io::os::doorbell::is_readable_within;
-use crate::io::{Completion, EventFd, Io, Op, OpenMode, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, Completion, EventFd, Io, Op, OpenMode};
 
 over_real!(
     the_descriptor_is_readable_while_completions_wait,

@@ -1,7 +1,7 @@
-use crate::io::disk::calls::{c_string, iovec, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
-use crate::io::disk::direct_io::{copy_to, take_front, BOUNCE_BUFFER_SIZE};
+use crate::io::disk::calls::{DIRECTORY_PERMISSIONS, FILE_PERMISSIONS, c_string, iovec, open_flags};
+use crate::io::disk::direct_io::{BOUNCE_BUFFER_SIZE, copy_to, take_front};
 use crate::io::error::{checked, retry_on_eintr};
-use crate::io::{size_of_slices, AlignedBuffer, IoError, IoResult, Op, ReadAheadOp, SharedSlice};
+use crate::io::{AlignedBuffer, IoError, IoResult, Op, ReadAheadOp, SharedSlice, size_of_slices};
 use std::collections::VecDeque;
 use std::ffi::CString;
 use std::os::fd::RawFd;

@@ -165,8 +165,8 @@ impl Shared {
 mod tests {
     use super::*;
     use crate::io::disk::calls::c_string;
-    use crate::io::disk::suite::{finish, patterned, Fixture};
-    use crate::io::{Blocking, Op, BLOCK_SIZE};
+    use crate::io::disk::suite::{Fixture, finish, patterned};
+    use crate::io::{BLOCK_SIZE, Blocking, Op};
 
     #[test]
     fn a_shard_syncs_and_closes_while_the_background_calls_of_other_shards_hang() {

@@ -10,7 +10,7 @@ pub(in crate::io) mod setup;
 mod tests;
 mod writes;
 
-use super::calls::{c_string, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
+use super::calls::{DIRECTORY_PERMISSIONS, FILE_PERMISSIONS, c_string, open_flags};
 use super::check::file_of;
 use super::cold::{self, Locks};
 use super::direct_io::DirectDescriptors;
@@ -19,7 +19,7 @@ use super::inline::InlineWrites;
 use super::threads::{Call, Finished, Job, Pool};
 use crate::io::error::checked;
 use crate::io::{
-    descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, IoThreads, Op, OpenMode, SharedFile, Token,
+    Completion, DirEntry, FileId, Io, IoError, IoResult, IoThreads, Op, OpenMode, SharedFile, Token, descriptors_max,
 };
 use direct_writes::BounceBuffers;
 use in_flight::{InFlight, InFlightTable, Retained, Stage};
@@ -273,11 +273,7 @@ impl UringIo {
 
     /// Uses a full fsync for directories, because fdatasync may not persist their entries.
     fn sync_flags(&self, id: FileId) -> FsyncFlags {
-        if self.files.is_directory(id) {
-            FsyncFlags::empty()
-        } else {
-            FsyncFlags::DATASYNC
-        }
+        if self.files.is_directory(id) { FsyncFlags::empty() } else { FsyncFlags::DATASYNC }
     }
 
     fn entry_for(&self, id: FileId, entry: impl FnOnce(Fd) -> Entry) -> Entry {
@@ -459,11 +455,7 @@ impl UringIo {
 }
 
 fn decode_result(result: i32) -> IoResult<u64> {
-    if result < 0 {
-        Err(IoError(-result))
-    } else {
-        Ok(result as u64)
-    }
+    if result < 0 { Err(IoError(-result)) } else { Ok(result as u64) }
 }
 
 /// Registers the file table, which counts against the open file limit. Returns 0 slots if that fails, which is also fine.

@@ -1,12 +1,12 @@
 use crate::io::disk::calls::iovec;
 use crate::io::os::doorbell::is_readable_within;
 use crate::io::{EventFd, IoResult, SharedSlice};
-use io_uring::{squeue, IoUring};
+use io_uring::{IoUring, squeue};
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::os::fd::{AsRawFd, RawFd};
-use std::sync::atomic::{fence, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{Ordering, fence};
 
 pub(super) const QUEUE_ENTRIES: u32 = 256;
 pub(super) const COMPLETION_ENTRIES: u32 = 2048;

@@ -1,7 +1,7 @@
 //! Creates an io_uring instance, or explains why that is not possible.
 
 use super::ring::{COMPLETION_ENTRIES, QUEUE_ENTRIES};
-use io_uring::{opcode, IoUring, Probe};
+use io_uring::{IoUring, Probe, opcode};
 
 /// A ring and the kernel features that it supports.
 pub(in crate::io) struct RingSetup {

@@ -1,6 +1,6 @@
 use super::*;
-use crate::io::disk::suite::{finish, patterned, run_again, Fixture};
-use crate::io::{AlignedBuffer, Blocking, EventFd, BLOCK_SIZE};
+use crate::io::disk::suite::{Fixture, finish, patterned, run_again};
+use crate::io::{AlignedBuffer, BLOCK_SIZE, Blocking, EventFd};
 
 const BLOCK: u64 = BLOCK_SIZE as u64;
 

@@ -7,7 +7,7 @@ use super::{Target, UringIo};
 use crate::io::disk::calls::iovec;
 use crate::io::disk::threads::Call;
 use crate::io::error::retry_on_eintr;
-use crate::io::{size_of_slices, FileId, IoError, IoResult, SharedSlice, Token, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, FileId, IoError, IoResult, SharedSlice, Token, size_of_slices};
 use io_uring::opcode;
 use io_uring::squeue::Flags;
 use io_uring::types::FsyncFlags;

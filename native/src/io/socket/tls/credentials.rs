@@ -4,11 +4,11 @@
 //! Sessions are never resumed, so every connection proves its certificate against the current authorities and the current
 //! time.
 
-use super::key_exchange::{NotingResolver, GROUPS};
+use super::key_exchange::{GROUPS, NotingResolver};
 use super::session::TlsSession;
 use crate::io::lock;
 use rustls::client::Resumption;
-use rustls::crypto::{ring, CryptoProvider};
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;

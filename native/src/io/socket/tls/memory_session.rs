@@ -1,7 +1,7 @@
 //! A TLS session without a socket: its owner moves the records. Connections between nodes start this way, on Node's sockets.
 //! The session can move to another thread, and continue there as it is or in `TlsSockets`.
 
-use super::session::{describe, TlsSession, HANDSHAKE_SIZE_MAX};
+use super::session::{HANDSHAKE_SIZE_MAX, TlsSession, describe};
 use rustls::Connection;
 use std::io::{BufRead, Write};
 

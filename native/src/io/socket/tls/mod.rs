@@ -14,13 +14,13 @@ mod transport;
 
 pub use credentials::{ClientAuth, PemFiles, TlsCredentials, TlsVersions};
 pub use memory_session::MemorySession;
-pub use session::{Handshake, TlsSession, HANDSHAKE_SIZE_MAX};
+pub use session::{HANDSHAKE_SIZE_MAX, Handshake, TlsSession};
 
 use super::{BorrowingSockets, BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
 use crate::io::disk::shared_file::CachedSpan;
 use crate::io::{FileSpan, IoError, IoResult, SharedSlice};
 use rustc_hash::FxHashMap;
-use session::{Received, RECORD_SIZE_MAX};
+use session::{RECORD_SIZE_MAX, Received};
 use std::io::IoSlice;
 use std::net::SocketAddr;
 use std::os::fd::{OwnedFd, RawFd};
@@ -114,11 +114,7 @@ impl TlsSockets {
     }
 
     fn burst_size(&self) -> usize {
-        if self.blocked_count < BLOCKED_MAX {
-            BURST_SIZE
-        } else {
-            SMALL_BURST_SIZE
-        }
+        if self.blocked_count < BLOCKED_MAX { BURST_SIZE } else { SMALL_BURST_SIZE }
     }
 
     fn receive_one(&mut self, socket: SocketId, target: &SharedSlice) -> IoResult<usize> {

@@ -1,6 +1,6 @@
 //! What the TLS layer adds to the contract that `contract_tests` checks. The sockets are simulated.
 
-use super::test_client::{credentials, server_session, Authority, TlsClient, AUTHORITY};
+use super::test_client::{AUTHORITY, Authority, TlsClient, credentials, server_session};
 use super::*;
 use crate::io::disk::sim::Random;
 use crate::io::socket::sim::{SimPeer, SimSockets};

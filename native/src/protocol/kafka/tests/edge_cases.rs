@@ -1,6 +1,6 @@
 //! Malformed and unusual requests, which this codec must leave to the TypeScript codec.
 
-use super::request_frame::{fetch_frame, produce_frame, PartitionData, RequestFrame, Topic};
+use super::request_frame::{PartitionData, RequestFrame, Topic, fetch_frame, produce_frame};
 use crate::protocol::kafka::reader::ELEMENTS_MAX;
 use crate::protocol::kafka::request::{FETCH, PRODUCE};
 use crate::protocol::kafka::*;

@@ -1,7 +1,7 @@
 //! Checks the codecs against messages encoded by Kafka's own classes and requests captured from real clients.
 
 use super::json::{array, base64, bytes, i64_of, i64_or, lines};
-use super::request_frame::{fetch_frame, produce_frame, Topic};
+use super::request_frame::{Topic, fetch_frame, produce_frame};
 use crate::protocol::kafka::request::{Api, FETCH, PRODUCE};
 use crate::protocol::kafka::*;
 use crate::protocol::records::batch::BatchHeader;

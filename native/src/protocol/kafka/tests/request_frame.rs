@@ -1,8 +1,8 @@
 //! Encodes requests as a client would. It shares no code with the response writer, so a bug in one cannot mask a bug in the
 //! other.
 
-use crate::protocol::kafka::request::{Api, FETCH, PRODUCE};
 use crate::protocol::kafka::FetchPartition;
+use crate::protocol::kafka::request::{Api, FETCH, PRODUCE};
 
 /// A topic with both a name and an id. The request version determines which is written.
 #[derive(Clone, Debug, Default)]

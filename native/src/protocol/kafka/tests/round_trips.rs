@@ -1,6 +1,6 @@
 //! Property tests: requests decode to what was encoded, in every version and with unknown tagged fields present.
 
-use super::request_frame::{fetch_frame, produce_frame, PartitionData, Topic};
+use super::request_frame::{PartitionData, Topic, fetch_frame, produce_frame};
 use crate::protocol::kafka::*;
 use proptest::collection::vec;
 use proptest::prelude::*;

@@ -27,10 +27,10 @@ mod stamp;
 mod validate;
 
 pub use error::BatchError;
-pub use header::{size_of_batch, Attributes, BatchHeader};
-pub use split::{split_batches, SplitBatches};
-pub use stamp::{stamp_assigned, stamp_compacted, stamp_compression, stamp_log_append_time, Stamp};
-pub use validate::{validate, BatchRules, Origin};
+pub use header::{Attributes, BatchHeader, size_of_batch};
+pub use split::{SplitBatches, split_batches};
+pub use stamp::{Stamp, stamp_assigned, stamp_compacted, stamp_compression, stamp_log_append_time};
+pub use validate::{BatchRules, Origin, validate};
 
 pub const HEADER_SIZE: usize = 61;
 /// Size of the base offset and length fields, which must be read to find the end of a batch.

@@ -1,4 +1,4 @@
-use super::{size_of_batch, BatchError};
+use super::{BatchError, size_of_batch};
 
 /// Iterates over concatenated batches, yielding one slice per batch. An invalid length or a truncated batch yields an error
 /// and ends the iteration.

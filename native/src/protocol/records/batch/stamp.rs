@@ -1,8 +1,8 @@
 use super::{
-    field, Attributes, ATTRIBUTES_AT, CRC_AT, FIRST_TIMESTAMP_AT, LENGTH_AT, MAX_TIMESTAMP_AT, PREFIX_SIZE, PRODUCER_ID_AT,
-    RECORDS_COUNT_AT,
+    ATTRIBUTES_AT, Attributes, CRC_AT, FIRST_TIMESTAMP_AT, LENGTH_AT, MAX_TIMESTAMP_AT, PREFIX_SIZE, PRODUCER_ID_AT,
+    RECORDS_COUNT_AT, field,
 };
-use crate::protocol::records::crc32c::{crc32c, Crc32c};
+use crate::protocol::records::crc32c::{Crc32c, crc32c};
 
 /// An in-place patch to a batch header: the bytes to write and their position from the start of the batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

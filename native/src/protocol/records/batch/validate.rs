@@ -1,5 +1,5 @@
 use super::header::check_prefix;
-use super::{field, BatchError, BatchHeader, ATTRIBUTES_AT, CRC_AT, HEADER_SIZE, NO_PRODUCER_ID, NO_TIMESTAMP, TIMESTAMP_MAX};
+use super::{ATTRIBUTES_AT, BatchError, BatchHeader, CRC_AT, HEADER_SIZE, NO_PRODUCER_ID, NO_TIMESTAMP, TIMESTAMP_MAX, field};
 use crate::protocol::records::crc32c::crc32c;
 
 /// Minimum size of an uncompressed record: one byte each for length, attributes, timestamp delta, offset delta, key length,

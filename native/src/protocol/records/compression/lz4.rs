@@ -9,8 +9,8 @@
 //! ```
 //! Integers are little-endian, and checksums are xxHash32.
 
-use super::{corrupt, Compression, CompressionError};
-use lz4_flex::block::{decompress_into, decompress_into_with_dict, DecompressError};
+use super::{Compression, CompressionError, corrupt};
+use lz4_flex::block::{DecompressError, decompress_into, decompress_into_with_dict};
 use std::hash::Hasher;
 use twox_hash::XxHash32;
 

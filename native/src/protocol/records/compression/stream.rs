@@ -11,11 +11,11 @@
 //! zstd finishes its current block.
 
 use super::lz4::Lz4Frame;
-use super::{corrupt, Compression, CompressionError, XERIAL_HEADER, XERIAL_MAGIC_SIZE};
+use super::{Compression, CompressionError, XERIAL_HEADER, XERIAL_MAGIC_SIZE, corrupt};
 use flate2::bufread::MultiGzDecoder;
 use std::cell::Cell;
 use std::io::Read;
-use zstd::zstd_safe::{get_error_name, DCtx, InBuffer, OutBuffer, ResetDirective, SafeResult};
+use zstd::zstd_safe::{DCtx, InBuffer, OutBuffer, ResetDirective, SafeResult, get_error_name};
 
 const CHUNK_SIZE: usize = 64 << 10;
 /// The densest snappy element takes 3 bytes and copies 64.

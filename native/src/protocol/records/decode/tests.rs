@@ -1,5 +1,5 @@
 use super::*;
-use crate::protocol::records::batch::{stamp_assigned, stamp_compression, stamp_log_append_time, validate, BatchRules};
+use crate::protocol::records::batch::{BatchRules, stamp_assigned, stamp_compression, stamp_log_append_time, validate};
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::compress;
 use crate::protocol::records::scan::RecordScanner;

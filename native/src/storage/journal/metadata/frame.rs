@@ -7,8 +7,8 @@
 //! then the payload, records (records.rs); then zeros up to a whole block
 //! ```
 
-use super::records::{decode_records, encode_records};
 use super::Record;
+use super::records::{decode_records, encode_records};
 use crate::io::BLOCK_SIZE;
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::types::fields::{FieldReader, FieldWriter};

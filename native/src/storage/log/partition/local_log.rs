@@ -5,17 +5,17 @@
 
 use super::batches::TaskCount;
 use super::positions::{Spilled, Unsynced};
-use super::{producers_at, HotBatch, HotBatches, KnownBoundary, LogPosition, LogPositions, PendingAppend, RecoveryPoint};
+use super::{HotBatch, HotBatches, KnownBoundary, LogPosition, LogPositions, PendingAppend, RecoveryPoint, producers_at};
 use super::{Segments, UnwrittenBatch, WriteQueue};
 use crate::io::{prefetch, prefetch_next_slot};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::marker::Marker;
-use crate::storage::log::compaction::{note_copied_batch, CleaningResult, Compaction, CompactionConfig};
+use crate::storage::log::compaction::{CleaningResult, Compaction, CompactionConfig, note_copied_batch};
 use crate::storage::log::compaction::{ReplacedSegment, Replacement};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::leader_epochs::LeaderEpochs;
-use crate::storage::log::producer_state::file::ProducerSpill;
 use crate::storage::log::producer_state::ProducerState;
+use crate::storage::log::producer_state::file::ProducerSpill;
 use crate::storage::log::segment::{Segment, SegmentName};
 use crate::storage::types::partition_record::CompactionProgress;
 use crate::storage::types::{Ack, BatchOffsets, Durability, FilePosition, Generation, Offset, Sequence};

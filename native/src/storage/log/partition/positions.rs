@@ -6,9 +6,9 @@
 //!                              durable: between synced and appended, advanced by the journal
 //! ```
 
+use crate::storage::log::producer_state::ProducerState;
 use crate::storage::log::producer_state::file::ProducerFile;
 use crate::storage::log::producer_state::snapshot::Snapshot;
-use crate::storage::log::producer_state::ProducerState;
 use crate::storage::log::transactions::aborted_file::AbortedFile;
 use crate::storage::types::{FilePosition, Offset, Sequence};
 

@@ -12,8 +12,8 @@
 //! 3. No byte that either checkpoint copy refers to is written again, so a crash tears only chunks that nothing refers to.
 //! 4. The snapshot has the checksum of the prefix. If the file does not match, the state is rebuilt from the log.
 
-use super::snapshot::{Snapshot, SETTLED_ENTRY_SIZE_MAX};
 use super::ProducerState;
+use super::snapshot::{SETTLED_ENTRY_SIZE_MAX, Snapshot};
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, IoResult, OpenMode};
 use crate::protocol::records::crc32c::crc32c;

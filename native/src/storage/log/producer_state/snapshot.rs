@@ -8,12 +8,12 @@
 
 use super::file::ProducerFile;
 use super::table::{Batches, ProducerTable, Saved};
-use super::{BatchMetadata, Producer, ProducerState, BATCHES_RETAINED, HISTORY_MAX, NO_SEQUENCE, PRODUCERS_MAX};
+use super::{BATCHES_RETAINED, BatchMetadata, HISTORY_MAX, NO_SEQUENCE, PRODUCERS_MAX, Producer, ProducerState};
 use crate::protocol::records::batch::OFFSET_MAX;
-use crate::protocol::records::sealed::{open, seal, Fields, FormatError};
+use crate::protocol::records::sealed::{Fields, FormatError, open, seal};
 use crate::storage::log::transactions::Transactions;
-use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::Offset;
+use crate::storage::types::partition_record::PartitionRecord;
 use std::collections::BTreeMap;
 
 pub(super) const MAGIC: [u8; 4] = *b"MRPS";

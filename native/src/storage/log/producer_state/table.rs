@@ -3,7 +3,7 @@
 //! Most producers of an old partition have left, so the layout favours size: one array of 56-byte rows and two sorted indexes of
 //! 4-byte row numbers. A row holds a single batch itself. Only a producer with more batches has an allocation of its own.
 
-use super::{BatchMetadata, Producer, BATCHES_RETAINED};
+use super::{BATCHES_RETAINED, BatchMetadata, Producer};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Deref, RangeInclusive};
 

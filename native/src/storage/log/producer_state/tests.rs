@@ -1,7 +1,7 @@
-use super::snapshot::{Snapshot, MAGIC, VERSION};
+use super::snapshot::{MAGIC, Snapshot, VERSION};
 use super::*;
 use crate::protocol::records::batch::Attributes;
-use crate::protocol::records::sealed::{seal, FormatError};
+use crate::protocol::records::sealed::{FormatError, seal};
 use proptest::prelude::*;
 
 const PRODUCER: i64 = 7;

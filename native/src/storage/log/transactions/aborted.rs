@@ -3,7 +3,7 @@
 //! Recent entries are in memory and in the checkpoint record. Once enough of them can no longer be truncated, a checkpoint
 //! spills them to a file (`aborted_file.rs`), of which only a summary stays in memory. This module does no I/O.
 
-use super::aborted_file::{file_name, AbortedFile, AbortedLookup, Spill, ENTRIES_PER_PAGE};
+use super::aborted_file::{AbortedFile, AbortedLookup, ENTRIES_PER_PAGE, Spill, file_name};
 use super::{put_offsets, take_offset};
 use crate::protocol::records::sealed::{Fields, FormatError};
 use crate::storage::types::Offset;

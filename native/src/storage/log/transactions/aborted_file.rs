@@ -11,7 +11,7 @@ use super::aborted::{AbortedEntry, AbortedList, Collector};
 use super::{put_offsets, take_offset};
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoError, IoResult, OpenMode};
-use crate::protocol::records::sealed::{open, seal, Fields, FormatError, ENVELOPE_SIZE};
+use crate::protocol::records::sealed::{ENVELOPE_SIZE, Fields, FormatError, open, seal};
 use crate::storage::types::Offset;
 use std::path::{Path, PathBuf};
 

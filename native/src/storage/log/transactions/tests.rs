@@ -1,9 +1,9 @@
 use crate::protocol::records::batch::Attributes;
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::marker::Marker;
-use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
+use crate::storage::log::producer_state::{PRODUCERS_MAX, ProducerState, Truncated};
 use crate::storage::types::{BatchOffsets, Offset};
-use crate::testing::transactions::{consume, logged, outcomes, LoggedBatch};
+use crate::testing::transactions::{LoggedBatch, consume, logged, outcomes};
 use proptest::prelude::*;
 
 /// A log of one-record batches, and the state that results from it.

@@ -2,10 +2,10 @@
 //! nodes lose power and wiped nodes are refilled. A consumer validates every batch, and the audit compares all replicas' files.
 
 use super::*;
+use crate::storage::Store;
 use crate::storage::log::segment::DataPaths;
 use crate::storage::repair::{RepairOutcome, ScrubCursor};
 use crate::storage::types::RequestId;
-use crate::storage::Store;
 use std::collections::BTreeSet;
 
 const STEP_SIZE: usize = 2 << 10;

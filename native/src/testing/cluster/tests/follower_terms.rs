@@ -1,8 +1,8 @@
 //! Followers that cannot take, or cannot promise, what their leader does.
 
 use super::*;
-use crate::storage::types::RequestId;
 use crate::storage::PartitionOp;
+use crate::storage::types::RequestId;
 
 fn two_partitions(durability: Durability) -> World {
     let mut plan = Plan::simple(1, durability);

@@ -1,10 +1,10 @@
 //! Regression tests for anomalies found in other log systems. Covers the rows of the anomaly list that concern a single
 //! node's log: 15, 17, 18, 24 and 25. Row 23, the full disk, is in full_disk.rs.
 
-use super::corruption::{closed_log, ClosedLog};
-use super::fixture::{batch_of, buffered, builder_of, contents_of, id, Fixture, Response};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use super::corruption::{ClosedLog, closed_log};
+use super::fixture::{Fixture, Response, batch_of, buffered, builder_of, contents_of, id};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::protocol::records::batch::HEADER_SIZE;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::SegmentName;

@@ -1,18 +1,18 @@
 //! Appends from each origin, with batches of all sizes, and with a full ring.
 
-use super::fixture::{batch_of, builder_of, id, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, builder_of, id};
 use super::replica_fixture::role;
 use crate::protocol::records::batch::{BatchError, BatchHeader};
 use crate::protocol::records::crc32c::crc32c;
-use crate::ring::layout::payload_size_max;
 use crate::ring::ClaimError;
+use crate::ring::layout::payload_size_max;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::replica::RoleAssignment;
 use crate::storage::types::Offset;
 use crate::storage::{AppendError, StoreError};
 use crate::testing::sim::harness::small_log;
-use crate::testing::sim::roles::{sole_leader, THIS_NODE};
+use crate::testing::sim::roles::{THIS_NODE, sole_leader};
 
 fn from_leader(content: u64, base: i64, leader_epoch: i32) -> Vec<u8> {
     builder_of(content, 100).base_offset(base).leader_epoch(leader_epoch).finish()

@@ -1,9 +1,9 @@
 //! Writing once under a standing backlog (decision 0037): what reaches the journal, and the invariants of a round of direct
 //! appends. `direct_appends.rs` tests their recovery.
 
-use super::fixture::{batch_of, id, Fixture, Response};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use super::fixture::{Fixture, Response, batch_of, id};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::segment::SegmentName;

@@ -1,9 +1,9 @@
 //! Compacted logs: the swap under crashes, and reads, truncations and recovery across offset gaps (rules 37 to 40).
 
-use super::fixture::{buffered, id, Fixture, Response};
+use super::fixture::{Fixture, Response, buffered, id};
 use super::replica_fixture::{leaders_batch, role};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimIo};
 use crate::io::AlignedBuffer;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimIo};
 use crate::protocol::records::batch::Attributes;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::marker::Marker;
@@ -13,8 +13,8 @@ use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{Generation, Offset, RequestId};
 use crate::storage::{PartitionOp, ReadError, StoreConfig, TryRead};
 use crate::testing::cleaner::decode;
-use crate::testing::compacted::{run_cleaner, with_keyed_records, EAGER};
-use crate::testing::sim::compaction::{run_seed, Scenario};
+use crate::testing::compacted::{EAGER, run_cleaner, with_keyed_records};
+use crate::testing::sim::compaction::{Scenario, run_seed};
 use crate::testing::sim::harness::{small_config, small_log};
 use crate::testing::sim::transactions::prepare;
 use std::rc::Rc;

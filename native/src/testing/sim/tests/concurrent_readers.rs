@@ -1,6 +1,6 @@
 //! Partition operations under a constant stream of reads. The operations must complete, and every read must get a response.
 
-use super::fixture::{batch_of, buffered, contents_of, id, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, contents_of, id};
 use crate::storage::types::{Durability, Offset};
 use crate::storage::{PartitionOp, ReadError};
 use crate::testing::sim::harness::small_log;

@@ -2,18 +2,18 @@
 //! be treated as valid data or as an empty log (durability.md rules 4, 6, 7). The tests for anomaly rows 17, 18 and 25 use
 //! these helpers.
 
-use super::fixture::{batch_of, id, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, id};
 use crate::io::disk::sim::{DiskSnapshot, Fault, FaultPlan, OpKind, SimDisk, SimIo};
 use crate::io::disk::task::block_on;
-use crate::io::{IoError, Op, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, IoError, Op};
 use crate::protocol::records::batch::split_batches;
 use crate::storage::journal::ab_file::AbFile;
-use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
+use crate::storage::journal::checkpoint::{CHECKPOINT_MAGIC, Checkpoint};
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::SegmentName;
-use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::Offset;
+use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::{OpenError, ReadError};
 use crate::testing::sim::harness::small_log;
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! Producers that have stopped writing: what they cost a checkpoint, and that they are remembered until they expire.
 
-use super::fixture::{builder_of, id, Fixture, Response};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use super::fixture::{Fixture, Response, builder_of, id};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::storage::log::config::LogConfig;
 use crate::storage::{Now, PartitionOp, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};

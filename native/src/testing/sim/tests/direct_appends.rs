@@ -2,11 +2,11 @@
 //! (decision 0037). Acknowledged data must survive every kind of crash, and a journal
 //! write whose direct appends did not reach the disk must be discarded.
 
-use super::fixture::{batch_of, buffered, id, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, id};
 use super::replica_fixture::role;
 use super::transactions::{data, marker};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::segment::SegmentName;

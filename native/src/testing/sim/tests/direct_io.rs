@@ -2,12 +2,12 @@
 
 use super::fixture::{batch_of, contents_of, id};
 use super::real_files::TempDir;
-use crate::io::{open_io, Io, IoChoice};
+use crate::io::{Io, IoChoice, open_io};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::{Event, StoreConfig};
-use crate::testing::sim::harness::{drive, handles, small_config, Harness, RunningShard};
+use crate::testing::sim::harness::{Harness, RunningShard, drive, handles, small_config};
 
 /// Deliberately not a multiple of any block size.
 const BATCH: usize = 29_989;

@@ -1,12 +1,12 @@
 //! A replica keeps the records that it drops although they may have been acknowledged (durability.md rule 49), and a node of a
 //! cluster starts with a damaged journal or checkpoint (rule 50).
 
-use super::fixture::{buffered, contents_of, id, Fixture, Response};
+use super::fixture::{Fixture, Response, buffered, contents_of, id};
 use super::replica_fixture::{leaders_batch, role};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
-use crate::io::{IoError, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, IoError};
 use crate::storage::journal::entry::EntryKind;
-use crate::storage::journal::header::{decode_block, HeaderBlock, Incarnation};
+use crate::storage::journal::header::{HeaderBlock, Incarnation, decode_block};
 use crate::storage::log::config::LogConfig;
 use crate::storage::replica::RoleAssignment;
 use crate::storage::types::Offset;
@@ -19,7 +19,7 @@ const SIZE: usize = 4500;
 
 /// The intact header blocks of a journal, of any incarnation.
 fn header_blocks(journal: &[u8]) -> impl Iterator<Item = HeaderBlock> + '_ {
-    journal.chunks_exact(BLOCK_SIZE).zip((0..).step_by(BLOCK_SIZE)).filter_map(|(block, position)| {
+    journal.as_chunks::<BLOCK_SIZE>().0.iter().zip((0..).step_by(BLOCK_SIZE)).filter_map(|(block, position)| {
         let incarnation =
             Incarnation { number: u64::from_le_bytes(block[8..16].try_into().ok()?), nonce: block[16..32].try_into().ok()? };
         decode_block(block, position, &incarnation)

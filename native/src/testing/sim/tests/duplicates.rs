@@ -1,10 +1,10 @@
 //! Idempotent producers: a batch sent twice is written once, and the duplicate gets the original's offsets (durability.md
 //! rule 14).
 
-use super::fixture::{batch_of, buffered, builder_of, id, sequenced, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, builder_of, id, sequenced};
+use crate::storage::AppendError;
 use crate::storage::log::partition::Ack;
 use crate::storage::types::Offset;
-use crate::storage::AppendError;
 use crate::testing::sim::harness::small_log;
 
 fn bases(acks: &[Ack]) -> Vec<u64> {

@@ -3,8 +3,8 @@
 
 use crate::io::disk::sim::{Random, SimDisk};
 use crate::testing::sim::audit::Shutdown;
-use crate::testing::sim::harness::{small_config, Harness, Node};
-use crate::testing::sim::workload::{open_until_up, Workload, WorkloadOptions};
+use crate::testing::sim::harness::{Harness, Node, small_config};
+use crate::testing::sim::workload::{Workload, WorkloadOptions, open_until_up};
 
 const SEED: u64 = 11;
 const STEPS: u32 = 100;

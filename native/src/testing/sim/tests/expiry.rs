@@ -1,6 +1,6 @@
 //! Time-based retention and the deletion of expired segments, including on idle partitions and on a full disk.
 
-use super::fixture::{batch_of, buffered, builder_of, id, sequenced, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, builder_of, id, sequenced};
 use super::full_disk::fill;
 use super::reads::log_files;
 use crate::storage::log::config::LogConfig;

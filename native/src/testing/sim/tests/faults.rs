@@ -1,9 +1,9 @@
 //! Disk failures. Nothing is acknowledged after a failure, acknowledged data is preserved, and reads continue (durability.md
 //! rule 9).
 
-use super::fixture::{batch_of, contents_of, id, Fixture, Response};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use super::fixture::{Fixture, Response, batch_of, contents_of, id};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::types::Offset;

@@ -1,8 +1,8 @@
 //! Test fixture that drives one shard on a simulated disk step by step and records its requests and responses.
 
-use crate::io::disk::sim::{FaultPlan, SimDisk};
 use crate::io::AlignedBuffer;
-use crate::protocol::records::batch::{split_batches, BatchHeader};
+use crate::io::disk::sim::{FaultPlan, SimDisk};
+use crate::protocol::records::batch::{BatchHeader, split_batches};
 use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
@@ -15,7 +15,7 @@ use crate::storage::{
     TimestampMatch,
 };
 use crate::testing::sim::audit::content_of;
-use crate::testing::sim::harness::{small_config, small_log, Harness, RunningShard};
+use crate::testing::sim::harness::{Harness, RunningShard, small_config, small_log};
 use crate::testing::sim::model::ContentId;
 use crate::testing::sim::scale::Scale;
 use std::collections::{BTreeMap, BTreeSet};

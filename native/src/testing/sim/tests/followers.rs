@@ -1,6 +1,6 @@
 //! A store that follows another node's log (durability.md rules 30 and 31).
 
-use super::fixture::{batch_of, buffered, contents_of, id, sequenced, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, contents_of, id, sequenced};
 use super::replica_fixture::role;
 use crate::storage::log::config::LogConfig;
 use crate::storage::replica::{Role, RoleAssignment};

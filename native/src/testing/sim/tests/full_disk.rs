@@ -1,7 +1,7 @@
 //! A full disk. Appends are rejected with a typed error before they get an offset, and the shard stays in service
 //! (durability.md rule 8). The last test covers anomaly row 23, a restart on a full disk.
 
-use super::fixture::{batch_of, builder_of, id, sequenced, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, builder_of, id, sequenced};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk, SimIo};
 use crate::io::disk::task::block_on;
 use crate::io::{IoError, Op, OpenMode};

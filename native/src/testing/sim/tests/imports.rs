@@ -1,13 +1,13 @@
 //! Imports into one partition (durability.md rules 46 and 47).
 
-use super::fixture::{batch_of, builder_of, id, sequenced, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, builder_of, id, sequenced};
 use super::transactions::{data, marker};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use crate::storage::AppendError;
 use crate::storage::log::leader_epochs::READ_ONLY_EPOCH_BIT;
 use crate::storage::log::partition::AppendOrigin::{Coordinator, Import, Leader};
 use crate::storage::types::Offset;
-use crate::storage::AppendError;
 use crate::testing::sim::harness::small_log;
 use crate::testing::sim::roles::THIS_NODE;
 use std::ops::Range;

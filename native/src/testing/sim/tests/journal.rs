@@ -1,12 +1,12 @@
 //! The journal's guarantees: acks are sent in order and only after the journal write completes, and nothing that replay
 //! needs is overwritten.
 
-use super::fixture::{batch_of, buffered, id, sequenced, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, id, sequenced};
 use super::full_disk::fill;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, Random};
-use crate::io::{IoError, BLOCK_SIZE};
+use crate::io::{BLOCK_SIZE, IoError};
 use crate::protocol::records::batch::BatchError;
-use crate::storage::journal::space::{batch_size_max, JournalSpace, JOURNAL_START};
+use crate::storage::journal::space::{JOURNAL_START, JournalSpace, batch_size_max};
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;

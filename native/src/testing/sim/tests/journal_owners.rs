@@ -1,9 +1,9 @@
 //! A journal file that belongs to another data directory or shard is never written or removed (durability.md rule 11).
 
-use super::fixture::{id, Fixture};
+use super::fixture::{Fixture, id};
 use crate::io::disk::sim::SimDisk;
 use crate::storage::{OpenError, ReadError};
-use crate::testing::sim::harness::{small_config, small_log, Harness};
+use crate::testing::sim::harness::{Harness, small_config, small_log};
 use std::path::PathBuf;
 
 /// A killed store whose acknowledged batches recovery must take from the journal.

@@ -1,9 +1,9 @@
 //! A store that leads a replicated partition (durability.md rules 26 to 29).
 
-use super::fixture::{batch_of, buffered, contents_of, id, sequenced, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, contents_of, id, sequenced};
 use super::replica_fixture::role;
 use crate::storage::log::config::LogConfig;
-use crate::storage::replica::{RoleAssignment, LAG_MAX_MS, NO_NODE};
+use crate::storage::replica::{LAG_MAX_MS, NO_NODE, RoleAssignment};
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::{AppendError, FollowerRead, PartitionOp, ReadError, StoreConfig, StoreError};
 use crate::testing::sim::harness::{small_config, small_log};

@@ -1,14 +1,14 @@
 //! Partition state that the node passes to the store: the leader epoch and the topic configuration (durability.md rule 15).
 
-use super::fixture::{batch_of, id, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, id};
 use crate::protocol::records::batch::BatchError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::leader_epochs::EpochEnd;
-use crate::storage::replica::{RoleAssignment, NO_NODE};
+use crate::storage::replica::{NO_NODE, RoleAssignment};
 use crate::storage::types::Offset;
 use crate::storage::{AppendError, StoreError};
 use crate::testing::sim::harness::small_log;
-use crate::testing::sim::roles::{sole_leader, THIS_NODE};
+use crate::testing::sim::roles::{THIS_NODE, sole_leader};
 
 /// A partition whose roles the test assigns, led in epoch 1.
 fn leading(seed: u64) -> Fixture {

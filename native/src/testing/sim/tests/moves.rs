@@ -2,8 +2,8 @@
 //! rule 11).
 
 use super::fixture::{batch_of, buffered, builder_of, contents_of, id};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::Ack;
@@ -11,9 +11,9 @@ use crate::storage::log::segment::DataPaths;
 use crate::storage::types::{Durability, Offset, PartitionId, RequestId};
 use crate::storage::{AppendError, Event, Handover, HandoverStep, OpenError, PartitionOp, StoreError};
 use crate::testing::sim::audit::read_all;
-use crate::testing::sim::harness::{drive, small_config, small_log, Harness, Node};
+use crate::testing::sim::harness::{Harness, Node, drive, small_config, small_log};
 use crate::testing::sim::model::ContentId;
-use crate::testing::sim::roles::{sole_leader, THIS_NODE};
+use crate::testing::sim::roles::{THIS_NODE, sole_leader};
 
 /// Two shards and one partition, which starts on the first shard.
 struct ShardPair {

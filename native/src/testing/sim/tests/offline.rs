@@ -1,9 +1,9 @@
 //! Requests that are in flight when a disk failure takes the shard offline. Each gets exactly one response, and reads
 //! continue (durability.md rule 9).
 
-use super::fixture::{batch_of, buffered, contents_of, id, Fixture, Response};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use super::fixture::{Fixture, Response, batch_of, buffered, contents_of, id};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::segment::SegmentName;

@@ -1,7 +1,7 @@
 //! File descriptor exhaustion (EMFILE or ENFILE). Operations that need to open a file wait or are rejected, and the disk is
 //! not taken offline.
 
-use super::fixture::{batch_of, buffered, builder_of, id, sequenced, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, builder_of, id, sequenced};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimIo};
 use crate::io::{Io, IoError};
 use crate::storage::log::partition::AppendOrigin;

@@ -1,7 +1,7 @@
 //! Truncation, log start changes, reset, durability changes and deletion. Once acknowledged, no crash undoes them, and data
 //! appended afterwards is preserved (durability.md rules 5 and 10).
 
-use super::fixture::{batch_of, buffered, builder_of, id, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, builder_of, id};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{Durability, Offset};

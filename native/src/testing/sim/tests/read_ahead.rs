@@ -1,9 +1,9 @@
 //! Read-ahead on the simulated disk. Whatever happens to a read-ahead job, readers get correct data and never wait forever.
 //! The zero-copy reads that read-ahead enables are tested in test/e2e/node/zero-copy-fetch.long.test.ts.
 
-use super::fixture::{contents_of, id, Fixture, Response};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use super::fixture::{Fixture, Response, contents_of, id};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{FilePosition, Offset, RequestId};

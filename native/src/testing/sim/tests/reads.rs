@@ -1,12 +1,12 @@
 //! Reads by offset. They never return data beyond the limit or the durable offset, and keep working while old segments are
 //! deleted. Searches by timestamp are tested in searches.rs.
 
-use super::fixture::{batch_of, buffered, contents_of, id, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, buffered, contents_of, id};
 use super::searches::timed;
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
-use crate::ring::layout::SLOT_HEADER_SIZE;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::ring::OwnedRing;
+use crate::ring::layout::SLOT_HEADER_SIZE;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::types::Offset;

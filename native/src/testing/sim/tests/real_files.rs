@@ -1,8 +1,8 @@
 //! Runs the random workload and reference model on real files, with each production I/O backend.
 
-use crate::io::{open_io, Io, IoChoice};
+use crate::io::{Io, IoChoice, open_io};
 use crate::testing::sim::audit::Shutdown;
-use crate::testing::sim::harness::{small_config, Harness, IoFactory};
+use crate::testing::sim::harness::{Harness, IoFactory, small_config};
 use crate::testing::sim::workload::{Workload, WorkloadOptions};
 use std::path::{Path, PathBuf};
 

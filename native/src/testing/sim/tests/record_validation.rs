@@ -1,8 +1,8 @@
 //! A producer's batch is stored only if its records match its header, and validating it does not hold up other partitions.
 
-use super::fixture::{batch_of, builder_of, id, sequenced, Fixture, Response};
-use crate::protocol::records::batch::{stamp_assigned, stamp_compression, HEADER_SIZE};
-use crate::protocol::records::compression::{compress, decompress, Compression, CompressionError};
+use super::fixture::{Fixture, Response, batch_of, builder_of, id, sequenced};
+use crate::protocol::records::batch::{HEADER_SIZE, stamp_assigned, stamp_compression};
+use crate::protocol::records::compression::{Compression, CompressionError, compress, decompress};
 use crate::protocol::records::decode::RecordError;
 use crate::protocol::records::scan::DECOMPRESSED_SIZE_MAX;
 use crate::storage::log::config::LogConfig;

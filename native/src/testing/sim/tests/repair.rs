@@ -1,9 +1,9 @@
 //! The scrub's checks, repair in place, and recovery of a replica whose files are too short (rules 42 to 44).
 
-use super::fixture::{id, Fixture, Response};
+use super::fixture::{Fixture, Response, id};
 use super::replica_fixture::{leaders_batch, role};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::storage::log::segment::SegmentName;
 use crate::storage::repair::{Checked, RepairOutcome, ScrubCursor};
 use crate::storage::types::{Offset, RequestId};

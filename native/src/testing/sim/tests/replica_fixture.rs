@@ -1,7 +1,7 @@
 //! Helpers for tests in which the store is node 1 of three replicas of `id(1)`. The test plays the controller and the other
 //! nodes.
 
-use super::fixture::{builder_of, id, Fixture, Response};
+use super::fixture::{Fixture, Response, builder_of, id};
 use crate::storage::log::config::LogConfig;
 use crate::storage::replica::{LogOffsets, NodeId, ReplicaStatus, RoleAssignment};
 use crate::storage::types::Offset;

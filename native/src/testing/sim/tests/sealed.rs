@@ -1,10 +1,10 @@
 //! Sealed segments release the space that was preallocated beyond their end.
 
-use super::fixture::{batch_of, id, Fixture};
+use super::fixture::{Fixture, batch_of, id};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimIo};
 use crate::io::{Io, IoError};
-use crate::storage::log::config::LogConfig;
 use crate::storage::StoreConfig;
+use crate::storage::log::config::LogConfig;
 use crate::testing::sim::harness::{small_config, small_log};
 
 const AGE_MS: u64 = 1000;

@@ -1,7 +1,7 @@
 //! Searches by timestamp. A search must return the first retained record at or after the timestamp, whatever the state of
 //! the indexes and even while segments are being deleted.
 
-use super::fixture::{buffered, id, Fixture, Response};
+use super::fixture::{Fixture, Response, buffered, id};
 use super::reads::log_files;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::protocol::records::build::{BatchBuilder, NewRecord};

@@ -1,6 +1,6 @@
 //! Tail reads for live readers. They return only batches that are in ring memory and below the durable offset (rules 13, 17).
 
-use super::fixture::{batch_of, contents_of, id, Fixture};
+use super::fixture::{Fixture, batch_of, contents_of, id};
 use crate::ring::OwnedRing;
 use crate::storage::types::Offset;
 use crate::storage::{PartitionOp, Tail};

@@ -2,18 +2,18 @@
 
 mod aborted_files;
 
-use super::fixture::{batch_of, builder_of, id, Fixture, Response};
+use super::fixture::{Fixture, Response, batch_of, builder_of, id};
 use super::replica_fixture::role;
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::protocol::records::batch::{Attributes, BatchError};
 use crate::protocol::records::marker::Marker;
 use crate::storage::log::partition::AppendOrigin::{self, Coordinator, Leader, StrictMarker};
 use crate::storage::log::transactions::OPEN_TRANSACTIONS_MAX;
 use crate::storage::types::Offset;
 use crate::storage::{AppendError, Event, PartitionOp};
-use crate::testing::sim::campaign::{run_seed, TRANSACTIONS_FROM};
-use crate::testing::sim::harness::{small_log, Harness};
+use crate::testing::sim::campaign::{TRANSACTIONS_FROM, run_seed};
+use crate::testing::sim::harness::{Harness, small_log};
 use crate::testing::transactions::{check, logged};
 
 const COMMIT: bool = true;

@@ -1,7 +1,7 @@
 //! Segment writes with direct I/O (decision 0023). Reaching the device does
 //! not make them durable, and space preallocated after them may be freed by a power loss.
 
-use super::fixture::{batch_of, id, Fixture};
+use super::fixture::{Fixture, batch_of, id};
 use super::full_disk;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::ring::OwnedRing;

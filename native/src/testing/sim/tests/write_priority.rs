@@ -1,11 +1,11 @@
 //! Segment writes that an ack or a reader is waiting for take priority over background writes.
 
-use super::fixture::{batch_of, buffered, id, Fixture, Response};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use super::fixture::{Fixture, Response, batch_of, buffered, id};
 use crate::io::AlignedBuffer;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use crate::storage::BacklogConfig;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::types::{Offset, RequestId};
-use crate::storage::BacklogConfig;
 use crate::testing::sim::scale::Scale;
 
 /// Number of partitions with large writes pending.

@@ -4,14 +4,14 @@
 use super::compaction::keyed;
 use super::fixture::{batch_of, contents_of, id};
 use super::real_files::TempDir;
-use crate::io::{open_io, Io, IoChoice, SharedFile};
+use crate::io::{Io, IoChoice, SharedFile, open_io};
 use crate::storage::cleaning::CompactionConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::types::{Durability, Generation, Offset, RequestId};
 use crate::storage::{Event, FileRegion, PartitionOp, ReadError, ReadOutcome, StoreConfig, TryRead};
 use crate::testing::compacted::run_cleaner;
-use crate::testing::sim::harness::{small_config, Harness, RunningShard};
+use crate::testing::sim::harness::{Harness, RunningShard, small_config};
 use crate::testing::sim::scale::Scale;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;

@@ -19,7 +19,7 @@ export function compressBlock(source: Uint8Array, target: Uint8Array): number {
   let written = 0;
   let anchor = 0;
   let at = 0;
-  for (const searchEnd = source.length - matchStartMargin; at < searchEnd; ) {
+  for (const searchEnd = source.length - matchStartMargin; at < searchEnd;) {
     const prefix = view.getInt32(at, true);
     const hash = Math.imul(prefix, 0x9e3779b1) >>> (32 - hashBits);
     const candidate = hashTable[hash] as number;

@@ -27,7 +27,7 @@ export const snappy: Codec = {
       return uncompress(asUint8Array(bytes), sizeMax);
     const output = new ChunkBuffer(sizeMax);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    for (let at = header.length; at < bytes.length; ) {
+    for (let at = header.length; at < bytes.length;) {
       const size = view.getUint32(at);
       const end = at + 4 + size;
       if (end > bytes.length) throw new Error('truncated block');

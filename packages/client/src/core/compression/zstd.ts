@@ -43,7 +43,7 @@ function withoutDeclaredSizes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   const frames = new Uint8Array(bytes);
   const view = new DataView(frames.buffer);
   let size = 0;
-  for (let at = 0; at < frames.length; ) {
+  for (let at = 0; at < frames.length;) {
     if ((view.getUint32(at, true) & ~15) === skippableMagic) {
       at += 8 + view.getUint32(at + 4, true);
       continue;

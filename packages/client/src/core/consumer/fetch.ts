@@ -154,7 +154,7 @@ async function decodeBatches(context: Context, options: AnyOptions, from: number
   // All batches stay in memory until they are read, so leave the rest to the next fetch once they reach the limit.
   let size = 0;
   try {
-    for (let rest = bytes; rest.length > 0 && size < context.codecs.decompressedSizeMax; ) {
+    for (let rest = bytes; rest.length > 0 && size < context.codecs.decompressedSizeMax;) {
       const header = parseBatchHeader(rest, source);
       const batch = rest.subarray(0, header.size);
       rest = rest.subarray(header.size);

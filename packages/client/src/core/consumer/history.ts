@@ -112,13 +112,14 @@ export async function readPage(context: Context, query: HistoryQuery, deserializ
  */
 export async function requestPage(
   context: Context,
-  { before, limit, ...query }: HistoryQuery,
+  query: HistoryQuery,
   send: (request: Draft<HistoryRequest>) => Promise<HistoryResponse>,
   onBatch: (batch: HistoryBatch) => void,
 ) {
-  for (let ends: readonly number[] | undefined; ; ) {
+  let { before, limit, ...selection } = query;
+  for (let ends: readonly number[] | undefined; ;) {
     const position = before && { topicId: topicIdBytes(before.topicId), before: [...before.offsets] };
-    const reply = await send({ ...query, ...position, limit: Math.min(limit, 2 ** 32 - 1) });
+    const reply = await send({ ...selection, ...position, limit: Math.min(limit, 2 ** 32 - 1) });
     const topicId = topicIdOf(reply.topicId) as TopicId;
     let rest = reply.isCompressed ? await context.codecs.decompress('gzip', reply.batches) : reply.batches;
     const batches = reply.partitions.map((partition) => {

@@ -4,7 +4,7 @@ import { PausedPartitions } from './pauses.js';
 
 const change = fc.tuple(fc.option(fc.array(fc.nat(3)), { nil: undefined }), fc.boolean());
 
-test('a partition follows the last pause or resume that named it or the whole topic', () => {
+test('a partition follows the last pause or resume that named it or the whole topic', async () => {
   const property = fc.property(fc.array(change), (changes) => {
     const pauses = new PausedPartitions();
     for (const [partitions, isPaused] of changes) pauses.set(partitions, isPaused);
@@ -14,5 +14,5 @@ test('a partition follows the last pause or resume that named it or the whole to
     expect([0, 1, 2, 3, 4].map((partition) => pauses.has(partition))).toEqual(expected);
     expect(pauses.isEmpty).toBe(!expected.includes(true));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -16,7 +16,7 @@ const from: fc.Arbitrary<StartPosition> = fc.oneof(
   fc.record({ time: fc.maxSafeNat() }),
 );
 
-test('a resume token round-trips its positions and is URL-safe', () => {
+test('a resume token round-trips its positions and is URL-safe', async () => {
   const positions = fc.array(fc.tuple(fc.nat(), fc.oneof(position, from)), { minLength: 1 });
   const vectors = fc.array(fc.tuple(fc.string({ unit: 'grapheme' }), positions));
   const property = fc.property(vectors, (rows) => {
@@ -25,10 +25,10 @@ test('a resume token round-trips its positions and is URL-safe', () => {
     expect(encodeURIComponent(token)).toBe(token);
     expect(decodeToken(token)).toEqual(vector);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-test('rejects a malformed resume token with an explanation', () => {
+test('rejects a malformed resume token with an explanation', async () => {
   const rows = (value: unknown) => `1.${btoa(JSON.stringify(value))}`;
   const wrongRows = [
     ['t', 0, topicId, -1],
@@ -42,5 +42,5 @@ test('rejects a malformed resume token with an explanation', () => {
   const property = fc.property(fc.string(), (token) => {
     expect(() => decodeToken(token)).toThrow('invalid resume token');
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

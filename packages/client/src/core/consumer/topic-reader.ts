@@ -1,4 +1,4 @@
-import { backoffMs, deferred, sleep } from '@millrace/common/async';
+import { backoffMs, sleep } from '@millrace/common/async';
 import { type TopicId, topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { withRead } from '@millrace/protocol/offset';
 import type {
@@ -40,7 +40,7 @@ export class TopicReader {
   readonly #context: Context;
   readonly #inbox: Inbox;
   /** Resolves when the first subscription has succeeded or failed, or the reader is finished. */
-  #started = deferred();
+  #started = Promise.withResolvers<void>();
   /** Why the first subscription failed. It is cleared when a later one succeeds. */
   #startError: MillraceError | undefined;
   /** The id of the active subscription in the current session. */
@@ -56,7 +56,7 @@ export class TopicReader {
   #skipsSampling = false;
   #isSyncing = false;
   #running: Promise<void> = Promise.resolve();
-  readonly #closing = deferred();
+  readonly #closing = Promise.withResolvers<void>();
   #needsSync = false;
   #isStarted = false;
   /** An error was delivered to the application, and the affected partitions are not subscribed. */
@@ -100,7 +100,7 @@ export class TopicReader {
   async ready(): Promise<void> {
     if (this.#startError !== undefined && !this.#isClosed) {
       this.#startError = undefined;
-      this.#started = deferred();
+      this.#started = Promise.withResolvers<void>();
       this.#inbox.removeOwnedBy(this);
       this.sync();
     }

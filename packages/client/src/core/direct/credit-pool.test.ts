@@ -1,13 +1,13 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CreditPool } from './credit-pool.js';
 
 const window = 64_000;
 
-test('parts never get more than the consumer gave, and none stalls once the consumer has read everything', () => {
+test('parts never get more than the consumer gave, and none stalls once the consumer has read everything', async () => {
   const step = fc.record({ part: fc.nat(), size: fc.integer({ min: 1, max: window }), isRead: fc.boolean() });
   const start = fc.integer({ min: 1, max: window });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 9 }), start, fc.array(step, { maxLength: 80 }), (count, initial, steps) => {
       const pool = new CreditPool(count);
       const held = new Array<number>(count).fill(0);

@@ -1,4 +1,3 @@
-import { groupBy } from '@millrace/common/collections';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Push, SubscribeRequest, SubscribeResponse, SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
@@ -38,7 +37,7 @@ export function splitRequest(
   own: Channel,
   channelFor: (partition: number) => Channel,
 ): Map<Channel, Subscribe> {
-  const listed = groupBy(request.partitions ?? [], ({ partition }) => channelFor(partition ?? 0));
+  const listed = Map.groupBy(request.partitions ?? [], ({ partition }) => channelFor(partition ?? 0));
   const excludedPartitions = [...listed].flatMap(([channel, starts]) =>
     channel === own ? [] : starts.map(({ partition = 0 }) => partition),
   );

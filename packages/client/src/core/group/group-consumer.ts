@@ -1,4 +1,3 @@
-import { deferred } from '@millrace/common/async';
 import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import { partitionKey } from '@millrace/protocol/ids';
 import { checkOptions, checkPartition, checkRange } from '../arguments.js';
@@ -65,8 +64,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   /** Partitions that were given up with records delivered but not committed. A transaction must not commit their output. */
   readonly #abandoned = new Map<string, OwnedPartition>();
   readonly #topicCheck: TopicCheck;
-  readonly #started = deferred();
-  readonly #closed = deferred();
+  readonly #started = Promise.withResolvers<void>();
+  readonly #closed = Promise.withResolvers<void>();
   #isClosing = false;
   #isIterated = false;
   #failure: { readonly error: unknown } | undefined;

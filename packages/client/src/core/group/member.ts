@@ -1,4 +1,3 @@
-import { deferred } from '@millrace/common/async';
 import type { ClientMessage, GroupAssignment, MovedMember, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { timerMsMax } from '../arguments.js';
@@ -30,7 +29,7 @@ export class Member {
   readonly id: string;
   /** The member epoch of the latest assignment. */
   epoch = 0;
-  readonly #ended = deferred<MillraceError>();
+  readonly #ended = Promise.withResolvers<MillraceError>();
   #endReason: MillraceError | undefined;
   readonly #context: Context;
   readonly #settings: GroupSettings;

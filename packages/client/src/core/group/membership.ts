@@ -1,4 +1,4 @@
-import { backoffMs, deferred } from '@millrace/common/async';
+import { backoffMs } from '@millrace/common/async';
 import { timerMsMax } from '../arguments.js';
 import { withRetries } from '../context.js';
 import { type MillraceError, toMillraceError } from '../errors.js';
@@ -14,7 +14,7 @@ export class Membership {
   readonly #host: OwnershipHost;
   #isClosed = false;
   /** Set while the consumer must stay out of the group. */
-  #suspension: ReturnType<typeof deferred<void>> | undefined;
+  #suspension: PromiseWithResolvers<void> | undefined;
   /** Failures since the last membership that lasted for a while. They set the backoff. */
   #failuresCount = 0;
   /** The time since which every join has failed because another process holds this `groupInstanceId`. */
@@ -36,7 +36,7 @@ export class Membership {
 
   /** Leaves the group without waiting for handlers, and does not join again until `resume` is called. */
   suspend(reason: MillraceError): void {
-    this.#suspension ??= deferred();
+    this.#suspension ??= Promise.withResolvers<void>();
     void this.current?.leave(0, reason);
   }
 

@@ -1,4 +1,3 @@
-import { groupBy } from '@millrace/common/collections';
 import type { IsolationOption } from '../consumer/isolation.js';
 import type { Position, StartPosition } from '../consumer/positions.js';
 import type { Context } from '../context.js';
@@ -60,5 +59,5 @@ export class OffsetLookup {
 const numbersOf = (partitions: readonly OwnedPartition[]) => partitions.map(({ partition }) => partition);
 
 export function byTopic(partitions: readonly OwnedPartition[]): readonly (readonly [string, readonly OwnedPartition[]])[] {
-  return [...groupBy(partitions, ({ topic }) => topic)];
+  return [...Map.groupBy(partitions, ({ topic }) => topic)];
 }

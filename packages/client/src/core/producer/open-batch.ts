@@ -71,7 +71,7 @@ export class OpenBatch implements SentBatch {
     const header = this.bytes && BatchHeader.parse(this.bytes);
     const records = [];
     if (header?.ok)
-      for (const scan = new RecordScan(header.value, this.writer.records()); scan.next(); ) records.push(recordAt(scan));
+      for (const scan = new RecordScan(header.value, this.writer.records()); scan.next();) records.push(recordAt(scan));
     return records;
   }
 

@@ -394,17 +394,17 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom<Step>('refuse-for-good', 'late-lost', 'break', 'expire', 'forget') },
 );
 
-test('under random faults, never duplicates, reorders or falsely acknowledges a batch', () => {
+test('under random faults, never duplicates, reorders or falsely acknowledges a batch', async () => {
   const property = fc.property(fc.array(step, { maxLength: 120, size: 'max' }), (steps) => {
     const simulation = new Simulation();
     for (const one of steps) simulation.play(one);
     simulation.finish();
     simulation.check();
   });
-  fc.assert(property, { numRuns: 3000 });
+  await fc.assert(property, { numRuns: 3000 });
 });
 
-test('without permanent rejections, every batch is eventually stored', () => {
+test('without permanent rejections, every batch is eventually stored', async () => {
   const transientSteps = fc.constantFrom<Step>(
     ...([
       'push',
@@ -426,5 +426,5 @@ test('without permanent rejections, every batch is eventually stored', () => {
     for (const { batch, error } of simulation.outcomes.values())
       expect([batch.number, error?.code]).toEqual([batch.number, undefined]);
   });
-  fc.assert(property, { numRuns: 2000 });
+  await fc.assert(property, { numRuns: 2000 });
 });

@@ -17,13 +17,13 @@ test("murmur2 matches the vectors from Kafka's own tests", () => {
   for (const [text, hash] of Object.entries(known)) expect([text, murmur2(utf8(text))]).toEqual([text, hash]);
 });
 
-test("a key maps to the same valid partition regardless of its buffer's byte offset", () => {
+test("a key maps to the same valid partition regardless of its buffer's byte offset", async () => {
   const property = fc.property(fc.uint8Array({ maxLength: 40 }), fc.integer({ min: 1, max: 5000 }), (key, count) => {
     const partition = partitionOfKey(key, count);
     expect(checkedPartition(partition, 't', count)).toBe(partition);
     expect(partitionOfKey(Uint8Array.from([1, ...key, 2]).subarray(1, 1 + key.length), count)).toBe(partition);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('keyless records stick to a partition until its batch closes, then rotate to the next', () => {

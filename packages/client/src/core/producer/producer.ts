@@ -217,7 +217,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
     this.#linger.closeAll();
     await Promise.allSettled(Array.from(this.#topics.values(), ({ lastWaiting }) => lastWaiting));
     // Repartitioning moves records to newer batches.
-    for (let seen = -1; seen !== this.#repartitionsCount; ) {
+    for (let seen = -1; seen !== this.#repartitionsCount;) {
       seen = this.#repartitionsCount;
       await this.#unsettled.all();
     }

@@ -19,7 +19,7 @@ export async function readAcquired(
   const from = ranges[0]?.first ?? 0;
   const limit = (ranges.at(-1)?.last ?? 0) + 1;
   const stored: BatchRecord[] = [];
-  for (let rest = acquired.batches; rest.length > 0; ) {
+  for (let rest = acquired.batches; rest.length > 0;) {
     const header = parseBatchHeader(rest, acquired);
     const batch = rest.subarray(0, header.size);
     rest = rest.subarray(header.size);

@@ -1,4 +1,4 @@
-import { deferred, sleep } from '@millrace/common/async';
+import { sleep } from '@millrace/common/async';
 import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import type { AcquiredPartition } from '@millrace/protocol/proto/generated/messages';
 import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
@@ -151,7 +151,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     const yielder = new Yielder(this.#context);
     const work = async () => {
       for (let taken = await this.#take(); taken !== undefined; taken = await this.#take()) {
-        const { promise: ended, resolve } = deferred();
+        const { promise: ended, resolve } = Promise.withResolvers<void>();
         const onEnded = () => resolve(void this.#handlers.delete(ended));
         this.#handlers.add(ended);
         try {

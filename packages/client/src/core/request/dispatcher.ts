@@ -1,4 +1,3 @@
-import { deferred } from '@millrace/common/async';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
@@ -78,7 +77,7 @@ export class Dispatcher {
   #wasVisitorLast = false;
   #runningSize = 0;
   /** Resolved when a request ends, if anything waits for that. */
-  #ended: ReturnType<typeof deferred<void>> | undefined;
+  #ended: PromiseWithResolvers<void> | undefined;
   /** The request that the consumer is returning. It is registered before the position moves, so no commit can pass it. */
   #delivered: readonly [PartitionProgress, RunningRequest] | undefined;
   #cancelTimer: () => void;
@@ -240,7 +239,7 @@ export class Dispatcher {
   }
 
   #nextEnd(): Promise<void> {
-    this.#ended ??= deferred();
+    this.#ended ??= Promise.withResolvers<void>();
     return this.#ended.promise;
   }
 

@@ -1,4 +1,4 @@
-import { deferred, unlessAborted } from '@millrace/common/async';
+import { unlessAborted } from '@millrace/common/async';
 import { describe, timerMsMax } from '../arguments.js';
 import { invokeCallback, lazySignal, warn } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
@@ -64,8 +64,8 @@ export class RequestServer {
   readonly #handlerTimeoutMs: number;
   readonly #onError: ((error: MillraceError) => void) | undefined;
   readonly #producer: Producer;
-  readonly #started = deferred();
-  readonly #failed = deferred<unknown>();
+  readonly #started = Promise.withResolvers<void>();
+  readonly #failed = Promise.withResolvers<unknown>();
   readonly #closing = new AbortController();
   readonly #drain: Drain;
   #dispatcher: Dispatcher | undefined;

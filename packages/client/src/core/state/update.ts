@@ -1,4 +1,4 @@
-import { deferred, unlessAborted } from '@millrace/common/async';
+import { unlessAborted } from '@millrace/common/async';
 import {
   aFunction,
   aNumber,
@@ -70,7 +70,7 @@ export class Updates {
     const bytes = new Uint8Array(bytesOf(key));
     const name = `${withNames(topic)} ${bytes}`;
     const previous = this.#last.get(name);
-    const { promise: ended, resolve: end } = deferred();
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     this.#last.set(name, ended);
     void ended.then(() => this.#last.get(name) === ended && this.#last.delete(name));
     const progress: WriteProgress = { mayBeStored: false, signal: options.signal };

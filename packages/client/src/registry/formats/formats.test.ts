@@ -1,5 +1,5 @@
 import avsc from 'avsc';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import protobufjs from 'protobufjs';
 import { describe, expect, test } from 'vitest';
 import { avro } from './avro/avro.js';
@@ -39,7 +39,7 @@ describe('Avro', () => {
     fields: [...Object.entries(types).map(([field, type]) => ({ name: field, type })), ...fields],
   });
 
-  test('writes the bytes that avsc writes, and reads them back', () => {
+  test('writes the bytes that avsc writes, and reads them back', async () => {
     const schema = record('a.All', {
       flag: 'boolean',
       int: 'int',
@@ -67,7 +67,7 @@ describe('Avro', () => {
       avsc.Type.forSchema(schema as avsc.Schema),
       codec(avro, schema, { longs: 'number', logicalTypes: false }),
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(values, (value) => {
         expect(hex(ours.encode(value))).toBe(hex(theirs.toBuffer(value)));
         expect(ours.roundTrip(value)).toEqual(value);
@@ -111,7 +111,7 @@ describe('Avro', () => {
       expect(codec(avro, schema, { logicalTypes: false }).decode(bytes)).toEqual(underlying);
     });
 
-    test('every stored value is written again unchanged', () => {
+    test('every stored value is written again unchanged', async () => {
       const longs = ['time-micros', 'timestamp-millis', 'timestamp-micros', 'local-timestamp-millis', 'local-timestamp-nanos'];
       const anyLong = fc.tuple(int64, fc.bigInt(0n, 40n)).map(([value, shift]) => value >> shift);
       const cases: [object, fc.Arbitrary<unknown>][] = [
@@ -121,7 +121,7 @@ describe('Avro', () => {
       ];
       for (const [schema, values] of cases) {
         const { encode, decode } = codec(avro, schema);
-        fc.assert(fc.property(values, (value) => hex(encode(decode(encode(value)))) === hex(encode(value))));
+        await fc.assert(fc.property(values, (value) => hex(encode(decode(encode(value)))) === hex(encode(value))));
       }
     });
 
@@ -158,9 +158,9 @@ describe('Avro', () => {
     });
   });
 
-  test('never rounds a long', () => {
+  test('never rounds a long', async () => {
     const { roundTrip, encode } = codec(avro, 'long');
-    fc.assert(fc.property(int64, (value) => roundTrip(value) === value));
+    await fc.assert(fc.property(int64, (value) => roundTrip(value) === value));
     expect(hex(encode(-(2n ** 63n)))).toBe('ffffffffffffffffff01');
     expect(() => encode(2 ** 53)).toThrow('may have been rounded');
     expect(() => encode(2n ** 63n)).toThrow('int64');
@@ -254,7 +254,7 @@ describe('Protobuf', () => {
     bytes: fc.uint8Array(),
   };
 
-  test.each(Object.entries(scalars))('%s: writes the bytes that protobufjs writes, and reads them back', (type, item) => {
+  test.each(Object.entries(scalars))('%s: writes the bytes that protobufjs writes, and reads them back', async (type, item) => {
     const schema = proto3(`message M { optional ${type} one = 1; repeated ${type} many = 2; map<sint32, ${type}> named = 300; }`);
     const [theirs, ours] = [protobufjs.parse(schema).root.resolveAll().lookupType('M'), codec(protobuf, schema)];
     const plain = (value: unknown) => (typeof value === 'bigint' ? String(value) : value);
@@ -264,7 +264,7 @@ describe('Protobuf', () => {
       expect(hex(ours.encode(value))).toBe(`00${hex(expected)}`);
       expect(ours.roundTrip(value)).toEqual(value);
     });
-    fc.assert(agrees, { numRuns: 30 });
+    await fc.assert(agrees, { numRuns: 30 });
   });
 
   test('omits and restores zero values, and keeps the presence of optional fields', () => {

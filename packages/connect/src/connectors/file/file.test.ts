@@ -1,7 +1,7 @@
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { SinkTestDriver } from '../../testing/sink-driver.js';
 import { SourceTestDriver } from '../../testing/source-driver.js';
@@ -49,7 +49,7 @@ test('every line is read once and in order, however writes, rotations, commits a
     maxLength: 30,
   });
   let runCount = 0;
-  const property = fc.asyncProperty(steps, fc.constantFrom('', '*'), async (chosen, suffix) => {
+  const property = fc.property(steps, fc.constantFrom('', '*'), async (chosen, suffix) => {
     const name = `run${runCount++}.log`;
     const source = follow(name + suffix);
     const written: string[] = [];

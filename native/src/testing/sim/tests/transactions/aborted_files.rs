@@ -1,14 +1,14 @@
 //! Aborted transactions that no longer fit in memory.
 
-use super::{data, marker, ABORT, COMMIT};
-use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use super::{ABORT, COMMIT, data, marker};
 use crate::io::IoError;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::storage::log::partition::AppendOrigin::Coordinator;
 use crate::storage::log::transactions::aborted::{AbortedList, SpillLimits};
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::{PartitionOp, ReadError, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};
-use crate::testing::sim::tests::fixture::{id, Fixture, Response};
+use crate::testing::sim::tests::fixture::{Fixture, Response, id};
 use std::path::PathBuf;
 
 impl Fixture {
