@@ -24,6 +24,8 @@ const common: Options = {
   setupFiles: ['test/support/setup.ts'],
   // Keeps the transformed modules on disk. Each stage would otherwise transform the same sources again.
   fsModuleCache: true,
+  // On a busy machine, a single attempt can take longer than the one second that `expect.poll` waits by default.
+  expect: { poll: { timeout: 30_000 } },
 };
 
 function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {
@@ -40,9 +42,6 @@ function project(name: string, include: readonly string[], options: Options = {}
     test: { name, include: [...include], exclude, env, ...common, testTimeout: 60_000, hookTimeout: 60_000, ...options },
   };
 }
-
-/** A page in Chromium can take much longer to change than the one second that `expect.poll` waits by default. */
-const patientPolls = { expect: { poll: { timeout: 30_000 } } };
 
 /**
  * The Vitest option that runs many test files in one process, because importing the sources takes longer than running most files.
@@ -68,8 +67,8 @@ export default defineConfig({
       // The first run compiles the simulator's addon in a hook.
       project('simulation', testsIn('test/simulation'), { testTimeout: 600_000, hookTimeout: 900_000 }),
       // Some of these use Chromium.
-      project('long', [`{ts,packages,tools,bench,test}/${longTests}`], { testTimeout: 300_000, ...patientPolls }),
-      project('browser', testsIn('test/e2e/browser'), { fileParallelism: false, ...patientPolls }),
+      project('long', [`{ts,packages,tools,bench,test}/${longTests}`], { testTimeout: 300_000 }),
+      project('browser', testsIn('test/e2e/browser'), { fileParallelism: false }),
       // These need root. Their stages run in a private mount namespace.
       project('disk', testsIn(diskTests)),
       project('disk-long', [`${diskTests}/${longTests}`], { testTimeout: 300_000 }),

@@ -1,6 +1,7 @@
 import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { root } from '#paths';
+import { installedPath } from './release/components.js';
 import { readManifest, writeLibrary } from './release/library-package.js';
 
 // Assembles the @millrace/client package in a folder, ready for `npm install FOLDER`, `npm pack` or `npm publish`.
@@ -29,7 +30,7 @@ function copyDependencies(folder: string): void {
   for (const name of Object.keys(dependencies)) {
     const copy = join(target, 'node_modules', name);
     if (existsSync(copy)) continue;
-    cpSync(join(root, 'node_modules', name), copy, { recursive: true, dereference: true });
+    cpSync(join(root, installedPath('client', name)), copy, { recursive: true, dereference: true });
     copyDependencies(copy);
   }
 }

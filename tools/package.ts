@@ -48,7 +48,7 @@ async function buildRelease(scratch: string): Promise<void> {
     const folder = join(scratch, library);
     await writeLibrary(library, folder);
     const { name, version, dependencies } = readManifest(folder);
-    await writeNotices(folder, { ecosystem: 'npm', name, version }, libraryComponents(dependencies));
+    await writeNotices(folder, { ecosystem: 'npm', name, version }, libraryComponents(library, dependencies));
     pack(folder);
   }
   console.error('writing the API reference');

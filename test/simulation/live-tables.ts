@@ -63,8 +63,19 @@ export function openCheckedStream(
   /** The highest value that the stream has shown for each key. */
   const highest = new Map<string, number>();
   const fail = (problem: string) => options.report.onViolation('wrong-value', `${options.name}: a stream of ${topic} ${problem}`);
+  /** Returns the values that the stream shows for a key, and notes the highest. */
+  const look = (key: string) => {
+    const values = source
+      .read()
+      .records.map(writeOf)
+      .flatMap(([each, value]) => (each === key ? value : []));
+    highest.set(key, Math.max(highest.get(key) ?? -1, ...values));
+    return values;
+  };
   const get = (key: string) => {
     const { records } = source.read();
+    // A poll can come between a change and its check.
+    if (isCheckDue) look(key);
     // A full list need not have had the writes from before its first record.
     const fromMs = records.length === limit ? (records[0]?.timestamp as number) : Number.NEGATIVE_INFINITY;
     const pushedOut = options.writes.get(key)?.findLast(({ sentWallMs }) => sentWallMs <= fromMs);
@@ -77,10 +88,8 @@ export function openCheckedStream(
     if (status === 'closed') fail(`has closed: ${error}`);
     if (new Set(records.map(({ partition, offset }) => `${partition}/${offset}`)).size < records.length)
       fail('has a record twice');
-    const shown = records.map(writeOf);
     for (const [key, writes] of options.writes) {
-      const values = shown.flatMap(([each, value]) => (each === key ? value : []));
-      highest.set(key, Math.max(highest.get(key) ?? -1, ...values));
+      const values = look(key);
       const [first = 0, last = 0] = [values[0], values.at(-1)];
       const skipped = writes.find(({ value }) => value > first && value < last && !values.includes(value));
       if (isWhole && skipped !== undefined && status === 'live') fail(`has ${values} for ${key}, without ${skipped.value}`);

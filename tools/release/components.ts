@@ -73,9 +73,15 @@ export function brokerComponents(): readonly Component[] {
 /**
  * The direct dependencies of one of our npm packages. npm chooses the versions of their own dependencies when it installs them.
  */
-export function libraryComponents(dependencies: object = {}): readonly Component[] {
+export function libraryComponents(library: string, dependencies: object = {}): readonly Component[] {
   const names = Object.keys(dependencies).filter((name) => !name.startsWith('@millrace/'));
-  return names.map((name) => npmPackage(`node_modules/${name}`));
+  return names.map((name) => npmPackage(installedPath(library, name)));
+}
+
+/** Where npm has put a dependency of one of our packages: inside that package if the root has another version. */
+export function installedPath(library: string, name: string): string {
+  const own = `packages/${library}/node_modules/${name}`;
+  return own in lockedPackages ? own : `node_modules/${name}`;
 }
 
 /** The packages whose scripts and styles TypeDoc copies into the API reference. */
@@ -100,7 +106,7 @@ function bundledPackages(): readonly Component[] {
   );
   const sources = maps.flatMap((map) => readJson<{ readonly sources: readonly string[] }>(map).sources);
   const bundled = [...sources, ...readJson<readonly string[]>(sdkInputs)].flatMap(
-    (source) => /node_modules\/(?:.*\/node_modules\/)?(?:@[^/]+\/)?[^/]+/.exec(source)?.[0] ?? [],
+    (source) => /(?:packages\/\w+\/)?node_modules\/(?:.*\/node_modules\/)?(?:@[^/]+\/)?[^/]+/.exec(source)?.[0] ?? [],
   );
   return [...new Set([...bundled, ...unbundledPackages])].sort().map(npmPackage);
 }

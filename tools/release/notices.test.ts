@@ -27,7 +27,7 @@ test('each component gets a package URL and a license text, even if it is publis
   const folder = await newDirectory();
   await writeNotices(folder, product, [
     crate,
-    ...libraryComponents({ '@bokuweb/zstd-wasm': '', '@millrace/common': '', ws: '' }),
+    ...libraryComponents('client', { '@bokuweb/zstd-wasm': '', '@millrace/common': '', ws: '' }),
   ]);
   expect(JSON.parse(readFileSync(join(folder, noticeFiles.billOfMaterials), 'utf8')).components).toMatchObject([
     { purl: 'pkg:cargo/c@2.1.2%2Bz.1' },

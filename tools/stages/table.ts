@@ -277,6 +277,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),
   conformanceStage('mirror', ['mirror'], 'jvm'),
   conformanceStage('migration', ['migration'], 'jvm'),
+  conformanceStage('existing-kafka', ['existing-kafka'], 'jvm', 'postgres', 'chromium'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
   { ...conformanceStage('postgres-18', ['postgres-generated-columns'], 'micromamba'), lane: postgres18Lane },
   conformanceStage('postgres-long', ['postgres-server', 'postgres-pipeline', 'postgres-outbox'], 'postgres'),

@@ -324,9 +324,9 @@ const algorithmIsWrong = "the token's algorithm is not accepted";
 
 /** jose checks the claims after the signature, so only the holder of a genuine token learns which claim is wrong. */
 function rejectionOf({ code, claim }: { readonly code?: string; readonly claim?: string }): Attempt<never> {
+  // A key of another type than the token's algorithm fails in WebCrypto, with an error that is not jose's.
+  if (!String(code).startsWith('ERR_J')) return wrongSignature;
   switch (code) {
-    // The key is of another type than the token's algorithm.
-    case undefined:
     case 'ERR_JOSE_NOT_SUPPORTED':
       return wrongSignature;
     case 'ERR_JWT_EXPIRED':

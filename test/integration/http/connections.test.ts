@@ -217,7 +217,8 @@ describe.each(httpTransports)('an address whose rejected bodies have used up its
 
   test('cannot send chunks, while its other requests and other addresses are served', async () => {
     const { port } = await start();
-    const flood = `${chunkedHead}${'1\r\nx\r\n'.repeat(1100)}0\r\n\r\n`;
+    // node:http merges the chunks that it parses in one call, so each is padded with an extension.
+    const flood = `${chunkedHead}${`1;${'e'.repeat(2048)}\r\nx\r\n`.repeat(1100)}0\r\n\r\n`;
     expect([await statusOf(port, flood), await statusOf(port, flood)]).toEqual(['closed', 'closed']);
     const small = `${chunkedHead}1\r\nx\r\n0\r\n\r\n`;
     expect([await statusOf(port, small), await statusOf(port, small, '127.0.0.2')]).toEqual(['429', '405']);

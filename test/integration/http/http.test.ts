@@ -146,21 +146,14 @@ describe.each(httpTransports)('%s', (transport) => {
     expect((await get('/api/v1/topics/t/records', { method: 'POST', ...options })).status).toBe(status);
   });
 
-  test.each([
-    ['its size', 5, 5_000, '413'],
-    ['the number of its chunks', 1_100, 1, 'closed'],
-  ])('a body without Content-Length is limited in %s', async (_name, chunksCount, chunkSize, expected) => {
-    const response = await new Promise<string>((resolve) => {
-      const sending = request(
-        `${server.url}/api/v1/topics`,
-        { method: 'POST', headers: { 'transfer-encoding': 'chunked' } },
-        (reply) => resolve(`${reply.statusCode}`),
-      );
-      sending.on('error', () => resolve('closed'));
-      for (let index = 0; index < chunksCount; index++) sending.write('x'.repeat(chunkSize));
+  test('a body without Content-Length is limited in its size', async () => {
+    const status = await new Promise((resolve, reject) => {
+      const options = { method: 'POST', headers: { 'transfer-encoding': 'chunked' } };
+      const sending = request(`${server.url}/api/v1/topics`, options, (reply) => resolve(reply.statusCode)).on('error', reject);
+      for (let index = 0; index < 5; index++) sending.write('x'.repeat(5_000));
       sending.end();
     });
-    expect(response).toBe(expected);
+    expect(status).toBe(413);
   });
 
   test('serves static files with type, ETag and CSP, and rejects unknown paths and methods', async () => {

@@ -161,7 +161,7 @@ test('returns only the requested configs', async () => {
   await create('asked');
   const names = async (keys: readonly string[]) => (await describe('asked', { keys }))?.configs.map(({ name }) => name);
   expect(await names(['segment.ms', 'nothing', 'retention.ms'])).toEqual(['retention.ms', 'segment.ms']);
-  expect(await names([])).toHaveLength(44);
+  expect(await names([])).toHaveLength(45);
   expect(await names(['durability'])).toEqual(['durability']);
   const plain = await describe('asked', { keys: ['segment.ms'] });
   expect(plain?.configs).toMatchObject([{ synonyms: [], documentation: null }]);

@@ -135,7 +135,7 @@ export const brokerSettings = {
     min: 1,
     // A ring has lease words for at most this many readers (ring/layout.ts).
     max: 64,
-    help: 'Number of data threads, at least one for each drive. Defaults to the cores of the host or cgroup minus one, and at most one for each 64MiB of --memory. With several drives, it is a multiple of their number.',
+    help: 'Number of data threads. Defaults to the usable cores minus one, as a multiple of the drives, and to at most one for each 64MiB of --memory.',
   },
   cores: {
     kind: 'cores',
@@ -144,7 +144,7 @@ export const brokerSettings = {
   memory: {
     kind: 'size',
     min: 64 * 2 ** 20,
-    help: 'Memory for buffers and caches; each shard needs about 45 MiB more. Defaults to about an eighth of the host or cgroup, up to 4GiB for each shard. A quarter of it keeps the newest records for consumers.',
+    help: 'Memory for buffers and caches; each shard needs about 45 MiB more. Defaults to about an eighth of the host or cgroup, up to 4GiB for each shard.',
   },
   'latest-values-memory': {
     kind: 'size',

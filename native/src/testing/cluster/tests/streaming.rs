@@ -88,7 +88,8 @@ fn an_idle_link_stays_open_and_one_that_has_gone_silent_is_replaced() {
     world.network.silence(1, 2);
     commit(&mut world, 1);
     let counts = finish(world);
-    assert_eq!((counts.silent_links, counts.isr_shrinks), (1, 0));
+    // The leader misses the acknowledgement, and the follower the response to its ping.
+    assert_eq!((counts.silent_links, counts.isr_shrinks), (2, 0));
 }
 
 #[test]
