@@ -1,20 +1,10 @@
 #!/usr/bin/env node
-// The command of the npm package. npm installs that package on every system, so that a project which uses it in tests still
-// installs on a Mac. This file says what to do on a system where the broker cannot run.
+// The command of the npm package. It installs on every system, because the commands for a remote cluster need no native code.
+// This file says what to do when another command cannot load that code.
 import { createRequire } from 'node:module';
 
 const require = createRequire(import.meta.url);
 const { addon, engines, repository } = require('../package.json');
-
-function systemProblem() {
-  const system = `${process.platform} ${process.arch}`;
-  if (system !== `linux ${addon.arch}`) return `this system is ${system}`;
-  try {
-    require('../dist/millrace.node');
-  } catch (error) {
-    return `its native code does not load here: ${error.message}`;
-  }
-}
 
 function fail(message) {
   console.error(`millrace: ${message}`);
@@ -25,11 +15,22 @@ const oldestNode = engines.node.replace('>=', '');
 if (process.versions.node.localeCompare(oldestNode, 'en', { numeric: true }) < 0) {
   fail(`Node.js ${process.versions.node} is too old. Install ${oldestNode} or later: https://nodejs.org`);
 }
-const problem = systemProblem();
-if (problem !== undefined) {
+
+function failWithoutAddon(problem) {
   const source = repository?.url.replace('git+', '') ?? "Millrace's repository";
-  fail(`the broker needs ${addon.arch} Linux with glibc ${addon.glibc} or later, but ${problem}.
-Run it in containers instead: clone ${source}, and run "docker compose up" there.
-The SDK, @millrace/client, works on this system and can connect to those nodes.`);
+  fail(`this command needs ${addon.arch} Linux with glibc ${addon.glibc} or later, but ${problem}.
+Run a broker in containers instead: clone ${source}, and run "docker compose up" there.
+The commands for a running cluster work on this system, and so does the SDK, @millrace/client.`);
 }
+
+const { dlopen } = process;
+process.dlopen = (...args) => {
+  const system = `${process.platform} ${process.arch}`;
+  if (system !== `linux ${addon.arch}`) failWithoutAddon(`this system is ${system}`);
+  try {
+    dlopen.apply(process, args);
+  } catch (error) {
+    failWithoutAddon(`its native code does not load here: ${error.message}`);
+  }
+};
 await import('../dist/cli/main.js');

@@ -29,7 +29,14 @@ import { limitMetrics } from './health/bottleneck.js';
 import { balanceMetrics, clusterMetrics } from './health/cluster-metrics.js';
 import { type GroupLagReport, groupLagMetrics } from './health/group-lags.js';
 import { leaseExpired } from './health/metadata-lease.js';
-import { driveMetrics, healthMetrics, offlinePartitionCount, processMetrics, topicMetrics } from './health/scrape-metrics.js';
+import {
+  collectedMetrics,
+  driveMetrics,
+  healthMetrics,
+  offlinePartitionCount,
+  processMetrics,
+  topicMetrics,
+} from './health/scrape-metrics.js';
 import { chooseHttpServer } from './http-library.js';
 import { KafkaListener } from './kafka-listener.js';
 import { ProgramFiles } from './program-files.js';
@@ -196,7 +203,7 @@ export class GatewaySubsystem {
   }
 
   get skippedRecords(): readonly SkippedTotal[] {
-    return this.#gateway.queueEvents.skippedTotals;
+    return this.#gateway.operations.queueEvents.skippedTotals;
   }
 
   #nodeView({ node: { settings }, metricsBuffers }: GatewaySubsystemOptions): NodeView {
@@ -245,6 +252,9 @@ export class GatewaySubsystem {
     registry.collect(() => groupLagMetrics(this.watch.view, this.groupLags));
     registry.collect(() => balanceMetrics(this.#health.balance));
     registry.collect(processMetrics);
+    registry.collect(() => [
+      { metric: collectedMetrics.runbooks, samples: [{ labels: { url: this.#settings.runbooksUrl }, value: 1 }] },
+    ]);
     registry.collect(() => this.services.collectMetrics());
     registry.collect(() => limitMetrics(metricsBuffers));
     return registry;

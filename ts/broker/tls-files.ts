@@ -41,6 +41,8 @@ export class TlsFiles {
   #isSettling = false;
   #versions = '';
   #hasReloadFailed = false;
+  /** If the files have a certificate that is not valid yet: when to try them again. */
+  #validFromMs = Number.POSITIVE_INFINITY;
   #cancelTimer: (() => void) | undefined;
 
   private constructor(config: BrokerConfig, prefix: Prefix, ports: TlsFilesPorts, credentials: TlsCredentials, files: PemFiles) {
@@ -104,19 +106,36 @@ export class TlsFiles {
     const wasSettling = this.#isSettling;
     this.#isSettling = !isDeepStrictEqual(files, this.#seen);
     this.#seen = files;
-    if (this.#isSettling || !wasSettling) return false;
-    const problem = files.ok ? (this.#credentials.reload(files.value) ?? undefined) : files.error;
+    const hasBecomeValid = this.#validFromMs <= this.#ports.clock.rawWallMs();
+    if (this.#isSettling || !(wasSettling || hasBecomeValid)) return false;
+    const validFromMs = (files.ok && parseCertificate(files.value)?.validFromDate.getTime()) || 0;
+    this.#validFromMs = validFromMs > this.#ports.clock.rawWallMs() ? validFromMs : Number.POSITIVE_INFINITY;
+    const problem = files.ok
+      ? (this.#datesProblem(files.value) ?? this.#credentials.reload(files.value) ?? undefined)
+      : files.error;
     this.#hasReloadFailed = problem !== undefined;
     if (files.ok && problem === undefined) this.#files = files.value;
     else this.#ports.log.warn({ problem }, 'could not reload the TLS files; the previous certificate stays in use');
     return true;
   }
 
+  /** A certificate from an old backup would lock out every client, so a valid one is replaced only by a valid one. */
+  #datesProblem(files: PemFiles): string | undefined {
+    const [offered, present] = [files, this.#files].map(parseCertificate);
+    if (offered === undefined || present === undefined || this.#isCurrent(offered) || !this.#isCurrent(present)) return undefined;
+    return `the new certificate is valid only from ${offered.validFrom} to ${offered.validTo}`;
+  }
+
+  #isCurrent({ validFromDate, validToDate }: X509Certificate): boolean {
+    const nowMs = this.#ports.clock.rawWallMs();
+    return validFromDate.getTime() <= nowMs && nowMs <= validToDate.getTime();
+  }
+
   #logCertificate(certificate: X509Certificate, advertisedHosts: readonly string[]): void {
     const { log } = this.#ports;
     const { subjectAltName: names, serialNumber, validFrom, validTo } = certificate;
     log.info({ names, serialNumber, validTo }, 'TLS certificate loaded');
-    if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo))
+    if (!this.#isCurrent(certificate))
       log.warn(
         { validFrom, validTo },
         "the TLS certificate is not valid at this time, so it will be rejected; check its dates and this machine's clock",

@@ -25,7 +25,6 @@ import type { KeyHost } from './partitions/remote-calls.js';
 import type { ProxyServer } from './proxy/server.js';
 import { RequestScheduler } from './requests/scheduler.js';
 import { type GatewaySettings, membersDrainMs } from './settings.js';
-import { QueueEvents } from './share/queue-events.js';
 import type { SharePartitions } from './share/share-partitions.js';
 import { TrafficSampler } from './sockets/traffic.js';
 import type { Subscriptions } from './subscriptions/subscriptions.js';
@@ -46,7 +45,6 @@ export class Gateway {
   readonly operations: Operations;
   /** The share partitions of this thread's shard, exposed for the gateways of other threads. */
   readonly sharePartitions: SharePartitions;
-  readonly queueEvents: QueueEvents;
   readonly kafkaServer: KafkaServer;
   readonly web: WebClients;
   readonly #context: ServerContext;
@@ -62,7 +60,7 @@ export class Gateway {
   constructor(settings: GatewaySettings, ports: GatewayPorts) {
     const base = createContext(settings, ports);
     const { metrics } = base;
-    const { clock, log } = ports;
+    const { clock } = ports;
     const partitions = new PartitionAccess(base);
     // The share partitions are created later, because they store their state through the operations.
     const localHost: ShareHost = { send: (call, done) => this.sharePartitions.send(call, done) };
@@ -73,8 +71,7 @@ export class Gateway {
     this.#context = context;
     this.operations = operations;
     this.#auditWriter = auditWriter;
-    this.queueEvents = new QueueEvents({ clock, log, countWriteFailure: () => metrics.each.deadLetterFailures.add() });
-    this.sharePartitions = createSharePartitions(context, this.queueEvents);
+    this.sharePartitions = createSharePartitions(context, operations.queueEvents);
     this.#subscriptions = createSubscriptions(context);
     this.#tables = createTables(context, this.#subscriptions);
     this.#proxyServer = createProxyServer(context, this.#tables);

@@ -107,6 +107,7 @@ export interface GatewaySettings {
   readonly listeners: readonly GatewayListenerSettings[];
   /** Host names by which clients know this node, with or without a port. */
   readonly advertised: readonly string[];
+  readonly runbooksUrl: string;
   /** Additional origins whose web pages may use this node. */
   readonly origins: readonly string[];
   readonly allowsLocalOrigins: boolean;

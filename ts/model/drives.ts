@@ -21,6 +21,8 @@ export interface DriveStatus extends DriveReport {
   readonly problem?: string | undefined;
   /** Whether the drive's copy of the metadata log is kept up to date. */
   readonly hasMetadataCopy?: boolean;
+  /** Equal for two open drives that are on one disk. */
+  readonly device?: string | undefined;
 }
 
 /** A drive in the metadata. Its free space is updated only when that has changed by a twentieth of the drive. */

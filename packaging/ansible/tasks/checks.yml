@@ -1,35 +1,55 @@
-# Refuses what could split a cluster or replace its identity. These tasks change nothing.
+# Refuses what could split a cluster, or lose data. These tasks change nothing.
 
-- name: Look for a running node, and for traces of an earlier one
-  ansible.builtin.shell: |
-    systemctl is-active millrace
-    ls /etc/millrace/peer.pem {% for path in data %} {{ path | quote }}/superblock.a{% endfor %}
-  register: found
-  changed_when: false
-  failed_when: false
-  check_mode: false
-
-- name: Note whether the node is running
-  ansible.builtin.set_fact:
-    was_running: "{{ 'active' in found.stdout_lines }}"
-    has_traces: "{{ found.stdout_lines | select('match', 'active|/') | list | length > 0 }}"
-
-- name: Check the inventory against the hosts and the secrets
+- import_tasks: admin.yml
+  run_once: true
+  when: "'running' in groups"
   vars:
-    reserved: [node-id, data, data-must-exist, gateway, admin-gateway, peer, quorum, join]
+    step: Ask the cluster for its nodes
+    script: millrace cluster status --json || true
+    only_reads: true
+
+- name: Note the cluster's nodes
+  ansible.builtin.set_fact:
+    known_nodes: "{{ (admin.stdout | from_json).nodes if admin.stdout | default('') != '' else [] }}"
+  run_once: true
+
+- name: Check the inventory against the hosts and the cluster
+  vars:
+    reserved: [node-id, data, data-must-exist, kafka, gateway, admin-gateway, peer, peer-advertised, quorum, join, initial-users]
+    known_ids: "{{ known_nodes | map(attribute='nodeId') | map('string') | list }}"
+    same_id: "{{ known_nodes | selectattr('nodeId', 'eq', node_id | int) | list }}"
+    is_bare: "{{ not is_founding and not host.has_started and not host.has_data }}"
     problems: |
-      {% if ansible_play_hosts | length != groups.millrace | length %}
-      Every host of the group millrace must take part, so do not use --limit. Nodes that are up to date are left alone.
-      {% elif node_ids | length < 3 or node_ids | unique | length != node_ids | length %}
+      {% if node_ids | length < 3 or node_ids | unique | length != node_ids | length %}
       The group millrace needs at least three hosts, each with its own millrace_node_id.
       {% elif deb is not file %}
       The package {{ deb }} does not exist. Check millrace_deb.
       {% elif settings | intersect(reserved) %}
-      The playbook depends on {{ settings | intersect(reserved) | join(', ') }}. Remove that from millrace_settings.
-      {% elif has_traces and not is_known %}
-      This host already has a node, but its keys are not in {{ node_secrets }}. Restore that folder from your backup.
-      {% elif issued_names.get(millrace_node_id | string, names) | last != address %}
-      Node {{ millrace_node_id }} has the address {{ issued_names[millrace_node_id | string] | last }} in {{ secrets }}, and cannot move to {{ address }}.
+      The playbook sets {{ settings | intersect(reserved) | join(', ') }} itself. Remove that from millrace_settings, and see the variables for ports.
+      {% elif 'User:root' not in settings.get('super.users', 'User:root') %}
+      The playbook works as the user root, so super.users must include User:root.
+      {% elif millrace_certificate is defined and millrace_certificate_authority is not defined %}
+      millrace_certificate needs millrace_certificate_authority, so that commands and Prometheus can check it.
+      {% elif is_founding and unreachable_hosts %}
+      No host that responds has a node, and {{ unreachable_hosts | join(', ') }} cannot be reached. A new cluster needs every host.
+      {% elif host.is_running and 'peer' not in host.running %}
+      This host runs a node that the playbook has not set up. Stop it and empty its drives, or take the host out of the inventory.
+      {% elif host.has_started and host.installed['node-id'] | string != node_id %}
+      This host has node {{ host.installed['node-id'] }}, but the inventory says {{ node_id }}. A host that has left the cluster must be reinstalled first.
+      {% elif host.has_started and host.installed['peer-advertised'] != peer_address %}
+      Node {{ node_id }} has the address {{ host.installed['peer-advertised'] }}, and cannot move to {{ peer_address }}.
+      {% elif host.has_started and host.installed.data | difference(data) and not has_new_drives %}
+      The node uses {{ host.installed.data | difference(data) | join(', ') }}, which millrace_data leaves out. If that is meant, add -e millrace_new_drives={{ inventory_hostname }}.
+      {% elif may_be_empty and millrace_require_mounts | default(true) | bool and host.drives | select | unique | list | length != data | length %}
+      Each of {{ data | join(', ') }} needs a drive of its own, but the mount points are {{ host.drives }}. Mount the drives, or set millrace_require_mounts to false.
+      {% elif not host.has_started and same_id | selectattr('state', 'eq', 'active') | rejectattr('peer', 'eq', peer_address) | list %}
+      Node {{ node_id }} is running at {{ same_id[0].peer }}. Give this host another millrace_node_id.
+      {% elif is_bare and (same_id or not known_nodes) and not has_new_drives %}
+      This host has no data, but the cluster {{ 'has' if same_id else 'does not respond, and may have' }} a node {{ node_id }}. If that node's data is gone for good, add -e millrace_new_drives={{ inventory_hostname }}.
+      {% elif ids_to_remove | intersect(node_ids) %}
+      To remove node {{ ids_to_remove | intersect(node_ids) | join(', ') }}, also delete its line from the inventory.
+      {% elif known_ids | difference(node_ids + ids_to_remove) %}
+      The inventory lacks a node of the cluster. List it again, or remove it for good with -e millrace_remove={{ known_ids | difference(node_ids) | join(',') }}.
       {% endif %}
   ansible.builtin.assert:
     that: problems | default('', true) | trim == ''

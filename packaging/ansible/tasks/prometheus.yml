@@ -16,7 +16,7 @@
 
 - name: Read the alert rules of the installed release
   ansible.builtin.slurp: { src: /usr/share/doc/millrace/examples/alerts.yml }
-  delegate_to: "{{ groups.millrace[0] }}"
+  delegate_to: "{{ main_host }}"
   register: alerts
 
 # Prometheus has no logins, so it listens only on loopback.
@@ -24,7 +24,7 @@
   ansible.builtin.copy: { content: "{{ item.text }}", dest: "{{ item.path }}", owner: root, group: prometheus, mode: "640" }
   loop:
     - { path: /etc/default/prometheus, text: "ARGS=--web.listen-address=127.0.0.1:9090\n" }
-    - { path: /etc/prometheus/millrace-ca.pem, text: "{{ lookup('file', secrets ~ '/ca.pem') }}\n" }
+    - { path: /etc/prometheus/millrace-ca.pem, text: "{{ lookup('file', hostvars[main_host].clients_ca) }}\n" }
     - { path: /etc/prometheus/millrace.password, text: "{{ prometheus_password }}" }
     - { path: /etc/prometheus/millrace-alerts.yml, text: "{{ alerts.content | b64decode }}" }
     - { path: /etc/prometheus/prometheus.yml, text: "{{ lookup('template', 'templates/prometheus.yml.j2') }}" }
@@ -40,9 +40,9 @@
     state: "{{ 'restarted' if configuration is changed else 'reloaded' }}"
   changed_when: configuration is changed
 
-- name: Wait until Prometheus scrapes every node
+- name: Wait until Prometheus scrapes every node that can be reached
   ansible.builtin.uri: { url: "http://127.0.0.1:9090/api/v1/targets?state=active", use_proxy: false }
   register: targets
-  until: targets.json.data.activeTargets | default([]) | selectattr('health', 'eq', 'up') | list | length == addresses | length
+  until: targets.json.data.activeTargets | default([]) | selectattr('health', 'eq', 'up') | list | length == groups.reachable | length
   retries: 24
   delay: 5

@@ -10,7 +10,8 @@
     trap 'rm -f /run/millrace-new-drives' EXIT HUP TERM
     echo MILLRACE_DATA_MUST_EXIST={{ 'false' if may_be_empty else 'true' }} >/run/millrace-new-drives
     since=$(date +%s)
-    systemctl daemon-reload && systemctl enable --quiet millrace && timeout {{ wait_seconds }} systemctl restart millrace && exit
+    systemctl daemon-reload && systemctl enable --quiet millrace && timeout {{ wait_seconds }} systemctl restart millrace &&
+      touch /etc/millrace/started && exit
     journalctl --sync
     journalctl --unit millrace --since @$since --output cat | tail --lines 8 >&2
     exit 1

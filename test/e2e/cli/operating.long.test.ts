@@ -109,7 +109,9 @@ test('the systemd unit restarts a node unless the exit code needs operator actio
 test('every alert links to its runbook, and every runbook belongs to an alert', () => {
   const rules = readFileSync(join(root, 'examples/alerts.yml'), 'utf8');
   const alerts = rules.match(/(?<=- alert: )\w+/g) ?? [];
-  expect(rules.match(/(?<=runbook: ).*/g)).toEqual(alerts.map((name) => `docs/OPERATING.md#${name.toLowerCase()}`));
+  expect(rules.match(/(?<=runbook: ).*/g)).toEqual(
+    alerts.map((name) => `'{{ range query "millrace:runbooks" }}{{ .Labels.url }}{{ end }}#${name.toLowerCase()}'`),
+  );
   expect(
     page('../OPERATING.md')
       .match(/(?<=^### )\w+/gm)

@@ -4,8 +4,8 @@ import { hostname, networkInterfaces } from 'node:os';
 import { basename, join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { findProfile } from '../../../ts/cli/hardware-profiles.js';
-import { diskOf } from '../../../ts/cli/tune/block-devices.js';
 import { exitCodes } from '../../../ts/model/exit-codes.js';
+import { diskOf } from '../../../ts/native/block-devices.js';
 import { runCommand, startCommand, waitForOutput } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 

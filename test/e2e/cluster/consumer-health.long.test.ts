@@ -53,5 +53,15 @@ test('records that are deleted unread are a notice while the group is stopped, a
   await expect.poll(health, patience).toMatchObject({ verdict: 'healthy', problems });
   const resumed = client.consumer({ group: 'late', topics: ['short'], from: 'beginning', autoCommitIntervalMs: 100 });
   resumed.run({ eachMessage: () => undefined }).catch(() => undefined);
-  await expect.poll(health, patience).toMatchObject({ verdict: 'degraded', problems });
+  const warning = expect.objectContaining({ ...problems[0], severity: 'warning' });
+  await expect.poll(health, patience).toMatchObject({ verdict: 'degraded', problems: expect.arrayContaining([warning]) });
+}, 180_000);
+
+test('a consumer that jumps over deleted records at once is reported, and one that starts at offset 0 is not', async () => {
+  const [topic, partition] = ['jumped', 0];
+  await fill(topic, numbers(1000));
+  await client.admin.deleteRecords(topic, partition, 990);
+  for (const offset of [0, 100]) await run(`consume ${topic} --partition 0 --from ${offset} --idle-exit 1`);
+  const reported = async () => (await health()).problems.filter((problem) => problem.topic === topic);
+  await expect.poll(reported, patience).toMatchObject([{ alert: 'MillraceRecordsLost', summary: '890 unread records deleted' }]);
 }, 180_000);

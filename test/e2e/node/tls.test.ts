@@ -103,7 +103,7 @@ test('failed handshakes are counted', async () => {
   expect(rejected).toEqual({ 'tls-handshake': 7 });
 });
 
-test('changed files apply to new connections, unusable ones change nothing, and no connection is dropped', async () => {
+test('changed files apply to new connections, unusable or expired ones change nothing, and no connection is dropped', async () => {
   const serialsInUse = async (options: ConnectionOptions) => {
     const sockets = await Promise.all(
       [secured, https].flatMap((to) => Array.from({ length: 6 }, () => connectWithTls(to, options))),
@@ -126,4 +126,11 @@ test('changed files apply to new connections, unusable ones change nothing, and 
   ]);
   expect(await rejectionOf(secured, { ...alice, ca: successor.ca })).toMatch(/UNKNOWN_CA/);
   expect(await advertisedTo(established)).toHaveLength(1);
+
+  // As from an old backup.
+  successor.writeFiles(files, successor.issue({ expiresAtMs: Date.now() - 1000 }));
+  await expect.poll(() => gauge('reload_failed')).toBe(1);
+  expect(await serialsInUse({ ca: successor.ca, ...successor.issue() })).toEqual([
+    new X509Certificate(renewed.cert).serialNumber,
+  ]);
 });

@@ -177,7 +177,7 @@ test.for(incidents)('with %s the cluster is %s until the runbook has been follow
   for (const name of names) expect(metrics).toContain(`millrace_health_problem{problem="${name}"`);
 
   for (const name of names) {
-    expect(stdout).toContain(`docs/OPERATING.md#millrace${name.toLowerCase()}`);
+    expect(stdout).toContain(`/runbooks.html#millrace${name.toLowerCase()}`);
     for (const [line] of blocksOf(`Millrace${name}`, 'docs/OPERATING.md')
       .join('')
       .matchAll(/(?<=^millrace ).*/gm))

@@ -17,6 +17,7 @@ import { Routing } from '../../../ts/gateway/partitions/routing.js';
 import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import { Tails } from '../../../ts/gateway/partitions/tails.js';
 import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
+import { QueueEvents } from '../../../ts/gateway/share/queue-events.js';
 import type { Frame } from '../../../ts/gateway/sockets/frame.js';
 import { SendBudget } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
@@ -142,6 +143,11 @@ class Harness implements Socket {
       heldMessages: new Semaphore(0),
       scheduler: quietScheduler({ cluster, clock }),
       operations: {
+        queueEvents: new QueueEvents({
+          clock,
+          log: { info: () => undefined, debug: () => undefined },
+          countWriteFailure: () => undefined,
+        }),
         keyReads,
         ...quietLoginOperations(cluster, cluster.commands, clock),
         ...quietAuthorization(cluster.security, cluster.commands),

@@ -53,6 +53,7 @@ export const defaultSettings: GatewaySettings = {
   },
   listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],
   advertised: [],
+  runbooksUrl: '',
   origins: [],
   allowsLocalOrigins: false,
   limits: defaultLimits,

@@ -39,6 +39,7 @@ import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import { Tails } from '../../../ts/gateway/partitions/tails.js';
 import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import type { GatewaySettings } from '../../../ts/gateway/settings.js';
+import { QueueEvents } from '../../../ts/gateway/share/queue-events.js';
 import { noGrants } from '../../../ts/gateway/sockets/fast-path-grants.js';
 import { readBrokerConfig } from '../../../ts/model/config/broker-config-reader.js';
 import { nodeSettings } from '../../../ts/model/config/node-settings.js';
@@ -192,6 +193,11 @@ export class KafkaHarness implements Peer {
     const transactions = new Transactions({ leaders, commands, coordinators: [] });
     const hosts = links.map((): ShareHost => ({ send: (_call, done) => done(failed({ error: 'not-leader' })) }));
     this.operations = {
+      queueEvents: new QueueEvents({
+        clock,
+        log: { info: () => undefined, debug: () => undefined },
+        countWriteFailure: () => undefined,
+      }),
       keyReads,
       routing,
       leaders,

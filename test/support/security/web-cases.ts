@@ -63,6 +63,7 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ subscribe: { subscriptionId: 2, topic, filter: { keys: { keys: [key] } } } }, read),
     { ...needing({ openTable: { subscriptionId: 3, topic } }, read), isNarrowedToKeys: true },
     needing({ openTable: { subscriptionId: 4, topic, keys: { keys: [key] } } }, read),
+    { ...needing({ listRows: { topic } }, read), isNarrowedToKeys: true },
     needing({ syncTable: { subscriptionId: 3 } }),
     needing({ getRecord: { topic, key } }, read),
     needing({ getRecord: { topic, key, turnMs: 1 } }, write, read),

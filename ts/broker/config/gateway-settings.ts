@@ -83,6 +83,7 @@ export function gatewaySettings(
     },
     listeners: listeners.map(withClientAuth),
     advertised: (config['gateway-advertised'] ?? []).map(formatAddress),
+    runbooksUrl: runbooksUrlOf(config),
     origins: config.origins ?? [],
     allowsLocalOrigins: config.dev,
     limits: {
@@ -112,4 +113,11 @@ export function nodePolicyOf(config: BrokerConfig): NodePolicy | undefined {
     superUsers: parseSuperUsers(config['super.users']),
     allowsEveryoneWithoutAcl: config['allow.everyone.if.no.acl.found'],
   };
+}
+
+/** The runbooks are served with the console, on the admin port if there is one. */
+function runbooksUrlOf(config: BrokerConfig): string {
+  const advertised = config['gateway-advertised']?.[0] ?? config.gateway[0];
+  const { protocol = 'http', port } = adminListenersOf(config)[0] ?? advertised;
+  return `${protocol}://${formatAddress({ host: advertised.host, port })}/runbooks.html`;
 }

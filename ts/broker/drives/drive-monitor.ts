@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionName } from '@millrace/protocol/ids';
 import { isCoordinatorTopic } from '@millrace/protocol/internal-topics';
@@ -7,6 +8,7 @@ import type { ReplicaCopy } from '../../cluster/publisher/drive-mover.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { dynamicValue } from '../../model/config/node-configs.js';
 import { type DriveReport, type DriveStatus, driveOfShard, shardsOfDrive } from '../../model/drives.js';
+import { diskOf } from '../../native/block-devices.js';
 import { disconnectClients } from '../../native/process.js';
 import type { Consensus } from '../../native/raft.js';
 import { diskSpace } from '../../native/system-files.js';
@@ -32,6 +34,7 @@ export interface DriveMonitorPorts {
 
 interface WatchedDrive extends OpenDrive {
   readonly shards: readonly number[];
+  readonly device: string | undefined;
   readonly health: DriveHealth;
   readonly space: DiskWatch;
   readonly stall: DiskStall;
@@ -84,14 +87,18 @@ export class DriveMonitor {
       freeSize: 0,
       headroomSize: 0,
     }));
-    const open = this.healths.map(({ status }) => ({ ...status, hasMetadataCopy: this.#metadataCopies.includes(status.path) }));
+    const open = this.#drives.map(({ health: { status }, device }) => ({
+      ...status,
+      device,
+      hasMetadataCopy: this.#metadataCopies.includes(status.path),
+    }));
     return [...open, ...absent];
   }
 
   /** What the controller must know. `undefined` on a node with a single drive, which reports only that its disk is full. */
   get reports(): readonly DriveReport[] | undefined {
     return this.#storage.hasSeveralDrives
-      ? this.statuses.map(({ headroomSize: _, problem: __, hasMetadataCopy: ___, ...report }) => report)
+      ? this.statuses.map(({ headroomSize: _, problem: __, hasMetadataCopy: ___, device: ____, ...report }) => report)
       : undefined;
   }
 
@@ -189,7 +196,7 @@ export class DriveMonitor {
         health.setDiskState(state);
       },
     });
-    return { ...drive, shards, health, space, stall };
+    return { ...drive, shards, health, space, stall, device: existsSync(drive.path) ? diskOf(drive.path) : undefined };
   }
 
   #onChange(): void {

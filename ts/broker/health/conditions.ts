@@ -11,6 +11,7 @@ import { type ConsumerLag, consumerText, type HealthProblem, type NodeLoad } fro
 import { type DriveForecast, forecastText, trendMinMs } from '@millrace/protocol/admin/history';
 import { type ErrorName, errors } from '@millrace/protocol/errors';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import type { SkippedTotal } from '../../gateway/share/queue-events.js';
 import { noNode } from '../../model/cluster.js';
 import { countPartitions, driveProblems, isBlockedByFullDisk, linkProblems } from '../../model/cluster-health.js';
 import { describeDrive } from '../../model/drives.js';
@@ -177,6 +178,15 @@ function lostRecords({ groups, view, wallMs }: Facts): readonly Finding[] {
   ];
 }
 
+/** What consumers, or else what queues, have skipped in the last 15 minutes. */
+function recentlySkipped({ node, readings }: Facts, ofConsumers: boolean): readonly SkippedTotal[] {
+  const totals = new Map<string, number>();
+  for (const { count, ...subject } of node.skipped ?? [])
+    if ((subject.reason === 'unread') === ofConsumers) addToCount(totals, JSON.stringify(subject), count);
+  const increases = readings.increasesOf(ofConsumers ? 'unread' : 'skipped', totals, 15 * minute);
+  return [...increases].flatMap(([key, count]) => (count > 0 ? { ...JSON.parse(key), count } : []));
+}
+
 /** Clients retry the routine errors, such as `not-leader`, so those count only above one batch per second. */
 function rejectedBatches({ readings }: Facts): readonly (Finding | false)[] {
   return [...readings.increasesBy('gateway_batches_rejected', 'error')].map(([reason, count]) => {
@@ -214,6 +224,15 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
         drive: path,
         sinceMs: stalledDrives.get(path),
       })),
+  ),
+  // That is usual on a developer's machine, so it does not change the verdict.
+  DrivesShareDevice: warning(Infinity, ({ node: { drives } }) =>
+    [...Map.groupBy(drives, ({ device }) => device)].map(([device, sharing]) => {
+      const details = `${sharing.map(({ path }) => path).join(' and ')}; check that each drive is mounted`;
+      return (
+        device !== undefined && sharing.length > 1 && { summary: 'Drives share a device', details, drive: sharing[0]?.path ?? '' }
+      );
+    }),
   ),
   OfflinePartitions: critical(recentMs, ({ partitions, readings }) => {
     const unloaded = readings.sum('coordinator_offline_partitions') + readings.sum('transaction_coordinator_offline_partitions');
@@ -267,7 +286,13 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
     const details = `the node uses ${mebibytes(residentSize)} of ${mebibytes(limitSize)}, most of it for ${largest?.name}`;
     return (residentSize > 0.85 * limitSize || hostFreeShare < 0.05) && { summary: 'Memory nearly full', details };
   }),
-  RecordsLost: warning(0, lostRecords),
+  RecordsLost: warning(0, (facts) => [
+    ...lostRecords(facts),
+    ...recentlySkipped(facts, true).map(({ count, topic }) => {
+      const details = `a consumer of ${topic} has skipped them, and the node's log names its user`;
+      return { summary: `${counted(count, 'unread record')} deleted`, details, topic, graceMs: Infinity };
+    }),
+  ]),
   // A group that is over its limit raises its alert, but says nothing about the cluster.
   ConsumerLag: warning(Infinity, ({ consumers, groups, view, wallMs }) => [
     ...consumers.filter(isOverLimit).map((consumer) => {
@@ -278,15 +303,12 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
       .filter(({ group, records }) => records === undefined && view.groupConfigOf(group).lagMsMax !== undefined)
       .map(({ group, topic }) => ({ summary: 'Consumer lag unknown', details: `group ${group} on ${topic}`, group, topic })),
   ]),
-  QueueSkipping: warning(0, ({ node, readings }) => {
-    const totals = new Map<string, number>();
-    for (const { count, ...subject } of node.skipped ?? []) addToCount(totals, JSON.stringify(subject), count);
-    return [...readings.increasesOf('skipped', totals, 15 * minute)].map(([key, count]) => {
-      const subject: Pick<Finding, 'group' | 'topic' | 'reason'> = JSON.parse(key);
+  QueueSkipping: warning(0, (facts) =>
+    recentlySkipped(facts, false).map(({ count, ...subject }) => {
       const details = `group ${subject.group} on topic ${subject.topic}: ${subject.reason}`;
-      return count > 0 && { summary: `${counted(count, 'job')} skipped in the last 15 minutes`, details, ...subject };
-    });
-  }),
+      return { summary: `${counted(count, 'job')} skipped in the last 15 minutes`, details, ...subject };
+    }),
+  ),
   DeadLettersFailing: warning(
     lastingMs,
     ({ readings }) =>
@@ -373,4 +395,6 @@ export const noticeable: ReadonlySet<string> = new Set([
   'DamageFound',
   'SingleReplica',
   'ConsumerLag',
+  'RecordsLost',
+  'DrivesShareDevice',
 ]);

@@ -34,6 +34,11 @@ export const collectedMetrics = {
     'share_group_skipped_records',
     'Records that a share group skipped although no member accepted them, by group, topic and reason: rejected or delivery-limit in a group without a dead-letter topic, or deleted from the log first. Reported by the leader of the partition. Updated every few seconds. Beyond 1000 series per thread, the group and topic are empty.',
   ),
+  unreadRecords: counter(
+    'consumer_skipped_records',
+    'Records of a topic that were deleted before a consumer had read them, counted each time that it asks for one. A read from offset 0 does not count. Updated every few seconds.',
+  ),
+  runbooks: gauge('runbooks_info', 'A 1, with the address at which this node serves the runbooks in the label url.'),
   offlinePartitions: gauge(
     'offline_partitions',
     'Replicas on this node that are offline or read-only. The node log and the errors sent to clients give the reason.',
@@ -166,7 +171,7 @@ export function healthMetrics(view: ClusterView, health: NodeHealth): readonly C
   return [
     unlabelled(collectedMetrics.health, verdict?.rank),
     { metric: collectedMetrics.problem, samples: verdict?.findings.map((labels) => ({ labels, value: 1 })) ?? [] },
-    skippedMetric(health.skipped ?? []),
+    ...skippedMetrics(health.skipped ?? []),
     unlabelled(collectedMetrics.diskStalled, Number(health.isDiskStalled === true)),
     { metric: collectedMetrics.produceRejected, samples: rejectionSamples },
     unlabelled(collectedMetrics.peersRejected, rejectedPeersCount),
@@ -176,11 +181,20 @@ export function healthMetrics(view: ClusterView, health: NodeHealth): readonly C
   ];
 }
 
-function skippedMetric(totals: readonly SkippedTotal[]): Collected {
+function skippedMetrics(totals: readonly SkippedTotal[]): readonly Collected[] {
   const samples = new Map<string, Sample>();
   for (const { count, ...labels } of totals)
     samples.set(skippedKeyOf(labels), { labels, value: count + (samples.get(skippedKeyOf(labels))?.value ?? 0) });
-  return { metric: collectedMetrics.skippedRecords, samples: [...samples.values()] };
+  const { unread = [], queues = [] } = Object.groupBy(samples.values(), ({ labels }) =>
+    labels['reason'] === 'unread' ? 'unread' : 'queues',
+  );
+  return [
+    { metric: collectedMetrics.skippedRecords, samples: queues },
+    {
+      metric: collectedMetrics.unreadRecords,
+      samples: unread.map(({ labels: { topic = '' }, value }) => ({ labels: { topic }, value })),
+    },
+  ];
 }
 
 function clockMetrics({ nodeId, isConfirmed, skewMs, skewed }: ClockStatus): readonly Collected[] {

@@ -22,6 +22,7 @@ test('with a rack of a large cluster down, the first lines name the rack, and it
     cluster: { clusterId: 'id', controllerId: 1, nodes, counts, unhealthy: [] },
     node: { nodeId: 1, isReady: true, version: '1', uptimeMs: 0, dataSize: 0, diskFree: 0, reasons: [] },
     unreachable: [],
+    runbooksUrl: 'http://node-1:9080/runbooks.html',
     scrub: [],
   } as unknown as StatusReport).split('\n');
   expect(lines.filter((line) => line.startsWith('  warning'))).toEqual([

@@ -22,6 +22,7 @@ export interface StatusReport {
   /** Nodes whose gateway did not respond to this command. They are only checked while there is no controller. */
   readonly unreachable: readonly number[];
   readonly scrub: readonly NodeScrubStatus[];
+  readonly runbooksUrl: string;
 }
 
 const unhealthyShownMax = 20;
@@ -60,13 +61,13 @@ export function quorumCells({ controllerId, quorum }: ClusterStatus, nodeId: num
   return [nodeId === controllerId ? 'controller' : role, member?.lag ?? '-'];
 }
 
-function healthLines({ health }: StatusReport): string {
+function healthLines({ health, runbooksUrl }: StatusReport): string {
   const problems = mergedProblems(health.problems);
   const lines = problems.slice(0, unhealthyShownMax).map((problem) => {
     const { severity, summary, sinceMs, alert } = problem;
     const since = `since ${new Date(sinceMs).toISOString().slice(0, 19)}Z (${durationText(Math.max(0, Date.now() - sinceMs))})`;
     const details = `${problem.details ? ':' : ''} ${problemText(problem)}`.trimEnd();
-    return `  ${severity}: ${summary}${details}\n    ${since}; runbook: docs/OPERATING.md#${alert.toLowerCase()}\n`;
+    return `  ${severity}: ${summary}${details}\n    ${since}; runbook: ${runbooksUrl}#${alert.toLowerCase()}\n`;
   });
   const more = problems.length > lines.length ? `  and ${problems.length - lines.length} more; see --json\n` : '';
   return `health: ${health.verdict}\n${lines.join('')}${more}`;

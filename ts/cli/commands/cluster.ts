@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, ElectionResult } from '@millrace/client';
 import type { Admin, ClusterVersions, ConnectionUsage, NodeScrubStatus, NodeStatus, ScrubProgress } from '@millrace/client/admin';
-import { durationText, parseAddress } from '@millrace/common/quantities';
+import { durationText, formatAddress, parseAddress } from '@millrace/common/quantities';
 import { noNode } from '../../model/cluster.js';
 import { logLevels } from '../../model/config/log-level.js';
 import { adminAt } from '../client/admin.js';
@@ -72,6 +72,7 @@ async function requestReport(address: GatewayAddress): Promise<StatusReport> {
     node,
     scrub,
     health,
+    runbooksUrl: `${address.ssl ? 'https' : 'http'}://${formatAddress(address)}/runbooks.html`,
     unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [],
   };
 }

@@ -1,6 +1,7 @@
 import { statfsSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { comparisonTable } from '../../load/summary.js';
+import { diskOf } from '../../native/block-devices.js';
 import { defineCommand } from '../command.js';
 import { checkHost } from '../doctor/check-host.js';
 import { table } from '../doctor/format.js';
@@ -10,7 +11,6 @@ import { hostPage, hostProfile, loadWarnings, withoutNames } from '../load/host-
 import { checkWritable, tableText } from '../load/output.js';
 import { answerOf, answerRows, runStandardLoads } from '../load/qualify.js';
 import { dataDefault, requestedDirectories } from '../settings.js';
-import { diskOf } from '../tune/block-devices.js';
 import { choose } from '../tune/choose.js';
 import { measureHost, probedDirectory, profileOf } from '../tune/measure-host.js';
 import { otherLoadWarnings, watchOtherLoad } from '../tune/other-load.js';

@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs';
+import { diskOf } from '../../native/block-devices.js';
 import { DataDirectory } from '../../native/log.js';
-import { diskOf } from '../tune/block-devices.js';
 import { layoutRows } from './directory-verdicts.js';
 import { type Facts, gatherFacts } from './facts.js';
 import { type Row, row } from './format.js';

@@ -2,6 +2,7 @@ import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { availableParallelism, release } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';
+import { devicesAt } from '../../native/block-devices.js';
 import {
   type BindingDiskTimings,
   type BindingDiskWorkload,
@@ -12,7 +13,6 @@ import {
 } from '../../native/doctor.js';
 import { serverLibrary } from '../../native/server-library.js';
 import { tryReadText } from '../../native/system-files.js';
-import { devicesAt } from '../tune/block-devices.js';
 import { findMount, parseLimit, parseStatusNumber } from './proc.js';
 
 /** Raw facts about this machine. verdicts.ts evaluates them. */

@@ -3,13 +3,13 @@
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { HardwareProfile } from '../../model/config/hardware-profile.js';
+import { diskOf } from '../../native/block-devices.js';
 import { coresAllowed, coresTime } from '../../native/cores.js';
 import { probeDirectory } from '../../native/doctor.js';
 import { lockHolder } from '../../native/lock-holder.js';
 import { clearLine } from '../client/progress.js';
 import type { Terminal } from '../command.js';
 import { nearestExisting } from '../doctor/facts.js';
-import { diskOf } from './block-devices.js';
 import type { Choice } from './choice.js';
 import { reasonsOf, settingsOf } from './choose.js';
 import { MachineProbe } from './measure.js';

@@ -1,9 +1,9 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { brokerSettings } from '../../model/config/broker-config.js';
+import { diskOf } from '../../native/block-devices.js';
 import { measureDisk, probeUring } from '../../native/doctor.js';
 import { availableResources } from '../../native/resources.js';
 import { backendNames } from './backends.js';
-import { diskOf } from './block-devices.js';
 import {
   type DepthPoint,
   type DrivePoint,

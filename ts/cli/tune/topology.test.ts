@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { devicesBelow } from '../../native/block-devices.js';
 import { trafficOfCards } from '../../native/network.js';
-import { devicesBelow } from './block-devices.js';
 import { choose, settingsOf } from './choose.js';
 import { topologyAt, topologyIn } from './topology.js';
 

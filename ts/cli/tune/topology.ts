@@ -1,10 +1,10 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseCores } from '../../model/config/core-list.js';
+import { deviceOf } from '../../native/block-devices.js';
 import { coresAllowed } from '../../native/cores.js';
 import { type NetworkCard, networkCards } from '../../native/network.js';
 import { tryListDirectory, tryReadText } from '../../native/system-files.js';
-import { deviceOf } from './block-devices.js';
 
 /** The NUMA layout of the cores, the disk and the network interfaces. */
 export interface Topology {

@@ -24,6 +24,7 @@ import { ProducerOwners } from '../operations/verifier.js';
 import { KeyReads } from '../partitions/key-reads.js';
 import { QuotaEnforcer } from '../quotas/quota-enforcer.js';
 import { fetchResponseSizeMax, sessionLimitsOf } from '../settings.js';
+import { QueueEvents } from '../share/queue-events.js';
 import type { GatewayContext } from './context.js';
 import type { PartitionAccess } from './partition-access.js';
 
@@ -96,6 +97,7 @@ export function createOperations(
     requestServers: new RequestServers(routing, groupRouting, deadlines),
     shares: new Shares({ leaders, deadlines, hosts }, true),
     localShares: new Shares({ leaders, deadlines, hosts }, false),
+    queueEvents: new QueueEvents({ clock, log, countWriteFailure: () => metrics.each.deadLetterFailures.add() }),
     transactions,
     ...loginOperations(settings.login, { cluster, commands, clock, audit, log, count: metrics.logins }),
     node,

@@ -12,6 +12,7 @@ import type { Leaders } from '../partitions/leaders.js';
 import type { Routing } from '../partitions/routing.js';
 import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
 import type { SessionLimits } from '../settings.js';
+import type { QueueEvents } from '../share/queue-events.js';
 import type { Acls } from './acls.js';
 import type { Fetch } from './fetch.js';
 import type { GroupOffsets } from './group-offsets.js';
@@ -54,6 +55,7 @@ export interface Operations {
   readonly shares: Shares;
   /** The same for Kafka clients, which connect to each partition's leader. */
   readonly localShares: Shares;
+  readonly queueEvents: QueueEvents;
   readonly transactions: Transactions;
   readonly authenticator: Authenticator;
   readonly users: Users;

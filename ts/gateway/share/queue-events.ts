@@ -4,11 +4,11 @@ import type { DebugLog } from '../../model/ports.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import { type Skipped, unfinishedMax } from './window.js';
 
-/** How many records of a topic a share group has skipped for one reason. */
+/** How many records of a topic a share group has skipped for one reason. With `unread` it is any consumer, and has no group. */
 export interface SkippedTotal {
   readonly group: string;
   readonly topic: string;
-  readonly reason: Skipped['reason'];
+  readonly reason: Skipped['reason'] | 'unread';
   readonly count: number;
 }
 
@@ -25,13 +25,14 @@ const groupLengthMax = 200;
 const logIntervalMs = 1_000;
 
 const keepAdvice = 'set the group config errors.deadletterqueue.topic.name to keep such records';
-const skippedTexts: Readonly<Record<Skipped['reason'], string>> = {
+const skippedTexts: Readonly<Record<SkippedTotal['reason'], string>> = {
+  unread: "a consumer skipped records that were deleted before it had read them; check its lag and the topic's retention",
   rejected: `a share group skipped records that a member rejected; ${keepAdvice}`,
   'delivery-limit': `a share group skipped records that reached share.delivery.count.limit; ${keepAdvice}`,
   deleted: "a share group skipped records that were deleted before it had finished them; check its lag and the topic's retention",
 };
 
-/** Logs and counts the events of one thread's share partitions that an operator needs to know about. */
+/** Logs and counts the records that one thread's consumers and queues skip, and the other troubles of its queues. */
 export class QueueEvents {
   readonly #ports: QueueEventsPorts;
   readonly #totals = new Map<string, { total: SkippedTotal; loggedAtMs: number }>();
@@ -44,8 +45,23 @@ export class QueueEvents {
     return Array.from(this.#totals.values(), ({ total }) => total);
   }
 
-  onSkipped(groupId: string, source: RoutedPartition, { offset, count, reason }: Skipped): void {
-    const fields = fieldsOf(groupId, source);
+  onSkipped(groupId: string, source: RoutedPartition, skipped: Skipped): void {
+    this.#count(fieldsOf(groupId, source), skipped);
+  }
+
+  /**
+   * A consumer has asked for `offset`, but the log starts at `logStart`. This counts the loss where it happens, however soon the
+   * consumer moves on. Offset 0 is left out, because clients use it for the beginning of a topic.
+   */
+  onUnread(source: Record<'topic' | 'client', string> & { readonly partition: number }, offset: number, logStart: number): void {
+    if (offset > 0 && offset < logStart)
+      this.#count({ ...source, group: '' }, { offset, count: logStart - offset, reason: 'unread' });
+  }
+
+  #count(
+    fields: ReturnType<typeof fieldsOf>,
+    { offset, count, reason }: Pick<SkippedTotal, 'count' | 'reason'> & { offset: number },
+  ) {
     const hasRoom = this.#totals.size < totalsMax || this.#totals.has(skippedKeyOf({ ...fields, reason }));
     const labels = hasRoom ? { group: fields.group, topic: fields.topic, reason } : { group: '', topic: '', reason };
     const entry = this.#totals.get(skippedKeyOf(labels)) ?? {

@@ -608,7 +608,12 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   onEvent(event: SubscriberEvent): void {
-    const currentId = this.operations.routing.topic(this.subscriptions.nameOf(event.subscriptionId) ?? '')?.topicId;
+    const [{ partition, detail }, topic] = [event, this.subscriptions.nameOf(event.subscriptionId) ?? ''];
+    const { name: client, visitor } = this.identity.caller.principal;
+    // A visitor must not be able to raise an alert.
+    if (detail.kind === 'offset-out-of-range' && !visitor)
+      this.operations.queueEvents.onUnread({ topic, partition, client }, detail.requested, detail.offset);
+    const currentId = this.operations.routing.topic(topic)?.topicId;
     this.#send({ requestId: 0, event: wireEvent(event, currentId) });
   }
 

@@ -72,6 +72,7 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
     );
     function* finish({ results, release }: FetchResult): Stepwise {
       stopWatching();
+      countUnread(context, plan.entries, results);
       if (throttle?.quota.meter !== undefined) throttle.quota.charge('consumer_byte_rate', sizeOf(results));
       const { responses, nodeEndpoints } = yield* withLeaderHints(context, yield* plan.mapResults(results, isolation), version);
       // A client that may read nothing gets no session, which would displace others and make small requests expensive.
@@ -92,6 +93,18 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
     return () => cancel();
   });
 });
+
+function countUnread({ operations, access }: RequestContext, entries: readonly FetchEntry[], results: FetchResult['results']) {
+  for (const [index, { routed, offset }] of entries.entries()) {
+    const result = results[index];
+    if (result?.ok !== false || result.error.error !== 'offset-out-of-range' || access.requester.principal.visitor) continue;
+    const source = { topic: routed.topic.name, partition: routed.route.partition, client: access.requester.principal.name };
+    routed.calls.describe(
+      routed.route.handle,
+      (log) => log.ok && operations.queueEvents.onUnread(source, offset, log.value.logStart),
+    );
+  }
+}
 
 /**
  * Checks that this node still leads each partition whose result is OFFSET_OUT_OF_RANGE. If that cannot be confirmed, the result

@@ -2,7 +2,7 @@
 
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { tryListDirectory, tryReadText } from '../../native/system-files.js';
+import { tryListDirectory, tryReadText } from './system-files.js';
 
 /** The major and minor number of the directory's device. */
 export function deviceOf(directory: string): string {
