@@ -5,7 +5,6 @@
   hosts: millrace
   become: true
   gather_facts: false
-  any_errors_fatal: true
   tasks:
     - import_tasks: tasks/survey.yml
 
@@ -21,7 +20,7 @@
     - import_tasks: tasks/package.yml
       when: not host.is_running
 
-    - import_tasks: tasks/secrets.yml
+    - include_tasks: tasks/secrets.yml
       when: not ansible_check_mode
 
     # These start together, because each may need the others for a majority.

@@ -47,10 +47,12 @@ test('Prometheus scrapes a node and evaluates every alert rule, and only Millrac
     ),
   ).toBe(1);
   const rules = await until(prometheus.rules, (all) => all.length > 0 && all.every(({ health }) => health !== 'unknown'));
-  expect(rules.filter(({ health, state }) => health !== 'ok' || state !== 'inactive')).toEqual([]);
+  // A recording rule has no state.
+  const isActive = ({ state = 'inactive' }: { readonly state?: string }) => state !== 'inactive';
+  expect(rules.filter((rule) => rule.health !== 'ok' || isActive(rule))).toEqual([]);
   await node.kill('SIGKILL');
-  const down = await until(prometheus.rules, (all) => all.some(({ state }) => state !== 'inactive'));
-  expect(down.filter(({ state }) => state !== 'inactive').map(({ name }) => name)).toEqual(['MillraceDown']);
+  const down = await until(prometheus.rules, (all) => all.some(isActive));
+  expect(down.filter(isActive).map(({ name }) => name)).toEqual(['MillraceDown']);
 });
 
 interface Dashboard {

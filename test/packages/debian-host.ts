@@ -76,7 +76,7 @@ export class DebianHost {
     });
     running.child.stdin?.end();
     const { stdout } = await running.catch((error: Error & { readonly stdout: string }) => {
-      throw new Error(`${error.message}${error.stdout.slice(-2000)}`);
+      throw new Error(`${error.message}${error.stdout.slice(-5000)}`);
     });
     return stdout;
   }

@@ -190,6 +190,11 @@ describe('a user with only Node.js', () => {
     );
     const advice = new RegExp(`needs \\w+ Linux .* this system is ${platform} ${arch}\\.\n.*docker compose up`);
     await expect(run('node', '--require', preload, command, 'start')).rejects.toThrow(advice);
+    const status = `const broker = await (await import('@millrace/client/testing')).startBroker();
+      const args = ['--require', '${preload}', '${command}', 'cluster', 'status', '--wait', '--bootstrap', broker.gateway];
+      process.stdout.write((await import('node:child_process')).execFileSync(process.execPath, args));
+      await broker.stop();`;
+    expect(await run('node', '--input-type=module', '--eval', status)).toContain('health: healthy');
     const script = "await (await import('@millrace/client/testing')).startBroker()";
     await expect(run('node', '--require', preload, '--input-type=module', '--eval', script)).rejects.toThrow(
       /needs Linux.*WSL 2/,

@@ -1,95 +1,85 @@
-import { cpSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { root } from '../support/cli/command-wrapper.js';
 import { blocksOf } from '../support/cli/readme.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
-import { releaseFile } from './release.js';
-import { asOperator, newestAnsiblePlaybook, Site } from './site.js';
+import {
+  bootSite,
+  brokers,
+  changesIn,
+  debians,
+  drives,
+  editInventory,
+  inCluster,
+  kcat,
+  monitor,
+  mountDrives,
+  newest,
+  on,
+  onBrokers,
+  onControl,
+  page,
+  pids,
+  prometheus,
+  secret,
+  site,
+  slow,
+  underTraffic,
+} from './playbook.js';
 
-// Follows docs/operating/three-hosts.md from a control machine without Millrace, over SSH and sudo, on hosts that boot systemd.
-// The tests run in order. They alternate between Debian's Ansible and the newest.
+// Follows docs/operating/three-hosts.md on good days. The tests run in order, and alternate between Debian's Ansible and the newest.
 
 removeDirectoriesAfterwards();
 
-const page = 'docs/operating/three-hosts.md';
-const [copyPlaybook = '', runPlaybook = ''] = blocksOf('Set up the cluster', page).map((block) => block.trim());
 const [inventory = ''] = blocksOf('Set up the cluster', page, 'yaml');
-const brokers = ['broker-1.example', 'broker-2.example', 'broker-3.example'] as const;
 const [first, second, third] = brokers;
-const monitor = 'monitor.example';
-const drives = '/var/lib/millrace/nvme0 /var/lib/millrace/nvme1';
-const mountDrives = `for path in ${drives}; do mkdir -p $path; install -d -m 700 /drives$path/lost+found; mount --bind /drives$path $path; done`;
-const slow = { timeout: 1_200_000 };
-const site = new Site();
-
-const on = (name: string, script: string) => site.host(name).run(script);
-const onBrokers = (script: string) => Promise.all(brokers.map((name) => on(name, script)));
-const onControl = (script: string) => on('control', asOperator(`export LANG=C.UTF-8; cd ~/cluster\n${script}`));
-const inCluster = (name: string) => join(site.host('control').directory, 'home/operator1/cluster', name);
-const secret = (name: string) => readFileSync(inCluster(`secrets/${name}`), 'utf8');
-const debians = (options = '') => onControl(`${runPlaybook} ${options} 2>&1`);
-const newest = (options = '') => onControl(`${runPlaybook.replace('ansible-playbook', newestAnsiblePlaybook)} ${options} 2>&1`);
-const changesIn = (output: string) => [...output.matchAll(/: ok=\d+ +changed=(\d+)/g)].map(([, count]) => Number(count));
-const pids = () => onBrokers('systemctl show --property MainPID --value millrace');
 const installedVersions = () => onBrokers('dpkg-query --show millrace | cut -f 2 | xargs printf');
-const asAdmin = (script: string) => on(third, `${secret('admin.env')}\nMILLRACE_SSL_CA=/etc/millrace/ca.pem\n${script}`);
-const kcat = 'kcat -F secrets/admin.kcat.conf';
-
-function editInventory(from: string, to: string): void {
-  const text = readFileSync(inCluster('inventory.yml'), 'utf8');
-  expect(text).toContain(from);
-  writeFileSync(inCluster('inventory.yml'), text.replace(from, to));
-}
-
-async function prometheus(path: string) {
-  return JSON.parse(await on(monitor, `curl --silent --fail --globoff '127.0.0.1:9090/api/v1/${path}'`)).data;
-}
-
+const asAdmin = (script: string) => on(third, script);
 const scrapedNodes = async () => (await prometheus('query?query=sum(up{job="millrace"})')).result[0].value[1];
 
-beforeAll(async () => {
-  await site.boot([...brokers, monitor], [releaseFile(/\.deb$/)]);
-  await onBrokers(mountDrives);
-  cpSync(join(root, 'packaging/ansible'), join(site.host('control').directory, 'srv/packaging/ansible'), { recursive: true });
-  await on('control', `mkdir -p dist/release; mv *.deb dist/release\n${asOperator(`cd /srv\n${copyPlaybook}`)}`);
-});
+beforeAll(() => bootSite());
 afterAll(() => site.shutDown());
 
-test('the page shows the example inventory, and --check passes on bare hosts without changing them', slow, async () => {
-  expect(readFileSync(inCluster('inventory.yml'), 'utf8').replace(/^#.*\n/, '')).toBe(inventory);
-  await debians('--check');
-  expect(await onBrokers('find /etc /var/cache -name "millrace*"')).toEqual(['', '', '']);
-  expect(await onControl('ls')).not.toContain('secrets');
-});
+test(
+  'the page shows the example inventory, unmounted drives are refused, and --check passes without a change',
+  slow,
+  async () => {
+    expect(readFileSync(inCluster('inventory.yml'), 'utf8').replace(/^#.*\n/, '')).toBe(inventory);
+    await expect(debians()).rejects.toThrow('needs a drive of its own');
+    await onBrokers(mountDrives);
+    await debians('--check');
+    expect(await onBrokers('find /etc /var/cache -name "millrace*"')).toEqual(['', '', '']);
+    expect(await onControl('ls')).not.toContain('secrets');
+  },
+);
 
 test('one command sets up the cluster, and no log or host keeps a secret of the control machine', slow, async () => {
   const output = await newest('-vvv --diff');
   expect(output).toContain('kcat -F /home/operator1/cluster/secrets/admin.kcat.conf -L');
-  expect(await onControl(blocksOf('Connect', page).join('\n'))).toBe('hello\n');
+  expect(await onControl(blocksOf('Connect', page).join('\n'))).toMatch(/^hello\n[\s\S]*health: healthy/);
   expect(await onBrokers('systemctl is-enabled millrace systemd-timesyncd')).toEqual(Array(3).fill('enabled\nenabled\n'));
 
-  const keyIn = (name: string) => /PRIVATE KEY-----\n.*\n(.{40})/.exec(secret(name))?.[1] ?? '';
+  const keyIn = (pem: string) => /PRIVATE KEY-----\n.*\n(.{40})/.exec(pem)?.[1] ?? '';
+  const peerKeys = (await onBrokers('cat /etc/millrace/peer.pem')).map(keyIn);
   const secrets = {
     admin: /PASSWORD=(\w+)/.exec(secret('admin.env'))?.[1] ?? '',
-    authority: keyIn('ca.key'),
+    authority: keyIn(secret('ca.key')),
+    root: secret('root.password'),
     prometheus: secret('prometheus.password').trim(),
-    ...Object.fromEntries(brokers.map((name, index) => [name, keyIn(`node-${index + 1}/peer.pem`)])),
+    ...Object.fromEntries(brokers.map((name, index) => [name, peerKeys[index] ?? ''])),
   };
   const secretsIn = (text: string) => Object.entries(secrets).flatMap(([name, value]) => (text.includes(value) ? name : []));
-  // The folder of secrets travels as an archive in base64.
-  const withArchives = (text: string) =>
-    text + Buffer.from(text.replaceAll('\\n', '').match(/[\w+/]{5000,}/)?.[0] ?? '', 'base64');
+  // Some secrets travel in base64.
+  const withArchives = (text: string) => text + text.match(/[\w+/]{40,}/g)?.map((each) => Buffer.from(each, 'base64'));
   expect(secretsIn(withArchives(output))).toEqual([]);
   const patterns = Object.values(secrets).map((value) => `-e '${value}'`);
   for (const name of [...brokers, monitor]) {
     const search = `grep -rhoaFs -D skip ${patterns.join(' ')} /etc /home /root /run /tmp /var/tmp /var/lib/millrace || true`;
-    expect(secretsIn(withArchives(await on(name, `journalctl --all; ${search}`)))).toEqual([
-      name === monitor ? 'prometheus' : name,
-    ]);
+    expect(secretsIn(withArchives(await on(name, `journalctl --all; ${search}`)))).toEqual(
+      name === monitor ? ['prometheus'] : ['root', name],
+    );
   }
-  expect(await onControl('find secrets -perm /077 ! -name names.json')).toBe('');
-  expect(await on(first, 'find /etc/millrace -type f -perm /027')).toBe('');
+  expect(await onControl('find secrets -perm /077')).toBe('');
+  expect(await on(first, 'find /etc/millrace /root/.config -type f -perm /027 ! -empty')).toBe('');
 });
 
 test('clients without a login are refused, and Prometheus scrapes every node as a user that cannot read records', async () => {
@@ -113,13 +103,22 @@ test('a second run changes nothing and restarts nothing, with either Ansible', s
   expect(await allPids()).toEqual(before);
 });
 
-test('it refuses --limit, lost secrets, a moved node and a cluster with a frozen node', slow, async () => {
+test('it refuses --limit, mistakes in the inventory and a restart beside a frozen node', slow, async () => {
   const before = await pids();
   await expect(newest(`--limit ${second}`)).rejects.toThrow('do not use --limit');
   await expect(debians('-e millrace_address=elsewhere.example')).rejects.toThrow('cannot move to elsewhere.example');
-  await onControl('mv secrets lost');
-  await expect(debians()).rejects.toThrow('Restore that folder from your backup');
-  await onControl('test ! -e secrets; mv lost secrets');
+  for (const [from, to, refusal] of [
+    ['node_id: 3 }', 'node_id: 4 }', 'This host has node 3, but the inventory says 4'],
+    ['  vars:\n', '  vars:\n    millrace_client_names: [typo.example]\n', 'cannot resolve'],
+    [`${third}: { millrace_node_id: 3`, 'typo.example: { millrace_node_id: 4', 'No node is removed while typo.example'],
+    [', /var/lib/millrace/nvme1]', ']', 'nvme1, which millrace_data leaves out'],
+    [`${third}: {`, `${monitor}: { millrace_require_mounts: false,`, `Node 3 is running at ${third}`],
+    [`${third}: { millrace_node_id: 3`, `${monitor}: { millrace_require_mounts: false, millrace_node_id: 4`, 'millrace_remove=3'],
+  ] as const) {
+    const undo = editInventory(from, to);
+    await expect(debians(refusal.startsWith('No node') ? '-e millrace_remove=3' : '')).rejects.toThrow(refusal);
+    undo();
+  }
   await on(third, 'systemctl kill --signal STOP millrace');
   await expect(debians(`-e '{"millrace_settings": {"num.partitions": 7}}'`)).rejects.toThrow('node 3 is down');
   await on(third, 'systemctl kill --signal CONT millrace');
@@ -129,7 +128,7 @@ test('it refuses --limit, lost secrets, a moved node and a cluster with a frozen
 });
 
 test(
-  'an upgrade that stops before a restart is finished by the next run, one node at a time and without loss',
+  'an upgrade installs nothing on a node that may not stop, and then goes one node at a time and without loss',
   slow,
   async () => {
     const [oldVersion] = await installedVersions();
@@ -137,24 +136,16 @@ test(
     sed -i 's/^Version: .*/Version: 99.0.0/' newer/DEBIAN/control
     sed -i 's/"version": ".*"/"version": "99.0.0"/' newer/usr/lib/millrace/package/package.json
     dpkg-deb --root-owner-group -Zzstd -z1 --build newer millrace.deb`);
-    await asAdmin(
-      'millrace topic create orders --partitions 6; millrace topic create scratch --partitions 3 --replication-factor 1 --config min.insync.replicas=1',
-    );
+    await asAdmin('millrace topic create scratch --partitions 3 --replication-factor 1 --config min.insync.replicas=1');
     const before = await pids();
     expect(changesIn(await newest('--check --diff'))).not.toContain(0);
     await expect(debians()).rejects.toThrow('not ok to stop node 1');
-    expect([await pids(), await installedVersions()]).toEqual([before, ['99.0.0', oldVersion, oldVersion]]);
+    expect([await pids(), await installedVersions()]).toEqual([before, [oldVersion, oldVersion, oldVersion]]);
 
-    // kcat fails unless every record is acknowledged.
-    const producing = onControl(`for ((last = 200; ; last += 200)); do
-      seq $((last - 199)) $last; echo $last >sent; [ ! -e stop ] || break; sleep 0.2
-    done | ${kcat} -P -t orders -X enable.idempotence=true -X sticky.partitioning.linger.ms=0 -E`);
     const since = Math.floor(Date.now() / 1000);
     editInventory('  vars:\n', '  vars:\n    millrace_ignore_topics: [scratch]\n');
-    const output = await newest().finally(() => onControl('touch stop'));
-    await producing;
+    const output = await underTraffic(newest);
     expect(output.match(/ \d +99\.0\.0 /g)).toHaveLength(3);
-    await onControl(`${kcat} -C -t orders -e -q | sort -n | cmp - <(seq $(cat sent))`);
 
     // A node logs "ready" once its replicas are in sync.
     const logs = await onBrokers(
@@ -180,6 +171,7 @@ test(
     editInventory('huors: 24', 'hours: 24');
     editInventory('  vars:\n', '  vars:\n    millrace_client_names: ["public.{{ inventory_hostname }}"]\n');
     editInventory('nvme1]', 'nvme1, /mnt/nvme2]');
+    await onBrokers('mkdir /mnt/nvme2; mount --bind /mnt/nvme2 /mnt/nvme2');
     await onControl('cp /srv/dist/release/*.deb millrace.deb');
     expect(await debians(`-e millrace_new_drives=${brokers.join()}`)).not.toContain('99.0.0');
     expect((await asAdmin('millrace drive list')).match(/ online /g)).toHaveLength(9);
@@ -191,8 +183,9 @@ test(
 
 test('a node does not start on drives that are not mounted, and is refilled once they are named as new', slow, async () => {
   await asAdmin('millrace topic delete scratch');
-  await on(second, `systemctl stop millrace; umount ${drives}; rm -r /mnt/nvme2`);
+  await on(second, `systemctl stop millrace; umount ${drives}; rm -r /mnt/nvme2/*`);
   await expect(newest()).rejects.toThrow('--data-must-exist forbids');
+  await expect(debians(`-e millrace_new_drives=${second}`)).rejects.toThrow('needs a drive of its own');
   expect(await on(second, `find ${drives} -mindepth 1`)).toBe('');
   await on(second, `rm -r /drives; ${mountDrives}`);
   await newest(`-e millrace_new_drives=${second}`);
@@ -204,24 +197,23 @@ test('a fourth host joins and leaves, and certificates are renewed, all without 
   const serialOf = (id: number) => `openssl s_client -connect 10.9.0.${id}:9092 2>/dev/null | openssl x509 -noout -serial`;
   const certificates = () => Promise.all([1, 2, 3].map((id) => site.host('control').runOnNetwork(serialOf(id))));
   const [before, serials] = [await pids(), await certificates()];
-  const fourth = `    ${monitor}: { millrace_node_id: 4, millrace_data: [/srv/millrace] }\n`;
+  const fourth = `    ${monitor}: { millrace_node_id: 4, millrace_data: [/srv/millrace], millrace_require_mounts: false }\n`;
   editInventory('  vars:\n', `${fourth}  vars:\n`);
   editInventory(`    ${monitor}:\n`, `    ${monitor}: { millrace_alertmanagers: ['127.0.0.1:9093'] }\n`);
   await newest();
   expect((await prometheus('alertmanagers')).activeAlertmanagers).toHaveLength(1);
   expect(await scrapedNodes()).toBe('4');
-  const renewed = await certificates();
+  expect(await certificates()).toEqual(serials);
   await debians('-e millrace_renew=true');
-  expect(new Set([...serials, ...renewed, ...(await certificates())]).size).toBe(9);
-  await asAdmin('millrace cluster drain 4; millrace cluster remove 4');
+  expect(new Set([...serials, ...(await certificates())]).size).toBe(6);
   editInventory(fourth, '');
-  await debians();
+  await debians('-e millrace_remove=4');
   expect((await prometheus('targets')).activeTargets).toHaveLength(3);
   expect(await pids()).toEqual(before);
 });
 
 test('a Prometheus with a configuration of its own is left alone', slow, async () => {
   await on(monitor, 'echo "scrape_configs: []" >/etc/prometheus/prometheus.yml');
-  await expect(debians(`--start-at-task 'Look for a Prometheus*'`)).rejects.toThrow('has been edited');
+  await expect(debians()).rejects.toThrow('has been edited');
   expect(await on(monitor, 'cat /etc/prometheus/prometheus.yml')).toBe('scrape_configs: []\n');
 });

@@ -136,8 +136,12 @@ export class Administrator {
   #setRules(rules: Policy['rules']): Promise<void> {
     const [name, topics] = ['shop', [{ topic, keyPrefixes: ['users/{sub}/', ...(rules?.hasTeams ? ['teams/{teams}/'] : [])] }]];
     const set = { name, issuer: 'provider', publicKeys, historyTopics: topics, writeTopics: rules?.mayWrite ? topics : [] };
-    return this.#change(`the rules are ${JSON.stringify(rules)}`, { rules }, () =>
-      rules === undefined ? this.#admin.deleteVisitorRules(name) : this.#admin.setVisitorRules(set),
+    return this.#change(
+      `the rules are ${JSON.stringify(rules)}`,
+      { rules },
+      () => (rules === undefined ? this.#admin.deleteVisitorRules(name) : this.#admin.setVisitorRules(set)),
+      // A repeated deletion finds no rule set.
+      rules === undefined ? 'invalid-request' : undefined,
     );
   }
 

@@ -78,7 +78,9 @@ function credentialSources({ history, nodes, random }: Stage) {
     });
     const issued = await issuing.catch(() => undefined);
     if (issued === undefined || history.hadWrongClockSince(startedMs, [node])) return undefined;
-    return { ...tokenOf(holder, issued, startedMs), allows };
+    const token = tokenOf(holder, issued, startedMs);
+    // A node that is cut off may know that she was deleted, but not that she was created again.
+    return { ...token, mustLogIn: (policy: Policy) => policy.passwords.ann !== undefined && token.mustLogIn(policy), allows };
   };
   const verasKeys = [{ topic, keyPrefixes: ['users/vera/'] }];
   return {

@@ -10,8 +10,8 @@ import { StreamSource } from '../../packages/client/src/react/stream.js';
 import type { Report } from './report.js';
 import { network } from './runtime/network.js';
 
-/** The documented 2 s. The SDK lets a heartbeat be 10 ms later than that. */
-const lagMsMax = 2010;
+/** The documented 2 s. The SDK lets a heartbeat be 10 ms later than that, and both its time and the timer are rounded to 1 ms. */
+const lagMsMax = 2012;
 /** A table is also checked whenever its status or its contents change. */
 const pollMs = 100;
 

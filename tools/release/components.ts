@@ -108,7 +108,9 @@ function bundledPackages(): readonly Component[] {
   const bundled = [...sources, ...readJson<readonly string[]>(sdkInputs)].flatMap(
     (source) => /(?:packages\/\w+\/)?node_modules\/(?:.*\/node_modules\/)?(?:@[^/]+\/)?[^/]+/.exec(source)?.[0] ?? [],
   );
-  return [...new Set([...bundled, ...unbundledPackages])].sort().map(npmPackage);
+  const packages = [...new Set([...bundled, ...unbundledPackages])].sort().map(npmPackage);
+  // npm can install one version in several places.
+  return [...new Map(packages.map((each) => [`${each.name}@${each.version}`, each])).values()];
 }
 
 /** License texts for code that a package contains without its license. */

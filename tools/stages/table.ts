@@ -355,7 +355,7 @@ const packageStages: readonly Stage[] = [
   { name: 'package', command: [process.execPath, 'dist/tools/package.js'] as const, count: byExitCode },
   // These decide whether a tag is published (.ci/release), so they must need no privileges.
   ...filesIn('packages', 'contents libraries registry').map((file) => vitestStage(nameOf(file), 'packages', [file])),
-  ...filesIn('packages', 'connect install runbooks three-hosts').map((file) =>
+  ...filesIn('packages', 'bad-day connect install runbooks three-hosts').map((file) =>
     vitestStage(nameOf(file), 'packages', [file], 'debianContainer'),
   ),
   // This test needs the release tarball and Apache Kafka, but no container.

@@ -1,7 +1,7 @@
 // Decides which certificates the hosts need, and issues them. It runs on a node, because the control machine has no millrace.
 // The files exist only in /run, and only for these seconds.
 //
-// stdin:  { folder: { NAME: TEXT }, isFounding, mayCreate, renew, hosts: [{ name, nodeId, names, installed: { ca, node, peer }, own }] }
+// stdin:  { folder: { NAME: TEXT }, isFounding, isEveryHost, mayCreate, renew, hosts: [{ name, nodeId, names, advertised, installed: { ca, node, peer }, own }] }
 // stdout: { folder: { NAME: TEXT }, hosts: { NAME: { FILE: TEXT } }, notes: [TEXT] }, with only the files that are new
 //
 // The folder of secrets has no node's certificate. A host either keeps its own or gets one that was issued just now, so a backup
@@ -9,9 +9,9 @@
 
 const { execFileSync } = require('node:child_process');
 const { X509Certificate, createPrivateKey } = require('node:crypto');
-const { mkdtempSync, readFileSync, rmSync, writeFileSync } = require('node:fs');
+const { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } = require('node:fs');
 
-const { folder, isFounding, mayCreate, renew, hosts } = JSON.parse(readFileSync(0, 'utf8'));
+const { folder, isFounding, isEveryHost, mayCreate, renew, hosts } = JSON.parse(readFileSync(0, 'utf8'));
 const result = { folder: {}, hosts: {}, notes: [] };
 
 class Refusal extends Error {}
@@ -51,7 +51,8 @@ function createFolder() {
     result.folder['initial-users.json'] = JSON.stringify(users);
     result.folder['root.password'] = /PASSWORD=(\w+)/.exec(read('root/admin.env'))[1];
   } else {
-    result.notes.push('Give the new secrets/ca.pem to every client. Then run the playbook with -e millrace_renew=true.');
+    if (renew) throw new Refusal('Clients must get the new authority before the renewal. Leave out millrace_renew for now.');
+    result.notes.push('Back up secrets/ again, because earlier backups are of no use after the renewal.');
   }
   // An interrupted run starts over unless it has stored ca.key, so that comes last.
   for (const name of ['ca.pem', 'millrace.config.json', 'admin.env', 'admin.kcat.conf', 'admin.properties', 'ca.key'])
@@ -59,6 +60,11 @@ function createFolder() {
 }
 
 function checkFolder() {
+  const missing = ['ca.pem', 'millrace.config.json'].find((name) => !existsSync(name));
+  if (missing !== undefined)
+    throw new Refusal(
+      `secrets/${missing} is missing. Restore it, or delete secrets/ca.key and add -e millrace_new_secrets=true.`,
+    );
   const stranger = hosts.find(({ installed }) => installed.peer !== '' && !isSignedBy(leafOf(installed.peer), read('ca.pem')));
   if (stranger !== undefined)
     throw new Refusal(
@@ -66,10 +72,19 @@ function checkFolder() {
     );
   if (!isSignedBy(leafOf(read('ca.key')), read('ca.pem')))
     throw new Refusal('secrets/ca.pem lacks the authority of secrets/ca.key.');
+  if (isFounding) return;
+  const trusted = hosts.map(({ installed }) => installed.ca).join('');
+  const lacks = (pem, others) => blocksOf(others).some((each) => !isSignedBy(leafOf(each), pem));
+  if (lacks(trusted + read('ca.key'), read('ca.pem')))
+    throw new Refusal('secrets/ca.pem has an authority that the hosts have stopped trusting. Delete it from that file.');
+  if (!isEveryHost && lacks(read('ca.pem'), trusted))
+    throw new Refusal(
+      'secrets/ca.pem lacks an authority that a host which is down may need. Use a newer backup, or the ca.pem of a host.',
+    );
 }
 
 /** Whether to install the certificate that the inventory names for the host's clients. */
-function takesOwn({ name, names, installed, own }) {
+function takesOwn({ name, names, advertised, installed, own }) {
   const [offered, present] = [leafOf(own), leafOf(installed.node)];
   if (offered === undefined || !own.includes('PRIVATE KEY') || !offered.checkPrivateKey(createPrivateKey(own)))
     throw new Refusal(`millrace_certificate for ${name} must be one PEM file with a certificate and its key.`);
@@ -87,8 +102,20 @@ function takesOwn({ name, names, installed, own }) {
     throw new Refusal(
       `millrace_certificate for ${name} must be valid now, and for ${names[0]}. It is for ${offered.subjectAltName}, from ${offered.validFrom} to ${offered.validTo}.`,
     );
+  if (!covers(offered, advertised))
+    throw new Refusal(
+      `Clients still reach ${name} as ${advertised}, which millrace_certificate lacks. Set millrace_client_names in a run of its own first.`,
+    );
   return true;
 }
+
+/** Whether clients are still being shown the certificates of an earlier authority, and so may not know the present one. */
+const isChangingAuthority = () =>
+  !renew &&
+  hosts.some(
+    ({ own, installed: { node } }) => own === '' && isCurrent(leafOf(node)) && !isSignedBy(leafOf(node), read('ca.key')),
+  );
+const nextStep = 'Give secrets/ca.pem to every client, and then run the playbook with -e millrace_renew=true.';
 
 function issue(host, index) {
   const { name, nodeId, names, installed, own } = host;
@@ -97,6 +124,8 @@ function issue(host, index) {
     'node.pem': own === '' && (renew || !isCurrent(node) || !names.every((each) => covers(node, each))),
     'peer.pem': renew || !isCurrent(peer),
   };
+  if (isDue['node.pem'] && isChangingAuthority())
+    throw new Refusal(`${name} needs a certificate, and clients may not know the new authority yet. ${nextStep}`);
   const due = Object.keys(isDue).filter((file) => isDue[file]);
   if (due.length > 0)
     init(`host-${index}`, nodeId, own === '' ? names : ['localhost'], '--from', '.', '--join', 'localhost:9192');
@@ -112,6 +141,7 @@ try {
   else for (const [name, text] of Object.entries(folder)) writeFileSync(name, text);
   checkFolder();
   hosts.forEach(issue);
+  if (isChangingAuthority()) result.notes.push(nextStep);
   console.log(JSON.stringify(result));
 } catch (error) {
   console.error(error instanceof Refusal ? error.message : `The secrets are unusable: ${error.message}`);

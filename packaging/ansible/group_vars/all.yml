@@ -2,6 +2,8 @@
 
 # Modules get their arguments over SSH's stdin, so that the admin's password and the authority's key reach no host's disk.
 ansible_pipelining: true
+# Ansible's defaults, and a keep-alive. Without it, a host that dies makes the run hang.
+ansible_ssh_args: -C -o ControlMaster=auto -o ControlPersist=60s -o ServerAliveInterval=5
 
 node_id: "{{ millrace_node_id | string }}"
 deb: "{{ [inventory_dir, millrace_deb] | path_join }}"
@@ -39,6 +41,7 @@ console_urls: "{{ groups.millrace | map('extract', hostvars, 'console_url') | jo
 unreachable_hosts: "{{ groups.millrace | difference(groups.reachable | default([])) }}"
 is_founding: "{{ 'members' not in groups }}"
 may_be_empty: "{{ not host.has_started or has_new_drives }}"
+running_name: "{{ host.running.get('kafka-advertised', names[0]).split(':') | first }}"
 # The host that runs the commands for the cluster.
 main_host: "{{ (groups.running | default([]) + groups.members | default([]) + groups.reachable) | first }}"
 

@@ -7,7 +7,7 @@
     urls: >-
       {% for key in ['admin-gateway', 'gateway'] %}{% for each in groups.reachable | map('extract', hostvars) %}
       {%- if key == 'gateway' or each.millrace_admin_port is defined %}https://{{ each.admin_address }} {% endif %}
-      {%- if key in each.host.running %}https://{{ each.admin_host }}:{{ each.host.running[key].split(':') | last }} {% endif %}
+      {%- if key in each.host.running %}https://{{ each.running_name if each.millrace_certificate is defined else each.address }}:{{ each.host.running[key].split(':') | last }} {% endif %}
       {%- endfor %}{% endfor %}
   ansible.builtin.command:
     cmd: bash -e

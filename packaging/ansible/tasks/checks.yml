@@ -13,6 +13,19 @@
     known_nodes: "{{ (admin.stdout | from_json).nodes if admin.stdout | default('') != '' else [] }}"
   run_once: true
 
+- name: Look up a new name for clients
+  ansible.builtin.command:
+    argv: ["{{ ansible_playbook_python }}", -c, "import socket, sys; socket.getaddrinfo(sys.argv[1], None)", "{{ names[0] }}"]
+  delegate_to: localhost
+  vars: { ansible_become: false }
+  register: client_name
+  changed_when: false
+  failed_when: false
+  check_mode: false
+  when:
+    - names[0] != address and host.installed.get('kafka-advertised') != names[0] ~ ':0'
+    - millrace_check_names | default(true) | bool
+
 - name: Check the inventory against the hosts and the cluster
   vars:
     reserved: [node-id, data, data-must-exist, kafka, gateway, admin-gateway, peer, peer-advertised, quorum, join, initial-users]
@@ -42,10 +55,16 @@
       The node uses {{ host.installed.data | difference(data) | join(', ') }}, which millrace_data leaves out. If that is meant, add -e millrace_new_drives={{ inventory_hostname }}.
       {% elif may_be_empty and millrace_require_mounts | default(true) | bool and host.drives | select | unique | list | length != data | length %}
       Each of {{ data | join(', ') }} needs a drive of its own, but the mount points are {{ host.drives }}. Mount the drives, or set millrace_require_mounts to false.
-      {% elif not host.has_started and same_id | selectattr('state', 'eq', 'active') | rejectattr('peer', 'eq', peer_address) | list %}
+      {% elif host.has_started and same_id | rejectattr('peer', 'eq', peer_address) | list %}
+      This host was replaced by {{ same_id[0].peer }}, so your inventory is out of date. Also run "systemctl disable --now millrace" here.
+      {% elif same_id | selectattr('state', 'eq', 'active') | rejectattr('peer', 'eq', peer_address) | list %}
       Node {{ node_id }} is running at {{ same_id[0].peer }}. Give this host another millrace_node_id.
       {% elif is_bare and (same_id or not known_nodes) and not has_new_drives %}
       This host has no data, but the cluster {{ 'has' if same_id else 'does not respond, and may have' }} a node {{ node_id }}. If that node's data is gone for good, add -e millrace_new_drives={{ inventory_hostname }}.
+      {% elif ids_to_remove and unreachable_hosts %}
+      No node is removed while {{ unreachable_hosts | join(', ') }} cannot be reached. Check its name, or delete its line and remove it too.
+      {% elif client_name.rc | default(0) != 0 %}
+      Clients would be sent to {{ names[0] }}, which this machine cannot resolve. If only they can, add -e millrace_check_names=false.
       {% elif ids_to_remove | intersect(node_ids) %}
       To remove node {{ ids_to_remove | intersect(node_ids) | join(', ') }}, also delete its line from the inventory.
       {% elif known_ids | difference(node_ids + ids_to_remove) %}

@@ -5,6 +5,10 @@
   loop: "{{ data }}"
   when: may_be_empty
 
+- name: Take over the files of a host that was reinstalled, whose user may have had another ID
+  ansible.builtin.command: { argv: "{{ ['chown', '--recursive', 'millrace:'] + data }}" }
+  when: host.has_data and not host.has_started
+
 - name: Start the node
   ansible.builtin.shell: |
     trap 'rm -f /run/millrace-new-drives' EXIT HUP TERM

@@ -9,10 +9,12 @@
           { "folder": { {% for name in ['ca.key', 'ca.pem', 'millrace.config.json'] if (secrets ~ '/' ~ name) is exists %}
               {{ name | to_json }}: {{ lookup('file', secrets ~ '/' ~ name, rstrip=false) | to_json }}{{ '' if loop.last else ',' }}{% endfor %} },
             "isFounding": {{ is_founding | bool | to_json }},
+            "isEveryHost": {{ (unreachable_hosts | length == 0) | to_json }},
             "mayCreate": {{ millrace_new_secrets | default(false) | bool | to_json }},
             "renew": {{ millrace_renew | default(false) | bool | to_json }},
             "hosts": [ {% for each in groups.reachable | map('extract', hostvars) %}
               { "name": {{ each.inventory_hostname | to_json }}, "nodeId": "{{ each.node_id }}", "names": {{ each.names | to_json }},
+                "advertised": {{ each.running_name | to_json }},
                 "installed": {{ each.host.certificates | to_json }},
                 "own": {{ (lookup('file', [inventory_dir, each.millrace_certificate] | path_join, rstrip=false) if each.millrace_certificate is defined else '') | to_json }}
               }{{ '' if loop.last else ',' }}{% endfor %} ] }
@@ -47,6 +49,8 @@
       ansible.builtin.shell:
         cmd: umask 077 && base64 --decode >{{ (secrets ~ '/' ~ item) | quote }}
         stdin: "{{ (issued.stdout | from_json).folder[item] | b64encode }}"
+        # These may hold the only copy of the admin's present password.
+        creates: "{{ secrets ~ '/' ~ item if item is match('admin') and not is_founding else omit }}"
       loop: "{{ (issued.stdout | from_json).folder | list }}"
       no_log: true
 

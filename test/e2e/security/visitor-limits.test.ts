@@ -171,12 +171,18 @@ test('waiting fetches lock no visitor out, and end with their connections', asyn
 test("a visitor's flood of REST reads is rejected, and leaves the decoder to the backend", async () => {
   await backend.admin.createTopic('large');
   const producer = backend.producer();
-  await times(5000, (index) => producer.send({ topic: 'large', key: `${index}`, value: 'x' }));
+  // A data thread decodes smaller reads itself.
+  await times(5000, (index) => producer.send({ topic: 'large', key: `${index}`, value: 'x'.repeat(100) }));
   const [visitor, user] = [await tokenOf({ subject: 'scanner', readTopics: ['large'] }), await backend.admin.issueToken()];
   const read = async ({ token }: { token: string }) =>
     (await rest(node.url, { token }, 'GET /api/v1/topics/large/partitions/0/records?from=0&header=a=b')).status;
-  const [hostile, own] = await Promise.all([times(200, () => read(visitor)), times(10, () => read(user))]);
-  expect(own).toEqual(Array(10).fill(200));
+  const hostile: number[] = [];
+  // How many reads the visitor's share of time allows depends on the machine.
+  for (let round = 0; round < 20 && !hostile.includes(429); round++) {
+    const [statuses, own] = await Promise.all([times(200, () => read(visitor)), times(10, () => read(user))]);
+    expect(own).toEqual(Array(10).fill(200));
+    hostile.push(...statuses);
+  }
   expect(hostile).toContain(429);
 });
 

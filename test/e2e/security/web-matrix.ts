@@ -164,7 +164,8 @@ export function testWebMatrix(options: readonly string[]): void {
       // No visitor may see scheduled jobs.
       if (need === undefined || /schedule/i.test(titleOf(each))) continue;
       const response = await send(visitor, each);
-      if (/^(openTable|listRows|getRecord|writeRecord)$|\/latest\?/.test(titleOf(each))) expect(denialsIn(response)).toEqual([]);
+      if (/^(openTable|listRows|getRecord|writeRecord)$|\/latest\?|\/rows$/.test(titleOf(each)))
+        expect(denialsIn(response)).toEqual([]);
       else expectDenied(each, need, response);
       expect(denialsIn(await send(historian, each)), titleOf(each)).toEqual([]);
     }
