@@ -64,7 +64,7 @@ const exceptions = [
     from: 'ts/gateway/(subscriptions/|tables/|partitions/(ends|remote-calls)|assembly/context)',
     also: ['ts/native(?=/(cursors|keys)\\.ts$)'],
   },
-  { from: 'ts/cli/(commands/(load|qualify)\\.|load/)', also: ['ts/load', rpc] },
+  { from: 'ts/cli/(commands/(load|qualify)\\.|load/)', also: ['ts/load', rpc, 'ts/native(?=/block-devices\\.ts$)'] },
   { from: 'ts/cli/client/kafka-login\\.', also: ['ts/kafka-client'] },
   { from: 'ts/cli/run\\.', also: ['ts/broker(?=/version\\.ts$)'] },
   { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['ts/broker'] },

@@ -192,7 +192,7 @@
           - ""
           - "kcat     kcat -F {{ secrets }}/admin.kcat.conf -L"
           - "Java     kafka-topics.sh --bootstrap-server {{ kafka_bootstrap }} --command-config {{ secrets }}/admin.properties --list"
-          - "CLI      sudo millrace topic list on any host, or . {{ secrets }}/admin.env && npx millrace topic list"
+          - "CLI      sudo millrace topic list on any host, or . {{ secrets }}/admin.env && millrace topic list"
           - "Console  {{ console_url }} as admin, in a browser that trusts {{ clients_ca }}"
           - "Back up {{ secrets }}, and keep it secret."
       ansible.builtin.debug:
