@@ -89,9 +89,9 @@ interface Incident {
   readonly cause: Step;
   /** What the runbook's commands must print. */
   readonly diagnosis: RegExp;
-  /** The topic that stands for the runbook's `orders`. */
+  /** Replaces the example topic `orders` in the runbook's commands. */
   readonly topic?: string;
-  /** The group that stands for its `shipping`. */
+  /** Replaces the example group `shipping` in the runbook's commands. */
   readonly group?: string;
   /** A step that the runbook describes in words. */
   readonly remedy?: Step;

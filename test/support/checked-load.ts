@@ -25,7 +25,7 @@ interface Write {
 export interface LoadOptions {
   readonly topic: string;
   readonly partitions: number;
-  /** Each protocol sends one record in this time, to the partitions in turn. */
+  /** The time between two records of each producer, Kafka and WebSocket. Both write to the partitions round-robin. */
   readonly intervalMs: number;
   readonly kafka: ConnectionSettings;
 }

@@ -26,7 +26,7 @@ function totalsOf(pid: number) {
   };
 }
 
-/** For each process, the segments that each of its connections has sent. */
+/** Returns the number of TCP segments that each connection has sent, grouped by process ID. */
 function segmentsByProcess(): ReadonlyMap<number, ReadonlyMap<string, number>> {
   const table = execFileSync('ss', ['--tcp', '--info', '--numeric', '--processes', '--oneline'], { maxBuffer: 2 ** 28 });
   const byProcess = new Map<number, Map<string, number>>();

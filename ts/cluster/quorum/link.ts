@@ -56,7 +56,7 @@ export class ControlLink {
   /** The frames that wait for the other end's first one. The link closes if that takes a session timeout. */
   #held: (readonly Uint8Array[])[] | undefined = [];
   #isProven = false;
-  /** What this end has sent since the last frame arrived. */
+  /** What this node has sent since it last heard from the peer. Unless that is nothing, silence may mean a broken link. */
   #unanswered: 'nothing' | 'message' | 'ping' = 'ping';
   #ticksSincePing = 0;
   #silentTicks = 0;

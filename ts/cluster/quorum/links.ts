@@ -23,7 +23,10 @@ const retryMaxMs = 250;
 const aliveTicksMax = 15;
 /** Every second, a node pings this many of the links that it has dialled, in turn. With three nodes, those are all of them. */
 const routinePings = { count: 2, ticks: 10 };
-/** A node that starts has this many first dials in flight. With a hundred TLS handshakes at once, a busy node would finish none in time. */
+/**
+ * The most connections that a starting node opens to its peers at once. With a hundred concurrent TLS handshakes, a busy node
+ * would finish none before its timeout.
+ */
 const firstDialsMax = 8;
 const linksMax = 2048;
 
@@ -78,7 +81,7 @@ export class ControlLinks {
   readonly #links = new Set<ControlLink>();
   /** The same links by node ID. */
   readonly #byNode = new Map<number, readonly ControlLink[]>();
-  /** The nodes whose links need ticks. */
+  /** The peers whose links are checked on each timer tick. Idle links are left out, so a tick does not visit every node. */
   readonly #activeNodes = new Set<number>();
   /** For each node that had a link as a member, the tick of its last frame on a link that is now closed. */
   readonly #lastHeardTicks = new Map<number, number>();
