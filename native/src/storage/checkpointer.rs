@@ -12,7 +12,7 @@
 use super::aborted_upkeep::AbortedUpkeep;
 use super::environment::Environment;
 use super::handover::Handovers;
-use super::partition_files::{close_all, open_all, release_preallocated, sync_opened};
+use super::partition_files::{close_all, open_all, release_preallocated, remove_tombstone, sync_opened};
 use super::partition_ops::PartitionOps;
 use super::partitions::Partitions;
 use super::reserve::{make_reserve, release_reserve};
@@ -503,17 +503,14 @@ impl Checkpointer {
 
     /// Starts deleting a tombstone. An error means that the disk has failed.
     pub fn remove_tombstone(&mut self, env: &mut Environment, id: PartitionId) -> IoResult<()> {
-        let path = env.paths.tombstone(&id);
-        let entries = match env.io.list(&path) {
+        let entries = match env.io.list(&env.paths.tombstone(&id)) {
             Ok(entries) => entries,
             Err(IoError::NOT_FOUND) => return self.tombstone_removed(id, Ok(())),
             Err(error) => return self.tombstone_removed(id, Err(error)),
         };
-        let topics = env.paths.topics();
-        let files = env.files();
+        let (files, paths, wall_ms) = (env.files(), env.paths.clone(), env.now.wall_ms);
         env.spawn(async move {
-            let names = entries.into_iter().map(|entry| entry.name);
-            TaskResult::TombstoneRemoved { id, result: remove_directory(&files, path, names, topics).await }
+            TaskResult::TombstoneRemoved { id, result: remove_tombstone(&files, &paths, &id, entries, wall_ms).await }
         });
         Ok(())
     }
@@ -541,18 +538,6 @@ impl Checkpointer {
 /// Whether the partition's next sync writes to its file of producers. A paused partition may be about to move to another shard.
 fn spills_producers(env: &Environment, state: &Partition) -> bool {
     !state.lifecycle().is_paused() && state.is_producer_spill_due(env.config.producer_spill_min)
-}
-
-pub(super) async fn remove_directory(
-    files: &Files,
-    path: PathBuf,
-    names: impl Iterator<Item = String>,
-    parent: PathBuf,
-) -> IoResult<()> {
-    let unlinks = names.map(|name| Op::Unlink { path: path.join(name) }).collect();
-    files.all_ok(unlinks).await?;
-    files.call(Op::RemoveDir { path }).await?;
-    files.sync_directory(&parent).await
 }
 
 /// Syncs the files and then the directories that contain them. Returns the number of syncs.

@@ -1,7 +1,9 @@
 //! Async file operations on partition directories and files: create, rename, truncate and delete.
 
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode};
+use crate::io::{AlignedBuffer, DirEntry, FileId, IoError, IoResult, Op, OpenMode};
+use crate::storage::log::segment::DataPaths;
+use crate::storage::types::PartitionId;
 use std::path::{Path, PathBuf};
 
 /// Maximum number of files held open at once while creating partitions.
@@ -114,6 +116,36 @@ pub(super) async fn move_to_tombstone(files: &Files, directory: &Path, tombstone
         Err(IoError::NOT_FOUND) => files.sync_directory(parent).await,
         renamed => renamed,
     }
+}
+
+/// Deletes a partition's tombstone, whose contents are `entries`.
+///
+/// The node creates no subdirectory there, so one belongs to an operator, and the node may not even have the right to delete it.
+/// The tombstone then loses only its files, and is quarantined. The time in its new name keeps it apart from an earlier one.
+pub(super) async fn remove_tombstone(
+    files: &Files,
+    paths: &DataPaths,
+    id: &PartitionId,
+    entries: Vec<DirEntry>,
+    wall_ms: i64,
+) -> IoResult<()> {
+    let path = paths.tombstone(id);
+    let own_files = entries.iter().filter(|entry| !entry.is_dir);
+    files.all_ok(own_files.map(|entry| Op::Unlink { path: path.join(&entry.name) }).collect()).await?;
+    if entries.iter().any(|entry| entry.is_dir) {
+        return quarantine(files, paths, path, &format!("{}.deleted-{wall_ms}", id.directory())).await;
+    }
+    files.call(Op::RemoveDir { path }).await?;
+    files.sync_directory(&paths.topics()).await
+}
+
+/// Moves a directory from `topics/` to `set-aside/`, where it gets the given name.
+pub(super) async fn quarantine(files: &Files, paths: &DataPaths, from: PathBuf, name: &str) -> IoResult<()> {
+    let directory = paths.quarantine();
+    files.make_directory(&directory).await?;
+    files.call(Op::Rename { from, to: directory.join(name) }).await?;
+    files.sync_directory(&directory).await?;
+    files.sync_directory(&paths.topics()).await
 }
 
 /// Unlinks files and optionally truncates one. If `synced_directory` is given, all changes are durable on return.

@@ -129,7 +129,7 @@ export class ReplicaFileCopy implements ReplicaCopy {
     const files = new Map<string, BigIntStats>();
     for (const name of await readdir(this.#original)) {
       const stats = await unlessAbsent(stat(join(this.#original, name), { bigint: true }));
-      if (stats !== undefined && !name.endsWith(keyIndexSuffix)) files.set(name, stats);
+      if (stats?.isFile() && !name.endsWith(keyIndexSuffix)) files.set(name, stats);
     }
     return files;
   }

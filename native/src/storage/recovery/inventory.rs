@@ -12,6 +12,7 @@ use crate::storage::log::identity::{Identity, IdentityError};
 use crate::storage::log::producer_state::ProducerState;
 use crate::storage::log::producer_state::file::read_saved;
 use crate::storage::log::segment::{ARRIVING_MARKER, TOMBSTONE_SUFFIX, absent_is_empty};
+use crate::storage::partition_files::quarantine;
 use crate::storage::recovery::replay::Replay;
 use crate::storage::recovery::replay::ReplayError;
 use crate::storage::types::Offset;
@@ -145,14 +146,10 @@ impl Recovery<'_> {
         if is_checkpointed {
             return Err(OpenError::Corrupt(format!("{name} is in the checkpoint but not in the metadata")));
         }
-        let (from, directory, parent) = (self.paths.topics().join(name), self.paths.quarantine(), self.paths.topics());
-        let to = directory.join(name);
-        self.report.quarantined.push(name.to_owned());
+        let (paths, name) = (self.paths.clone(), name.to_owned());
+        self.report.quarantined.push(name.clone());
         self.run_task("quarantine an unknown directory", |files| async move {
-            files.make_directory(&directory).await?;
-            files.call(Op::Rename { from, to }).await?;
-            files.sync_directory(&directory).await?;
-            files.sync_directory(&parent).await
+            quarantine(&files, &paths, paths.topics().join(&name), &name).await
         })
     }
 

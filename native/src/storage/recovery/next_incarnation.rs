@@ -1,7 +1,7 @@
 //! The last phase of recovery: creates the new incarnation's journals and checkpoints before its superblock is written, and
 //! cleans up afterwards.
 
-use super::super::partition_files::{rename_durably, unlink_and_truncate};
+use super::super::partition_files::{remove_tombstone, rename_durably};
 use super::{OpenError, OpenOptions, Recovered, RecoveredShard, Recovery, has_reserve, shard_of};
 use crate::io::disk::task::Files;
 use crate::io::{BLOCK_SIZE, FileId, IoError, IoResult, Op, OpenMode};
@@ -212,16 +212,15 @@ impl Recovery<'_> {
     /// Deletes the tombstones. No journal of the new incarnation refers to their partitions.
     fn remove_tombstones(&mut self) -> Result<(), OpenError> {
         for id in std::mem::take(&mut self.deleted) {
-            let path = self.paths.tombstone(&id);
-            let entries = absent_is_empty(self.io.list(&path)).map_err(OpenError::io("list a tombstone"))?;
-            let unlinks: Vec<PathBuf> = entries.into_iter().map(|entry| path.join(entry.name)).collect();
-            self.run_task("remove a tombstone", |files| async move {
-                unlink_and_truncate(&files, unlinks, None, None).await?;
-                match files.call(Op::RemoveDir { path }).await {
-                    Ok(_) | Err(IoError::NOT_FOUND) => Ok(()),
-                    Err(error) => Err(error),
-                }
-            })?;
+            let entries = match self.io.list(&self.paths.tombstone(&id)) {
+                Err(IoError::NOT_FOUND) => continue,
+                listed => listed.map_err(OpenError::io("list a tombstone"))?,
+            };
+            let (paths, wall_ms) = (self.paths.clone(), self.options.wall_ms);
+            self.run_task(
+                "remove a tombstone",
+                |files| async move { remove_tombstone(&files, &paths, &id, entries, wall_ms).await },
+            )?;
         }
         Ok(())
     }

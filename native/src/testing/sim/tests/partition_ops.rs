@@ -2,11 +2,14 @@
 //! appended afterwards is preserved (durability.md rules 5 and 10).
 
 use super::fixture::{Fixture, Response, batch_of, buffered, builder_of, id};
+use crate::io::disk::sim::SimIo;
+use crate::io::{Blocking, Io, Op};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{Durability, Offset};
 use crate::storage::{PartitionOp, StoreError};
 use crate::testing::sim::harness::small_log;
+use std::path::Path;
 
 type Restart = fn(&mut Fixture, u64);
 
@@ -254,6 +257,27 @@ fn deleted_partition_and_its_journal_entries_never_reappear() {
                 .any(|path| path.starts_with(&root) && path.to_string_lossy().contains(&id(1).directory()));
             assert!(!has_files, "the partition's files remain after {name}, seed {seed}");
         }
+    }
+}
+
+#[test]
+fn an_operators_subdirectory_in_a_deleted_partition_is_set_aside_and_the_disk_stays_online() {
+    let ends: [Restart; 2] = [|fixture, _| fixture.checkpoint(), |fixture, _| fixture.reopen_after_kill()];
+    for end in ends {
+        let mut fixture = setup(0, small_log());
+        let (paths, mut io) = (fixture.paths(), SimIo::new(&fixture.disk));
+        Blocking::new(&mut io).call(Op::MakeDir { path: paths.partition(&id(1)).join("copies") }).unwrap();
+        let request_id = fixture.request_delete(id(1));
+        assert_eq!(fixture.await_response(request_id), Response::Done);
+        end(&mut fixture, 0);
+        fixture.checkpoint();
+        assert_eq!(fixture.offline, None);
+
+        let mut io = SimIo::new(&fixture.disk);
+        let mut names_in = |path: &Path| io.list(path).unwrap().into_iter().map(|entry| entry.name).collect::<Vec<_>>();
+        assert!(names_in(&paths.topics()).is_empty());
+        let set_aside = paths.quarantine().join(&names_in(&paths.quarantine())[0]);
+        assert_eq!(names_in(&set_aside), ["copies"]);
     }
 }
 
