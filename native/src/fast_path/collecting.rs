@@ -242,13 +242,12 @@ impl Collector {
 
     fn fail(&mut self, index: usize, error: ReadError) {
         self.pass.is_complete = true;
-        // Records below the local log start may have moved to tiered storage, and a follower sends its consumer to the leader
-        // instead of reporting an error. In both cases the client fetches again, and the slow path decides.
+        // Two failures get an empty response, so that the client fetches again and the slow path decides. A follower sends its
+        // consumer to the leader. An offset that is out of range may be in tiered storage, and otherwise counts as skipped.
         let entry = &mut self.entries[index];
-        let may_be_tiered = matches!(error, ReadError::OutOfRange { .. }) && entry.offset >= entry.offsets.log_start;
         if !entry.offsets.is_leader {
             entry.tail.lock().has_failed_fetch = true;
-        } else if !may_be_tiered {
+        } else if !matches!(error, ReadError::OutOfRange { .. }) {
             entry.records = Records::Failed(error);
         }
     }

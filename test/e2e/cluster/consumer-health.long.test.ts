@@ -1,7 +1,8 @@
+import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
 import { expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
-import { client, cluster, fill, numbers, shareCluster } from './queue-cluster.js';
+import { client, cluster, fill, kafka, numbers, shareCluster } from './queue-cluster.js';
 
 // What the health report says about other teams' consumers and topics. The tests run in order.
 
@@ -57,11 +58,26 @@ test('records that are deleted unread are a notice while the group is stopped, a
   await expect.poll(health, patience).toMatchObject({ verdict: 'degraded', problems: expect.arrayContaining([warning]) });
 }, 180_000);
 
-test('a consumer that jumps over deleted records at once is reported, and one that starts at offset 0 is not', async () => {
+test('a consumer of either protocol that jumps over deleted records is reported, also from offset 0', async () => {
   const [topic, partition] = ['jumped', 0];
+  await kafka.createTopic(topic, [1, 2, 3]);
   await fill(topic, numbers(1000));
   await client.admin.deleteRecords(topic, partition, 990);
-  for (const offset of [0, 100]) await run(`consume ${topic} --partition 0 --from ${offset} --idle-exit 1`);
   const reported = async () => (await health()).problems.filter((problem) => problem.topic === topic);
-  await expect.poll(reported, patience).toMatchObject([{ alert: 'MillraceRecordsLost', summary: '890 unread records deleted' }]);
+  const expectLost = (count: number) =>
+    expect.poll(reported, patience).toMatchObject([{ alert: 'MillraceRecordsLost', summary: `${count} unread records deleted` }]);
+
+  const fetchFrom = async (fetchOffset: number) => {
+    const topics = [{ topic, partitions: [{ partition, fetchOffset, partitionMaxBytes: 1 << 20 }] }];
+    const { responses } = await kafka.request(1, fetchApi, { maxWaitMs: 0, minBytes: 0, topics, forgottenTopicsData: [] }, 11);
+    return responses[0]?.partitions[0]?.errorCode;
+  };
+  expect([await fetchFrom(990), await fetchFrom(0)]).toEqual([0, 1]);
+  await expectLost(990);
+  // A consumer that asks for the beginning has skipped nothing.
+  for (const from of ['beginning', 0, 100])
+    await commandsAt(cluster.addressesOf(1).gateway).run(
+      `consume ${topic} --partition 0 --from ${from} --idle-exit 1`.split(' '),
+    );
+  await expectLost(990 + 990 + 890);
 }, 180_000);

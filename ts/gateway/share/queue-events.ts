@@ -51,10 +51,10 @@ export class QueueEvents {
 
   /**
    * A consumer has asked for `offset`, but the log starts at `logStart`. This counts the loss where it happens, however soon the
-   * consumer moves on. Offset 0 is left out, because clients use it for the beginning of a topic.
+   * consumer moves on. Offset 0 counts too, because that is where a stalled consumer of a new topic stands.
    */
   onUnread(source: Record<'topic' | 'client', string> & { readonly partition: number }, offset: number, logStart: number): void {
-    if (offset > 0 && offset < logStart)
+    if (offset < logStart)
       this.#count({ ...source, group: '' }, { offset, count: logStart - offset, reason: 'unread' });
   }
 

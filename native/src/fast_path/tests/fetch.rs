@@ -128,21 +128,25 @@ fn deleting_records_during_a_response_closes_the_connection() {
 }
 
 #[test]
-fn offset_that_moves_to_tiered_storage_while_a_fetch_waits_is_not_out_of_range() {
-    let mut fixture = Fixture::standard(7);
-    let mut client = fixture.connect();
-    fill(&mut fixture, &mut client, 0..10, 100);
-    client.send(&fetch(1, FetchOptions { size_min: 100_000, wait_ms: 1000, ..DEFAULT_FETCH }, "t", &[(0, 3)]));
-    (0..200).for_each(|_| fixture.run());
-    let handle = fixture.handles[0];
-    fixture.store().set_remote_start(handle, Offset(2));
-    fixture.store().partition_op(handle, RequestId(1), PartitionOp::LogStart { to: Offset(8) });
-    (0..200).for_each(|_| fixture.run());
-    fixture.elapsed_ms += 1000;
-    let (_, partitions) = fixture.await_fetch_response(&mut client);
-    assert_eq!((partitions[0].error_code, partitions[0].log_start, partitions[0].records.len()), (0, 2, 0));
-    client.send(&fetch(2, DEFAULT_FETCH, "t", &[(0, 3)]));
-    fixture.run_until(|fixture| fixture.js_frames.len() == 1);
+fn offset_that_is_tiered_or_deleted_while_a_fetch_waits_is_left_to_the_slow_path() {
+    for (is_tiered, log_start) in [(true, 2), (false, 8)] {
+        let mut fixture = Fixture::standard(7);
+        let mut client = fixture.connect();
+        fill(&mut fixture, &mut client, 0..10, 100);
+        client.send(&fetch(1, FetchOptions { size_min: 100_000, wait_ms: 1000, ..DEFAULT_FETCH }, "t", &[(0, 3)]));
+        (0..200).for_each(|_| fixture.run());
+        let handle = fixture.handles[0];
+        if is_tiered {
+            fixture.store().set_remote_start(handle, Offset(2));
+        }
+        fixture.store().partition_op(handle, RequestId(1), PartitionOp::LogStart { to: Offset(8) });
+        (0..200).for_each(|_| fixture.run());
+        fixture.elapsed_ms += 1000;
+        let (_, partitions) = fixture.await_fetch_response(&mut client);
+        assert_eq!((partitions[0].error_code, partitions[0].log_start, partitions[0].records.len()), (0, log_start, 0));
+        client.send(&fetch(2, DEFAULT_FETCH, "t", &[(0, 3)]));
+        fixture.run_until(|fixture| fixture.js_frames.len() == 1);
+    }
 }
 
 /// Error responses and epoch validation are handled in TypeScript.
