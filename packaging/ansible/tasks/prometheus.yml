@@ -43,6 +43,8 @@
 - name: Wait until Prometheus scrapes every node that can be reached
   ansible.builtin.uri: { url: "http://127.0.0.1:9090/api/v1/targets?state=active", use_proxy: false }
   register: targets
-  until: targets.json.data.activeTargets | default([]) | selectattr('health', 'eq', 'up') | list | length == groups.reachable | length
+  until: >-
+    targets.json.data.activeTargets | default([]) | selectattr('scrapePool', 'eq', 'millrace') | selectattr('health', 'eq', 'up')
+    | list | length == groups.reachable | length
   retries: 24
   delay: 5
