@@ -137,6 +137,19 @@ test('a clean stop hands over the controller, and a node restored from an older 
   await expectHealthy();
 });
 
+test('a replaced host exits with code 2 while its successor is stopped, and the successor starts again', async () => {
+  const old = join(directory, 'replaced');
+  await cluster.node(3).kill('SIGKILL');
+  renameSync(cluster.dataOf(3), old);
+  await (await cluster.start(3)).kill('SIGTERM');
+  expect(await startFailingNode(old, onOtherPorts(3))).toEqual({
+    code: 2,
+    log: expect.stringContaining('node 3 was started with a replaced data directory'),
+  });
+  await cluster.start(3);
+  await expectHealthy();
+});
+
 test('a node without a quorum says so, and commands fail with a clear error until it is back', async () => {
   // The controller survives, so the learner's link to it stays open.
   const { controllerId } = await statusOf(1);

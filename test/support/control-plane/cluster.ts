@@ -154,6 +154,13 @@ export class ControlPlaneCluster implements World {
     this.#disks.delete(nodeId);
   }
 
+  /** Kills the node, and starts it with a disk that it had earlier. */
+  restartWith(nodeId: number, disk: Disk): void {
+    this.crash(nodeId, 'kill');
+    this.#disks.set(nodeId, disk);
+    this.start(nodeId);
+  }
+
   /** As `millrace cluster recover` does. All nodes must be stopped, and the cluster chooses its voters from here on. */
   requestRecovery(disk: Disk, gone: readonly number[]): void {
     disk.recoveryRequest = { clusterId: this.#checker.latestImage.clusterId ?? '', gone };

@@ -71,8 +71,8 @@ export const registrationCommands = {
  * and the node's shards get no role until it is committed. Repeating it changes nothing.
  */
 export function registerNode(image: Image, registration: NodeRegistration): Decision<{ readonly brokerEpoch: number }> {
-  const node = nodeImageOf(registration, lastBrokerEpoch(image) + 1);
-  const previous = image.nodes.get(node.nodeId);
+  const previous = image.nodes.get(registration.nodeId);
+  const node = nodeImageOf(registration, lastBrokerEpoch(image) + 1, previous);
   if (previous?.runId === node.runId && previous.memberId === node.memberId)
     return ok({ records: [], response: { brokerEpoch: previous.brokerEpoch } });
   const rejection = invalidField(node) ?? rejectionOf(image, previous, registration);
@@ -117,12 +117,22 @@ function recordPolicy(image: Image, { nodeId, security }: NodeRegistration): rea
   return image.security.nodes.get(String(nodeId)) === value ? [] : [securityEntry('nodes', String(nodeId), value)];
 }
 
-function nodeImageOf(registration: NodeRegistration, brokerEpoch: number): NodeImage {
+function nodeImageOf(registration: NodeRegistration, brokerEpoch: number, previous: NodeImage | undefined): NodeImage {
   const { freshClusterId: _, security: __, hasStoppedCleanly: ___, mayHaveLostMetadata: ____, ...described } = registration;
   const { topicDefaults, rack, peer, drives: _drives, ...rest } = described;
   const given = Object.values(topicDefaults).flatMap((topicDefault) => topicDefault.given);
   const settings: SettingValues = Object.fromEntries(given.map(({ name, value }) => [name, value]));
-  return { ...rest, rack: rack || undefined, peer: peer || undefined, brokerEpoch, state: 'active', settings };
+  const usedIds = previous === undefined ? [] : [...previous.formerDirectoryIds, previous.directoryId];
+  const formerDirectoryIds = usedIds.filter((id) => id !== registration.directoryId);
+  return {
+    ...rest,
+    rack: rack || undefined,
+    peer: peer || undefined,
+    brokerEpoch,
+    state: 'active',
+    settings,
+    formerDirectoryIds,
+  };
 }
 
 /**

@@ -183,10 +183,10 @@ export class Bootstrap {
   tick(isReady: boolean): void {
     const { replica, links, settings, onFatal } = this.#ports;
     const { failures } = links;
+    const former = failures.find(({ code }) => code === 'former-cluster' || code === 'former-directory');
     const replaced = failures.find(({ code }) => code === 'replaced');
-    if (replaced !== undefined) this.onReplaced(replaced.message);
-    const former = failures.find(({ code }) => code === 'former-cluster');
     if (former !== undefined) onFatal('wrongUsage', former.message);
+    else if (replaced !== undefined) this.onReplaced(replaced.message);
     if (isReady) return;
     const duplicate = failures.find(({ code }) => code === 'duplicate-node-id')?.message;
     const message = duplicate ?? (this.#isRejectedAsDuplicate ? this.#lastAdmissionFailure : undefined);

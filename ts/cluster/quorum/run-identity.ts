@@ -3,7 +3,7 @@
 import type { ConsensusMember } from '../../native/raft.js';
 import { type PeerIdentity, type Rejection, type VersionRange, versionRange } from '../../rpc/peer/hello.js';
 import { array, count, matches, text, typed } from '../../rpc/schema.js';
-import type { Image } from '../metadata/image.js';
+import type { Image, NodeImage } from '../metadata/image.js';
 import { newestMemberOf, nodeOf, noMember } from './members.js';
 
 /** One run of a node, from its start to its exit. */
@@ -73,10 +73,11 @@ export function rejectionOf(run: RunIdentity, { own, image, members }: ClusterKn
     const message = `node ${nodeId} reads metadata up to version ${metadataVersions.max}, but the cluster uses version ${image.metadataVersion}: upgrade the node, or raise its metadata-version-max`;
     return { rejected: 'unsupported-version', message };
   }
+  const registered = image.nodes.get(nodeId);
+  if (registered?.formerDirectoryIds.includes(run.directoryId)) return formerDirectory(registered);
   if (memberId === noMember) return undefined;
   if (memberId < newestMemberOf(members, nodeId))
     return { rejected: 'replaced', message: `node ${nodeId} has since joined the cluster with another data directory` };
-  const registered = image.nodes.get(nodeId);
   if (registered?.memberId !== memberId || registered.runId === run.runId) return undefined;
   return run.directoryId !== registered.directoryId || run.startCount <= registered.startCount
     ? { rejected: 'replaced', message: `the data directory of node ${nodeId} is an older copy of the one that it last ran with` }
@@ -103,6 +104,15 @@ function formerCluster(other: RunIdentity, own: RunIdentity): Rejection {
     message:
       `node ${other.nodeId} belongs to cluster ${other.clusterId}, which millrace cluster recover has replaced with cluster ${own.clusterId}: ` +
       'this node took no part in that, so move its data directory away, since it may hold records that the new cluster lacks, and start the node with an empty one',
+  };
+}
+
+function formerDirectory({ nodeId, peer }: NodeImage): Rejection {
+  return {
+    rejected: 'former-directory',
+    message:
+      `node ${nodeId} was started with a replaced data directory, whose successor last ran at ${peer}: keep the old host stopped. ` +
+      `To use it as node ${nodeId} again, stop the successor, move the old data off every drive, and start the old host with --join`,
   };
 }
 

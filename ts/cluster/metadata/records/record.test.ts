@@ -43,6 +43,7 @@ const examples: { readonly [T in MetadataRecord['type']]: Extract<MetadataRecord
       brokerEpoch: 7,
       state: 'active',
       directoryId: 'directory',
+      formerDirectoryIds: ['former'],
       memberId: 2 ** 40,
       runId: 'run',
       startCount: 3,

@@ -141,6 +141,8 @@ export interface RegisteredNode {
   readonly kafka: readonly string[];
   /** The topic defaults among the settings that the node was started with. */
   readonly settings: Readonly<Record<string, string>>;
+  /** The data directories that this node ID has registered with before. None of them may join the cluster again. */
+  readonly formerDirectoryIds: readonly string[];
 }
 
 export interface VersionRange {
@@ -357,7 +359,7 @@ export const descriptor = {
     VotersChosen: {"fields":{"choice":{"type":"VoterChoice","id":1}}},
     VoterChoice: {"fields":{"count":{"type":"uint32","id":1},"nodeIds":{"rule":"repeated","type":"uint32","id":2,"protoName":"node_ids"}}},
     NodeRegistered: {"fields":{"node":{"type":"RegisteredNode","id":1}}},
-    RegisteredNode: {"oneofs":{"_rack":{"oneof":["rack"]},"_peer":{"oneof":["peer"]}},"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"},"brokerEpoch":{"type":"uint64","id":2,"protoName":"broker_epoch"},"state":{"type":"NodeState","id":3},"directoryId":{"type":"string","id":4,"protoName":"directory_id"},"memberId":{"type":"uint64","id":5,"protoName":"member_id"},"runId":{"type":"string","id":6,"protoName":"run_id"},"startCount":{"type":"uint64","id":7,"protoName":"start_count"},"shardsCount":{"type":"uint32","id":8,"protoName":"shards_count"},"metadataVersions":{"type":"VersionRange","id":9,"protoName":"metadata_versions"},"version":{"type":"string","id":10},"rack":{"type":"string","id":11,"options":{"proto3_optional":true}},"peer":{"type":"string","id":12,"options":{"proto3_optional":true}},"gateway":{"type":"string","id":13},"kafka":{"rule":"repeated","type":"string","id":14},"settings":{"keyType":"string","type":"string","id":15}}},
+    RegisteredNode: {"oneofs":{"_rack":{"oneof":["rack"]},"_peer":{"oneof":["peer"]}},"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"},"brokerEpoch":{"type":"uint64","id":2,"protoName":"broker_epoch"},"state":{"type":"NodeState","id":3},"directoryId":{"type":"string","id":4,"protoName":"directory_id"},"memberId":{"type":"uint64","id":5,"protoName":"member_id"},"runId":{"type":"string","id":6,"protoName":"run_id"},"startCount":{"type":"uint64","id":7,"protoName":"start_count"},"shardsCount":{"type":"uint32","id":8,"protoName":"shards_count"},"metadataVersions":{"type":"VersionRange","id":9,"protoName":"metadata_versions"},"version":{"type":"string","id":10},"rack":{"type":"string","id":11,"options":{"proto3_optional":true}},"peer":{"type":"string","id":12,"options":{"proto3_optional":true}},"gateway":{"type":"string","id":13},"kafka":{"rule":"repeated","type":"string","id":14},"settings":{"keyType":"string","type":"string","id":15},"formerDirectoryIds":{"rule":"repeated","type":"string","id":16,"protoName":"former_directory_ids"}}},
     NodeState: {"values":{"FENCED":0,"ACTIVE":1,"STOPPING":2}},
     VersionRange: {"fields":{"min":{"type":"uint32","id":1},"max":{"type":"uint32","id":2}}},
     NodeStarted: {"fields":{"nodeId":{"type":"uint32","id":1,"protoName":"node_id"},"startCount":{"type":"uint64","id":2,"protoName":"start_count"}}},
