@@ -1,10 +1,11 @@
 import { once } from 'node:events';
-import { cpSync, renameSync } from 'node:fs';
+import { cpSync, renameSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { parseAddress } from '@millrace/common/quantities';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { dialPeer } from '../../../ts/rpc/peer/dial.js';
+import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { millrace } from '../../support/log-command.js';
@@ -137,12 +138,31 @@ test('a clean stop hands over the controller, and a node restored from an older 
   await expectHealthy();
 });
 
+test('a directory that was not mounted for one start rejoins, with the records that only it has', async () => {
+  const onThird = commandsAt(cluster.addressesOf(3).gateway);
+  await onThird.out('topic create only-copy --replication-factor 1'.split(' '));
+  await onThird.out('reassignment start --topic only-copy --partition 0 --replicas 3'.split(' '));
+  await onThird.out(['produce', 'only-copy'], 'kept\n');
+  const unmounted = join(directory, 'unmounted');
+  await cluster.node(3).kill('SIGTERM');
+  renameSync(cluster.dataOf(3), unmounted);
+  await (await cluster.start(3)).kill('SIGTERM');
+  rmSync(cluster.dataOf(3), { recursive: true });
+  renameSync(unmounted, cluster.dataOf(3));
+  await cluster.start(3);
+  await expectHealthy();
+  // The cluster has recorded that the replica was emptied, so only an operator may elect it.
+  await onThird.out('cluster elect-leaders --unclean --topic only-copy'.split(' '));
+  expect(await onThird.out('consume only-copy --from beginning --idle-exit 2'.split(' '))).toBe('kept\n');
+});
+
 test('a replaced host exits with code 2 while its successor is stopped, and the successor starts again', async () => {
   const old = join(directory, 'replaced');
   await cluster.node(3).kill('SIGKILL');
   renameSync(cluster.dataOf(3), old);
-  await (await cluster.start(3)).kill('SIGTERM');
-  expect(await startFailingNode(old, onOtherPorts(3))).toEqual({
+  const onNewHost = ['--node-id', '3', '--shards', '1', '--peer', '127.0.0.1:0', '--join', cluster.addressesOf(1).peer];
+  await (await startNode(cluster.dataOf(3), onNewHost)).kill('SIGTERM');
+  expect(await startFailingNode(old, cluster.optionsOf(3))).toEqual({
     code: 2,
     log: expect.stringContaining('node 3 was started with a replaced data directory'),
   });

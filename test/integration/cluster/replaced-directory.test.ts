@@ -9,11 +9,11 @@ const threeVoters = { votersCount: 3, learnersCount: 0 };
 const runOf = ({ runs }: ControlPlaneCluster) => runs.find(({ nodeId }) => nodeId === 3) as NodeRun;
 const registered = ({ controller }: ControlPlaneCluster) => controller?.controlPlane.image.nodes.get(3);
 
-/** Starts node 3 with an empty directory, and returns its previous one. */
+/** Starts node 3 with an empty directory on a new host, and returns its previous directory. */
 function replace(cluster: ControlPlaneCluster): Disk {
   const { disk } = runOf(cluster);
   cluster.wipe(3, 'power cut');
-  cluster.start(3);
+  cluster.start(3, `after-${disk.directoryId}`);
   return disk;
 }
 

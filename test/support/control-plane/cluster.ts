@@ -130,11 +130,11 @@ export class ControlPlaneCluster implements World {
     return nodeId;
   }
 
-  /** Starts the node, unless it is running. */
-  start(nodeId: number): void {
+  /** Starts the node, unless it is running. A new disk is in the given host. */
+  start(nodeId: number, host?: string): void {
     if (this.#runs.has(nodeId)) return;
     const directoryId = `disk-${++this.#disksCount}`;
-    const disk = this.#disks.get(nodeId) ?? { path: join(this.#root, directoryId), directoryId, hosted: new Map() };
+    const disk = this.#disks.get(nodeId) ?? { path: join(this.#root, directoryId), directoryId, host, hosted: new Map() };
     this.#disks.set(nodeId, disk);
     this.trace(nodeId, `starts with ${disk.directoryId}`);
     const run = new NodeRun(this, nodeId, disk);

@@ -19,7 +19,7 @@ const delayMsMax = 2;
 const dialTimeoutMs = 2000;
 const retransmitMs = 200;
 
-export const addressOf = (nodeId: number) => `node:${nodeId}`;
+export const addressOf = (nodeId: number, host = 'node') => `${host}:${nodeId}`;
 
 const throughJson = <T>(value: T) => JSON.parse(JSON.stringify(value)) as T;
 

@@ -25,6 +25,8 @@ export const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${pa
 export interface Disk {
   readonly path: string;
   readonly directoryId: string;
+  /** The name in the node's peer address, if that is not the usual one. */
+  readonly host?: string | undefined;
   /** The partitions that the shards hold, by key. */
   readonly hosted: Map<string, PartitionName & { readonly shard: number }>;
   /** Where all its replicas claim to end. 0 by default. */
@@ -98,7 +100,7 @@ export class NodeRun {
     };
     const contact = world.contactOf(nodeId);
     this.contact = contact;
-    const addresses = { peer: addressOf(nodeId), gateway: '', kafka: [] };
+    const addresses = { peer: addressOf(nodeId, disk.host), gateway: '', kafka: [] };
     this.controlPlane = new ControlPlane(
       options({
         log: this.log,

@@ -122,8 +122,7 @@ function nodeImageOf(registration: NodeRegistration, brokerEpoch: number, previo
   const { topicDefaults, rack, peer, drives: _drives, ...rest } = described;
   const given = Object.values(topicDefaults).flatMap((topicDefault) => topicDefault.given);
   const settings: SettingValues = Object.fromEntries(given.map(({ name, value }) => [name, value]));
-  const usedIds = previous === undefined ? [] : [...previous.formerDirectoryIds, previous.directoryId];
-  const formerDirectoryIds = usedIds.filter((id) => id !== registration.directoryId);
+  const formerDirectoryIds = previous === undefined ? [] : formerDirectoriesAfter(previous, registration);
   return {
     ...rest,
     rack: rack || undefined,
@@ -133,6 +132,15 @@ function nodeImageOf(registration: NodeRegistration, brokerEpoch: number, previo
     settings,
     formerDirectoryIds,
   };
+}
+
+/**
+ * A directory is replaced for good when a host at another address takes over its node ID. A new directory at the same address
+ * may be a disk that was not mounted, so the old one can still return, with the only copy of some records.
+ */
+function formerDirectoriesAfter(previous: NodeImage, { directoryId, peer }: NodeRegistration): readonly string[] {
+  const isReplaced = previous.directoryId !== directoryId && previous.peer !== peer;
+  return isReplaced ? [...previous.formerDirectoryIds, previous.directoryId] : previous.formerDirectoryIds;
 }
 
 /**

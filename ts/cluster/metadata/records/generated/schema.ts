@@ -141,7 +141,7 @@ export interface RegisteredNode {
   readonly kafka: readonly string[];
   /** The topic defaults among the settings that the node was started with. */
   readonly settings: Readonly<Record<string, string>>;
-  /** The data directories that this node ID has registered with before. None of them may join the cluster again. */
+  /** The data directories of the hosts that this node has replaced. None of them may join the cluster again. */
   readonly formerDirectoryIds: readonly string[];
 }
 
