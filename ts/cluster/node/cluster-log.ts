@@ -164,21 +164,26 @@ const changeKinds: readonly ChangeKind[] = [
   { level: 'info', text: 'replicas have joined the ISR', matches: (before, after) => after.isr.length > before.isr.length },
 ];
 
-/** One log line for each kind of change that a metadata entry has made to leaders and in-sync replicas. */
+/** One log line for each kind of change that a metadata entry has made. `nodeIds` are the nodes that have left or joined an ISR. */
 function partitionChangeLines({ before, after, touched }: Delta) {
-  const namesByKind = new Map<ChangeKind, string[]>(changeKinds.map((kind) => [kind, []]));
+  const changes = new Map(changeKinds.map((kind) => [kind, { names: [] as string[], nodeIds: new Set<number>() }]));
   for (const topicId of touched) {
     const topic = after.topics.get(topicId);
     before.topics.get(topicId)?.partitions.forEach((previous, partition) => {
       const next = topic?.partitions[partition];
-      const kind =
-        next === undefined || next === previous ? undefined : changeKinds.find(({ matches }) => matches(previous, next));
-      if (kind !== undefined) namesByKind.get(kind)?.push(`${topic?.name}-${partition}`);
+      if (next === undefined || next === previous) return;
+      const kind = changeKinds.find(({ matches }) => matches(previous, next));
+      const change = kind && changes.get(kind);
+      change?.names.push(`${topic?.name}-${partition}`);
+      for (const nodeId of new Set(previous.isr).symmetricDifference(new Set(next.isr))) change?.nodeIds.add(nodeId);
     });
   }
-  return [...namesByKind]
-    .filter(([, names]) => names.length > 0)
-    .map(([{ level, text }, names]) => ({ level, text, fields: { count: names.length, partitions: names.slice(0, namesMax) } }));
+  return [...changes]
+    .filter(([, { names }]) => names.length > 0)
+    .map(([{ level, text }, { names, nodeIds }]) => {
+      const fields = { count: names.length, partitions: names.slice(0, namesMax) };
+      return { level, text, fields: nodeIds.size > 0 ? { ...fields, nodeIds: [...nodeIds] } : fields };
+    });
 }
 
 function isUncleanElection(before: PartitionImage, after: PartitionImage): boolean {
