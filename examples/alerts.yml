@@ -213,9 +213,9 @@ groups:
       - alert: MillraceConnectionsRejected
         expr: millrace_health_problem{problem="ConnectionsRejected"}
         for: 1m
-        labels: { severity: page }
+        labels: { severity: '{{ if $labels.reason }}ticket{{ else }}page{{ end }}' }
         annotations:
-          summary: "The node rejects clients, because it has reached connections-max or its open file limit."
+          summary: "The node rejects clients, because {{ if $labels.reason }}one address has too many connections{{ else }}it has reached connections-max or its open file limit{{ end }}."
           runbook: '{{ range query "millrace:runbooks" }}{{ .Labels.url }}{{ end }}#millraceconnectionsrejected'
       - alert: MillraceConsumerLag
         expr: max by (job, group, topic) (millrace_health_problem{problem="ConsumerLag"})
@@ -360,7 +360,8 @@ groups:
           summary: "A connector's task keeps failing or makes no progress."
           runbook: '{{ range query "millrace:runbooks" }}{{ .Labels.url }}{{ end }}#millraceconnecttaskdown'
       - alert: MillraceConnectDeadLetters
-        expr: sum by (job, connector) (increase(millrace_connect_task_dead_letters_total[15m])) > 0
+        # increase() misses the dead letters from before the first scrape of a new task.
+        expr: sum by (job, connector) (increase(millrace_connect_task_dead_letters_total[15m]) > 0 or (millrace_connect_task_dead_letters_total unless millrace_connect_task_dead_letters_total offset 15m)) > 0
         labels: { severity: ticket }
         annotations:
           summary: "A connector has written bad records to its dead-letter topic."

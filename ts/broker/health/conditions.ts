@@ -239,9 +239,15 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
     return ifAny(partitions.unusableHere + unloaded, 'partition', 'unusable');
   }),
   BatchesRejected: critical(lastingMs, rejectedBatches),
-  ConnectionsRejected: critical(0, (facts) =>
+  ConnectionsRejected: critical(0, (facts) => [
     ifAny(ofBothProtocols(facts, 'rejected', recentMs, 'too-many-connections'), 'connection', 'rejected'),
-  ),
+    // Any stranger can cause this, so it does not change the verdict. But the address may also be a proxy in front of all clients.
+    ofBothProtocols(facts, 'rejected', recentMs, 'too-many-per-address') > 0 && {
+      summary: 'An address is at connections-per-address-max',
+      reason: 'per-address',
+      severity: 'notice',
+    },
+  ]),
   TransactionStuck: critical(0, ({ readings }) => {
     const ageMs =
       1000 * Math.max(readings.max('transaction_oldest_age_seconds'), readings.max('shard_oldest_transaction_age_seconds'));
