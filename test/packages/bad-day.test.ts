@@ -36,6 +36,12 @@ const dayMs = 86_400_000;
 
 const installedOn = (name: string) => on(name, 'cat /etc/millrace/node.pem /etc/millrace/peer.pem | sha256sum');
 const installed = () => Promise.all(brokers.map(installedOn));
+/** Leaves only the newest authority in secrets/ca.pem. Returns a function that undoes that. */
+function deleteOldAuthorities(): () => void {
+  const text = secret('ca.pem');
+  writeFileSync(inCluster('secrets/ca.pem'), text.slice(0, text.indexOf('-----BEGIN', 1)));
+  return () => writeFileSync(inCluster('secrets/ca.pem'), text);
+}
 const cutOff = (name: string) => site.host(name).runOnNetwork('ip link set eth0 down');
 const nodes = async () =>
   JSON.parse(await on(second, 'millrace cluster status --json')).nodes.map(
@@ -89,7 +95,9 @@ test('one run replaces certificates that have expired on every host, without a r
 test('without a backup, a new authority takes over while a client with the old one goes on writing', slow, async () => {
   const [before, certificates] = [await pids(), await installed()];
   const oldClient = `${kcat.replace('secrets', 'backup')} -X ssl.ca.location=backup/ca.pem`;
-  await onControl('rm secrets/ca.key');
+  await onControl('mv secrets/ca.pem .');
+  await expect(newest()).rejects.toThrow('secrets/ca.pem is missing');
+  await onControl('mv ca.pem secrets; rm secrets/ca.key');
   await expect(debians()).rejects.toThrow('millrace_new_secrets=true');
   await expect(debians('-e millrace_new_secrets=true -e millrace_renew=true')).rejects.toThrow('Leave out millrace_renew');
   // The admin's files are kept, so the check of the records can log in.
@@ -111,6 +119,9 @@ test('without a backup, a new authority takes over while a client with the old o
 test('while a host is down, certificates are renewed, and a restart is refused', slow, async () => {
   const [before, certificates] = [await pids(), await installed()];
   await cutOff(first);
+  const restore = deleteOldAuthorities();
+  await expect(debians()).rejects.toThrow('lacks an authority that a host which is down may need');
+  restore();
   await underTraffic(async () => {
     await expect(onControl(renew)).rejects.toThrow(`up to date, but ${first} cannot be reached`);
     const undo = editInventory('hours: 168', 'hours: 24');
@@ -137,6 +148,15 @@ test('one run replaces a dead host, with its node ID or with a new one', slow, a
   await underTraffic(() => cutOff(third).then(() => newest('-e millrace_remove=3')));
   expect(await nodes()).toEqual([`1@${spares[0]}:9192`, `2@${second}:9192`, `5@${spares[1]}:9192`]);
   expect(changesIn(await debians())).toEqual([0, 0, 0, 0]);
+});
+
+test('after a leak, the old authority is deleted, and a backup that has it is refused', slow, async () => {
+  const restore = deleteOldAuthorities();
+  await underTraffic(newest);
+  restore();
+  await expect(debians()).rejects.toThrow('has an authority that the hosts have stopped trusting');
+  deleteOldAuthorities();
+  expect(await on(second, 'cat /etc/millrace/ca.pem')).toBe(secret('ca.pem'));
 });
 
 test("a running cluster gets the company's certificates, port 443 and an admin port", slow, async () => {

@@ -193,13 +193,28 @@ test('a node does not start on drives that are not mounted, and is refilled once
   expect(await on(second, 'ls /run')).not.toContain('millrace-new-drives');
 });
 
+test('a reinstalled host keeps its data, although its user had another ID', slow, async () => {
+  await asAdmin(`millrace topic create only-there --replication-factor 1 --config min.insync.replicas=1
+    millrace reassignment start --topic only-there --partition 0 --replicas 2; echo kept | millrace produce only-there`);
+  await underTraffic(async () => {
+    await on(
+      second,
+      `systemctl disable --now millrace; dpkg --purge millrace; rm -rf /etc/millrace /etc/systemd/system/millrace.service.d /root/.config
+      chown --recursive 4321:4321 ${drives} /mnt/nvme2`,
+    );
+    await newest();
+  });
+  expect(await onControl(`${kcat} -C -t only-there -e`)).toBe('kept\n');
+  await asAdmin('millrace topic delete only-there');
+});
+
 test('a fourth host joins and leaves, and certificates are renewed, all without a restart', slow, async () => {
   const serialOf = (id: number) => `openssl s_client -connect 10.9.0.${id}:9092 2>/dev/null | openssl x509 -noout -serial`;
   const certificates = () => Promise.all([1, 2, 3].map((id) => site.host('control').runOnNetwork(serialOf(id))));
   const [before, serials] = [await pids(), await certificates()];
   const fourth = `    ${monitor}: { millrace_node_id: 4, millrace_data: [/srv/millrace], millrace_require_mounts: false }\n`;
   editInventory('  vars:\n', `${fourth}  vars:\n`);
-  editInventory(`    ${monitor}:\n`, `    ${monitor}: { millrace_alertmanagers: ['127.0.0.1:9093'] }\n`);
+  editInventory('  vars:\n', "  vars:\n    millrace_alertmanagers: ['127.0.0.1:9093']\n");
   await newest();
   expect((await prometheus('alertmanagers')).activeAlertmanagers).toHaveLength(1);
   expect(await scrapedNodes()).toBe('4');
