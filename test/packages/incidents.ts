@@ -131,7 +131,7 @@ const setUpTiering = once(async () => {
   cpSync(await installSeaweedFs(), join(site.host(monitor).directory, 'srv/weed'));
   await on(
     monitor,
-    `mkdir objects; systemd-run --unit objects env ${bucketKey} /srv/weed server -dir=/srv/objects -ip=${monitorAddress} -s3 -volume.minFreeSpace=0
+    `mkdir objects; systemd-run --unit objects --nice 19 env ${bucketKey} /srv/weed server -dir=/srv/objects -ip=${monitorAddress} -s3 -volume.minFreeSpace=0
     curl --silent --fail --retry 60 --retry-delay 1 --retry-all-errors --request PUT --aws-sigv4 aws:amz:us-east-1:s3 \\
       --header x-amz-content-sha256:UNSIGNED-PAYLOAD --user test-key:test-secret ${bucketAddress}/tiered`,
   );

@@ -242,8 +242,8 @@ impl Collector {
 
     fn fail(&mut self, index: usize, error: ReadError) {
         self.pass.is_complete = true;
-        // Two failures get an empty response, so that the client fetches again and the slow path decides. A follower sends its
-        // consumer to the leader. An offset that is out of range may be in tiered storage, and otherwise counts as skipped.
+        // In two cases the client gets an empty response, fetches again, and the slow path decides. A follower must send its
+        // consumer to the leader. And an offset that is out of range is either in tiered storage or must be counted as skipped.
         let entry = &mut self.entries[index];
         if !entry.offsets.is_leader {
             entry.tail.lock().has_failed_fetch = true;

@@ -2,7 +2,7 @@
 
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, DirEntry, FileId, IoError, IoResult, Op, OpenMode};
-use crate::storage::log::segment::DataPaths;
+use crate::storage::log::segment::{DataPaths, TOMBSTONE_SUFFIX};
 use crate::storage::types::PartitionId;
 use std::path::{Path, PathBuf};
 
@@ -120,8 +120,8 @@ pub(super) async fn move_to_tombstone(files: &Files, directory: &Path, tombstone
 
 /// Deletes a partition's tombstone, whose contents are `entries`.
 ///
-/// The node creates no subdirectory there, so one belongs to an operator, and the node may not even have the right to delete it.
-/// The tombstone then loses only its files, and is quarantined. The time in its new name keeps it apart from an earlier one.
+/// Whatever is left after its files are unlinked belongs to an operator: a subdirectory, a dangling link, or a file whose name is
+/// not UTF-8. The node may not even have the right to delete that, so it quarantines the tombstone.
 pub(super) async fn remove_tombstone(
     files: &Files,
     paths: &DataPaths,
@@ -132,18 +132,18 @@ pub(super) async fn remove_tombstone(
     let path = paths.tombstone(id);
     let own_files = entries.iter().filter(|entry| !entry.is_dir);
     files.all_ok(own_files.map(|entry| Op::Unlink { path: path.join(&entry.name) }).collect()).await?;
-    if entries.iter().any(|entry| entry.is_dir) {
-        return quarantine(files, paths, path, &format!("{}.deleted-{wall_ms}", id.directory())).await;
+    match files.call(Op::RemoveDir { path }).await {
+        Ok(_) => files.sync_directory(&paths.topics()).await,
+        Err(IoError::NOT_EMPTY) => quarantine(files, paths, &format!("{}{TOMBSTONE_SUFFIX}", id.directory()), wall_ms).await,
+        Err(error) => Err(error),
     }
-    files.call(Op::RemoveDir { path }).await?;
-    files.sync_directory(&paths.topics()).await
 }
 
-/// Moves a directory from `topics/` to `set-aside/`, where it gets the given name.
-pub(super) async fn quarantine(files: &Files, paths: &DataPaths, from: PathBuf, name: &str) -> IoResult<()> {
+/// Moves an entry of `topics/` to `set-aside/`. The time is added to its name, because an earlier one may have had the same.
+pub(super) async fn quarantine(files: &Files, paths: &DataPaths, name: &str, wall_ms: i64) -> IoResult<()> {
     let directory = paths.quarantine();
     files.make_directory(&directory).await?;
-    files.call(Op::Rename { from, to: directory.join(name) }).await?;
+    files.call(Op::Rename { from: paths.topics().join(name), to: directory.join(format!("{name}.{wall_ms}")) }).await?;
     files.sync_directory(&directory).await?;
     files.sync_directory(&paths.topics()).await
 }

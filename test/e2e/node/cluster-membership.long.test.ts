@@ -164,7 +164,7 @@ test('a replaced host exits with code 2 while its successor is stopped, and the 
   await (await startNode(cluster.dataOf(3), onNewHost)).kill('SIGTERM');
   expect(await startFailingNode(old, cluster.optionsOf(3))).toEqual({
     code: 2,
-    log: expect.stringContaining('node 3 was started with a replaced data directory'),
+    log: expect.stringContaining('this data directory is from the host that it replaced'),
   });
   await cluster.start(3);
   await expectHealthy();

@@ -36,7 +36,7 @@ async function expectRefused(cluster: ControlPlaneCluster, old: Disk): Promise<v
   expect(registered(cluster)?.directoryId).toBe(disk.directoryId);
   expect(memberIds()).toEqual(before);
   expect(onFatal.mock.calls.map(([, message]) => message)).toEqual([
-    expect.stringMatching(/^wrongUsage: node 3 was started with a replaced data directory/),
+    expect.stringMatching(/^wrongUsage: node 3 now belongs to the host at after-disk/),
   ]);
   expect(runOf(cluster).roles.size).toBe(0);
   onFatal.mockRestore();

@@ -36,7 +36,7 @@ export const collectedMetrics = {
   ),
   unreadRecords: counter(
     'consumer_skipped_records',
-    'Records of a topic that were deleted before a consumer had read them, counted each time that a subscription or a Kafka fetch asks for one. Updated every few seconds.',
+    'Records of a topic that were deleted before a consumer had read them. Each subscription or Kafka fetch below the log start adds its distance from there. Updated every few seconds.',
   ),
   runbooks: gauge('runbooks_info', 'A 1, with the address at which this node serves the runbooks in the label url.'),
   offlinePartitions: gauge(

@@ -111,8 +111,8 @@ function formerDirectory({ nodeId, peer }: NodeImage): Rejection {
   return {
     rejected: 'former-directory',
     message:
-      `node ${nodeId} was started with a replaced data directory, whose successor last ran at ${peer}: keep the old host stopped. ` +
-      `To use it as node ${nodeId} again, stop the successor, move the old data off every drive, and start the old host with --join`,
+      `node ${nodeId} now belongs to the host at ${peer}, and this data directory is from the host that it replaced: keep this one stopped. ` +
+      `To use it as node ${nodeId} again, stop the other host, move the old data off every drive, and start this one with --join`,
   };
 }
 

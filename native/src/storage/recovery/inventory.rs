@@ -146,11 +146,9 @@ impl Recovery<'_> {
         if is_checkpointed {
             return Err(OpenError::Corrupt(format!("{name} is in the checkpoint but not in the metadata")));
         }
-        let (paths, name) = (self.paths.clone(), name.to_owned());
+        let (paths, name, wall_ms) = (self.paths.clone(), name.to_owned(), self.options.wall_ms);
         self.report.quarantined.push(name.clone());
-        self.run_task("quarantine an unknown directory", |files| async move {
-            quarantine(&files, &paths, paths.topics().join(&name), &name).await
-        })
+        self.run_task("quarantine an unknown directory", |files| async move { quarantine(&files, &paths, &name, wall_ms).await })
     }
 
     pub(super) fn start_replays(&mut self, checkpoints: &[(AbFile, Checkpoint)]) -> Result<(), OpenError> {
