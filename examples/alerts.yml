@@ -213,7 +213,7 @@ groups:
       - alert: MillraceConnectionsRejected
         expr: millrace_health_problem{problem="ConnectionsRejected"}
         for: 1m
-        labels: { severity: '{{ if $labels.reason }}ticket{{ else }}page{{ end }}' }
+        labels: { severity: "{{ if $labels.reason }}ticket{{ else }}page{{ end }}" }
         annotations:
           summary: "The node rejects clients, because {{ if $labels.reason }}one address has too many connections{{ else }}it has reached connections-max or its open file limit{{ end }}."
           runbook: '{{ range query "millrace:runbooks" }}{{ .Labels.url }}{{ end }}#millraceconnectionsrejected'

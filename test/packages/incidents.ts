@@ -108,6 +108,8 @@ const limitMemory = (size: string) => `size=${size}; if [ -d /sys/fs/cgroup/memo
     unshare --mount sh -ec "${unlock}; mkdir -p ${nodeCgroup}; echo $size >${nodeCgroup}/memory.limit_in_bytes
       systemctl show -P MainPID millrace >${nodeCgroup}/cgroup.procs"
   else systemctl set-property --runtime millrace MemoryMax=$size; fi`;
+/** The shell fills in the two variables. */
+const largeSchema = { type: 'enum', name: "E'$number'", symbols: ['A'], doc: "'$text'" };
 /** Writes `mebibytes` of random records. */
 const fillTopic = (topic: string, mebibytes: number) =>
   `head -c ${mebibytes * 768}K /dev/urandom | base64 -w 65536 | millrace produce ${topic}`;
@@ -376,8 +378,14 @@ export const incidents: Readonly<Record<string, Incident>> = {
   Busy: {
     cause: `${onFirstNode('heavy', '--config compression.type=zstd --config compression.zstd.level=19 --config retention.bytes=1')}
       ${inBackground('seq 100000000 | millrace produce heavy')}`,
-    diagnosis: /root/,
-    remedy: `${endCause}; millrace topic delete heavy`,
+    diagnosis: /blocked for[\s\S]*\bmove/,
+    remedy: async () => {
+      const listOn = (name: string) => `MILLRACE_USER=root MILLRACE_PASSWORD=$(cat /etc/millrace/root.password) \\
+        millrace cluster connections --ssl-ca /etc/millrace/ca.pem --bootstrap https://${name}:9080`;
+      const connections = await run(brokers.map(listOn).join('\n'));
+      await run(`${endCause}; millrace topic delete heavy`);
+      expect(connections).toMatch(/root +millrace-cli/);
+    },
   },
   BatchesRejected: {
     cause: `millrace topic create small --config max.message.bytes=100
@@ -416,7 +424,9 @@ export const incidents: Readonly<Record<string, Incident>> = {
     cause: `${queue('letters', '--config errors.deadletterqueue.topic.name=dlq.missing')}; ${reject('letters')}`,
     group: 'letters',
     diagnosis: /archiving/,
-    remedy: 'millrace group alter letters --delete-config errors.deadletterqueue.topic.name',
+    // A node warns of skipped jobs for 15 minutes, which would fail the later runs of the playbook. A restart ends that.
+    remedy: () =>
+      run('millrace group alter letters --delete-config errors.deadletterqueue.topic.name; sleep 10').then(() => restartEach('')),
   },
   JobsPaused: {
     cause: `export MILLRACE_NEW_PASSWORD=the-authors-password; millrace user create author; millrace topic create reminders
@@ -475,9 +485,10 @@ export const incidents: Readonly<Record<string, Incident>> = {
     remedy: 'millrace mirror promote east --force; echo 31 | millrace produce clicks',
   },
   SchemaRegistryNearlyFull: {
-    cause: `millrace schema compatibility generated --set NONE; text=$(head -c 500000 /dev/zero | tr '\\0' x); for number in {1..440}; do
-      echo '{"schema":"{\\\\"type\\\\":\\\\"enum\\\\",\\\\"name\\\\":\\\\"E'$number'\\\\",\\\\"symbols\\\\":[\\\\"A\\\\"],\\\\"doc\\\\":\\\\"'$text'\\\\"}"}' |
-        ${curl} --fail --user root:$(cat /etc/millrace/root.password) --json @- https://${first}:9080/registry/subjects/generated/versions; done`,
+    cause: `millrace schema compatibility generated --set NONE; text=$(head -c 500000 /dev/zero | tr '\\0' x)
+      for number in {1..440}; do echo '${JSON.stringify({ schema: JSON.stringify(largeSchema) })}' |
+        ${curl} --fail --output /dev/null --user root:$(cat /etc/millrace/root.password) --json @- \\
+          https://${first}:9080/registry/subjects/generated/versions; done`,
     diagnosis: /generated/,
     remedy: 'millrace schema delete generated; millrace schema delete generated --permanent',
   },

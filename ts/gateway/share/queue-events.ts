@@ -54,8 +54,7 @@ export class QueueEvents {
    * consumer moves on. Offset 0 counts too, because that is where a stalled consumer of a new topic stands.
    */
   onUnread(source: Record<'topic' | 'client', string> & { readonly partition: number }, offset: number, logStart: number): void {
-    if (offset < logStart)
-      this.#count({ ...source, group: '' }, { offset, count: logStart - offset, reason: 'unread' });
+    if (offset < logStart) this.#count({ ...source, group: '' }, { offset, count: logStart - offset, reason: 'unread' });
   }
 
   #count(
