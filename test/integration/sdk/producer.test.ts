@@ -17,6 +17,17 @@ test('send resolves with the partition, offset and durability', async () => {
   expect(second.offset).toBe(1);
 });
 
+test('client.send batches its calls in order, is flushed by close, and is rejected afterwards', async () => {
+  const server = new ModelServer();
+  const { client, observed } = await connectToModel(server);
+  const sends = numbers(500).map((value) => client.send({ topic: 't', partition: 0, value }));
+  await client.close();
+  expect((await Promise.all(sends)).map(({ offset }) => offset)).toEqual(numbers(500).map(Number));
+  expect(server.values('t', 0)).toEqual(numbers(500));
+  expect(observed.filter(([name]) => name === 'producer.batch').length).toBeLessThan(20);
+  await expect(client.send({ topic: 't', value: 'late' })).rejects.toThrow('the client');
+});
+
 test('batches many records into few requests and keeps their order', async () => {
   const server = new ModelServer();
   const { client, observed } = await connectToModel(server);

@@ -42,6 +42,7 @@ import { type GroupConsumerOptions, isMemberOption } from './group/options.js';
 import { ErrorLog } from './invalid-records.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
+import type { ProducerRecord, RecordMetadata } from './producer/record.js';
 import { findOrCreate } from './producer/topics.js';
 import type { QueueOptions } from './queue/options.js';
 import { Queue } from './queue/queue.js';
@@ -167,6 +168,8 @@ export class Client {
   readonly #groupConsumers = new Set<{ readonly topic?: string; close(): Promise<void> }>();
   readonly #updates: Updates;
   readonly #schedules: Schedules;
+  /** The producer behind `send`, from its first call on. */
+  #sharedProducer: Producer<Bytes, Bytes> | undefined;
   #caller: Caller | undefined;
   #isClosed = false;
 
@@ -288,6 +291,16 @@ export class Client {
     await connection.opened(requestTimeoutMs);
     await connection.refreshToken();
     await connection.opened(requestTimeoutMs);
+  }
+
+  /**
+   * Sends a record, and resolves when it is acknowledged. All calls share one producer with the default options, so they are batched
+   * and stay in order. Create a `producer` for other options, or for transactions.
+   */
+  async send<T extends Topic = string>(record: ProducerRecord<Bytes, Bytes, T>): Promise<RecordMetadata> {
+    this.#checkOpen();
+    this.#sharedProducer ??= this.producer();
+    return await this.#sharedProducer.send(record);
   }
 
   producer<Key = Bytes, Value = Bytes>(options: TransactionalProducerOptions<Key, Value>): TransactionalProducer<Key, Value>;
