@@ -4,7 +4,7 @@
 // client decides when its next step starts, so the same rules hold for a replica on another node.
 //
 // 1. Each step is charged to the client's `request_percentage`, and none starts while that is in debt.
-// 2. A thread has only a few steps in flight to one shard, and senders take turns. Visitors have a queue of their own, so
+// 2. A thread has only a few steps in flight to one shard, and senders are served round-robin. Visitors have a queue of their own, so
 //    thousands of them delay a user, or the node's own reads, by a few steps.
 // 3. A visitor has at most two steps in flight for each leader, which bounds its debt.
 
@@ -31,7 +31,8 @@ export interface KeyReadsPorts {
 type Done<T = KeyRead | undefined> = (result: Result<T, Failure>) => void;
 type Timed = { readonly durationMs: number } | undefined;
 
-interface Turns {
+/** The queues in which senders wait for one kind of call to each shard. */
+interface ShardQueues {
   readonly inFlightMax: number;
   readonly byShard: WeakMap<ShardCalls, { readonly visitors: FairQueue; readonly others: FairQueue }>;
 }
@@ -51,9 +52,9 @@ const tooMany: Failure = { error: 'overloaded', message: 'too many reads by key 
 export class KeyReads {
   readonly #ports: KeyReadsPorts;
   readonly #marking = new Set<TopicId>();
-  readonly #stepTurns: Turns = { inFlightMax: 8, byShard: new WeakMap() };
+  readonly #stepQueues: ShardQueues = { inFlightMax: 8, byShard: new WeakMap() };
   /** Most questions cost the leader little, and spend their time on the network. */
-  readonly #questionTurns: Turns = { inFlightMax: 64, byShard: new WeakMap() };
+  readonly #questionQueues: ShardQueues = { inFlightMax: 64, byShard: new WeakMap() };
   readonly #visitorSteps = new SerialTasks(waitingPerSenderMax);
   /** The selects that wait for their sender's quota. */
   readonly #throttled = new SerialTasks(waitingPerSenderMax);
@@ -83,7 +84,7 @@ export class KeyReads {
   }
 
   /**
-   * Makes one call of `ShardPort.select` in the client's turn. It fails if the client is over its quota, so it suits a caller that
+   * Makes one call of `ShardPort.select` once the client is first in the queue. It fails if the client is over its quota, so it suits a caller that
    * holds something that other clients need.
    */
   step(routed: RoutedPartition, query: KeyQuery, done: Done): void {
@@ -92,27 +93,27 @@ export class KeyReads {
     const sender = runningQueue()?.sender ?? '';
     const select = (finish: Done) =>
       calls.call((port, respond) => port.select(route.handle, { ...query, sender }, respond), finish);
-    this.#inTurn(routed, this.#stepTurns, select, done);
+    this.#enqueue(routed, this.#stepQueues, select, done);
   }
 
   /** Like `step`, for a question to a key's leader, which may have to use the key index. */
   atLeader<T extends Timed>(routed: RoutedPartition, ask: (done: Done<T>) => void, done: Done<T>): void {
-    this.#inTurn(routed, this.#questionTurns, ask, done);
+    this.#enqueue(routed, this.#questionQueues, ask, done);
   }
 
-  #inTurn<T extends Timed>(routed: RoutedPartition, all: Turns, start: (done: Done<T>) => void, done: Done<T>): void {
+  #enqueue<T extends Timed>(routed: RoutedPartition, all: ShardQueues, start: (done: Done<T>) => void, done: Done<T>): void {
     const queue = runningQueue();
     const { sender = '', principal } = queue ?? {};
     const { calls, route } = routed;
-    const newTurns = () => new FairQueue(all.inFlightMax, waitingMax);
-    const turns = all.byShard.get(calls) ?? { visitors: newTurns(), others: newTurns() };
-    all.byShard.set(calls, turns);
+    const newQueue = () => new FairQueue(all.inFlightMax, waitingMax);
+    const queues = all.byShard.get(calls) ?? { visitors: newQueue(), others: newQueue() };
+    all.byShard.set(calls, queues);
     const call = inRequest((resolve: Done<T>) => this.#call(routed, start, queue, resolve));
     const finish = inRequest((result?: Result<T, Failure>) => done(result ?? failed(tooMany)));
     const run = (among: FairQueue) => among.run(sender, () => new Promise<Result<T, Failure>>(call)).then(finish);
     const lane = `${route.leader} ${route.partition % 2} ${sender}`;
-    if (principal?.visitor === undefined) void run(turns.others);
-    else if (!this.#visitorSteps.add(lane, (next) => void run(turns.visitors).finally(next))) finish();
+    if (principal?.visitor === undefined) void run(queues.others);
+    else if (!this.#visitorSteps.add(lane, (next) => void run(queues.visitors).finally(next))) finish();
   }
 
   #mayHaveIndex(topicId: TopicId): boolean {

@@ -19,7 +19,7 @@ import type { Produce, ProduceResult } from '../operations/produce.js';
 import type { RoutedPartition, Routing } from '../partitions/routing.js';
 import { SerialTasks } from '../requests/serial-tasks.js';
 import { bytesPerCost, type ScannedRecord, type Scanner } from '../subscriptions/scanner.js';
-import { runSteps, type Steps, type Turns, waitFor, waitForRelease } from '../subscriptions/steps.js';
+import { runSteps, type StepQueue, type Steps, waitFor, waitForRelease } from '../subscriptions/steps.js';
 import type { QueueEvents } from './queue-events.js';
 import type { ArchivingRange } from './window.js';
 
@@ -28,7 +28,7 @@ export interface DeadLetterPorts {
   readonly commands: Pick<ClusterCommands, 'createTopic'>;
   readonly produce: Pick<Produce, 'start' | 'batchSizeMax'>;
   readonly scanner: Scanner;
-  readonly turns: Turns;
+  readonly turns: StepQueue;
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
   readonly events: Pick<QueueEvents, 'onWriteFailed' | 'onNotCopied'>;
 }

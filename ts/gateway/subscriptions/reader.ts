@@ -27,7 +27,7 @@ import { batchesOf, type CatchUpRead, type Feed, type FeedMember } from './feed.
 import type { Outlet } from './outlet.js';
 import type { Push, SubscriptionsPorts } from './ports.js';
 import type { Selection } from './selection.js';
-import type { Turns } from './steps.js';
+import type { StepQueue } from './steps.js';
 
 type State =
   /** Without a feed, waiting for the partition to have a leader that can be reached. */
@@ -69,7 +69,7 @@ export interface ReaderOwner {
   readonly outlet: Outlet;
   readonly isolation: Isolation;
   readonly selection: Selection | undefined;
-  readonly turns: Turns | undefined;
+  readonly turns: StepQueue | undefined;
   /** Whether the subscribe response has been sent, so that pushes may follow. */
   readonly isStarted: boolean;
   push(push: Push): void;
@@ -148,7 +148,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     return this.subscription.selection !== undefined;
   }
 
-  get turns(): Turns | undefined {
+  get turns(): StepQueue | undefined {
     return this.subscription.turns;
   }
 

@@ -15,7 +15,7 @@ import type { Outlet } from './outlet.js';
 import type { OpenSubscription, Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { Reader, type ReaderOwner } from './reader.js';
 import { nativeSelection, type Selection } from './selection.js';
-import type { Turns } from './steps.js';
+import type { StepQueue } from './steps.js';
 
 interface RequestedPartition {
   readonly partition: number;
@@ -102,7 +102,7 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
   readonly isolation: Isolation;
   readonly selection: Selection | undefined;
   readonly isTagged: boolean;
-  readonly turns: Turns | undefined;
+  readonly turns: StepQueue | undefined;
   readonly nativeId: number;
   readonly outlet: Outlet;
   isStarted = false;
