@@ -1,7 +1,7 @@
 //! One step of one cursor: it sends a push, or finds out what it has to wait for.
 
 use super::feed::{Feed, RecentPayloads};
-use super::flow::{Outlet, Subscription, Traffic, Turn};
+use super::flow::{Outlet, QueuePlace, Subscription, Traffic};
 use super::hub::Hub;
 use super::matcher::{Progress, Recent};
 use super::payload::{Payload, SelectedRecords};
@@ -95,8 +95,8 @@ impl Cursor {
         }
     }
 
-    pub fn turn(&self, id: CursorId) -> Turn {
-        Turn { served_at: self.served_at, cursor: id }
+    pub fn queue_place(&self, id: CursorId) -> QueuePlace {
+        QueuePlace { served_at: self.served_at, cursor: id }
     }
 }
 
@@ -191,12 +191,12 @@ impl Sender<'_> {
         Err(Refusal::Wait(Next::Later))
     }
 
-    fn wait_for_credit(&mut self, host: &impl Host, turn: Turn) -> Result<(), Refusal> {
+    fn wait_for_credit(&mut self, host: &impl Host, place: QueuePlace) -> Result<(), Refusal> {
         self.wait_for_outlet_if(!self.outlet.is_writable(host))?;
         if self.subscription.credit.left() > 0 {
             return Ok(());
         }
-        self.subscription.credit.wait(turn);
+        self.subscription.credit.wait(place);
         Err(Refusal::Wait(Next::Later))
     }
 
@@ -209,11 +209,11 @@ impl Sender<'_> {
         if !has_rows {
             return self.wait_for_outlet_if(!self.outlet.has_space(pass.host));
         }
-        self.wait_for_credit(pass.host, Turn { served_at: 0, cursor: self.id })?;
+        self.wait_for_credit(pass.host, QueuePlace { served_at: 0, cursor: self.id })?;
         self.wait_if_busy(pass)
     }
 
-    /// Takes a push's bytes from the send memory, the allowance and the credit. Returns `Turn::served_at`.
+    /// Takes a push's bytes from the send memory, the allowance and the credit. Returns `QueuePlace::served_at`.
     pub fn reserve(
         &mut self,
         pass: &mut Pass<impl Host>,
@@ -259,8 +259,8 @@ impl Attached<'_> {
     }
 
     pub fn step(&mut self, pass: &mut Pass<impl Host>) -> Next {
-        let (recent, turn) = (self.cursor.recent.take(), self.cursor.turn(self.id));
-        if self.sender().wait_for_credit(pass.host, turn).is_err() {
+        let (recent, place) = (self.cursor.recent.take(), self.cursor.queue_place(self.id));
+        if self.sender().wait_for_credit(pass.host, place).is_err() {
             self.fall_behind();
             self.cursor.window_from = Offset::MAX;
             return Next::Later;
@@ -299,7 +299,7 @@ impl Attached<'_> {
             self.outlet.traffic = Traffic::Mixed;
             host.keep_queue_short(socket);
         }
-        if self.subscription.credit.start_read(self.cursor.turn(self.id), size_max) {
+        if self.subscription.credit.start_read(self.cursor.queue_place(self.id), size_max) {
             (self.cursor.state, self.cursor.served_at) = (State::Stopped, self.subscription.credit.count_turn());
             self.env.events.push(Event::CursorRead { cursor: self.id, position: self.cursor.position, size_max });
         }

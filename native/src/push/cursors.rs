@@ -3,7 +3,7 @@
 use super::cursor::{Attached, Cursor, Encoded, Environment, Next, Pass, Sender, State};
 use super::feed::{Driving, Feed, RecentPayloads};
 use super::filter::Selection;
-use super::flow::{Credit, Outlet, Subscription, Turn};
+use super::flow::{Credit, Outlet, QueuePlace, Subscription};
 use super::history::{History, HistorySpec};
 use super::hub::{Hub, Inbox, Selections, Source};
 use super::matcher::{Matcher, Matches};
@@ -168,7 +168,7 @@ impl Cursors {
 
     fn pass_turn(&mut self, id: SubscriptionId) {
         let credit = &mut self.subscriptions.get_mut(&id).expect("the subscription is open").credit;
-        self.tasks.extend(credit.take_next().into_iter().flatten().map(|turn| Task::Step(turn.cursor)));
+        self.tasks.extend(credit.take_next().into_iter().flatten().map(|place| Task::Step(place.cursor)));
     }
 
     // Feeds. Each outlives its cursors.
@@ -261,7 +261,7 @@ impl Cursors {
         credit.end_read(id);
         credit.spend(sent_size);
         // The cursors that have waited for this read go before any that was started during it.
-        credit.take_next().into_iter().flatten().rev().for_each(|turn| self.tasks.push_front(Task::Step(turn.cursor)));
+        credit.take_next().into_iter().flatten().rev().for_each(|place| self.tasks.push_front(Task::Step(place.cursor)));
     }
 
     /// Sends a live cursor's offset without waiting for its timer.
@@ -273,14 +273,14 @@ impl Cursors {
         self.attach(id).expect("the cursor is open").fall_behind();
         let cursor = self.cursors.remove(&id).expect("the cursor is open");
         self.feeds.get_mut(&cursor.feed).expect("the feed is open").waiting.on_removed(|id| self.cursors.contains_key(id));
-        self.on_removed(cursor.subscription, cursor.turn(id));
+        self.on_removed(cursor.subscription, cursor.queue_place(id));
         cursor.position
     }
 
-    fn on_removed(&mut self, id: SubscriptionId, turn: Turn) {
+    fn on_removed(&mut self, id: SubscriptionId, place: QueuePlace) {
         let exists = |id: &CursorId| self.cursors.contains_key(id) || self.tables.subscription_of(*id).is_some();
         let Subscription { outlet, credit, .. } = self.subscriptions.get_mut(&id).expect("the subscription is open");
-        credit.on_removed(turn);
+        credit.on_removed(place);
         self.outlets.get_mut(outlet).expect("the outlet is open").waiting.on_removed(exists);
         // The closed cursor may have been next to send, so wake the next waiting one.
         let outlet = *outlet;
@@ -328,7 +328,7 @@ impl Cursors {
 
     pub fn close_table(&mut self, id: CursorId) {
         let subscription = self.tables.close(id);
-        self.on_removed(subscription, Turn { served_at: 0, cursor: id });
+        self.on_removed(subscription, QueuePlace { served_at: 0, cursor: id });
     }
 
     // Scans of the log.

@@ -45,7 +45,7 @@ pub struct Subscription {
 /// A cursor's place in the queue for its subscription's credit. The cursor that was served longest ago comes first, so one that
 /// wakes up and has to wait again keeps its place.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Turn {
+pub struct QueuePlace {
     pub served_at: u64,
     pub cursor: CursorId,
 }
@@ -58,9 +58,9 @@ pub struct Credit {
     balance_max: i64,
     /// The cursor that TypeScript reads for, and the bytes that are reserved for it.
     read: Option<(CursorId, usize)>,
-    starved: BTreeSet<Turn>,
+    starved: BTreeSet<QueuePlace>,
     /// The cursors that wait for the read to end.
-    unread: BTreeSet<Turn>,
+    unread: BTreeSet<QueuePlace>,
     turns_count: u64,
     grants_count: u64,
 }
@@ -93,24 +93,24 @@ impl Credit {
         self.read.is_none()
     }
 
-    pub fn wait(&mut self, turn: Turn) {
-        self.starved.insert(turn);
+    pub fn wait(&mut self, place: QueuePlace) {
+        self.starved.insert(place);
     }
 
-    /// Returns `Turn::served_at` for a cursor that has just got a push or a read.
+    /// Returns `QueuePlace::served_at` for a cursor that has just got a push or a read.
     pub fn count_turn(&mut self) -> u64 {
         self.turns_count += 1;
         self.turns_count
     }
 
     /// Returns false if the cursor has to wait for another one's read.
-    pub fn start_read(&mut self, turn: Turn, reserved_size: usize) -> bool {
+    pub fn start_read(&mut self, place: QueuePlace, reserved_size: usize) -> bool {
         if self.read.is_some() {
-            self.unread.insert(turn);
+            self.unread.insert(place);
             return false;
         }
         self.spend(reserved_size);
-        self.read = Some((turn.cursor, reserved_size));
+        self.read = Some((place.cursor, reserved_size));
         true
     }
 
@@ -120,14 +120,14 @@ impl Credit {
         }
     }
 
-    pub fn on_removed(&mut self, turn: Turn) {
-        self.end_read(turn.cursor);
-        self.starved.remove(&turn);
-        self.unread.remove(&turn);
+    pub fn on_removed(&mut self, place: QueuePlace) {
+        self.end_read(place.cursor);
+        self.starved.remove(&place);
+        self.unread.remove(&place);
     }
 
     /// The cursors whose turn it is. Each calls this again after its step, so a little credit does not wake thousands.
-    pub fn take_next(&mut self) -> [Option<Turn>; 2] {
+    pub fn take_next(&mut self) -> [Option<QueuePlace>; 2] {
         if self.balance <= 0 {
             return [None; 2];
         }
