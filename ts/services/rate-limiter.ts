@@ -1,3 +1,7 @@
+// Paces the uploads of backups and tiered storage. A caller waits for the bytes of the calls before it, and not for its own. At
+// 1 MiB/s, three simultaneous calls for 8 MiB each resolve after 0, 8 and 16 s. A chunk of any size can therefore start at once
+// on an idle limiter, and the average still keeps to the rate.
+
 import { sleep } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 

@@ -1,4 +1,7 @@
-// The contract between a node and its services. docs/internals/services.md explains how to add one.
+// The contract between a node and its services. A service is a feature that runs on its own worker thread, such as the schema
+// registry. The node calls its `StartService` with a `ServiceContext`, and gateways then call the methods of the returned object.
+// The service acts as a super user, so a route must authorize its caller first. docs/internals/services.md explains how to add
+// one.
 
 import type { Client } from '@millrace/client';
 import type { Clock } from '@millrace/common/clock';
@@ -31,7 +34,7 @@ export interface ServiceContext {
   setting<Name extends DynamicSettingName>(name: Name): BrokerConfig[Name];
   readonly clock: Clock;
   readonly log: ServiceLog;
-  /** Writes the metrics that the service's row in ts/broker/services/supervisor.ts declares. */
+  /** Writes the metrics that the service's entry in ts/broker/services/supervisor.ts declares. */
   readonly metrics: MetricsWriter;
   /** Replaces the service's series whose labels are not known in advance, such as one per topic. */
   publishMetrics(collected: readonly Collected[]): void;

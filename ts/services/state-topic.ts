@@ -1,11 +1,17 @@
-// A key-value map that all nodes share, stored as JSON in a compacted topic with one partition.
+// A key-value map that all nodes share, stored as JSON in a compacted topic with one partition. Every node has a copy in memory,
+// and any node may update it.
+//
+// Say two nodes each decide on an update while the log ends at offset 40. Both ask to append at 40, and only the first succeeds.
+// The other reads that update, and decides again. See docs/internals/services.md.
+//
+// Invariants:
 //
 // 1. `entries` is always the result of a prefix of the committed log.
 // 2. An update is one batch, so its changes apply together or not at all.
 // 3. The batch is appended only if the log still ends where it did when the update was decided. Updates from all nodes are
 //    therefore serial, without a lock or an election.
-// 4. Sending the same batch again is harmless because of (3). The write ID in its first record tells the writer whether that
-//    offset went to its own batch or to a rival's, even if the response was lost.
+// 4. Sending the same batch again is harmless because of (3). Its first record has a random write ID. The writer reads that
+//    offset back, and so learns whether its own batch or another node's is there, even if the response was lost.
 
 import { randomUUID } from 'node:crypto';
 import { type FetchResult, json, LimitExceededError, MillraceError, TimeoutError, text } from '@millrace/client';

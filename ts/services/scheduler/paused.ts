@@ -2,7 +2,8 @@
 //
 // Say a deleted user had 10,000 jobs that repeat each second. Postponing each again and again would write 30,000 rows a second.
 // Leaving them among the timers would hold up the jobs behind them. So each job's `due` row becomes a `paused` row, once, and the
-// scheduler only asks about the author from then on. When the author may write again, each job runs once, the longest paused first.
+// scheduler only asks about the author from then on. When the author may write again, each job runs once, the longest paused
+// first. See docs/internals/scheduler.md.
 
 import { endPosition, type Position, type Timer, Timers } from './timers.js';
 
@@ -17,7 +18,7 @@ export class PausedJobs {
   /** Reads the rows that earlier schedulers have left. */
   readonly stored: Timers;
   readonly authors = new Map<string, PausedAuthor>();
-  /** The authors whose jobs are offered for the next turn. They stay paused until they have run. */
+  /** The authors whose jobs the next iteration tries to run. Each job stays paused until it has run. */
   readonly resuming = new Set<PausedAuthor>();
   #count = 0;
 

@@ -1,5 +1,10 @@
-// The rows of __scheduled_jobs, a compacted topic with one partition. They are read through the key index, so the scheduler's
-// memory and its start do not grow with the number of jobs. Only the paused ones are all in memory (paused.ts).
+// Uses __scheduled_jobs, a compacted topic with one partition, as a key-value store on disk. A row is the latest record of a key.
+// Rows are looked up in the key index, so neither the scheduler's memory nor its start time grows with the number of jobs. Only
+// the timers of paused jobs are all in memory (paused.ts).
+//
+// `put` buffers a change, and `store` appends the buffer on the condition that the log has not grown. Say the log ends at 100.
+// After four calls of `put`, `store` writes offsets 100 to 103, or fails if another scheduler has taken offset 100. A row's
+// fields are in a record header, so that a tombstone can have them too. See docs/internals/scheduler.md.
 //
 // | Key                    | Header `row` (JSON) | Value                                          |
 // | topics                 | the topics          |                                                |
@@ -43,7 +48,7 @@ export interface Row<Fields> {
   readonly fields: Fields;
   readonly isDeleted: boolean;
   readonly timestamp: number;
-  /** Only read on request. */
+  /** Set only if the read's `needsValue` asked for it. */
   readonly value?: string | undefined;
 }
 

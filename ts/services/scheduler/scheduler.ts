@@ -1,16 +1,21 @@
-// Runs on the node that leads __scheduled_jobs, in a loop. Each iteration, or turn, reads the rows of the waiting requests and
-// of the due jobs, decides, and appends the changes. Only then does it respond, and send the jobs. See decision 0195.
+// The scheduler's loop, which stores jobs and appends each to its topic when it is due. It runs on the node that leads
+// __scheduled_jobs. docs/internals/scheduler.md follows a job through a failover.
+//
+// Each iteration (`#turn`) reads the rows of the waiting requests and of the due jobs, decides, and appends the changed rows.
+// Only then does it respond and send. Say job `a` is due at 13:00, and a request to cancel it is waiting. The iteration applies
+// the request first, so it finds `a` deleted and sends nothing. One iteration later, the request would be too late and return
+// false.
 //
 // Invariants:
 //
-// 1. An append succeeds only if the log has not grown since the last one, so a deposed scheduler changes nothing.
-// 2. After every batch, each scheduled job has one `job` row and one `due` or `paused` row, and the `topic` row counts them.
-// 3. The batch that ends or advances a due job also has the `sending` row with its record. That row stays until the job's topic has
-//    acknowledged it. A job is therefore either cancelled or sent, and never lost.
-// 4. A repeating job is sent only in a turn in which `permitRuns` has allowed and charged that run.
-// 5. Any error ends the scheduler. The next one starts from the stored rows.
-// 6. It runs only while the node's time is confirmed, as retention does. If that time goes back, it ends, and the next one corrects
-//    the jobs that were timed by the wrong clock.
+// 1. An append succeeds only if the log has not grown since this scheduler's last append. A deposed scheduler changes nothing.
+// 2. After every batch, each scheduled job has one `job` row and one `due` or `paused` row. The `topic` row counts the jobs.
+// 3. The batch that deletes or advances a due job also has the `sending` row with its record. That row stays until the job's
+//    topic has acknowledged the record, or rejected it for good. A failover therefore loses no job.
+// 4. A repeating job is sent only if `permitRuns` has allowed and charged that run, in the iteration that claims it.
+// 5. Any error ends the scheduler, because its memory may be ahead of the log. The next one starts from the stored rows.
+// 6. The scheduler runs only while the node's time is confirmed, as retention does. If that time goes back by more than
+//    `clockSkewMsMax`, it ends. The next one corrects the jobs that were timed by the wrong clock.
 
 import { setMaxListeners } from 'node:events';
 import { MillraceError } from '@millrace/client';
@@ -24,7 +29,7 @@ import { type RequestRow, requestKeyOf } from './requests.js';
 import { type JobRow, keys, type LogClient, Rows, type TopicRow } from './rows.js';
 import { type OutgoingBatch, routeOf, Sender, type SenderPorts } from './sender.js';
 import { type Timer, timeOf } from './timers.js';
-import { type DueTimer, type SendingRow, TopicJobs, type Turn } from './topic-jobs.js';
+import { type DueTimer, type SendingRow, TopicJobs, type WorkingSet } from './topic-jobs.js';
 
 export type SchedulerPorts = SenderPorts & Pick<ServiceContext, 'permitRuns'> & { readonly client: LogClient };
 
@@ -38,7 +43,7 @@ interface Request {
   respond(changed: ScheduleChanged | undefined): void;
 }
 
-/** One turn takes about this many bytes of requests, and as many of due jobs. */
+/** One iteration takes about this many bytes of requests, and as many of due jobs. */
 const turnSize = 512 << 10;
 /** Estimated bytes of bookkeeping for each job, on top of its record. */
 const jobSize = 512;
@@ -55,7 +60,7 @@ export class Scheduler implements SchedulerService {
   readonly #ports: SchedulerPorts;
   readonly #pausedCountMax: number;
   readonly #stop = new AbortController();
-  /** The topics that have ever had a job. The one whose jobs have waited longest for a turn is first. */
+  /** The topics that have had a job. A topic moves to the end when its due jobs are taken, so that none starves. */
   readonly #topics = new Map<TopicId, TopicJobs>();
   readonly #requests: Request[] = [];
   /** Resolves when the next iteration of `run` has stored its changes. */
@@ -186,17 +191,17 @@ export class Scheduler implements SchedulerService {
     return rows;
   }
 
-  /** A row with a timestamp in the future shows that a clock was ahead. */
+  /** Corrects the jobs whose rows have timestamps in the future, which shows that a clock was ahead when they were written. */
   async #correctTimes(rows: Rows): Promise<void> {
     let count = 0;
     for await (const found of rows.readJobsSince(this.#nowMs + clockSkewMsMax)) {
-      const turn = { nowMs: this.#nowMs, jobs: new Map(found) };
+      const workingSet = { nowMs: this.#nowMs, jobs: new Map(found) };
       for (const [key] of found) {
         const [, topicId, ...id] = key.split('/');
         const jobs = this.#topics.get(topicId as TopicId);
-        if (jobs?.correctTime(turn, id.join('/'))) count += 1;
-        jobs?.putTopicRow(turn.nowMs);
-        jobs?.endBatchIfFull(turn.nowMs);
+        if (jobs?.correctTime(workingSet, id.join('/'))) count += 1;
+        jobs?.putTopicRow(workingSet.nowMs);
+        jobs?.endBatchIfFull(workingSet.nowMs);
       }
       await rows.store();
     }
@@ -234,17 +239,17 @@ export class Scheduler implements SchedulerService {
       rows.read<JobRow>([...dueKeys, ...requestedKeys, ...requestKeys], (key) => dueKeys.has(key)),
       ...due.map(([{ sender }]) => sender.prepare()),
     ]);
-    const turn = { nowMs: this.#nowMs, jobs: found };
+    const workingSet = { nowMs: this.#nowMs, jobs: found };
     const latest = new Map(requestKeys.map((key) => [key, found.get(key)?.fields as RequestRow | undefined]));
-    const responses = requests.map((request) => this.#apply(rows, turn, request, latest));
-    const claimed = new Map(due.map(([jobs, timers]) => [jobs, this.#claim(rows, turn, jobs, timers)]));
+    const responses = requests.map((request) => this.#apply(rows, workingSet, request, latest));
+    const claimed = new Map(due.map(([jobs, timers]) => [jobs, this.#claim(rows, workingSet, jobs, timers)]));
     for (const jobs of this.#topics.values()) {
-      jobs.putReplacement(turn.nowMs);
+      jobs.putReplacement(workingSet.nowMs);
       if (jobs.sending !== undefined || claimed.get(jobs)?.length) continue;
-      jobs.deleteSendingRow(turn.nowMs);
+      jobs.deleteSendingRow(workingSet.nowMs);
       if (jobs.count === 0 && routeOf(this.#ports, jobs.topic) === undefined) {
         this.#topics.delete(jobs.topic.topicId);
-        this.#putTopics(rows, turn);
+        this.#putTopics(rows, workingSet);
       }
     }
     this.#stop.signal.throwIfAborted();
@@ -282,7 +287,7 @@ export class Scheduler implements SchedulerService {
     return this.#ports.permitRuns({ topic: topic.name, author, runs, waitReason });
   }
 
-  /** Authors may share a quota, so the one whose job has waited longest is first. */
+  /** Asks in rounds whether the authors of paused jobs may write again. They may share a quota, so the longest wait is first. */
   async #recheckPaused(): Promise<void> {
     const { signal } = this.#stop;
     while (!signal.aborted) {
@@ -321,42 +326,42 @@ export class Scheduler implements SchedulerService {
     return due;
   }
 
-  /** `latest` has the `request` rows of this turn's clients. Returns `undefined` if the request is too late. */
-  #apply(rows: Rows, turn: Turn, { topic, change, key }: Request, latest: Map<string, RequestRow | undefined>) {
+  /** `latest` has the `request` rows of this iteration's clients. Returns `undefined` if a later request has been applied. */
+  #apply(rows: Rows, workingSet: WorkingSet, { topic, change, key }: Request, latest: Map<string, RequestRow | undefined>) {
     const { requestId, sequence = 0 } = change;
     const stored = key === undefined ? undefined : latest.get(key);
     if (stored !== undefined && stored.sequence > sequence) return undefined;
     const earlier = stored?.sequence === sequence ? stored : undefined;
     const known = this.#topics.get(topic.topicId);
     const jobs = known ?? this.#addTopic(rows, topic);
-    if (known === undefined) this.#putTopics(rows, turn);
+    if (known === undefined) this.#putTopics(rows, workingSet);
     const step = <T>(result: T) => {
-      jobs.endBatchIfFull(turn.nowMs);
+      jobs.endBatchIfFull(workingSet.nowMs);
       return result;
     };
     const [request, scheduled] = [requestId && `${requestId}/${sequence}`, new Map(earlier?.jobs)];
     const row: RequestRow = {
       sequence,
-      jobs: change.jobs.map((job) => [job.id, scheduled.get(job.id) ?? step(jobs.schedule(turn, job, request))]),
-      cancelled: earlier?.cancelled ?? change.cancel.filter((id) => step(jobs.cancel(turn, id, request))),
+      jobs: change.jobs.map((job) => [job.id, scheduled.get(job.id) ?? step(jobs.schedule(workingSet, job, request))]),
+      cancelled: earlier?.cancelled ?? change.cancel.filter((id) => step(jobs.cancel(workingSet, id, request))),
     };
-    jobs.putTopicRow(turn.nowMs);
+    jobs.putTopicRow(workingSet.nowMs);
     if (key !== undefined && earlier === undefined) {
       latest.set(key, row);
-      rows.put(key, row, null, turn.nowMs);
+      rows.put(key, row, null, workingSet.nowMs);
     }
     const cancelled = new Set(row.cancelled);
     return { jobs: row.jobs.map(([, result]) => result), cancelled: change.cancel.map((id) => cancelled.has(id)) };
   }
 
-  #claim(rows: Rows, turn: Turn, jobs: TopicJobs, timers: readonly DueTimer[]): readonly OutgoingBatch[] {
+  #claim(rows: Rows, workingSet: WorkingSet, jobs: TopicJobs, timers: readonly DueTimer[]): readonly OutgoingBatch[] {
     rows.endBatch();
-    const batches = jobs.claim(turn, timers, routeOf(this.#ports, jobs.topic));
-    jobs.putTopicRow(turn.nowMs);
+    const batches = jobs.claim(workingSet, timers, routeOf(this.#ports, jobs.topic));
+    jobs.putTopicRow(workingSet.nowMs);
     return batches;
   }
 
-  #putTopics(rows: Rows, { nowMs }: Turn): void {
+  #putTopics(rows: Rows, { nowMs }: WorkingSet): void {
     rows.put(
       keys.topics,
       [...this.#topics.values()].map(({ topic }) => topic),
@@ -377,7 +382,7 @@ export class Scheduler implements SchedulerService {
     jobs.sending = jobs.sender.send(batches, replace).then(onEnded, (error) => this.stop(error));
   }
 
-  /** Also updates the gauges. */
+  /** Returns how long the loop may sleep before its next iteration. Also updates the gauges. */
   #sleepMs(): number {
     const { metrics } = this.#ports;
     const nowMs = this.#nowMs;

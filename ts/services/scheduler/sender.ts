@@ -1,5 +1,11 @@
-// Appends due jobs to their topics. A batch is stored in __scheduled_jobs with its producer ID and sequence number before it is
-// sent. The next scheduler sends the same bytes, so the partition recognizes a batch that it already has.
+// Appends due jobs to their topic once, even across a failover.
+//
+// A batch is stored in __scheduled_jobs with its producer ID and sequence number before it is sent. Say the node dies after it
+// has sent sequence 0 of producer 7. The next scheduler cannot know whether that batch arrived, so it sends the same bytes. If
+// the partition has them already, it acknowledges the duplicate without appending it.
+//
+// If the topic rejects a batch, each of its jobs gets one more attempt in a batch of its own, and is dropped if that is rejected
+// too. Any other failure is retried without limit. See docs/internals/scheduler.md.
 
 import type { Client, MillraceError } from '@millrace/client';
 import { type Outcome, outcomeOf } from '@millrace/client/internal/core/producer/outcome';
@@ -30,7 +36,7 @@ export type SenderPorts = Pick<ServiceContext, 'cluster' | 'clock' | 'log' | 'me
 };
 
 const backoff = { initialMs: 20, maxMs: 1000 };
-/** Any other failure concerns the whole topic, and may end. */
+/** The errors that reject one batch for good. Any other error may be temporary, so the batch is sent again. */
 const batchErrors = [
   'invalid-batch',
   'batch-too-large',

@@ -1,3 +1,7 @@
+// Starts and stops the scheduler as the leader of __scheduled_jobs changes. Every node accepts calls. If node 2 leads the topic,
+// node 1 passes a call on to node 2's `callLocal`. That never passes it on again, so nodes that disagree about the leader cannot
+// send a call in a circle. See docs/internals/scheduler.md.
+
 import { MillraceError } from '@millrace/client';
 import { scheduleTopic } from '@millrace/protocol/internal-topics';
 import type { SchedulerService } from '../../model/schedule.js';

@@ -1,8 +1,16 @@
-// The earliest timers of one topic. The others are only in the log, where the key index keeps them sorted.
+// Keeps the earliest timers of one topic in memory. A timer is the entry that says when a job is due. The later timers are only
+// in the log, where the key index finds them by the prefix of their key.
+//
+// Memory has exactly the timers below a boundary, `until`. Say that is 13:02. A new timer for 13:01 is inserted. One for 13:30 is
+// left for a later read. Above 4,096 timers, the last is dropped and the boundary moves back. Below 1,000, `load` reads the next
+// range and the boundary moves forward.
+//
+// The number of timers in a range is not known in advance. A read that reaches 2,048 records is discarded, and the next tries a
+// narrower range. A read of less than half as many widens the next range. See docs/internals/scheduler.md.
 
 import { firstIndex } from '@millrace/common/collections';
 
-/** A job's place in the order of all jobs: its due time, followed by 48 bits that tell equal times apart. */
+/** A job's place in the order of all jobs: its due time, followed by its row's 48-bit offset, which tells equal times apart. */
 export type Position = bigint;
 
 export interface Timer {

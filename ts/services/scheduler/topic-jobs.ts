@@ -1,3 +1,12 @@
+// Translates what happens to one topic's jobs (schedule, cancel, pause, claim) into changes of their rows.
+//
+// To claim a due job is to commit to sending it. Say a job that repeats each minute is due at 13:00. `claim` deletes its timer,
+// adds one for 13:01, and puts its record into the `sending` row. These changes are in one batch, so a failover cannot separate
+// them. A single job is deleted instead of getting a new timer.
+//
+// The methods change memory at once, and only buffer the rows. The loop in scheduler.ts stores them before it responds or sends.
+// See docs/internals/scheduler.md.
+
 import { hash } from 'node:crypto';
 import type { TopicRoute } from '../../model/ports.js';
 import type { JobRecord, JobTopic, NewJob } from '../../model/schedule.js';
@@ -6,8 +15,11 @@ import { type JobRow, keys, type Row, type Rows, type TopicRow } from './rows.js
 import type { OutgoingBatch, Sender } from './sender.js';
 import { endPosition, hexOf, parseHex, positionOf, type Timer, Timers, timeOf } from './timers.js';
 
-/** The rows of the jobs that one turn concerns, with that turn's changes. */
-export interface Turn {
+/**
+ * The job rows that were read for one group of decisions, and the time at which those are made. Each change is also written to
+ * `jobs`, so later decisions see it before it is stored.
+ */
+export interface WorkingSet {
   readonly nowMs: number;
   readonly jobs: Map<string, Row<JobRow>>;
 }
@@ -39,7 +51,7 @@ export class TopicJobs {
   sending: Promise<void> | undefined;
   /** The IDs of the repeating jobs in the batches in flight. Cancelling one of them waits until those batches are stored. */
   repeatIds: readonly string[] = [];
-  /** Single-record retries of a rejected batch. The next turn stores them as the `sending` row, before they are produced. */
+  /** Single-record retries of a rejected batch. The next iteration stores them as the `sending` row, before they are sent. */
   replacement: readonly OutgoingBatch[] | undefined;
   readonly #rows: Rows;
   #timers: Timers;
@@ -106,19 +118,19 @@ export class TopicJobs {
     }
   }
 
-  /** A new call means a new time, except for an identical repeating job, which every instance of a service may schedule. */
-  schedule(turn: Turn, job: NewJob, request: string | undefined) {
+  /** Adds or replaces a job. An identical repeating job keeps its time, so every instance of an application may schedule it. */
+  schedule(workingSet: WorkingSet, job: NewJob, request: string | undefined) {
     const { id, record, atMs, everyMs, author } = job;
-    const { nowMs } = turn;
+    const { nowMs } = workingSet;
     const digest = everyMs === undefined ? undefined : digestOf(job);
-    const old = this.#find(turn, id);
+    const old = this.#find(workingSet, id);
     if (old !== undefined && request !== undefined && old.fields.request === request)
       return { atMs: dueMsOf(old.fields), isNew: true };
     if (old?.isDeleted === false && digest !== undefined && old.fields.hash === digest) {
       // Another client takes the job over, and its time stays.
       if (old.fields.author !== author) {
         this.#removeTimer(old.fields, nowMs);
-        this.#add(turn, id, { ...old.fields, author }, JSON.stringify(record), dueMsOf(old.fields));
+        this.#add(workingSet, id, { ...old.fields, author }, JSON.stringify(record), dueMsOf(old.fields));
       }
       return { atMs: dueMsOf(old.fields), isNew: false };
     }
@@ -127,54 +139,54 @@ export class TopicJobs {
     const firstMs = atMs ?? afterDelay(nowMs, delayMs ?? 0);
     const repeatMs = everyMs === undefined ? nowMs : nextRepeat(firstMs, everyMs, nowMs);
     const dueMs = firstMs >= nowMs - lateMsMax ? firstMs : repeatMs;
-    this.#add(turn, id, { atMs, delayMs, everyMs, author, hash: digest, request }, JSON.stringify(record), dueMs);
+    this.#add(workingSet, id, { atMs, delayMs, everyMs, author, hash: digest, request }, JSON.stringify(record), dueMs);
     return { atMs: dueMs, isNew: true };
   }
 
-  cancel(turn: Turn, id: string, given: string | undefined): boolean {
+  cancel(workingSet: WorkingSet, id: string, given: string | undefined): boolean {
     // A caller may use one request ID to schedule a job and to cancel it.
     const request = given && `cancel ${given}`;
-    const old = this.#find(turn, id);
+    const old = this.#find(workingSet, id);
     if (request !== undefined && old?.fields.request === request) return true;
     if (old === undefined || old.isDeleted) return false;
-    this.#removeTimer(old.fields, turn.nowMs);
-    this.#putJob(turn, id, { position: old.fields.position, request }, undefined);
+    this.#removeTimer(old.fields, workingSet.nowMs);
+    this.#putJob(workingSet, id, { position: old.fields.position, request }, undefined);
     return true;
   }
 
   /**
-   * Corrects a job whose row was written by a clock that was ahead. At a false 20:00, a job that repeats each second became due at
-   * 20:00:01. At the true 12:00 it gets its next repeat instead, and a job with a delay waits for that again. Returns false if
+   * Corrects a job whose row was written by a clock that was ahead. At a false 20:00, a job that repeats each second became due
+   * at 20:00:01. At the true 12:00 it gets its next repeat instead, and a job with a delay waits for that again. Returns false if
    * the job's time does not depend on the clock.
    */
-  correctTime(turn: Turn, id: string): boolean {
-    const { fields, value } = this.#find(turn, id) ?? {};
+  correctTime(workingSet: WorkingSet, id: string): boolean {
+    const { fields, value } = this.#find(workingSet, id) ?? {};
     if (fields === undefined || value === undefined) return false;
     const { atMs = 0, delayMs, everyMs } = fields;
-    const repeatMs = everyMs && Math.max(atMs, nextRepeat(dueMsOf(fields), everyMs, turn.nowMs));
-    const dueMs = delayMs === undefined ? repeatMs : afterDelay(turn.nowMs, delayMs);
+    const repeatMs = everyMs && Math.max(atMs, nextRepeat(dueMsOf(fields), everyMs, workingSet.nowMs));
+    const dueMs = delayMs === undefined ? repeatMs : afterDelay(workingSet.nowMs, delayMs);
     if (dueMs === undefined || dueMs >= dueMsOf(fields)) return false;
-    this.#removeTimer(fields, turn.nowMs);
-    this.#add(turn, id, fields, value, dueMs);
+    this.#removeTimer(fields, workingSet.nowMs);
+    this.#add(workingSet, id, fields, value, dueMs);
     return true;
   }
 
   /** Ends or advances the due jobs, and returns their batches. From then on, they cannot be cancelled. */
-  claim(turn: Turn, due: readonly DueTimer[], route: TopicRoute | undefined): readonly OutgoingBatch[] {
-    const { nowMs } = turn;
+  claim(workingSet: WorkingSet, due: readonly DueTimer[], route: TopicRoute | undefined): readonly OutgoingBatch[] {
+    const { nowMs } = workingSet;
     const records: JobRecord[] = [];
     const repeatIds: string[] = [];
     for (const { id, position, isPostponed } of due) {
-      const { fields, value } = this.#find(turn, id) ?? {};
-      // A request of this turn may have replaced or cancelled the job.
+      const { fields, value } = this.#find(workingSet, id) ?? {};
+      // A request of this iteration may have replaced or cancelled the job.
       if (fields?.position !== hexOf(position) || value === undefined) continue;
       if (!isPostponed) records.push(JSON.parse(value));
       if (!isPostponed && fields.everyMs !== undefined) repeatIds.push(id);
       this.#removeTimer(fields, nowMs);
-      if (fields.everyMs === undefined || route === undefined) this.#putJob(turn, id, fields, undefined);
+      if (fields.everyMs === undefined || route === undefined) this.#putJob(workingSet, id, fields, undefined);
       else
         this.#add(
-          turn,
+          workingSet,
           id,
           { ...fields, delayMs: undefined },
           value,
@@ -205,7 +217,7 @@ export class TopicJobs {
     this.#hasSendingRow = false;
   }
 
-  /** Call it between the changes of two jobs. */
+  /** Call this only between the changes of two jobs, so that the rows of one job stay in one batch. */
   endBatchIfFull(nowMs: number): void {
     if (!this.#rows.isBatchFull) return;
     this.putTopicRow(nowMs);
@@ -221,15 +233,15 @@ export class TopicJobs {
     this.#rows.put(keys.topic(this.topic.topicId), row, this.#count === 0 ? null : '', nowMs);
   }
 
-  #find({ jobs }: Turn, id: string): Row<JobRow> | undefined {
+  #find({ jobs }: WorkingSet, id: string): Row<JobRow> | undefined {
     return jobs.get(keys.job(this.topic.topicId, id));
   }
 
-  #add(turn: Turn, id: string, fields: Omit<JobRow, 'position'>, value: string, dueMs: number): void {
+  #add(workingSet: WorkingSet, id: string, fields: Omit<JobRow, 'position'>, value: string, dueMs: number): void {
     const { author } = fields;
     const timer = { position: positionOf(dueMs, this.#rows.nextOffset), id, size: Buffer.byteLength(value), author };
-    this.#putJob(turn, id, { ...fields, position: hexOf(timer.position) }, value);
-    this.#rows.putTimer('due', this.topic.topicId, timer.position, timer, turn.nowMs);
+    this.#putJob(workingSet, id, { ...fields, position: hexOf(timer.position) }, value);
+    this.#rows.putTimer('due', this.topic.topicId, timer.position, timer, workingSet.nowMs);
     this.#timers.add(timer);
     this.#count += 1;
     this.#isChanged = true;
@@ -246,7 +258,7 @@ export class TopicJobs {
     this.#isChanged = true;
   }
 
-  #putJob({ jobs, nowMs }: Turn, id: string, fields: JobRow, value: string | undefined): void {
+  #putJob({ jobs, nowMs }: WorkingSet, id: string, fields: JobRow, value: string | undefined): void {
     const key = keys.job(this.topic.topicId, id);
     jobs.set(key, { fields, isDeleted: value === undefined, timestamp: nowMs, value });
     this.#rows.put(key, fields, value ?? null, nowMs);
