@@ -1,4 +1,11 @@
-//! Moves record batches from leaders to followers. docs/internals/replication.md describes the protocol.
+//! Copies record batches from leaders to followers. docs/internals/replication.md describes the protocol.
+//!
+//! Unlike in Kafka, the leader pushes. It sends a batch as soon as the batch has an offset, so that the leader and its followers
+//! sync at the same time. With syncs of 2 ms and a round trip of 0.5 ms, `acks=all` then takes 2.5 ms and not 4.5 ms.
+//!
+//! A *link* is one TCP connection from a follower's shard to a leader's shard. A *session* copies one partition over one link in
+//! one leader epoch. It starts with a comparison of the two logs, because after a failover the follower may hold records that the
+//! new leader never had.
 //!
 //! ```text
 //!   follower's shard                                   leader's shard
@@ -7,7 +14,7 @@
 //!     appends in place (inbox.rs)                 ◄──  Batches, as soon as they have offsets
 //!     Ack: durable end                            ──►  tells the store, which moves the high watermark
 //! ```
-//! This module owns only sessions and bytes. Roles, the high watermark and the in-sync replicas belong to the store.
+//! This module only moves batches and offsets. Roles, the high watermark and the in-sync replicas belong to the store.
 //!
 //! Runs on the shard's thread. The caller supplies the time and the connected sockets.
 
@@ -49,14 +56,14 @@ pub struct NodeInfo {
     pub shards_count: u32,
 }
 
-/// This shard's part on a link. The follower dials.
+/// Whether this shard is the leader or the follower on a link. The follower dials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     Leader,
     Follower,
 }
 
-/// What the leader and follower sides share during one run.
+/// What the leader and follower sides share during one call of `Replicator::run`.
 struct Context<'a, S> {
     store: &'a mut Store,
     sockets: &'a mut S,

@@ -1,7 +1,16 @@
-//! The append path: validates a batch, detects duplicates, ensures segment space, assigns offsets and appends it to the log.
+//! The append path: takes a batch from a ring or from the partition's leader, and puts it at the end of the log.
 //!
-//! No log state changes until the batch has preallocated space in its segment (durability.md rules 8 and 14). Once its
-//! offset is assigned, the append cannot be undone.
+//! An append cannot be undone, because followers are sent a batch as soon as it has an offset. So everything that can reject a
+//! batch comes first, even a full disk (durability.md rules 8 and 14). Say a log ends at 100, and a producer sends ten records:
+//!
+//! 1. `offer` checks that this replica is the leader.
+//! 2. `plan` validates the batch and checks its producer's sequence. A duplicate is acknowledged with its original's offsets.
+//! 3. `try_append` checks that the segment has space allocated for the batch. If not, the batch waits for an allocation.
+//! 4. `append_to_log` stamps it with base offset 100, and queues it for the journal (unless the topic is `buffered`) and for
+//!    write-back.
+//!
+//! While a batch waits, later batches of its partition queue behind it, so that a producer's batches stay in order. Other
+//! partitions continue. docs/internals/storage.md describes the rest of the write path.
 
 mod import;
 mod record_validation;
@@ -102,7 +111,7 @@ pub struct LatestOffsetsMemory {
 }
 
 impl LatestOffsetsMemory {
-    /// Counts what a partition's map has gained.
+    /// Counts the growth of a partition's map. At half of `size_max`, every map forgets its older generation.
     pub fn charge(&mut self, partitions: &mut Partitions, handle: u32) {
         let Some(offsets) = partitions.live(handle).started_latest_offsets() else { return };
         self.young_size += offsets.take_added_size();

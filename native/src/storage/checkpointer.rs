@@ -1,13 +1,17 @@
-//! Background checkpoints, which free journal space: sync the segments, write the checkpoint record, then release the
-//! journal writes that it covers.
+//! Checkpoints, which free journal space and keep recovery short. They run in the background while appends continue.
 //!
-//! ```text
-//!   start: boundary = last durable journal write; queue every partition that changed since its recovery point
-//!     ─► per partition: wait until written up to its durable offset ─► sync files and directory ─► new recovery point
-//!     ─► all done: record (A/B file) durable ─► journal freed up to the boundary ─► unreferenced tombstones deleted
-//! ```
-//! The record must be durable before the journal is freed (durability.md rule 7). In the opposite order, a crash would lose
-//! acknowledged batches.
+//! A journal write is needed until its batches are synced in their segments. Say write 40 is the last durable one when a
+//! checkpoint starts, and it took a partition to offset 100. Write 40 is the checkpoint's *boundary*.
+//!
+//! 1. Wait until write-back has written the partition up to 100, then sync its segments, and its directory if that has changed.
+//!    The synced position is its new recovery point. Do the same for every partition that has changed.
+//! 2. Write and sync the checkpoint record. It holds each partition's state at its recovery point, and says that replay starts at
+//!    write 41. Records alternate between two files, so a torn one leaves its predecessor intact.
+//! 3. Free the journal up to write 40. Remove the directories of deleted partitions (tombstones) that it no longer refers to.
+//!
+//! The order matters (durability.md rule 7). If step 2 came before step 1, recovery would skip batches that were only in the page
+//! cache. If step 3 came before step 2, the old record would start replay at writes that have been overwritten. Both would lose
+//! acknowledged batches. docs/internals/storage.md walks through a crash after this checkpoint.
 
 use super::aborted_upkeep::AbortedUpkeep;
 use super::environment::Environment;

@@ -1,5 +1,9 @@
-//! The storage engine of one shard: its journal, its partitions and the rings that feed it. It is single-threaded and uses
-//! no locks. `tick` does a bounded amount of work and never blocks.
+//! The storage engine of one shard. It makes batches durable without a sync for each partition.
+//!
+//! If 200 partitions each receive a batch, syncing their segments takes 200 syncs. So the store writes all 200 batches to one
+//! write-ahead journal, and syncs that once. Later it writes them to their segments. A checkpoint then syncs the segments, and
+//! the journal's space can be reused. After a crash, recovery replays the journal from the last checkpoint.
+//! docs/internals/storage.md has an example of each step.
 //!
 //! ```text
 //!   ring slot ─► validate, deduplicate, stamp ─► journal (durable) ─► high watermark ─► ack
@@ -21,9 +25,11 @@
 //! | `cleaning` | plans compaction passes and swaps their results in |
 //! | `repair` | verifies segments and overwrites damaged batches |
 //! | `dropped` | keeps records that a replica drops although they may have been acknowledged |
+//! | `recovery` | replays the journals at startup |
 //! | `partition_ops`, `handover` | create, truncate, delete and move partitions |
 //!
-//! Runs on the shard thread. `close` drains all work. Dropping the store earlier is equivalent to a crash, and is safe.
+//! The store runs on the shard thread and uses no locks. Each `tick` does a bounded amount of work.
+//! `close` drains all work. Dropping the store earlier is equivalent to a crash, and is safe.
 
 mod aborted_upkeep;
 mod append;

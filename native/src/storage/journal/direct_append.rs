@@ -1,12 +1,14 @@
-//! Direct append descriptors. When a batch bypasses the journal and is written straight to its segment as part of a journal
-//! write, the journal stores a descriptor instead of the batch (decision 0037).
+//! What the journal stores for a direct append: a batch that was written straight to its segment (writeback/direct_append.rs).
+//!
+//! Recovery still has to know that the batch exists, and whether all of it reached the disk. So the journal holds a *descriptor*
+//! in its place, with the batch's position in the segment and its header, which includes its CRC.
 //!
 //! ```text
 //!   segment u64 · write position u64 · batch position u64 · size in segment u32 · batch header 61
 //!   · rest of the batch · CRC of these u32
 //! ```
-//! A direct append ends on a block boundary. The tail of the last batch is therefore stored in its descriptor, and reaches the
-//! segment with the next write.
+//! A direct append ends on a block boundary. If its last batch ends at byte 1,500,000, the segment is written up to 1,499,136.
+//! The other 864 bytes are the descriptor's "rest of the batch", and reach the segment with its next write.
 
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::crc32c;

@@ -1,13 +1,19 @@
-//! The write-ahead journal of one shard. It batches entries into journal writes (group commit), keeps several writes in
-//! flight and acknowledges them in order.
+//! The write-ahead journal of one shard. It makes entries of many partitions durable with one sync (group commit).
+//!
+//! `stage` adds an entry to a group, and each group becomes one numbered journal write. There is no timer. An idle journal writes
+//! a group however small it is. While writes are in flight, the next group grows until they complete, or until it is large enough
+//! to join them (`may_submit`). So the writes get larger as the load rises.
 //!
 //! ```text
-//!   stage(entry, payload, tag) ─► group ─► write n   in flight ─┐
-//!                                 group ─► write n+1 in flight ─┼─► complete, in any order
-//!                                                               └─► acknowledged in number order: tags
+//!   stage(entry, payload, tag) ─► group ─► write 41 in flight ─┐
+//!                                 group ─► write 42 in flight ─┼─► complete, in any order
+//!                                                              └─► acknowledged in number order: tags
 //! ```
-//! Runs on the shard thread, and owns the journal file and the write buffers. Payloads stay in ring memory, which the caller
-//! must keep pinned until their tags are returned.
+//! Say write 42 completes before 41. Its entries must still wait, because recovery stops at the first incomplete write: a crash
+//! that tears 41 also loses 42 (durability.md rules 3 and 4). docs/internals/storage.md walks through that crash.
+//!
+//! A *tag* is the caller's value for an entry, which `next_acknowledged` returns once the entry is durable. Payloads stay in the
+//! caller's memory, which must remain pinned until then. The journal runs on the shard thread, and owns its file and its buffers.
 
 use super::entry::{Entry, EntryKind};
 use super::group::Group;
@@ -239,7 +245,7 @@ impl<T> Journal<T> {
         self.busy_time + self.busy_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Whether a completion is certain to follow.
+    /// Whether a write is in flight on a journal that has not failed, so that the caller can wait for its completion.
     #[must_use]
     pub fn has_write_in_flight(&self) -> bool {
         self.failed.is_none() && !self.in_flight.is_empty()

@@ -1,5 +1,5 @@
 //! The read path. Batches are served from ring memory if they are still there, and otherwise from the segment file;
-//! `ReadOutcome` covers all cases. Only a leader serves reads. A consumer never gets anything at or above the high watermark.
+//! `ReadOutcome` covers all cases. The leader and in-sync followers serve consumers, and only below the high watermark.
 
 pub mod aborted;
 pub mod batch_verifier;

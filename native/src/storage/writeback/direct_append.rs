@@ -1,5 +1,11 @@
 //! Direct appends: batches that a journal write sends straight to their segments, so that they are written once (decision 0037).
 //!
+//! Writing each batch to both the journal and its segment halves the throughput of a saturated drive. But syncing a segment has a
+//! cost too, so only a partition with enough bytes in one journal write skips the journal. Those bytes are its *share*, and
+//! backlog.rs sets the minimum. Say a segment has 1,000,000 bytes, and the share is 500,000. The first 3,520 bytes complete a
+//! block, through the page cache. The next 121 blocks use direct I/O. The last 864 bytes go to the journal, with a descriptor
+//! that tells recovery where the rest is. See docs/internals/storage.md.
+//!
 //! ```text
 //!   segment        |####|####|##..|..xx|xxxx|xxxx|xxx |   # = in the file, . = only in the journal, x = batches of this write
 //!   direct append               [)                        the head, up to a block boundary, through the page cache

@@ -1,14 +1,20 @@
-//! Write-back to the segment files. Batches are written lazily, in large per-partition writes, from the same memory that the
-//! journal wrote (durability.md rule 22).
+//! Write-back: copies appended batches from memory to their segment files (docs/internals/storage.md).
 //!
-//! A partition's write is due when it has enough data for one large write, when its oldest batch reaches the age limit, when
-//! its acks wait for the page cache (`buffered`), or when memory is short. Until then its batches accumulate in memory.
+//! The journal makes a batch durable, so its segment write can wait for more batches. A partition that receives 100 batches of
+//! 1 KiB a second then needs one write a second, not 100. The price is memory, because a batch pins its ring slot until it is
+//! written. So a partition's write is *due* as soon as one of these holds:
 //!
-//! Writes that an ack, a reader or a partition operation is waiting for have their own in-flight budget. They never queue
-//! after background writes, which are large, numerous and slow.
+//! - It has `write_size` bytes unwritten (1 MiB), or its oldest batch has waited for `write_age_max_ms` (1 s).
+//! - The shard has too many unwritten bytes, or they hold up half of a ring's window.
+//! - A checkpoint needs the batches in their segment.
+//! - The write is *awaited*: a reader, a partition operation or the acknowledgement of a `buffered` batch is waiting for it.
 //!
-//! Under a standing backlog, write-back leaves to direct appends what they may take. It does not start a write because of its
-//! size, and a background write stops before the batches that wait for the journal, which would write them a second time.
+//! Awaited writes go to the page cache, and have their own limit on writes in flight. Otherwise they would queue behind the
+//! background writes, which are large and slow. Write-back does not make data durable; checkpointer.rs syncs it.
+//!
+//! Under a standing backlog (backlog.rs), most batches will be appended directly. A batch that write-back took first would have
+//! to go through the journal too, and be written twice. So size alone then makes no write due, and a background write stops
+//! before the batches that still wait for the journal.
 
 pub mod direct_append;
 mod gather;
