@@ -1,3 +1,10 @@
+// The entry point of the control plane, through which the nodes agree on topics, replicas and leaders
+// (docs/internals/cluster.md).
+//
+// Every change takes one path. A node sends a command, such as "create the topic orders", to the controller. The controller
+// turns it into records and commits them to the metadata log with Raft. Every node applies that entry to its *image*, the
+// metadata in memory. It then *publishes* the entry: it tells its shards and gateways what has changed for them.
+
 import type { Clock } from '@millrace/common/clock';
 import { failed, type Result } from '@millrace/common/result';
 import type { BalanceCounts } from '@millrace/protocol/admin/rebalance';

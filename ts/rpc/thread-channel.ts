@@ -1,8 +1,11 @@
-// Calls between two threads of a node, over a message port. The interface of the object that one end serves is the only
-// declaration of its calls, and the other end gets a typed proxy for it.
+// Calls between two threads of a node, over a message port (docs/internals/calls.md).
 //
-// Calls start in the order in which they were made, and a result is posted as soon as it exists. Arguments and results are
-// copied with `structuredClone`. An exception in a served method is not passed to the caller: it ends the serving thread.
+// One end serves an object, and the other gets a typed proxy for it. For example, `await channel.call.close()` posts the name
+// `close` and a request ID. The other end runs its object's `close()`, and posts the result with that ID. The object's
+// interface is therefore the only declaration that a call needs.
+//
+// Calls start in the order in which they were made, but may finish in any order. Arguments and results are copied with
+// `structuredClone`. An exception in a served method is not passed to the caller: it ends the serving thread.
 
 import { MessagePort, type Transferable, type Worker } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';
@@ -92,7 +95,7 @@ export class ThreadChannel<Other = unknown> {
     else port.unref();
   }
 
-  /** Lets the other end call the methods of `served`. Call this in the turn of the event loop that created the channel. */
+  /** Lets the other end call the methods of `served`. Call this in the iteration of the event loop that created the channel. */
   serve(served: object, transferList?: TransferList): this {
     this.#served = served;
     this.#transferList = transferList;

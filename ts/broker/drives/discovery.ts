@@ -1,9 +1,12 @@
-// Works out which of a node's drives is at each path of its `data` setting (docs/internals/drives.md).
+// Works out which of a node's drives is at each path of its `data` setting (docs/internals/drives.md#startup).
 //
 // Once a node has had several drives, each holds the file drives.json, which names that drive and lists all of them. So any one
-// drive knows which others should be there. An empty directory in the place of a known drive is either a new drive or the bare
-// mount point. They are told apart by the directory's path inside its filesystem: `/` on a drive that is mounted at /mnt/nvme1,
-// but `/mnt/nvme1` on the root filesystem underneath.
+// drive shows which others should be there.
+//
+// Say /mnt/nvme1 held a known drive, and is now empty. It may be a replacement, or the drive may just not be mounted. Taking a
+// bare mount point for a replacement would give up the drive's replicas and fill the root filesystem. So the list also records
+// each directory's path inside its filesystem. That is `/` on a mounted drive, but `/mnt/nvme1` on the root filesystem
+// underneath. If it has changed, the drive is missing.
 
 import {
   closeSync,

@@ -1,8 +1,12 @@
-// Copies the files of a replica to another drive of the same node (durability.md rule 55). ts/cluster/publisher/drive-mover.ts
-// orders the steps.
+// Copies the files of a replica to another drive of the same node (docs/internals/drives.md#moves, durability.md rule 55).
+// ts/cluster/publisher/drive-mover.ts orders the steps.
 //
-// The copy grows in DATA/moving, which every start empties. It then gets the file `arriving` and is renamed into DATA/topics.
-// Recovery deletes a partition that has that file, so it stays until a checkpoint of the new drive lists the partition.
+// After a crash, recovery must not take an unfinished copy for a replica. So the copy passes through three states:
+//
+//   1. It grows in DATA/moving, which every start empties.
+//   2. It gets the marker file `arriving`, and is renamed into DATA/topics so that a shard can open it. Recovery deletes a
+//      partition that has this file.
+//   3. Once a checkpoint of the new drive lists the partition, the marker is removed. From then on, recovery keeps the copy.
 
 import { randomUUID } from 'node:crypto';
 import { type BigIntStats, rmSync } from 'node:fs';

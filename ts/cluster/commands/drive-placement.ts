@@ -1,8 +1,13 @@
-// Decides which drive holds each replica on a node that has several (docs/internals/drives.md). The controller applies these
-// rules after every command, so no other command needs to know about drives:
+// Decides which drive holds each replica on a node that has several (docs/internals/drives.md#placing-a-replica).
 //
-//   1. A new replica gets the drive on whose shard its topic has the least, unless that drive holds more than its share.
-//   2. A replica on a working drive that is being drained gets a target, to which its node copies it.
+// A partition has one default shard on each drive, so the choice of a drive is also that of a shard. With four drives of four
+// shards, round-robin would put partitions 0, 4, 8 and 12 on one shard, and leave 12 of the 16 shards idle.
+//
+// The controller applies these rules after every command, so no other command needs to know about drives:
+//
+//   1. A new replica goes to the drive where its default shard holds the fewest replicas of its topic. Drives that already
+//      hold more than their share are left out.
+//   2. A replica on a working drive that is being drained gets a target drive, to which its node copies it.
 //   3. A replica on a drive that was removed, or that is offline and being drained, starts again, empty, on another drive. This
 //      waits until a working replica leads the partition, because until then the drive may hold the only copy of some records.
 
@@ -36,7 +41,7 @@ interface TopicTallies {
   readonly shardOf: TopicShards;
 }
 
-/** A drive with this part of the most free space gets as many replicas as the emptiest. Others get them in proportion. */
+/** A drive with at least this fraction of the emptiest drive's free space gets a full share. Others get one in proportion. */
 const similarSpace = 3 / 4;
 /** By how many replicas for each shard a drive may exceed its share, so that a topic can be spread evenly. */
 const surplusMax = 3;
@@ -84,7 +89,7 @@ export class DriveChanges {
 
   /**
    * Chooses the drive for one more replica, if any is allowed. A partition has one default shard on each drive, so this also chooses
-   * the shard. Dealing partitions to four drives in turn would use only every fourth shard of each.
+   * the shard. Round-robin over four drives would use only every fourth shard of each.
    *
    * If the drives have different numbers of shards, the default shards cannot be filled evenly. About one new replica in ten then
    * gets a shard move as well, which each start of the node repeats.

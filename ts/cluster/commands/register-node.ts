@@ -1,3 +1,9 @@
+// Registration is the first command of each start of a node (docs/internals/cluster.md#registration).
+//
+// The metadata still describes the node's previous run, and may name it as a leader or an ISR member. Whether its replicas can
+// be trusted depends on how that run ended. After a clean stop they are complete. After a crash they may lack their last
+// records. On another disk they are empty. One entry records this for every replica, and gives the node a new broker epoch.
+
 import { failed, ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicDefaults } from '@millrace/protocol/topic-config';

@@ -1,3 +1,9 @@
+// The controller makes every change to the cluster's metadata (docs/internals/cluster.md#commands).
+//
+// Each decision must see all earlier ones, or two clients could both create the topic `orders`. So only one entry of the
+// metadata log is in flight at a time. Commands that arrive while entry 41 is being committed wait in queue.ts, and then share
+// entry 42. Fencing a dead node goes to the front of that queue, because its partitions have no working leader meanwhile.
+
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,15 +1,18 @@
-// Finds the cluster's time, so that one wrong clock neither deletes data nor stamps it wrongly.
+// Finds the cluster's time, so that one wrong clock neither deletes data nor stamps it wrongly
+// (docs/internals/cluster.md#time). Say three nodes read 12:00:00, 12:00:01 and 20:00:00. The first two keep their clocks, and
+// the third uses 12:00:01.
 //
-// A node asks all others for their system clock: two each second, in turn, and also those that last disagreed with its own. The cluster's time is the first of these that exists:
+// Each second, a node asks two others for their system clocks, round-robin. It also asks those that last disagreed with its
+// own. The cluster's time is the first of these that exists:
 //
 //   1. The median, if more than half of all nodes, and at least two, are within the tolerated skew of it. A node that is itself
 //      that close uses its own clock.
 //   2. The time that this node found earlier, advanced by the monotonic clock.
 //   3. The time that another node found earlier.
 //
-// Otherwise the time is not confirmed: the node stamps with its own clock and expires nothing. A cluster of one node has no clock
-// to compare with, and trusts its own. All times here are offsets from the monotonic clock, so a jump of a system clock changes
-// none of them.
+// Otherwise the time is not confirmed: the node stamps with its own clock and expires nothing. A cluster of one node has no
+// clock to compare with, and trusts its own. All times here are offsets from the monotonic clock, so a jump of a system clock
+// changes none of them.
 
 import type { Clock } from '@millrace/common/clock';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';

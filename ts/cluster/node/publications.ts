@@ -1,3 +1,9 @@
+// Lets a command wait until its effect is visible on this node (docs/internals/cluster.md#commands).
+//
+// Say the controller responds that entry 41 has created a topic. This node may not have that entry yet, and a client that used
+// the topic now would not find it. So there are two waits. The entry is *applied* once it is in this node's image. It is
+// *published* once the shards and gateways have acted on it too.
+
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Delta } from '../metadata/reducer.js';

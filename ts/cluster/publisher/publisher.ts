@@ -1,3 +1,13 @@
+// Turns changes of the metadata into instructions for this node's data threads (docs/internals/cluster.md). There are three
+// kinds:
+//
+//   - An *assignment* tells a shard which replicas to create, change or delete.
+//   - A *role* tells a shard whether a replica leads or follows.
+//   - A *view change* tells the gateways where to route requests.
+//
+// They travel separately, because only assignments wait for a disk. Say a shard is creating 1,000 partitions when it must take
+// over as the leader of another. In a single queue, that failover would wait for all those files.
+
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,3 +1,9 @@
+// Decides whether a starting node founds a cluster or joins one (docs/internals/cluster.md#founding-and-joining).
+//
+// An empty disk does not show whether the cluster is new or the node has lost its data. Say node 1 starts blank while nodes 2
+// and 3 are down. Founding a cluster now could make a second one, so it waits for them. If both are blank too, it founds the
+// cluster. If one is a member, node 1 asks it for admission, and gets a new member ID (members.ts).
+
 import { noNode } from '../../model/cluster.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { count, matches, object } from '../../rpc/schema.js';
@@ -264,7 +270,7 @@ export class Bootstrap {
 
   #askForAdmission(): void {
     const members = this.#ports.links.all.filter(({ peer }) => peer.clusterId !== '' && peer.memberId !== noMember);
-    // Take turns, because one member may be cut off from the controller.
+    // Rotate through the members, because one may be cut off from the controller.
     const link = members[this.#ports.links.ticks % members.length];
     const request = { memberId: this.#offeredMemberId };
     this.#isAsking = link?.request(joinCall, request, (response) => this.#onAdmissionResponse(response?.result)) === true;

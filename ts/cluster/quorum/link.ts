@@ -6,13 +6,14 @@
 //   response   3 · JSON { id, body }
 //   pong       4 · padding
 //
-// A path that drops only large packets, as with a wrong MTU, carries heartbeats but no records. The padding makes it fail like a
-// cut one. Each end opens with a ping, and sends nothing else until it has the other's. A second frame therefore proves both
-// directions.
+// A path with a wrong MTU drops only large packets, so it would carry heartbeats but no records. The padding makes such a path
+// fail completely. Each end opens with a ping, and sends nothing else until it has the other's. A second frame therefore shows
+// that large packets pass in both directions, and the link is then *proven*.
 //
-// Most links of a large cluster have nothing to carry, and such a link is quiet: it sends nothing, and its silence means nothing.
-// Silence counts once this end has sent a frame, or while links.ts watches the link. After a second of it the link sends a ping, and
-// after a session timeout it closes. A quiet link starts that count at one second, as if it had been pinged all along.
+// Heartbeats on every link would keep a large idle cluster busy (decision 0201). So a link with nothing to carry is *quiet*: it
+// sends nothing, and its silence is no sign of failure. Silence counts only once this end has sent a frame, or while links.ts
+// watches the link. After a second of silence the link sends a ping, and after a session timeout it closes. A quiet link starts
+// that count at one second, as if it had been pinged all along.
 
 import { PendingRequests } from '../../rpc/pending-requests.js';
 import { anything, type CallSchemas, count, matches, object, parseJson } from '../../rpc/schema.js';

@@ -21,7 +21,7 @@ const retryMinMs = 10;
 const retryMaxMs = 250;
 /** A link that has delivered a frame within 1.5 s proves that its run is alive. A watched one pings every second. */
 const aliveTicksMax = 15;
-/** Every second, a node pings this many of the links that it has dialled, in turn. With three nodes, those are all of them. */
+/** Every second, a node pings this many of the links that it has dialled, round-robin. With three nodes, that is all of them. */
 const routinePings = { count: 2, ticks: 10 };
 /**
  * The most connections that a starting node opens to its peers at once. With a hundred concurrent TLS handshakes, a busy node
@@ -67,7 +67,7 @@ interface Target {
  * or dead. Two nodes have two links, because replication and forwarding need connections to open in both directions.
  *
  * An idle node sends about the same number of frames in a cluster of any size. Raft's heartbeats test the links to the controller,
- * and the voters watch each other. Any other link is pinged when its turn comes, or as soon as there is a reason to doubt it.
+ * and the voters watch each other. Any other link is pinged round-robin, or as soon as there is a reason to doubt it.
  */
 export class ControlLinks {
   /** A node that has been silent for this long is fenced, and its link is closed and dialled again. */

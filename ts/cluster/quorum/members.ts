@@ -1,5 +1,10 @@
-// The rules for who is in the metadata quorum. A member ID is Raft's ID for one copy of the metadata log;
-// native/src/consensus/members.rs defines its layout.
+// The rules for which nodes are in the metadata quorum (docs/internals/cluster.md#member-ids).
+//
+// Raft assumes that a voter never forgets an entry. Say nodes 1 and 3 have committed entry 41, and node 3 then loses its disk.
+// With its old vote it could elect node 2, which lacks that entry. So Raft knows a node by a *member ID*, which names one copy
+// of the metadata log. Node 3 returns under a new ID, and votes only once it has caught up.
+//
+// A member ID is `generation * 2 ** 32 + node ID`, as in native/src/consensus/members.rs.
 
 import type { ConsensusMember, MemberChangeKind } from '../../native/raft.js';
 
@@ -14,7 +19,7 @@ export function nodeOf(memberId: number): number {
   return memberId % generationStep;
 }
 
-/** For each list of members, the highest member ID by node. Callers ask for every node in turn. */
+/** For each list of members, the highest member ID by node. It is cached because callers ask about every node. */
 const newestMembers = new WeakMap<readonly ConsensusMember[], ReadonlyMap<number, number>>();
 
 /** The highest member ID that the node has, or `noMember`. Any lower one belongs to a disk that it has lost. */

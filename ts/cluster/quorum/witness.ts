@@ -1,5 +1,9 @@
-// A voter that starts waits for the absent voters, because its disk may have forgotten an entry that only they have (decision
-// 0127). A voter that kept running can often rule that out, and so end the wait (decision 0177).
+// Shortens a restarted voter's wait for absent voters.
+//
+// A disk may forget its last writes in a crash. Say nodes 1 and 2 have committed entry 41, node 1 goes down, and node 2
+// restarts without that entry. If nodes 2 and 3 elected a controller now, the entry would be lost. So a voter that starts first
+// waits for the absent voters (decision 0127). A *witness* is a voter that kept running. It can often rule out such a loss, and
+// so end the wait (decision 0177).
 
 import type { Clock } from '@millrace/common/clock';
 import { boolean, count, object, optional, type TypeOf } from '../../rpc/schema.js';

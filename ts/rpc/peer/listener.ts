@@ -1,3 +1,9 @@
+// The peer port, on which other nodes connect to this one (docs/internals/cluster.md#connections).
+//
+// Replication and proxy connections belong on data threads, but a flood of handshakes must not slow those down. So every
+// connection starts here, on the cluster thread. It completes TLS, if that is configured, and sends a hello that names its
+// purpose (hello.ts). Only a connection that was welcomed is handed on.
+
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { type Address, formatAddress } from '@millrace/common/quantities';
 import { failed, ok, type Result } from '@millrace/common/result';
