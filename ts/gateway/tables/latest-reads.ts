@@ -1,5 +1,10 @@
 // Reads the latest records of keys from a partition, for views, for tables whose view lacks them, and for lookups. The key index
 // gives most of them, and the rest of the log is scanned.
+//
+// Compaction runs meanwhile, and can remove a tombstone that the reader needs. Say a reader has read key `a` at offset 10, and is
+// now at 50. The key is deleted at 80, and compaction removes that tombstone before the reader gets there. The reader would keep
+// `a` forever. So each read reports the offset below which tombstones may be gone, here at least 81. If `PartitionPass` cannot
+// rule out a miss, the read ends with `missed-tombstones`, and the reader starts the partition again.
 
 import { ok, type Result } from '@millrace/common/result';
 import { type Failure, retryOf } from '@millrace/protocol/errors';
@@ -21,8 +26,8 @@ import type { Subscriptions } from '../subscriptions/subscriptions.js';
 
 /**
  * What one reader has seen of a partition. A reader that has a key's value must not miss the key's tombstone, which compaction
- * may remove. It is safe if the log has lost no tombstones from its offset on, or none since it started there. It is also safe for
- * `delete.retention.ms` after its start, because a tombstone stays for that long after the values that it has replaced.
+ * may remove. It is safe if the log has lost no tombstones from its offset on, or none since it started there. It is also safe
+ * for `delete.retention.ms` after its start, because a tombstone stays for that long after the values that it has replaced.
  */
 export class PartitionPass {
   readonly partition: number;

@@ -1,3 +1,9 @@
+// The TypeScript side of one open table. Rust sends its rows from the view, and asks this file for the rows that the view lacks.
+//
+// That happens when the topic does not fit in memory, and is called a backfill. Say the view is at offset 100 of a partition when
+// the table opens. Rust names the range 0 to 100, and `#readPage` reads the latest records of the table's keys in that range, one
+// page for each request from Rust. The table then follows the view's changes from offset 100. See docs/internals/tables.md.
+
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '@millrace/protocol/offset';
 import type { StreamRequest } from '@millrace/protocol/proto/generated/messages';
@@ -29,7 +35,7 @@ export interface TableRequest {
 
 /** A quota makes pages smaller. Without a minimum, a ranking would make one read of the log for each row of the topic. */
 const pageSize = { min: 16 << 10, max: 256 << 10 };
-/** A page ends after scanning this much, so that other connections get their turn. */
+/** A page ends after scanning this much, so that other connections can read too. */
 const scannedSizeMax = 4 << 20;
 const noPartitions: readonly never[] = [];
 
@@ -48,7 +54,7 @@ export class Table implements OpenSubscription, CursorEventTarget {
   readonly #release: (() => void) | undefined;
   /** The partition that was read last. A backfill reads one after the other. */
   #pass: PartitionPass | undefined;
-  /** A scan that needs another turn before its rows are known to be current. It is of the partition of `#pass`. */
+  /** A scan of the partition of `#pass` that must read further before its rows are known to be current. */
   #unfinished: NativeScan | undefined;
   #isSyncWaiting = false;
 
@@ -144,7 +150,7 @@ export class Table implements OpenSubscription, CursorEventTarget {
     return isOfUse ? scan : void scan?.close();
   }
 
-  /** A table without ranges only needed its turn for send memory. */
+  /** Reads one page of a backfill or a ranking. A table without ranges reads nothing: it was only waiting for send memory. */
   *#readPage(sizeMax: number): Steps<LatestEnd> {
     const { native } = this.#owner.ports.cursors;
     const ranges = this.#isOpen() ? native.backfillRanges(this.nativeId) : [];
@@ -159,7 +165,8 @@ export class Table implements OpenSubscription, CursorEventTarget {
       const pageKeys = resumed && queryOf(resumed.resume());
       resumed = undefined;
       this.#pass = pass;
-      // A pass accepts any read at its log start. Several tables take turns to read for a ranking.
+      // Several tables share the reads of a ranking, so this one may not have made the first. `PartitionPass` accepts any read at
+      // or below its log start, so setting that to `until` turns off its check for missed tombstones.
       pass.logStart = isRanked ? until : logStart;
       try {
         const query = { topic: this.name, keys: pageKeys ?? keys, pass, sizeMax, isWanted: this.#isOpen };

@@ -1,3 +1,9 @@
+// Opens the tables of one gateway thread, and starts the barriers of their views. See docs/internals/tables.md.
+//
+// A barrier needs a metadata sync, and then a call to each leading node for the ends of its partitions. With 200 views, separate
+// barriers would call each such node 400 times a second. So one timer ticks all views every 500 ms, and the barriers that are
+// requested in the same task start together and share those round trips.
+
 import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
 import type { Failure } from '@millrace/protocol/errors';
 import type { DebugLog, TopicRoute } from '../../model/ports.js';

@@ -1,3 +1,14 @@
+// Drives a view: the node's copy in memory of a topic's latest rows. Rust stores the rows (native/src/push/table/). This file
+// does the parts that need the cluster's metadata, on the thread that opened the view first, its host. See
+// docs/internals/tables.md.
+//
+// Following. Each partition has a feed from one replica. If that replica goes away, a new feed continues at the same offset. If
+// the log may have lost committed records, as after an unclean election, the partition's rows are dropped and read again.
+//
+// Barriers. A view that receives nothing may be current or cut off, so the host asks the leaders where their logs end. Say it
+// starts at 12:00:00, and a partition ends at offset 702. `endBarrier` hands 702 to Rust. Once the view has read that far in
+// every partition, it is current as of 12:00:00. Open transactions and mirrors make that time earlier (`#backdate`).
+
 import { clockSkewMsMax } from '@millrace/common/clock';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
@@ -29,7 +40,9 @@ export interface ViewPorts {
   onClosed(view: TopicView): void;
 }
 
-/** A view stays for this long after its last table. An incomplete one is loaded again after the same time, if it may fit by then. */
+/**
+ * A view stays for this long after its last table. An incomplete one is loaded again after the same time, if it may fit by then.
+ */
 const keptMs = 600_000;
 /** A failover usually ends sooner, so only a longer outage lets new tables load without the partition. */
 const outage = { msMin: 1000, retryMs: 25 };
@@ -242,7 +255,9 @@ export class TopicView implements CursorEventTarget {
     }
   }
 
-  /** A barrier covers fewer writes than were acknowledged before its start if a transaction hides some, or a mirror lacks some. */
+  /**
+   * A barrier covers fewer writes than were acknowledged before its start if a transaction hides some, or a mirror lacks some.
+   */
   #backdate(ends: TopicEnds): void {
     const startMs = this.#barrierStartMs;
     const { currentMs, stuck } = this.#hidden.review(ends, startMs);
@@ -285,7 +300,7 @@ export class TopicView implements CursorEventTarget {
   #waitForReplica(partition: Partition): void {
     const key = waitKeyOf(this.name, partition.pass.partition);
     this.failing.add(partition.pass.partition);
-    // Another key than that of subscriptions, which must not wait behind a partition that the view cannot follow.
+    // The view has its own wait key, so that subscriptions do not queue behind a partition that it cannot follow.
     partition.wait = this.#all.leaders.reads.add(`view ${key}`, { resume: () => this.#tryFollow(partition) });
   }
 

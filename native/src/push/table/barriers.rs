@@ -1,5 +1,12 @@
-//! Tracks the barriers of a view. A barrier has the ends that the partitions had after it began. A view that has reached them
-//! reflects every write that was acknowledged before then.
+//! Tracks the barriers of a view, which prove that it is current.
+//!
+//! A view that receives no records may be current, or may be cut off from the leaders. A barrier asks the leaders where their
+//! logs end. Say it starts at 12:00:00, and a partition ends at offset 702. Once the view has applied every record below 702, and
+//! likewise in the other partitions, it reflects every write that was acknowledged before 12:00:00.
+//!
+//! A barrier is *started* before TypeScript asks the leaders, *pending* once their ends are known, and *reached* when the view
+//! has read that far in all available partitions. If no partition was unavailable, it is also *confirmed*. A table can load after
+//! a reached barrier, but only a confirmed one makes it live. See "A barrier" in docs/internals/tables.md.
 
 use super::Sequence;
 use crate::storage::types::Offset;
@@ -29,7 +36,7 @@ struct Pending {
 pub struct Barriers {
     started: Barrier,
     is_wanted: bool,
-    /// The oldest and the newest. A view that lags might never reach the newest before it is replaced.
+    /// At most two barriers: the oldest and the newest. If each replaced the previous one, a view that lags might reach none.
     pending: Vec<Pending>,
     reached: Barrier,
     confirmed: Barrier,
@@ -57,7 +64,7 @@ impl Barriers {
         (self.confirmed.number > 0).then(|| now_ms.saturating_sub(self.confirmed.current_ms))
     }
 
-    /// The number of the next barrier. One that has begun could miss a write.
+    /// The number of the next barrier. A request must wait for that one, because a running barrier could miss a recent write.
     pub fn next_number(&self) -> u64 {
         self.started.number + 1
     }

@@ -1,5 +1,10 @@
-//! A checkpoint lets a large table resume on any node. It has a fingerprint of the logs and the selection, and then one varint
-//! for the offset of each partition. A client that forges one only misleads itself.
+//! Encodes checkpoints, with which a large table resumes on any node without loading all its rows again.
+//!
+//! Sequence numbers mean nothing in another view, so a checkpoint has offsets. Given offsets 702 and 216 for two partitions, a
+//! node sends only the rows at or after those. That is correct only for the same selection, and for logs that have lost no
+//! records. A checkpoint therefore starts with an 8-byte fingerprint of both. One varint for each partition follows.
+//!
+//! A checkpoint is not signed. It cannot widen the selection, so a client that forges one only misleads itself.
 
 use crate::protocol::records::varint::{take_varlong, write_varint};
 use crate::storage::types::Offset;

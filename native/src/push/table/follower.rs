@@ -1,4 +1,8 @@
-//! Keeps one partition of a view current, from the batches in memory or from a scan of the log.
+//! Applies the records of one partition to a view, on the view's host thread. (This is not a follower replica in Kafka's sense.)
+//!
+//! The view stores the offset that it needs next. If the batch at that offset is still in memory, `drive` applies it. Otherwise
+//! `drive` asks for a read, and ts/gateway/tables/view.ts scans the key index and the log. Both paths end in `apply`, which also
+//! evicts rows if the node's views have outgrown their memory.
 
 use super::views::SharedView;
 use crate::push::feed::{Begun, Driving};

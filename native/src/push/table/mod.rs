@@ -1,21 +1,21 @@
-//! Serves tables from one view of each topic, which all threads of the node share (decision 0189).
+//! Serves tables: clients that want the latest value of each key of a topic, and every later change. docs/internals/tables.md
+//! explains the design with examples, and decision 0189 gives the reasons.
+//!
+//! A node reads a topic once, into a *view* that all its threads share. The view has the latest row of each key, and gives each
+//! change a sequence number. A table is a *selection* of keys and a position, which is one such number. Say `a` changes at 41 and
+//! 43, and `b` at 42. A table at 40 is sent the rows of 42 and 43. Changes are not queued, so a slow client skips replaced
+//! values.
 //!
 //! ```text
 //!   partitions ─► followers ─► view ─► audience ─► table ─► subscription ─► outlet ─► socket
 //!                 host thread   all     equal        │
 //!                             threads  selections    └─ rows that the view lacks come from the key index
 //! ```
-//! The view has the latest row of each key, and numbers its changes. A table is a selection of keys and one such sequence
-//! number, so its cost does not depend on the partitions. Only the followers see elections, truncation and new partitions.
 //!
-//! A barrier proves that the view is current: TypeScript asks the leaders for the ends of the partitions, and the view reaches
-//! them. Barriers run twice a second, and whenever a table opens or its client asks for one.
-//!
-//! A view that does not fit in memory is incomplete. It then keeps only the recent changes that some table has selected. A table
-//! backfills the rest from the key index, up to the view's offsets.
-//!
-//! A stream is a table whose view keeps the topic's newest records instead of its rows (`recent.rs`). It loads some of those, and
-//! then follows the changes. If it falls too far behind, it loads again.
+//! A `Follower` applies one partition's records to the view. Only the followers see elections, truncation and new partitions.
+//! A *barrier* proves that the view is current (`barriers.rs`). A view that does not fit in memory is *incomplete*, and keeps
+//! only recent changes. Its tables *backfill*: they read their other rows from the key index. A stream is a table whose view
+//! keeps the topic's newest records instead of its rows (`recent.rs`).
 //!
 //! Invariants:
 //!
@@ -23,8 +23,9 @@
 //! 2. The view has every selected change after `Rows::forgotten`. A table that is further behind reloads or backfills.
 //! 3. A table is live only while a barrier that began at most 2 s ago has been reached, and the table keeps up with the view.
 //!    After the view was stale, or the table's thread has stalled, the table must first reach the newest barrier.
-//! 4. Encoded rows are shared only within an audience. Key limits are part of its selection.
-//! 5. For a table with `last`, the first invariant covers the rows at or above its floor, and all changes after its ranking began.
+//! 4. Encoded rows are shared only within an audience. The key limits of a client's token are part of the selection.
+//! 5. For a table with `last`, the first invariant covers the rows at or above its floor, and all changes after its ranking
+//!    began.
 //! 6. A table that hides the past gets no value that was replaced before it opened, and no key that was deleted before then.
 
 mod barriers;
@@ -57,7 +58,7 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Sequence(u64);
 
-/// The offset of each partition. Those that were added later are at 0.
+/// One offset for each partition. A partition that was added later has no entry, and counts as being at offset 0.
 type Offsets = Arc<[Offset]>;
 
 /// A position in a view.

@@ -1,4 +1,11 @@
-//! Reads a selection's rows from a view, one page at a time, and shares the encoded pages between equal tables.
+//! Reads a selection's rows from a view, one page at a time, and shares the encoded pages between tables with that selection.
+//!
+//! A page is the body of one message. It is made in two steps: `Draft::read` copies the rows under the view's lock, and
+//! `Draft::finish` compresses them after the lock is released. The page's `Coverage` tells the table where to continue.
+//!
+//! Say 1,000 tables of one audience are at sequence number 40. Each asks for `Query::Changes(40)`. The first makes the page, and
+//! the other 999 find it in the thread's `PageCache`. The view may have moved on meanwhile. That is harmless, because a table
+//! advances only to the position of the page that it has sent.
 
 use super::recent::Newest;
 use super::rows::{Key, Row};
@@ -23,7 +30,7 @@ const COMPRESSED_SIZE_MIN: usize = 4096;
 const COMPRESSED_BYTES_PER_COST: usize = 8;
 const CACHE_SIZE_MAX: usize = 8 << 20;
 const CACHE_ENTRY_OVERHEAD: usize = 512;
-/// A table that uses an older page would have too many changes to read afterwards.
+/// How long a page is shared once the view has changed. An older one would leave its table too many changes to catch up on.
 const CACHED_MS_MAX: u64 = 1000;
 
 /// The keys that a scan sends.
@@ -64,7 +71,7 @@ impl Place {
 pub enum Query {
     /// Visits the view's changes, oldest first. It is cheaper if there are few.
     Changes(Sequence),
-    /// Visits the selection's keys in order. It is cheaper if those are few, and no key can be overtaken by the others.
+    /// Visits the selection's keys in order. It is cheaper if those are few, and it also reaches a key that changes constantly.
     Scan(Wanted, Place),
     /// Loads a stream. The sum of the log starts keeps a page with deleted records from being shared.
     Newest(Newest, u64),
@@ -119,7 +126,8 @@ impl Draft {
         draft
     }
 
-    /// Returns false if the page is full. A key's rows are sent together, so that a tombstone always reaches the value that it hides.
+    /// Returns false if the page is full. A key's rows are sent together, so that a tombstone always reaches the value that it
+    /// hides.
     fn visit(&mut self, rows: &[Row], is_wanted: bool) -> bool {
         self.visit_encoded(rows.iter().map(|row| &*row.encoded), is_wanted)
     }

@@ -1,11 +1,17 @@
 //! Finds the keys of a selection's most recent rows, so that a table with `last` loads only those.
 //!
-//! A ranking passes once over the selection: over the view's rows, or over the logs if the view is incomplete. It keeps the highest
-//! ranks, and raises its floor above each one that it drops. A row at or above the floor therefore has one of the kept keys, or is
-//! a change after `mark`. The tables of an audience take turns to advance the same ranking.
+//! A row's *rank* is its timestamp, then its partition, then its offset. The view has no index by rank, so a ranking reads the
+//! whole selection once: from the view, or from the logs if the view is incomplete. It keeps the `last` highest ranks, and raises
+//! its *floor* above each one that it drops. Say `last` is 3, and five rows were written at 10:01 to 10:05. The ranking keeps the
+//! keys of 10:03 to 10:05, and its floor is just above 10:02.
 //!
-//! Fewer than `last` keys may turn out to have a value, because a tombstone can replace or hide one after lower ranks were dropped.
-//! Long keys also leave room for fewer. The client then asks for more.
+//! Every row at or above the floor therefore has one of the kept keys, or has changed since the ranking began at `mark`. The
+//! table sends both kinds. The tables of an audience share a ranking, and whichever is scheduled next does the next part of the
+//! work.
+//!
+//! Fewer than `last` keys may turn out to have a value, because a tombstone can replace or hide one after lower ranks were
+//! dropped. Long keys also leave room for fewer. The client then asks for more. See "A table with `last`" in
+//! docs/internals/tables.md.
 
 use super::pages::{Place, VISITS_MAX, visit_keys};
 use super::rows::{Key, rank_of};
@@ -19,7 +25,7 @@ use crate::push::scan::Latest;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// A table that uses an older ranking, or that wakes up further behind, would have too many changes to read.
+/// A finished ranking is reused for this many changes of the view. Beyond that, ranking again is preferred to catching up.
 pub const CHANGES_MAX: u64 = 1024;
 /// Bounds a ranking's memory. If its keys are longer than this on average, it keeps fewer than `last`.
 const AVERAGE_KEY_SIZE_MAX: usize = 384;
@@ -32,7 +38,7 @@ pub struct Ranking {
     conditions: (u64, bool),
     pub mark: Mark,
     pub lacks_partition: bool,
-    /// Where the pass continues: in a complete view, and in an incomplete one.
+    /// Where the ranking continues in a complete view. In an incomplete one, it continues at `unread`.
     place: Place,
     pub unread: Unread,
     pub visited_count: usize,
@@ -40,7 +46,7 @@ pub struct Ranking {
     ranks: HashMap<(Key, u32), Rank>,
     keys_size: usize,
     pub floor: Rank,
-    /// The keys to load, once the pass has ended.
+    /// The keys to load, once the whole selection has been read.
     pub found: Option<Arc<Selection>>,
 }
 
@@ -79,7 +85,7 @@ impl Ranking {
             && (self.found.is_none() || view.head().sequence.0 - self.mark.sequence.0 <= CHANGES_MAX)
     }
 
-    /// Visits the next rows of a complete view, or ends the pass over the logs. Returns the cost.
+    /// Visits the next rows of a complete view, or finishes if the logs have been read. Returns the cost.
     pub fn step(&mut self, view: &View) -> usize {
         let (selection, place, mut count) = (Arc::clone(&self.selection), self.place.clone(), 0);
         let mut has_more = !self.unread.is_empty();

@@ -1,4 +1,11 @@
-//! The rows of a view, by key and in the order of their changes.
+//! Stores the rows of a view, with two indexes: by key for loading a table, and by sequence number for finding its changes.
+//!
+//! Each row is listed once, under its latest change. Say `a` changes at 41, `b` at 42, and `a` again at 43. The changes after 40
+//! are then `b` and `a`, and the entry for 41 is gone. Memory therefore depends on the number of keys, and not on the write rate.
+//!
+//! A tombstone is a row too, so that a table that is behind learns of the deletion. Old tombstones are dropped eventually, as are
+//! the oldest rows of an incomplete view. `forgotten` is the highest sequence number that was dropped in that way. A table whose
+//! position is below it may have missed a change, and must load again or backfill.
 
 use super::Sequence;
 use crate::protocol::websocket::{Rank, RowFields, encode_row};

@@ -1,4 +1,7 @@
-//! Decides what one table sends next. This is a pure state machine over a view.
+//! Decides what one table sends next. This is a state machine over a view, and does no I/O.
+//!
+//! `plan` says what the next message needs, such as a barrier or a page. The scheduler (`tables.rs`) gets that page. It then
+//! calls `advance` to move the table's position, and `head` for the message's flags.
 //!
 //! ```text
 //!             barrier      ┌─► Scanning ─────┐   the selection's keys, from the view
@@ -6,8 +9,13 @@
 //!      ▲                   └─► Backfilling ──┘   the partitions' logs, by the key index
 //!      └─ the view has reloaded a partition, or one that was unavailable is back
 //! ```
-//! A table with `last` starts each load in the state Ranking, and then scans or backfills only the keys that it has found.
-//! A stream loads in the state Newest, with one page.
+//!
+//! The view keeps changing during a scan. Say the first page is read at sequence number 40, and the last at 55. A key of the
+//! first page may have changed at 47. So the position after a scan is that of its oldest page, here 40, and the table follows the
+//! changes from there. A row may be sent twice, but none is missed.
+//!
+//! A table with `last` starts each load in the state `Ranking`, and then scans or backfills only the keys that it has found.
+//! A stream loads in the state `Newest`, with one page. See "A table" in docs/internals/tables.md.
 
 use super::pages::{Draft, Extent, Page, Place, Query, Wanted};
 use super::ranking::{CHANGES_MAX, Ranking};
@@ -46,7 +54,7 @@ enum State {
     Following {
         is_chasing: bool,
     },
-    /// The table joins a ranking only when it has its turn, so that it does not wait for credit with one that grows old.
+    /// `None` until the table may send. If it joined a ranking earlier, that would grow old while the table waits for credit.
     Ranking(Option<Rc<RefCell<Ranking>>>),
     Newest(Newest),
     Scanning(Box<Scan>),
@@ -163,7 +171,8 @@ pub struct Table {
     goal: Sequence,
     /// Set after compaction has overtaken a backfill: this barrier has the missing records, and will be the goal.
     goal_barrier: Option<u64>,
-    /// The table is not live before this change. The earlier ones may be of any age, because the view was stale or this thread stalled.
+    /// The table is not live before this change. The earlier ones may be of any age, because the view was stale or this thread
+    /// stalled.
     live_from: Sequence,
     /// The client may have rows of this change, which is later than `position` after a scan.
     newest_sent: Sequence,
@@ -177,7 +186,7 @@ pub struct Table {
     is_provisional: bool,
     /// Set while the table has changes to send: the last time at which it had none.
     behind_since_ms: Option<u64>,
-    /// The selection's rows at the last scan.
+    /// The number and bytes of the selection's rows at the last scan. They decide when to scan, and whether to send checkpoints.
     extent: Extent,
     /// A page that waits for the outlet.
     held: Option<Rc<Page>>,
@@ -225,7 +234,8 @@ impl Table {
         (self.past_until, self.state) = (Some(Sequence::default()), State::Opening(Box::default()));
     }
 
-    /// Call it before `sync`. A stream shares no page from before its barrier, which would start earlier than its client has asked.
+    /// Call it before `sync`. A stream shares no page from before its barrier, which would start earlier than its client has
+    /// asked.
     pub fn make_stream(&mut self, first: Newest, later_count: usize) {
         self.stream = Some((first, later_count));
         self.hide_past();
@@ -367,7 +377,8 @@ impl Table {
             }
             return;
         }
-        // A table that has joined an older ranking is at a position before its own start. The log from there would show it the past.
+        // A table that has joined an older ranking is at a position before its own start. The log from there would show it the
+        // past.
         if since < forgotten && (view.is_complete() || self.past_until > Some(since)) {
             self.load(view, None, now_ms);
         } else if since < forgotten {
@@ -500,7 +511,7 @@ impl Table {
 
     // Sending.
 
-    /// The page cannot be sent yet. No budget counts it, so before a long wait it is dropped, if the view can give it again.
+    /// The page cannot be sent yet. No memory budget counts it, so it is dropped before a long wait, unless a backfill read it.
     pub fn hold(&mut self, page: Rc<Page>, is_wait_long: bool) {
         self.held = (!is_wait_long || matches!(self.state, State::Backfilling(_))).then_some(page);
     }

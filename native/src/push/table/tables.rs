@@ -1,7 +1,16 @@
 //! Owns one thread's tables, and schedules their messages and their connections' heartbeats.
 //!
+//! A change reaches a client in three steps:
+//!
+//! 1. The view wakes this thread, and `advance` collects the audiences that have changes. An audience is the tables of this
+//!    thread that have the same view and selection.
+//! 2. Once the audience's interval has passed, `distribute` queues those of its tables that were idle.
+//! 3. `step` sends one message of one table. The table is queued again until it has caught up, and is then idle.
+//!
 //! Work is done in the order in which it becomes due, with one exception. A load that needs more than one page continues from a
-//! second queue, oldest table first, so that a crowd finishes in order and never holds up changes.
+//! second queue, oldest table first. Say 1,000 clients each load 100 pages. With round-robin scheduling, all of them would finish
+//! only near the end. With the second queue they finish one after the other, and the changes of other tables do not wait for
+//! them.
 
 use super::follower::Follower;
 use super::pages::{Draft, Page, PageCache, PageName, Place, Query, Wanted};
@@ -30,7 +39,8 @@ const HEARTBEAT_MS: (u64, u64) = (1000, 5000);
 /// Timers are due at multiples of these, so that many share a wake-up.
 const HEARTBEAT_TICK_MS: u64 = 100;
 const INTERVAL_TICK_MS: u64 = 10;
-/// A pass sends about 300 messages. A barrier takes several turns of the event loop, so longer passes would make tables stale.
+/// Limits one call of `Cursors::run` to about 300 messages. A barrier takes several iterations of the event loop, so longer calls
+/// would delay it until tables become stale.
 const MESSAGE_COST: usize = 24;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +48,7 @@ pub enum Work {
     Step(CursorId),
     /// Tells the client if the table has become stale, even while the table waits for credit.
     Check(CursorId),
-    /// The view has news.
+    /// The view has woken this thread, for example because it has changes or has reached a barrier.
     Advance(ViewId),
     /// The view's last barrier may have become too old.
     Expire(ViewId),
@@ -532,7 +542,7 @@ fn next_page(
         if matches!(need, Need::Barrier) || view.is_closed {
             return Err(Stop::Barrier);
         }
-        // A backfill's page had its turn when it was read. Only the socket's queue would count its memory.
+        // A backfill's page has already waited, before it was read. Its memory is not counted until it is in the socket's queue.
         let has_had_turn = *may_overdraw && matches!(need, Need::Send(_));
         if let Some(Err(refusal)) = (!has_had_turn).then(|| sender.wait_for_turn(pass, !matches!(need, Need::Nothing))) {
             if let Need::Send(page) = need {

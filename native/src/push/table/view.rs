@@ -1,7 +1,16 @@
-//! One topic's latest rows, and the selections that wait for their changes.
+//! A view: the latest rows of one topic, how far each partition has been read, and the selections that wait for changes.
 //!
-//! Each thread with tables of the topic is a member. The first is the host, which follows the partitions and runs the barriers.
-//! Another member is woken when one of its selections gets a first change, and when a barrier is reached.
+//! Each thread with tables of the topic is a *member*. The first is the *host*, which follows the partitions and runs the
+//! barriers. All members are woken when a barrier is reached.
+//!
+//! A member is not woken for every record. Say a selection matches changes 41, 45 and 48. At 41, the view notes that the
+//! selection was unchanged until 40, and wakes its member. Changes 45 and 48 wake no thread. The member calls `take`, its tables
+//! read all changes after 40, and the next match wakes it again.
+//!
+//! Rows leave in three ways, apart from old tombstones (`rows.rs`). `trim` removes those below a new log start. `reload` removes
+//! those of a partition that must be read again. Both leave the work to `sweep`, which does it in slices, and no barrier is
+//! reached until it has finished. `shrink_by` frees memory, and makes the view incomplete. See "A view" in
+//! docs/internals/tables.md.
 
 use super::barriers::Barriers;
 use super::recent::RecentRecords;
@@ -48,7 +57,8 @@ struct History {
 struct Partition {
     /// The view has applied every record below this offset.
     next: Offset,
-    /// The key index and compaction leave out a record that is replaced below this offset. Its key may be missing until then.
+    /// No barrier is reached until `next` gets here. Say a read has left out key `a` at offset 40, because offset 120 replaces
+    /// it. The view then lacks `a` until it has read 120. Both the key index and compaction leave out such records.
     scanned_until: Offset,
     /// Set if the view ignores the partition's history. The next barrier then sets `next`.
     skips_to_end: bool,
@@ -325,8 +335,8 @@ impl View {
         cost + ROW_COST + size / BYTES_PER_COST
     }
 
-    /// The size of a partition's records is not known before some are read. Say its history is offsets 1000 to 2000, and the first
-    /// 30 fill its share of the memory. The view then goes on at 1970. No stream has loaded yet, so none misses a record.
+    /// The size of a partition's records is not known before some are read. Say its history is offsets 1000 to 2000, and the
+    /// first 30 fill its share of the memory. The view then goes on at 1970. No stream has loaded yet, so none misses a record.
     fn shorten_history(&mut self, partition: u32) {
         let state = &mut self.partitions[partition as usize];
         let (Some(History { from, until, free_size: 0 }), Some(recent)) = (state.history, &mut self.recent) else { return };

@@ -1,4 +1,10 @@
-//! The views of a node, and the memory that they share.
+//! Keeps the registry of a node's views, and holds them within the memory that they share (`--latest-values-memory`).
+//!
+//! A topic has at most one view of each `ViewKind`. Every access goes through `SharedView::with`, which takes the view's lock and
+//! adds any change of its size to the node's total. It wakes other threads only after it has released the lock.
+//!
+//! When the total exceeds the limit, `Views::make_room` evicts rows. A complete view loses all its rows at once, and its new
+//! tables must then read the key index. So eviction starts with the views whose rows are least missed.
 
 use super::view::View;
 use crate::io::lock;
@@ -90,7 +96,8 @@ impl Views {
     }
 
     /// Evicts rows until all views fit, and returns their bytes. It starts with the views that are least missed: those that are
-    /// for streams or incomplete already, then those without tables, then those that are still loading, and only then the largest.
+    /// for streams or incomplete already, then those without tables, then those that are still loading, and only then the
+    /// largest.
     pub(super) fn make_room(&self, memory_size: usize) -> usize {
         let mut evicted_size = 0;
         while let Some(excess) = self.total_size.load(Relaxed).checked_sub(memory_size).filter(|excess| *excess > 0) {

@@ -1,10 +1,12 @@
-// Credit for a table.
+// Decides how many bytes the node may send for a table: its credit.
 //
-// The node skips replaced values only while it has no credit. Whatever it has sent waits in socket buffers and grows old, so a
-// large window would defeat conflation on a slow link, and a small one would make a load take many round trips.
+// The node skips replaced values only while it has no credit. Whatever it has sent waits in socket buffers and grows old. On a
+// link of 100 KiB/s, a fixed credit of 1 MiB would keep the table 10 s behind. A small one would make a load take many round
+// trips.
 //
-// Credit is therefore granted in rounds. The next round starts when all of the previous one has been read, or when a message is
-// late. The delay of the last message shows how long the link and the application needed, and the next is sized to take `roundMs`.
+// Credit is therefore granted in rounds, each sized to take 250 ms. Say the client has read a round of 256 KiB, and its last
+// message was 320 ms old by then. The next round is 256 * 250 / 320 = 200 KiB. A message that is more than 400 ms old ends a
+// round early, and the client may then withdraw credit.
 
 const roundMs = 250;
 const lateMs = 400;

@@ -1,3 +1,11 @@
+// Stores the rows of a table in the client, and works out which changes to report.
+//
+// Rows are staged until `commit`, so the application never sees half of a load. Say the table has `a = 1` and `b = 5`, and
+// reconnects. The new load stages the removal of both, and then brings the same record of `a`, and `c = 7`. The commit reports
+// only that `b` was deleted and `c` was added.
+//
+// Adding partitions can move a key, so a key may have a row in several partitions. All are kept, and the newest is shown.
+
 import type { ConsumerRecord } from '../consumer/batch.js';
 
 /** The latest record of a key in one partition. */

@@ -1,9 +1,16 @@
+// Works out the status of a table or a stream.
+//
+// The node says in each message whether the table is live, but that is not enough. A frozen node says nothing more, and a busy
+// client may read "live" long after it was sent. Say heartbeats come every second, and the last was sent at 12:00:00. The table
+// is stale from about 12:00:02, whatever the node said last. See "Live and stale" in docs/internals/tables.md.
+
 import type { TableLink } from './link.js';
 import type { TableSubscription, Update } from './subscription.js';
 
 /**
- * A table or stream is `loading` until it has its first contents. It is `live` while the node confirms that it is at most 2 s behind.
- * Otherwise it is `stale`, and keeps its contents: while it reconnects, loads the keys of a new filter, or lacks a partition.
+ * A table or stream is `loading` until it has its first contents. It is `live` while the node confirms that it is at most 2 s
+ * behind. Otherwise it is `stale`, and keeps its contents: while it reconnects, loads the keys of a new filter, or lacks a
+ * partition.
  */
 export type TableStatus = 'loading' | 'live' | 'stale' | 'closed';
 
@@ -12,9 +19,11 @@ const unreadMsMax = 2000;
 /** After a handover, the status stays for this long without a message from the new node. */
 const handoverMs = 1000;
 
-/** Decides whether a table or a stream is live: its node has said so, the node's heartbeats are on time, and the client keeps up. */
+/**
+ * Decides whether a table or a stream is live: its node has said so, the node's heartbeats are on time, and the client keeps up.
+ */
 export class Liveness {
-  /** The current one. */
+  /** The subscription that serves the table at present. Each reconnect makes a new one. */
   subscription: TableSubscription | undefined;
   readonly #link: TableLink;
   /** Set unless the node has said that the contents are live: the monotonic time at which they were last current. */

@@ -1,8 +1,11 @@
-// Limits a table to its most recent rows.
+// Limits a table with `last` to its most recent rows. See "A table with `last`" in docs/internals/tables.md.
 //
-// The node loads a few more rows than are shown, names a floor, and then sends every change. The client has all rows at or above the
-// floor, so the highest of them are the right ones. It raises the floor as new rows arrive. If deletions leave too few, the table
-// opens again with more spare rows, which bounds how often a mass deletion can cause that.
+// Rows are ranked by timestamp, then partition, then offset. The node loads the highest ranks and names a floor: the rank at and
+// above which the client has every row. It then sends every change. The client raises the floor as new rows arrive.
+//
+// A deletion makes room for an older row, so the client asks for spare rows. For `last: 50` it loads 82. After 33 deletions only
+// 49 are left, and the 50th is below the floor, so the table must open again. Repeated shortages multiply the spare rows by four,
+// which bounds how often a mass deletion can cause that.
 
 import type { Rows } from '@millrace/protocol/proto/generated/messages';
 import { type Entries, isSameRecord, type Row, type TableChange } from './entries.js';
@@ -32,8 +35,8 @@ export class RecentRows<Key, Value> {
   /** Set if even a load with the most spare rows had too few, for example because tombstones in other partitions hide them. */
   #needsAll = false;
   /**
-   * About how many rows since the last load could not be decoded. With the most spare rows they take the place of shown ones, or
-   * one writer could make every page load the whole topic.
+   * About how many rows since the last load could not be decoded. Once the spare rows are at their maximum, these count as
+   * present. Otherwise one writer of invalid rows could make every client load the whole topic.
    */
   invalidCount = 0;
 

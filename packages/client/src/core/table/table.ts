@@ -1,3 +1,13 @@
+// The `Table` that applications use: a map of a topic's latest values, which the node keeps up to date.
+// See docs/internals/tables.md.
+//
+// A table outlives its connections. `#run` opens a subscription, and another one after each temporary failure. Rows from a
+// message with `isPartial` are only staged (entries.ts), so the old contents stay readable until a new load is complete.
+//
+// `ready()` asks the node for a sync, which it answers with `isSynced` once the table has every earlier write. Only one sync runs
+// at a time. Say a second `ready()` is called while one runs. That sync may have begun before the caller's write, so the call
+// waits for the next one. Opening a subscription counts as a sync.
+
 import { sleep } from '@millrace/common/async';
 import { aFunction, checkArgument, checkOptions, checkRange, checkTopicName, oneOf, timerMsMax } from '../arguments.js';
 import { invokeCallback, throwUncaught } from '../callbacks.js';
