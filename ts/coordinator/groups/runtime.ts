@@ -1,3 +1,10 @@
+// The entry point of a group coordinator. It loads its partition of `__consumer_offsets` (replay.ts), and then passes each
+// request to serving.ts. That applies the request to the group's state machine (machine/step.ts), appends the resulting records,
+// and sends the response once they are durable.
+//
+// machine/ has classic groups and committed offsets. modern/ has the members of consumer groups and share groups
+// (docs/internals/consumer-groups.md), and share/ has the progress of share groups (docs/internals/share-groups.md).
+
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';

@@ -1,3 +1,9 @@
+// The entry point of a transaction coordinator. docs/internals/transactions.md explains the protocol and its rules.
+//
+// The runtime loads its partition of `__transaction_state`, and then passes each request to serving.ts. That asks
+// machine/rules.ts for the decision, and table.ts stores the new state and has the markers written. The state in memory is ahead
+// of the log, so after a failed append it is dropped: pending requests fail, and the log is loaded again.
+
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { CoordinatorLog } from '../../model/groups/group-ports.js';

@@ -1,3 +1,11 @@
+// Applies requests to the state machine, and decides when each response may be sent.
+//
+// A response waits until the state that it reflects is durable. A request may also have to wait before it is applied. Say a
+// producer has committed, and adds a partition to its next transaction while the markers are still being written. The request is
+// queued, and applied again once they are. After `completionWaitMs` it fails with `concurrent-transactions` instead.
+//
+// See rules 1, 3 and 5 in docs/internals/transactions.md.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';

@@ -1,3 +1,9 @@
+// Stores a share partition's window at the group's coordinator, so that the next leader can continue from it.
+//
+// Two leaders may both believe that they lead the partition. Say the old one has state epoch 3. The new one opens the state,
+// which raises the epoch to 4. The coordinator now rejects the old leader's writes, so its acknowledgements fail, and no record
+// is accepted twice. See "What survives a failover" in docs/internals/share-groups.md.
+
 import type { Clock } from '@millrace/common/clock';
 import { firstIndex } from '@millrace/common/collections';
 import { failed, ok, type Result } from '@millrace/common/result';

@@ -1,3 +1,12 @@
+// Serves one partition to one share group, on the partition's leader. docs/internals/share-groups.md explains the mechanism.
+//
+// It first opens the group's stored state at the coordinator (durable-state.ts), and builds the window of unfinished records from
+// it (window.ts). A fetch then reads batches from the log and locks their records (log-reader.ts). An acknowledgement changes the
+// window at once, and succeeds when the coordinator has stored that change. Timers expire locks and end delays.
+//
+// The window is only a working copy. If it can no longer be trusted, the share partition closes, and a new one starts from the
+// stored state.
+
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -137,7 +146,7 @@ export class SharePartition implements TailFollower {
   readonly #errors: ErrorsTotal;
   /** Session timers by member ID, for the members that lose their record locks when their heartbeats stop. */
   readonly #sessions = new Map<string, { readonly watch: SilenceWatch; readonly timeoutMs: number }>();
-  /** Members acquire in turn, because concurrent reads would all return the same batches. */
+  /** Members acquire one at a time, because concurrent reads would all return the same batches. */
   readonly #acquirers: Acquirer[] = [];
   /** Absent until the state has been loaded, and after the close. */
   #window: InFlightWindow | undefined;

@@ -59,7 +59,7 @@ const failuresMax = 100;
 const reopenDelayMs = 200;
 /** How many share partitions of one group load their state at a time. One fetch may open thousands. */
 const loadingMax = 64;
-/** A call on more partitions than this may take several turns of the event loop. */
+/** A call on more partitions than this may take several iterations of the event loop. */
 const immediatePartitionsMax = 64;
 
 const renewDisabled: Failure = {

@@ -92,7 +92,7 @@ interface Range {
 
 /** The most unfinished records, so that the state always fits in one record and in one message between nodes. */
 export const unfinishedMax = 10_000;
-/** With SDK workers, no record is delivered that is this far beyond the stored next offset. */
+/** With SDK workers, deliveries stay less than this far beyond the stored next offset. That bounds the records in doubt. */
 export const unstoredMax = 2_000;
 /**
  * Once `countMin` records are postponed for more than `delayMsMin`, they are parked. A page returns `leadMs` before its first

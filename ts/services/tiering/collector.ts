@@ -1,3 +1,9 @@
+// Deletes the objects of discarded segments. A *sweep* lists a segment's folder and deletes everything in it.
+//
+// One sweep is not enough. Say a leader is killed with a PUT in flight, and its successor discards the upload. The PUT can create
+// its object after the sweep, and nothing would ever delete it. So the sweep is repeated at doubling intervals, and the catalog
+// keeps the entry until the sweeps span `watchMs`. See invariants 3 and 4 in docs/internals/tiered-storage.md.
+
 import type { DiscardedSegment } from './catalog.js';
 import { Holds } from './holds.js';
 import { type TierPorts, writeAll } from './ports.js';

@@ -1,3 +1,9 @@
+// Serves reads of offsets that are only in the bucket.
+//
+// A read never waits for a download, because its caller holds memory that reads of local records need too. If its chunk is not
+// cached, the read starts the download and fails with `remote-read-pending`, and the caller repeats it. The chunks that follow
+// are read ahead. See "A read" in docs/internals/tiered-storage.md.
+
 import { firstIndex } from '@millrace/common/collections';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { S3Error, type S3ErrorKind } from '@millrace/common/s3/errors';

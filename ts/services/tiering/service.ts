@@ -1,4 +1,7 @@
-// Assembles the tier service. docs/internals/tiered-storage.md describes its parts.
+// Assembles the tier service, which moves closed segments to a bucket and reads them back. See docs/internals/tiered-storage.md.
+//
+// The catalog (catalog.ts) says what the bucket holds. manager.ts compares it with the local logs in periodic rounds, and starts
+// uploads (uploader.ts) and deletions (collector.ts). reader.ts serves the offsets that are no longer on disk.
 
 import { sleep } from '@millrace/common/async';
 import { failed, ok } from '@millrace/common/result';

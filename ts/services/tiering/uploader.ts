@@ -13,11 +13,11 @@ const failurePauseMs = 30_000;
 /** These mean that the log has changed since the survey. */
 const expectedErrors: ReadonlySet<string> = new Set(['not-leader', 'unknown-partition', 'offset-out-of-range']);
 
-/** Uploads the sealed segments of the partitions that this node leads. Partitions take turns, one segment each. */
+/** Uploads the sealed segments of the partitions that this node leads. It goes round-robin, one segment per partition. */
 export class Uploader {
   readonly #ports: TierPorts;
   readonly #limiter: RateLimiter;
-  /** By log key, in the order of their turns. */
+  /** By log key, in round-robin order. */
   readonly #queue = new Map<string, LedLog>();
   readonly #running = new Set<string>();
   readonly #paused = new Set<string>();

@@ -1,3 +1,9 @@
+// Computes a group's target assignment: the partitions that each member should end up with. reconcile.ts moves the members there.
+//
+// Two epochs say whether the target is current. When a member joins a group at epoch 4, the group epoch becomes 5. The target
+// epoch stays 4 until every member's new target is recorded. Both are stored, so a coordinator that takes over in between sees
+// the difference and computes the target again. See docs/internals/consumer-groups.md.
+
 import { advance, isEndOfStep, type Stepwise } from '@millrace/common/stepwise';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { AssignorMember } from '../assignors/assignor.js';

@@ -1,9 +1,12 @@
 // Has each partition copied by its leader, and ends all logs at a cut.
 //
-// The bulk is copied before the cut is taken. The other order would lose keys: while a long upload runs, compaction replaces
-// records from before the cut with records from after it. What remains to be read after the cut is seconds old. If any of that
-// is gone, a leader has changed or a node has not finished its share, the cut is void and another is taken. A manifest therefore
-// has a partition only as a share has reported it complete, up to the same cut as all others.
+// The cut is the offset in each partition at which the backup ends (cut.ts). Most records are copied before it is taken, because
+// the other order would lose keys. Say the cut is at 100, and key `a` is at 40. During a long upload, `a` is written again at
+// 120, and compaction removes the record at 40 before it is read.
+//
+// What remains to be read after the cut is only seconds old. The cut is dropped, and another is taken, if any of that is gone, a
+// leader has changed, or a node has not finished its share (share.ts). Every partition in a manifest has therefore been reported
+// complete up to the same cut.
 
 import type { PartitionUsage } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';

@@ -1,3 +1,9 @@
+// Makes one backup: takes a lease, finds the chunks to reuse, has the logs copied (cluster-copy.ts), and writes the manifest.
+// docs/internals/backup.md explains the steps.
+//
+// A backup exists only once its manifest does. Until then, a checkpoint lists the uploaded chunks every 5 s. If the run dies
+// after 90 of 100 GB, the next run finds that checkpoint and uploads only the rest.
+
 import { isLostObject } from '@millrace/common/s3/errors';
 import { KeyError } from '../bucket/encryption.js';
 import { releaseHold } from '../bucket/holds.js';
