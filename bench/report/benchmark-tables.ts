@@ -9,7 +9,7 @@ export interface Table {
   readonly columns?: Readonly<Record<string, string>>;
   /** Workload descriptions by measurement name. */
   readonly rows: Readonly<Record<string, string>>;
-  /** The table adds metrics without goals to another table. It shows no verdicts, and only the rows that have those metrics. */
+  /** The table adds metrics to another table. It shows only the rows that have those metrics. */
   readonly isSupplement?: true;
 }
 
@@ -18,12 +18,16 @@ const recordRates = { 'Millrace k records/s': 'ours_krecords_per_s', 'Kafka k re
 
 const produce: Table = {
   title: 'Produce, against Apache Kafka',
-  description: 'Kafka’s `ProducerPerformance` with `acks=all`, `linger.ms=5` and 64 KiB batches.',
-  columns: { ...ratios, ...recordRates },
+  description:
+    'Kafka’s `ProducerPerformance` with `acks=all`, `linger.ms=5` and 64 KiB batches. CPU is in seconds per million records.',
+  columns: { ...ratios, ...recordRates, 'Millrace CPU': 'ours_cpu_per_million', 'Kafka CPU': 'kafka_cpu_per_million' },
   rows: {
     'kafka-produce/100 B': '100 B, 8 partitions',
     'kafka-produce/1 KiB on empty page cache': '1 KiB, 8 partitions',
     'kafka-produce/1 KiB on full page cache': '1 KiB, 8 partitions, memory full',
+    'kafka-produce/100 B, cores awake': '100 B, cores awake',
+    'kafka-produce/1 KiB on empty page cache, cores awake': '1 KiB, cores awake',
+    'kafka-produce/1 KiB on full page cache, cores awake': '1 KiB, memory full, cores awake',
   },
 };
 
@@ -46,6 +50,7 @@ export const tables: readonly Table[] = [
     columns: {
       ...{
         'CPU ratio to uWebSockets.js': 'cpu_ratio',
+        'CPU ratio to NATS core': 'nats_cpu_ratio',
         'Millrace CPU': 'ours_cpu_per_million',
         'uWebSockets.js CPU': 'bare_cpu_per_million',
       },
@@ -61,6 +66,7 @@ export const tables: readonly Table[] = [
     rows: {
       'cold-start/new directory': 'Start to first durable ack, against Kafka',
       'many-groups/1': 'Offset commits of 1 group, against Kafka',
+      'many-groups/1, cores awake': 'The same, cores awake',
       'http-endpoints/produce a record': 'REST: produce a record, against a bare server’s five-byte response',
       'http-endpoints/read 100 records': 'REST: read 100 records, against the same',
     },
@@ -261,6 +267,7 @@ export const sdkTables: readonly Table[] = [
   {
     title: 'Jobs, against BullMQ',
     description: 'One process adds empty jobs, and another finishes them. Millrace’s node and Redis both sync every write.',
+    columns: { ...ratios, 'Jobs/s': 'ours_rate_per_s', 'BullMQ: jobs/s': 'bullmq_rate_per_s' },
     rows: { 'jobs/10 in flight': '10 jobs at a time', 'jobs/100 in flight': '100 jobs at a time' },
   },
   {
@@ -347,7 +354,8 @@ export const clusterTables: readonly Table[] = [
       'The longest gap between acknowledgements in any partition, in ms, as the median over the faults. The node that is killed leads a third of the partitions, is the controller, and is the one that the SDK is connected to. Clients have default settings, except that "tuned" sets `topic.metadata.refresh.interval.ms=100`.',
     columns: {
       ...{ SDK: 'sdk_gap_ms', 'SDK, worst': 'sdk_worst_gap_ms', Java: 'java_gap_ms', 'Java, worst': 'java_worst_gap_ms' },
-      ...{ librdkafka: 'librdkafka_gap_ms', 'librdkafka, tuned': 'tuned_gap_ms', 'Failed sends': 'sends_failed' },
+      ...{ librdkafka: 'librdkafka_gap_ms', 'librdkafka, worst': 'librdkafka_worst_gap_ms' },
+      ...{ 'librdkafka, tuned': 'tuned_gap_ms', 'Failed sends': 'sends_failed' },
       ...{ 'Kafka: Java': 'peer_java_gap_ms', 'Kafka: librdkafka': 'peer_librdkafka_gap_ms' },
       ...{ 'Kafka: tuned': 'peer_tuned_gap_ms', 'Kafka: failed sends': 'peer_sends_failed' },
     },
@@ -356,3 +364,17 @@ export const clusterTables: readonly Table[] = [
     },
   },
 ];
+
+/** What each goal bounds, by the name of its scenario and its metric. The scenarios define the bounds. */
+export const goalLabels: Readonly<Record<string, string>> = {
+  'catch-up cold_p99_ratio': 'A quiet topic’s p99 beside a reader that catches up / without it',
+  'visitors cpu_ratio': 'CPU for a visitor’s arrival / Centrifugo’s',
+  'visitors restart_ratio': 'Time until all visitors are live after a restart / Centrifugo’s',
+  'visitors memory_ratio': 'Memory for each visitor / Centrifugo’s',
+  'stream-arrival cpu_ratio': 'CPU to open a stream / a table',
+  'mirror-to-table added_p99_ms': 'p99 from a write at Kafka to a table, in ms more than to a Java consumer',
+  'state p50_ratio': 'p50 / that of NATS key-value',
+  'state rate_ratio': 'Rate / that of NATS key-value',
+  'conditional-write cpu_ratio': 'CPU for a write with `ifOffset` / without it',
+  'kafka-shards cpu_ratio': 'CPU for the first reader / Kafka’s',
+};

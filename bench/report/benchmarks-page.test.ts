@@ -15,21 +15,31 @@ const baselineOf = (...measurements: Summary[]): Baseline => ({
   measurements,
 });
 
-test('a row shows the guarantees, the ratios, the verdict, the date and the case', () => {
+test('a row shows the guarantees, the ratios, the date and the case', () => {
   const page = benchmarksPage([baselineOf(summaryOf('kafka-produce/100 B', 0.43))], 'A note.');
   expect(page).toContain(
-    '| 100 B, 8 partitions | fsync / page cache | **0.43** ±5% | **1.30** | 1300 | 1000 | met | 2026-01-02 | `kafka-produce/100 B` |',
+    '| 100 B, 8 partitions | fsync / page cache | **0.43** ±5% | **1.30** | 1300 | 1000 |  |  | 2026-01-02 | `kafka-produce/100 B` |',
   );
   expect(page).toContain('A note.');
-  expect(page).not.toContain('Goals not met');
 });
 
-test('lists a missed goal even if no table shows its case', () => {
-  const page = benchmarksPage([baselineOf(summaryOf('kafka-produce/100 B, cores awake', 1.2))], '');
-  expect(page).toContain('| `kafka-produce/100 B, cores awake` | CPU <= 0.700 | 1.20 ±5% | missed |');
+test.each([
+  [0.5, '0.500 ±5% | met'],
+  [0.69, '0.690 ±5% | not shown'],
+  [0.71, '0.710 ±5% | not shown'],
+  [1.2, '1.20 ±5% | missed'],
+])('a ratio of %d against a goal of 0.7 is listed as %s', (ratio, cells) => {
+  const page = benchmarksPage([baselineOf(summaryOf('kafka-shards/2 shards consume', ratio))], '');
+  expect(page).toContain(`| \`kafka-shards/2 shards consume\` | at most 0.7 | ${cells} |`);
 });
 
-test('the first ten seconds are shown only for a case that measured them, without a verdict', () => {
+test('a goal without a saved result is listed, and a result without a goal is not', () => {
+  const [, goals] = benchmarksPage([baselineOf(summaryOf('kafka-produce/100 B', 1.2))], '').split('## Goals');
+  expect(goals).toContain('| `kafka-shards/2 shards consume` | at most 0.7 |  | no saved result |');
+  expect(goals).not.toContain('kafka-produce');
+});
+
+test('the first ten seconds are shown only for a case that measured them', () => {
   const steady = summaryOf('send-to-arrival/1000 fsync follower', 0.4);
   expect(benchmarksPage([baselineOf(steady)], '')).not.toContain('the first ten seconds');
   const page = benchmarksPage([baselineOf({ ...steady, metrics: { ...steady.metrics, fresh_cpu_ratio: [2] } })], '');
@@ -38,7 +48,7 @@ test('the first ten seconds are shown only for a case that measured them, withou
 
 test('every saved result is on the page', () => {
   for (const baseline of committedBaselines()) {
-    const [page = ''] = benchmarksPage([baseline], '').split('### Goals not met');
+    const [page = ''] = benchmarksPage([baseline], '').split('## Goals');
     expect(baseline.measurements.map(({ name }) => name).filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
   }
 });

@@ -3,16 +3,24 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { benchFolder } from '../harness/bench-folder.js';
-import { outcomeOf, type Verdict, worstOf } from '../harness/goals.js';
+import { outcomeOf } from '../harness/goals.js';
 import { spreadSuffix } from '../harness/statistics.js';
 import type { Goal, Scenario } from '../scenarios/definition.js';
 import { scenarios } from '../scenarios/table.js';
 import type { Baseline, Summary } from './baseline.js';
-import { clusterTables, driveTables, sdkTables, shardCounts, type Table, tables, visitorTables } from './benchmark-tables.js';
+import {
+  clusterTables,
+  driveTables,
+  goalLabels,
+  sdkTables,
+  shardCounts,
+  type Table,
+  tables,
+  visitorTables,
+} from './benchmark-tables.js';
 import { formatNumber, nameOf } from './results.js';
 import { readBaseline } from './results-file.js';
 import { peerNames, type SummaryRow, summaryRows } from './summary-rows.js';
-import { describeGoals } from './table.js';
 
 /** The scenario of every measurement that the suite produces, by measurement name. */
 export const scenarioByName: ReadonlyMap<string, Scenario> = new Map(
@@ -29,13 +37,12 @@ Each result compares Millrace, one node unless stated, with a peer on the same m
 
 - A **ratio** is the value of Millrace divided by that of the peer. Lower is better for CPU and latency, and higher for rates.
   CPU is server CPU time for the same work. Where data is written, it includes the kernel's storage threads.
-- Values are medians of at least three runs, and **±** is the distance to the farthest run. The machines are small shared VMs,
+- Values are medians of at least three runs unless stated, and **±** is the distance to the farthest run. The machines are small shared VMs,
   so expect the ratios to carry over to other hardware better than the absolute numbers.
 - **Ack** is what an acknowledgement guarantees, for Millrace / for the peer: \`fsync\` means on stable media, and
   \`page cache\` means written but not synced. By default Millrace syncs and Kafka does not.
-- A goal is **not shown** if the median meets or misses it by less than that spread.
 - † marks a result in which a client was the bottleneck, so its rate or latency understates the server.
-- The tables show normal runs. Synced cases are also run with the cores kept out of idle states ("cores awake").
+- **Cores awake** marks a run in which the cores were kept out of idle states.
 - To **reproduce** a row, run \`npm run bench -- --scenario 'CASE'\`. [bench/README.md](../bench/README.md) has the details.`;
 
 /** Reads the committed baselines, the most complete one first. */
@@ -60,7 +67,7 @@ export function benchmarksPage(
   const [first = [], ...others] = baselines.map((baseline) => [
     ...machineHeading(baseline),
     ...[...allTables, remainingResults(baseline)].flatMap((table) => sectionOf(table, baseline)),
-    ...unmetGoals(baseline),
+    ...goalsSection(baseline),
   ]);
   return `${[...baselines.slice(0, 1).map(summaryOf), introduction, ...first, notes.trim(), ...others.flat()].join('\n\n')}\n`;
 }
@@ -86,7 +93,7 @@ function summaryOf(baseline: Baseline): string {
     ofUser.flatMap(cellsOf).map((cells, index) => [index === 0 ? `**${user}**` : '', ...cells]),
   );
   const { cores, processor } = baseline.hardware;
-  const machine = `Medians, side by side on a virtual machine with ${cores} ${processor} cores. The tables below have the spreads, and every other result.`;
+  const machine = `Medians, side by side on a virtual machine with ${cores} ${processor} cores. The tables below have the spreads, and every other result. [Goals](#goals) lists what Millrace should still reach.`;
   return `${machine}\n\n${markdownTable(['For', 'Workload', 'Millrace', 'Peer', 'Millrace is'], rows)}`;
 }
 
@@ -105,32 +112,37 @@ function remainingResults({ measurements }: Baseline): Table {
 }
 
 function sectionOf(table: Table, { measurements }: Baseline): readonly string[] {
+  const metrics = Object.values(table.columns ?? {});
+  const hasRatios = metrics.some(isRatio);
   const rows = Object.entries(table.rows).flatMap(([name, workload]) => {
     const summary = measurements.find((one) => one.name === name);
     if (summary === undefined) return [];
-    const values = Object.values(table.columns ?? {}).map((metric) => formatMetric(summary, metric));
+    const values = metrics.map((metric) => formatMetric(summary, metric, hasRatios));
     if (table.isSupplement && values.every((value) => value === '')) return [];
-    const verdict = table.isSupplement ? '' : verdictOf(summary);
     const label = summary.clientBound === undefined ? workload : `${workload} †`;
     const cells = table.columns === undefined ? headlineCells(summary) : values;
-    return [[label, acksOf(summary), ...cells, verdict, summary.date.slice(0, 10), `\`${name}\``]];
+    return [[label, acksOf(summary), ...cells, summary.date.slice(0, 10), `\`${name}\``]];
   });
   const columns = table.columns === undefined ? ['Millrace', 'Peer', 'Ratio'] : Object.keys(table.columns);
-  const head = ['Workload', 'Ack', ...columns, 'Goal', 'Date', 'Case'];
+  const head = ['Workload', 'Ack', ...columns, 'Date', 'Case'];
   return rows.length === 0 ? [] : [`### ${table.title}`, table.description, markdownTable(head, rows)];
 }
 
-function formatMetric({ metrics }: Summary, metric: string): string {
+const isRatio = (metric: string) => metric.endsWith('_ratio');
+
+/** A table shows the spreads of its ratios. If it has no ratios, it shows those of its other values. */
+function formatMetric({ metrics }: Summary, metric: string, tableHasRatios: boolean): string {
   const [median, spread] = metrics[metric] ?? [];
   if (median === undefined) return '';
-  return metric.endsWith('_ratio') ? `**${median.toFixed(2)}**${spreadSuffix(spread)}` : formatNumber(median);
+  if (isRatio(metric)) return `**${median.toFixed(2)}**${spreadSuffix(spread)}`;
+  return formatNumber(median) + (tableHasRatios ? '' : spreadSuffix(spread));
 }
 
 function headlineCells({ name, metrics }: Summary): readonly string[] {
   const { ours = '', peer = '', unit = '' } = scenarioByName.get(name)?.headline ?? {};
   const [ourValue = Number.NaN, peerValue] = [metrics[ours]?.[0], metrics[peer]?.[0]];
   const comparison = peerValue === undefined ? ['', ''] : [formatNumber(peerValue), `**${(ourValue / peerValue).toFixed(2)}**`];
-  return [`${formatNumber(ourValue)} ${unit}`, ...comparison];
+  return [`${formatNumber(ourValue)} ${unit}${spreadSuffix(metrics[ours]?.[1])}`, ...comparison];
 }
 
 /** Short names for the guarantees that scenarios describe. The first match counts. */
@@ -147,33 +159,34 @@ function acksOf({ ack = '', peer = '' }: Summary): string {
   return texts.flatMap((text) => shortGuarantees.find(([pattern]) => pattern.test(text))?.[1] ?? []).join(' / ');
 }
 
-/** Returns the performance goals. Goals with the value 0, such as "no record is missing", only validate a run. */
-function goalsOf({ name, metrics }: Summary) {
-  const goals = scenarioByName.get(name)?.goals ?? [];
-  return goals.filter(({ metric, value }) => value > 0 && metric in metrics);
-}
+/** The other bounds only validate a run: no record is missing (a bound of 0), and memory stays within its documented limit. */
+const isPerformanceGoal = ({ metric, value }: Goal) => value > 0 && metric !== 'memory_share';
 
-function outcomeFor({ metrics }: Summary, goal: Goal): Verdict {
-  const [median, spread] = metrics[goal.metric] ?? [];
-  return outcomeOf(goal, median, spread);
-}
+const verdictRules = `A goal is **not shown** if the median meets or misses it by less than the spread. A result without ± is a single run.
+A goal to keep a result is **nearly met** up to 15 % beyond its bound.`;
 
-function verdictOf(summary: Summary): string {
-  const outcomes = goalsOf(summary).map((goal) => outcomeFor(summary, goal));
-  return outcomes.length === 0 ? '' : worstOf(outcomes);
-}
-
-/** Lists every goal that the baseline does not meet, including those of cases that no table shows. */
-function unmetGoals({ measurements }: Baseline): readonly string[] {
-  const rows = measurements.flatMap((summary) =>
-    goalsOf(summary).flatMap((goal) => {
-      const [median = Number.NaN, spread] = summary.metrics[goal.metric] ?? [];
-      const outcome = outcomeFor(summary, goal);
-      const measured = formatNumber(median) + spreadSuffix(spread);
-      return outcome === 'met' ? [] : [[`\`${summary.name}\``, describeGoals([goal]), measured, outcome]];
+/** Lists every performance goal. The cases of a goal that have no saved result share one row. */
+function goalsSection({ measurements }: Baseline): readonly string[] {
+  const rows = scenarios.flatMap((scenario) =>
+    scenario.goals.filter(isPerformanceGoal).flatMap((goal) => {
+      const label = goalLabels[`${scenario.name} ${goal.metric}`];
+      if (label === undefined)
+        throw new Error(`the goal for ${goal.metric} of ${scenario.name} has no text: add it to goalLabels`);
+      const row = (cases: readonly string[], measured: string, verdict: string) => [
+        ...[label, cases.map((name) => `\`${name}\``).join(', ')],
+        ...[`${goal.bound} ${goal.value}`, measured, verdict],
+      ];
+      const names = [...scenarioByName.keys()].filter((name) => scenarioByName.get(name) === scenario);
+      const saved = measurements.filter(({ name, metrics }) => names.includes(name) && goal.metric in metrics);
+      const unsaved = names.filter((name) => saved.every((summary) => summary.name !== name));
+      const judged = saved.map(({ name, metrics }) => {
+        const [median = Number.NaN, spread] = metrics[goal.metric] ?? [];
+        return row([name], formatNumber(median) + spreadSuffix(spread), outcomeOf(goal, median, spread));
+      });
+      return unsaved.length === 0 ? judged : [...judged, row(unsaved, '', 'no saved result')];
     }),
   );
-  return rows.length === 0 ? [] : ['### Goals not met', markdownTable(['Case', 'Goal', 'Measured', 'Verdict'], rows)];
+  return ['## Goals', verdictRules, markdownTable(['Measure', 'Case', 'Goal', 'Measured', 'Verdict'], rows)];
 }
 
 function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {

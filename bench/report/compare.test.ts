@@ -42,6 +42,15 @@ test('rates higher throughput as better, higher latency as worse, and follows th
   expect(verdictsOf(before, after)).toEqual(['ours_mb_per_s better', 'ours_p99_ms worse', 'cpu_ratio better']);
 });
 
+test('reports a regression in a main result that has no goal', () => {
+  const of = (cost: number, rate: number) =>
+    measurementOf(
+      { cpu_ratio: [cost, cost, cost], librdkafka_gap_ms: [cost, cost, cost], rate_ratio: [rate, rate, rate] },
+      { goals: [] },
+    );
+  expect(verdictsOf(of(1, 2), of(2, 1))).toEqual(['cpu_ratio worse', 'librdkafka_gap_ms worse', 'rate_ratio worse']);
+});
+
 test('treats a change within the spread between runs as noise', () => {
   const [steady, noisy] = [measurementOf({ ours_mb_per_s: [100, 100, 100] }), measurementOf({ ours_mb_per_s: [90, 115, 140] })];
   expect(verdictsOf(steady, noisy)).toEqual(['ours_mb_per_s within noise']);

@@ -99,14 +99,20 @@ const tailMetrics = /_(p99|max)_/;
  */
 const harnessMetrics = /_send_delay_|_client_per_|^runs|_runs_(paused|too_short)$/;
 
+/** Millrace's main results whose names do not begin with `ours_`. A regression in one is reported even if it has no goal. */
+const mainCosts = /^(cpu|resume_cpu|idle_cpu|time|p50|p99)_ratio$|^(java|librdkafka)_gap_ms$/;
+const mainRates = /^(rate|bandwidth)_ratio$/;
+
 /**
- * Returns the direction that is an improvement: from the bound if the metric has a goal, otherwise from the unit of a
+ * Returns the direction that is an improvement: from the bound if the metric has a goal, otherwise from the name of a
  * Millrace metric. Peer and harness metrics get no verdict.
  */
 function betterDirection({ goals, headline, runs }: Result, metric: string): 'more' | 'less' | undefined {
   if (harnessMetrics.test(metric) || peers.some((peer) => metric.startsWith(`${peer}_`))) return undefined;
   const goal = goals.find((one) => one.metric === metric);
   if (goal !== undefined) return goal.bound === 'at most' ? 'less' : 'more';
+  if (mainCosts.test(metric)) return 'less';
+  if (mainRates.test(metric)) return 'more';
   if (!metric.startsWith('ours_') && metric !== headline.ours) return undefined;
   if (tailMetrics.test(metric) && (runs[metric] ?? []).length < 2) return undefined;
   if (metric.endsWith('_per_s')) return 'more';

@@ -3,6 +3,7 @@ import { judge } from '../harness/goals.js';
 import type { Machine } from '../harness/machine.js';
 import type { Measurement } from '../harness/measurement.js';
 import { planCases } from '../harness/plan.js';
+import { atLeast, atMost, hold } from '../scenarios/definition.js';
 import { scenarios } from '../scenarios/table.js';
 import { formatNumber, type Measured, resultsOf, serializeResults } from './results.js';
 import { schemaErrorOf } from './results-file.js';
@@ -33,8 +34,11 @@ const machine: Machine = {
 
 const conditions = { seconds: 12, stealShare: 0, otherProcessesShare: 0.1 };
 
+const goals = [hold(atMost('cpu_ratio', 0.7)), hold(atLeast('rate_ratio', 1))];
+const scenariosWithGoals = scenarios.map((scenario) => ({ ...scenario, goals }));
+
 function rows(of = measurement): readonly Measured[] {
-  const runs = planCases(scenarios, { names: [`${of.scenario}/${of.case}`], coresAwake: 'both' });
+  const runs = planCases(scenariosWithGoals, { names: [`${of.scenario}/${of.case}`], coresAwake: 'both' });
   if (typeof runs === 'string') throw new Error(runs);
   return runs.flatMap((run) => judge(run, [of]).map((row) => ({ ...row, conditions })));
 }

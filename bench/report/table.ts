@@ -87,8 +87,7 @@ function wrapped(text: string, indent: string): readonly string[] {
 
 const goalNames: Readonly<Record<string, string>> = { rate_ratio: 'rate', cpu_ratio: 'CPU' };
 
-export function describeGoals(goals: Result['goals']): string {
-  if (goals.length === 0) return '-';
+function describeGoals(goals: Result['goals']): string {
   const bounds = goals.map(({ metric, bound, value }) => {
     return `${goalNames[metric] ?? metric} ${bound === 'at most' ? '<=' : '>='} ${formatNumber(value)}`;
   });

@@ -1,4 +1,4 @@
-import { atLeast, atMost, cases, hold, type Remark, remark, type Scenario } from './definition.js';
+import { atMost, cases, type Remark, remark, type Scenario } from './definition.js';
 
 const shared = { name: 'cluster', program: 'cluster.js', coresAwake: ['none'], sharesProcess: true, showsLines: true } as const;
 
@@ -21,7 +21,7 @@ export const clusterScenarios: readonly Scenario[] = [
     ...shared,
     cases: cases('produce 1 KiB'),
     headline: { ours: 'ours_cpu_per_million', peer: 'kafka_cpu_per_million', unit: 'CPU-s per million' },
-    goals: [hold(atMost('cpu_ratio', 0.4)), hold(atLeast('rate_ratio', 1.4))],
+    goals: [],
     remarks: [
       remark('ours_krecords_per_s', 'k records/s'),
       remark('buffered_krecords_per_s', 'not synced'),
@@ -35,7 +35,7 @@ export const clusterScenarios: readonly Scenario[] = [
     ...shared,
     cases: cases('kill'),
     headline: { ours: 'sdk_gap_ms', unit: 'ms gap, SDK' },
-    goals: [...['sdk', 'java', 'librdkafka'].map((client) => atMost(`${client}_gap_ms`, 500)), atMost('sends_failed', 0)],
+    goals: [atMost('sends_failed', 0)],
     remarks: gaps,
     secondsMax: 900,
   },

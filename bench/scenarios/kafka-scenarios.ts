@@ -1,4 +1,4 @@
-import { asleepAndAwake, atLeast, atMost, cases, hold, type Remark, remark, type Scenario } from './definition.js';
+import { asleepAndAwake, atMost, cases, type Remark, remark, type Scenario } from './definition.js';
 
 const crossings: readonly Remark[] = [
   remark('copies_per_byte', 'copies per byte by Millrace'),
@@ -12,30 +12,21 @@ const clients: readonly Remark[] = [
   remark('kafka_busiest_client_thread', 'with Kafka'),
 ];
 
-// Millrace syncs before it acknowledges and Kafka does not.
-const produceGoals = [hold(atMost('cpu_ratio', 0.7)), hold(atLeast('rate_ratio', 1))];
-const consumeGoals = [hold(atMost('cpu_ratio', 0.9)), hold(atLeast('rate_ratio', 1.1))];
-
 const deviceRequests: readonly Remark[] = [
   remark('ours_device_writes_per_mib', 'writes per MiB'),
   remark('ours_device_flushes_per_mib', 'flushes per MiB'),
 ];
-const usesTheDrive = atLeast('bandwidth_ratio', 0.8);
 
 /** The cases of `drive` with a limited bandwidth. They have no peer, because Kafka writes nothing until a short run has ended. */
-const limitedDrive = [
-  { batchKib: 16, goals: [] },
-  { batchKib: 64, goals: [usesTheDrive] },
-  { batchKib: 128, goals: [atMost('ours_device_bytes_per_byte', 1.3), usesTheDrive] },
-].map(
-  ({ batchKib, goals }): Scenario => ({
+const limitedDrive = [16, 64, 128].map(
+  (batchKib): Scenario => ({
     name: 'drive',
     program: 'drive.js',
     cases: cases(`16 partitions ${batchKib} KiB`, `100 partitions ${batchKib} KiB`),
     sharesProcess: true,
     coresAwake: ['none'],
     headline: { ours: 'ours_device_bytes_per_byte', unit: 'bytes written per byte' },
-    goals,
+    goals: [],
     remarks: [
       remark('bandwidth_ratio', 'of the bandwidth stored'),
       remark('device_busy_ratio', 'written'),
@@ -58,7 +49,7 @@ export const kafkaScenarios: readonly Scenario[] = [
     cases: cases('100 B', '1 KiB on empty page cache', '1 KiB on full page cache'),
     coresAwake: asleepAndAwake,
     headline: { ours: 'ours_cpu_per_million', peer: 'kafka_cpu_per_million', unit: 'CPU-s per million' },
-    goals: produceGoals,
+    goals: [],
     remarks: [
       remark('ours_krecords_per_s', 'k records/s'),
       remark('kafka_krecords_per_s', 'Kafka'),
@@ -78,7 +69,7 @@ export const kafkaScenarios: readonly Scenario[] = [
     cases: cases('100 B first read', '1 KiB first read'),
     coresAwake: ['none'],
     headline: { ours: 'ours_cpu_per_gb', peer: 'kafka_cpu_per_gb', unit: 'CPU-s per GB' },
-    goals: consumeGoals,
+    goals: [],
     remarks: [
       remark('ours_mb_per_s', 'MB/s'),
       remark('kafka_mb_per_s', 'Kafka'),
@@ -89,9 +80,9 @@ export const kafkaScenarios: readonly Scenario[] = [
     secondsMax: 1200,
   },
   ...[
-    { names: ['1 shard produce', '2 shards produce'], goals: produceGoals },
-    { names: ['4 shards produce'], goals: [] },
-    { names: ['1 shard consume', '2 shards consume', '4 shards consume'], goals: consumeGoals },
+    { names: ['1 shard produce', '2 shards produce', '4 shards produce', '1 shard consume'], goals: [] },
+    { names: ['2 shards consume'], goals: [atMost('cpu_ratio', 0.7)] },
+    { names: ['4 shards consume'], goals: [] },
   ].map(
     ({ names, goals }): Scenario => ({
       name: 'kafka-shards',
@@ -118,7 +109,7 @@ export const kafkaScenarios: readonly Scenario[] = [
     sharesProcess: true,
     coresAwake: ['none'],
     headline: { ours: 'ours_cpu_per_gb', peer: 'kafka_cpu_per_gb', unit: 'CPU-s per GB stored' },
-    goals: [atMost('cpu_ratio', 0.5)],
+    goals: [],
     remarks: [
       remark('process_cpu_ratio', 'of its CPU excluding kernel threads'),
       remark('ours_device_bytes_per_byte', 'bytes written per byte'),

@@ -1,35 +1,35 @@
-import { atMost, cases, remark, type Scenario } from './definition.js';
+import { atMost, cases, hold, remark, type Scenario } from './definition.js';
 
 const common = { name: 'live-data', program: 'live-data.js', coresAwake: ['none'], secondsMax: 600 } as const;
 
 /** Tables and filtered consumers, against NATS and Centrifugo. */
 export const liveDataScenarios: readonly Scenario[] = [
-  ...Object.entries({ 'first table': 1, 'later tables': 0.5 }).map(([name, timeRatio]) => ({
+  {
     ...common,
-    cases: cases(name),
+    cases: cases('first table', 'later tables'),
     headline: { ours: 'ours_p50_ms', peer: 'nats_p50_ms', unit: 'ms to load' },
-    goals: [atMost('time_ratio', timeRatio)],
+    goals: [],
     remarks: [remark('ours_kib', 'KiB received'), remark('nats_kib', 'from NATS')],
-  })),
+  },
   {
     ...common,
     cases: cases('history of one key'),
     headline: { ours: 'ours_p50_ms', peer: 'jetstream_p50_ms', unit: 'ms to load' },
-    goals: [atMost('time_ratio', 1)],
+    goals: [],
     remarks: [],
   },
   {
     ...common,
     cases: cases('indexing'),
     headline: { ours: 'ours_cpu_per_million', peer: 'plain_cpu_per_million', unit: 'CPU-s per million records' },
-    goals: [atMost('cpu_ratio', 1.5)],
+    goals: [],
     remarks: [],
   },
   {
     ...common,
     cases: cases('one key each'),
     headline: { ours: 'ours_cpu_per_million', peer: 'jetstream_cpu_per_million', unit: 'CPU-s per million records' },
-    goals: [atMost('centrifugo_cpu_ratio', 0.5)],
+    goals: [],
     remarks: [
       remark('centrifugo_cpu_ratio', 'times the CPU of Centrifugo'),
       remark('ours_p99_ms', 'ms p99'),
@@ -41,7 +41,7 @@ export const liveDataScenarios: readonly Scenario[] = [
     ...common,
     cases: cases('1000 tables'),
     headline: { ours: 'ours_cpu_per_million', peer: 'nats_cpu_per_million', unit: 'CPU-s per million updates' },
-    goals: [atMost('cpu_ratio', 0.15)],
+    goals: [],
     remarks: [
       remark('ours_krecords_per_s', 'k values delivered per s'),
       remark('nats_krecords_per_s', 'NATS'),
@@ -53,7 +53,7 @@ export const liveDataScenarios: readonly Scenario[] = [
     ...common,
     cases: cases('reconnect'),
     headline: { ours: 'ours_resume_ms', unit: 'ms until all are live' },
-    goals: [atMost('ours_resume_ms', 3000)],
+    goals: [],
     remarks: [remark('ours_p50_ms', 'ms until half are live')],
   },
   {
@@ -64,8 +64,9 @@ export const liveDataScenarios: readonly Scenario[] = [
     cases: cases('3 partitions', '24 partitions'),
     headline: { ours: 'ours_cpu_us', peer: 'centrifugo_cpu_us', unit: 'CPU-µs per arrival' },
     goals: [
-      ...['cpu_ratio', 'resume_cpu_ratio', 'idle_cpu_ratio', 'restart_ratio'].map((metric) => atMost(metric, 1)),
-      atMost('memory_ratio', 0.5),
+      atMost('cpu_ratio', 1),
+      atMost('restart_ratio', 1),
+      hold(atMost('memory_ratio', 0.35)),
       atMost('ours_others_stale', 0),
     ],
     remarks: [
@@ -100,7 +101,7 @@ export const liveDataScenarios: readonly Scenario[] = [
     program: 'visitors-attack.js',
     cases: cases('5000 visitors'),
     headline: { ours: 'ours_resume_ms', unit: 'ms until all are live' },
-    goals: [atMost('p99_ratio', 2)],
-    remarks: [remark('ours_kafka_login_max_ms', 'ms for the slowest Kafka login')],
+    goals: [],
+    remarks: [remark('p99_ratio', 'times the usual p99'), remark('ours_kafka_login_max_ms', 'ms for the slowest Kafka login')],
   },
 ];

@@ -76,7 +76,7 @@ export const nodeScenarios: readonly Scenario[] = [
     cases: cases('1000 at 50'),
     coresAwake: ['none'],
     headline: { ours: 'ours_cpu_per_million', peer: 'nats_cpu_per_million', unit: 'CPU-s per million' },
-    goals: [atMost('ours_missing', 0), atMost('bare_missing', 0), hold(atMost('nats_cpu_ratio', 0.4))],
+    goals: [atMost('ours_missing', 0), atMost('bare_missing', 0)],
     remarks: delivery,
     // Allows for building the peers on first use.
     secondsMax: 900,

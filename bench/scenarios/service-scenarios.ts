@@ -5,18 +5,7 @@ const casesOf = (entry: string, ...rates: number[]) =>
   ['buffered', 'fsync'].flatMap((durability) => rates.map((rate) => `${rate} ${durability} ${entry}`));
 const optionCases = ['compacted', 'filter', 'secured'].map((option) => `1000 buffered follower ${option}`);
 
-const ratiosAtMost = (p50: number, p99: number, cpu: number): readonly Goal[] => [
-  atMost('p50_ratio', p50),
-  atMost('p99_ratio', p99),
-  atMost('cpu_ratio', cpu),
-];
-
-const sendToArrival = [
-  { names: casesOf('leader', 200, 1000), goals: ratiosAtMost(0.5, 0.7, 0.5) },
-  { names: [...casesOf('follower', 200, 1000), ...optionCases], goals: ratiosAtMost(0.8, 1, 0.6) },
-];
-
-export const sendToArrivalCases = sendToArrival.flatMap(({ names }) => names);
+export const sendToArrivalCases = [...casesOf('leader', 200, 1000), ...casesOf('follower', 200, 1000), ...optionCases];
 
 const shared = { coresAwake: ['none'], sharesProcess: true, secondsMax: 240 } as const;
 
@@ -41,24 +30,22 @@ const stateScenario = (name: string, ...goals: Goal[]): Scenario => ({
 
 /** What an application gets through the SDK, against NATS and BullMQ. */
 export const serviceScenarios: readonly Scenario[] = [
-  ...sendToArrival.map(
-    ({ names, goals }): Scenario => ({
-      ...shared,
-      name: 'send-to-arrival',
-      program: 'send-to-arrival.js',
-      cases: cases(...names),
-      headline: { ours: 'ours_p50_ms', peer: 'jetstream_p50_ms', unit: 'ms p50' },
-      goals,
-      remarks: remarksOf('jetstream', 'JetStream'),
-    }),
-  ),
+  {
+    ...shared,
+    name: 'send-to-arrival',
+    program: 'send-to-arrival.js',
+    cases: cases(...sendToArrivalCases),
+    headline: { ours: 'ours_p50_ms', peer: 'jetstream_p50_ms', unit: 'ms p50' },
+    goals: [],
+    remarks: remarksOf('jetstream', 'JetStream'),
+  },
   {
     ...shared,
     name: 'send-to-arrival',
     program: 'send-to-arrival.js',
     cases: cases('200 fsync leader paused'),
     headline: { ours: 'ours_max_ms', peer: 'jetstream_max_ms', unit: 'ms, slowest record' },
-    goals: [atMost('ours_max_ms', 200)],
+    goals: [],
     remarks: [],
   },
   {
@@ -67,10 +54,10 @@ export const serviceScenarios: readonly Scenario[] = [
     program: 'request-reply.js',
     cases: cases('1 in flight', '32 in flight', '1 in flight on 3 nodes', '32 in flight on 3 nodes'),
     headline: { ours: 'ours_p50_ms', peer: 'nats_p50_ms', unit: 'ms round trip' },
-    goals: [atMost('p50_ratio', 2)],
+    goals: [],
     remarks: remarksOf('nats', 'NATS'),
   },
-  stateScenario('get 1 in flight', atMost('p50_ratio', 1.5)),
+  stateScenario('get 1 in flight', atMost('p50_ratio', 1.5), atLeast('rate_ratio', 1)),
   stateScenario('get 32 in flight', atMost('p50_ratio', 1.5), atLeast('rate_ratio', 1)),
   stateScenario('update 32 in flight', atLeast('rate_ratio', 1.5)),
   {
@@ -88,7 +75,7 @@ export const serviceScenarios: readonly Scenario[] = [
     program: 'jobs.js',
     cases: cases('10 in flight', '100 in flight'),
     headline: { ours: 'ours_rate_per_s', peer: 'bullmq_rate_per_s', unit: 'jobs/s' },
-    goals: [atLeast('rate_ratio', 3)],
+    goals: [],
     remarks: [remark('cpu_ratio', 'of the CPU')],
   },
   {
@@ -98,7 +85,7 @@ export const serviceScenarios: readonly Scenario[] = [
     secondsMax: 600,
     cases: cases('1000 records/s'),
     headline: { ours: 'ours_p99_ms', peer: 'new_p99_ms', unit: 'ms p99' },
-    goals: [atMost('p99_ratio', 1.5)],
+    goals: [],
     remarks: [remark('ours_max_ms', 'ms at most'), remark('cpu_ratio', 'of the CPU')],
   },
 ];
