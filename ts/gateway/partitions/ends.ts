@@ -33,6 +33,10 @@ export interface TopicEnds {
   sourceAgeMs: number;
 }
 
+/** Where `TopicEnds.offsets` has a partition's two offsets. Rust reads the same array. */
+export const logStartIndex = (partition: number) => 2 * partition;
+export const lastStableIndex = (partition: number) => 2 * partition + 1;
+
 /**
  * Five numbers for each partition: its index, leader epoch, log start, last stable offset, and the end of its committed records.
  * For a mirror, their `sourceAgeMs` follows, or -1 if that is infinite.
@@ -255,8 +259,8 @@ function addAnswer(lookup: Lookup, nodeId: number, ends: LeaderEnds): void {
     const route = lookup.topic.partitions[ends[at] as number];
     if (route?.leader !== nodeId || route.leaderEpoch !== ends[at + 1]) continue;
     const [lastStable, committedEnd] = [ends[at + 3] as number, ends[at + 4] as number];
-    lookup.offsets[2 * route.partition] = ends[at + 2] as number;
-    lookup.offsets[2 * route.partition + 1] = lastStable;
+    lookup.offsets[logStartIndex(route.partition)] = ends[at + 2] as number;
+    lookup.offsets[lastStableIndex(route.partition)] = lastStable;
     if (committedEnd > lastStable) lookup.hiddenEnds.set(route.partition, committedEnd);
   }
   if (--lookup.unansweredCount === 0) for (const done of lookup.callbacks) done(lookup);

@@ -21,6 +21,7 @@ import { filterLimits, type RecordFilter } from '@millrace/protocol/record-filte
 import type { FoundOffset, TopicRoute } from '../../model/ports.js';
 import type { HistoryMatch, HistoryProgress, NativeScan, SelectionSpec } from '../../native/cursors.js';
 import { gzipInSteps } from '../operations/recompressor.js';
+import { lastStableIndex, logStartIndex } from '../partitions/ends.js';
 import { nativeSelection, newSelection } from '../subscriptions/selection.js';
 import { type Steps, waitFor } from '../subscriptions/steps.js';
 import { isTemporary, type LatestReads, PartitionPass } from './latest-reads.js';
@@ -124,11 +125,15 @@ class Page {
     if (before.length > 0 && topicId !== topic.topicId)
       return failed({ error: 'stale-topic-id', message: `the earlier page is not from the current topic '${topic.name}'` });
     if (partitions.some((partition) => partition >= topic.partitions.length)) return failed({ error: 'unknown-partition' });
-    const ends = topic.partitions.map((_, at) => (isRead(at) ? (offsets[2 * at + 1] as number) : 0));
+    const ends = topic.partitions.map((_, at) => (isRead(at) ? (offsets[lastStableIndex(at)] as number) : 0));
     const window = 2 + Math.ceil(Math.min(limit, keptCountMax) / (listed.size || ends.length));
     const lanes = ends.map(
       (end, at) =>
-        new Lane(new PartitionPass(at, Math.max(0, offsets[2 * at] as number)), Math.min(end, before[at] ?? end), window),
+        new Lane(
+          new PartitionPass(at, Math.max(0, offsets[logStartIndex(at)] as number)),
+          Math.min(end, before[at] ?? end),
+          window,
+        ),
     );
     for (const lane of lanes) this.#enqueue(lane);
     this.#shareSize = Math.floor(pageSizeMax / Math.max(1, this.#lanes.length));

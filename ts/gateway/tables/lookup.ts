@@ -12,7 +12,7 @@ import { byteString, filterLimits, parseFilter, type RecordFilter } from '@millr
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { TopicRoute } from '../../model/ports.js';
 import type { Access } from '../authorization/access.js';
-import type { TopicEnds } from '../partitions/ends.js';
+import { lastStableIndex, logStartIndex, type TopicEnds } from '../partitions/ends.js';
 import { overQuota } from '../partitions/key-reads.js';
 import { mustWait, unconfirmed } from '../partitions/leaders.js';
 import type { KeyAnswer, KeyQuestion } from '../partitions/remote-calls.js';
@@ -173,16 +173,16 @@ class ScanOfPartitions {
 
   #startPass({ offsets }: TopicEnds, partition: number): void {
     this.#last = undefined;
-    this.#pass = new PartitionPass(partition, offsets[2 * partition] ?? 0);
+    this.#pass = new PartitionPass(partition, offsets[logStartIndex(partition)] ?? 0);
     this.#next = this.#pass.logStart;
-    this.#until = this.#hiddenNext = offsets[2 * partition + 1] ?? 0;
+    this.#until = this.#hiddenNext = offsets[lastStableIndex(partition)] ?? 0;
   }
 
   /** Reads on until a partition needs more than one scan, or the turn is over. */
   *#readSome(ends: TopicEnds): Steps<LatestEnd | 'all-read'> {
     for (let count = 0; count < partitionsPerTurn && this.#read.isWanted(); count++) {
       const [{ partition }, until] = [this.#pass, this.#until];
-      const committedEnd = ends.hiddenEnds.get(partition) ?? ends.offsets[2 * partition + 1] ?? 0;
+      const committedEnd = ends.hiddenEnds.get(partition) ?? ends.offsets[lastStableIndex(partition)] ?? 0;
       if (this.#hiddenNext < committedEnd) return yield* this.#scanHidden(committedEnd);
       const end = this.#next < until ? yield* this.#scan(committedEnd) : 'done';
       if (end !== 'done' || this.#next < until) return end;

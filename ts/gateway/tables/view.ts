@@ -18,7 +18,7 @@ import type { Isolation } from '@millrace/protocol/offset';
 import type { DebugLog, PartitionOffsets, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { CursorEvent } from '../../native/cursors.js';
 import type { CancelHandle } from '../partitions/call-queue.js';
-import type { TopicEnds } from '../partitions/ends.js';
+import { lastStableIndex, logStartIndex, type TopicEnds } from '../partitions/ends.js';
 import { waitKeyOf } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import type { CursorEventTarget } from '../subscriptions/cursors.js';
@@ -74,7 +74,7 @@ class HiddenRecords {
 
   /** `stuck` is set once for each transaction that makes the tables stale. */
   review({ offsets, hiddenEnds }: TopicEnds, startMs: number) {
-    const stableOf = (partition: number) => offsets[2 * partition + 1] as number;
+    const stableOf = (partition: number) => offsets[lastStableIndex(partition)] as number;
     const findBlocked = () =>
       [...(this.#waiting?.ends ?? [])].find(([each, end]) => hiddenEnds.has(each) && stableOf(each) < end);
     if (findBlocked() === undefined) {
@@ -237,8 +237,8 @@ export class TopicView implements CursorEventTarget {
   #endsToReach(found: TopicEnds): TopicEnds {
     const offsets = found.offsets.slice();
     const seesHidden = this.kind === 'read_uncommitted';
-    for (const [partition, end] of seesHidden ? found.hiddenEnds : []) offsets[2 * partition + 1] = end;
-    for (const partition of this.failing) offsets.fill(-1, 2 * partition, 2 * partition + 2);
+    for (const [partition, end] of seesHidden ? found.hiddenEnds : []) offsets[lastStableIndex(partition)] = end;
+    for (const partition of this.failing) offsets[logStartIndex(partition)] = offsets[lastStableIndex(partition)] = -1;
     return { ...found, offsets, hiddenEnds: seesHidden ? new Map() : found.hiddenEnds };
   }
 
