@@ -6,7 +6,7 @@ import { currentSurface } from './stable-surface.js';
 import { surfacePath, updatedList } from './tidy/surface-rule.js';
 import { readTree } from './tidy/tree.js';
 
-const surfaceList = updatedList(readTree(root), await currentSurface());
+const surfaceList = updatedList(readTree(root), currentSurface());
 
 for (const [path, content] of new Map(await generate()).set(surfacePath, surfaceList)) {
   mkdirSync(dirname(join(root, path)), { recursive: true });

@@ -76,7 +76,7 @@ function exitCodesPage(): string {
 }
 
 /** Metric definitions, keyed by the heading of their section. */
-export const metricSets: Readonly<Record<string, MetricDefinitions>> = {
+const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   'Group coordinators': coordinatorMetrics,
   'Transaction coordinators': transactionMetrics,
   'Log cleaner': cleanerMetrics,

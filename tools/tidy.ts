@@ -13,7 +13,7 @@ const rules = [...Object.values(typescriptRules), ...Object.values(rustRules), .
 const findings = [
   ...rules.flatMap((rule) => [...rule(tree)]),
   ...generatedIsFresh(tree, await generate()),
-  ...surfaceIsKept(tree, await currentSurface()),
+  ...surfaceIsKept(tree, currentSurface()),
 ];
 for (const { path, line, text } of findings) {
   console.log(`${path}${line === undefined ? '' : `:${line}`}: ${text}`);

@@ -223,7 +223,7 @@ test('reports changed, missing and orphaned generated files', () => {
 });
 
 function surfaceRules(baseline: string) {
-  const surface = (items: readonly string[]) => new Map([['cli get', new Set(items)]]);
+  const surface = (items: readonly string[]) => new Map([['kafka Fetch', new Set(items)]]);
   const treeOf = (list: string) => tree({ [surfacePath]: list, [baselinePath]: baseline });
   return {
     findings: (list: string, ...items: readonly string[]) =>
@@ -234,18 +234,18 @@ function surfaceRules(baseline: string) {
 
 test('before the first release, regenerating the list of stable items is enough to remove one', () => {
   const { findings, updated } = surfaceRules('none\n');
-  const list = updated('', '--a', '--b');
-  expect(findings(list, '--a')).toEqual(['"cli get" has lost --b: run npm run generate']);
-  expect(findings(updated(list, '--a'), '--a')).toEqual([]);
+  const list = updated('', '4', '5');
+  expect(findings(list, '4')).toEqual(['"kafka Fetch" has lost 5: run npm run generate']);
+  expect(findings(updated(list, '4'), '4')).toEqual([]);
 });
 
 test('after a release, a new stable item must be listed, and regenerating the list does not hide a lost one', () => {
   const { findings, updated } = surfaceRules('v1.0.0\n');
-  const list = updated('', '--a', '--b');
-  expect(findings(list, '--b', '--a')).toEqual([]);
-  expect(findings(list, '--a', '--b', '--c')).toEqual([expect.stringContaining('has gained --c: run npm run generate')]);
-  const renamed = updated(list, '--a', '--c');
-  expect(findings(renamed, '--a', '--c')).toEqual([expect.stringContaining('"cli get" is stable, but --b was removed')]);
-  const conflict = '<<<<<<< HEAD\ncli get: --a\n=======\ncli get: --b\n>>>>>>> 1234567 (cli: add --b)\n';
-  expect(updated(conflict, '--a', '--b')).toBe(list);
+  const list = updated('', '4', '5');
+  expect(findings(list, '5', '4')).toEqual([]);
+  expect(findings(list, '4', '5', '6')).toEqual([expect.stringContaining('has gained 6: run npm run generate')]);
+  const renamed = updated(list, '4', '6');
+  expect(findings(renamed, '4', '6')).toEqual([expect.stringContaining('"kafka Fetch" is stable, but 5 was removed')]);
+  const conflict = '<<<<<<< HEAD\nkafka Fetch: 4\n=======\nkafka Fetch: 5\n>>>>>>> 1234567 (kafka: serve version 5)\n';
+  expect(updated(conflict, '4', '5')).toBe(list);
 });

@@ -10,7 +10,7 @@ export const baselinePath = 'test/fixtures/baseline-release.txt';
 /** Returns the tag of the latest release, given the text of `baselinePath`. `.ci/release tag` writes it there. */
 export const releasedTagIn = (baseline: string): string | undefined => (baseline.trim() === 'none' ? undefined : baseline.trim());
 
-/** The promised items, by subject. A subject starts with its kind, such as `cli topic create`. An item has no spaces. */
+/** The promised items, by subject. A subject starts with its kind, such as `kafka Produce`. An item has no spaces. */
 export type Surface = ReadonlyMap<string, ReadonlySet<string>>;
 
 const header = `# What later releases must keep: see docs/reference/stability.md. Each line is a subject and its items.
@@ -26,7 +26,6 @@ const advice: Readonly<Record<string, string>> = {
   metadata: 'a released metadata version never changes, so put new records and features in the next one',
   peer: gate,
   websocket: 'restore it, and add a field or message with a new number',
-  rest: 'restore it, and add an optional field or a new route',
 };
 
 /** Parses the checked-in list of stable items. It skips comments and merge markers, so regenerating resolves a conflict. */

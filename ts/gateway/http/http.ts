@@ -51,7 +51,7 @@ export interface HttpOptions {
 }
 
 /** Returns all REST routes, given the one that describes them. */
-export const routesWith = (openapi: Route): readonly Route[] => [
+const routesWith = (openapi: Route): readonly Route[] => [
   healthz,
   readyz,
   metrics,

@@ -1,7 +1,4 @@
-/**
- * Instrumentation events for tracing and metrics. Event names are stable, but payloads may gain fields. Observers are
- * called synchronously.
- */
+/** Instrumentation events for tracing and metrics. Observers are called synchronously. */
 export interface InstrumentationEvents {
   readonly 'connection.connecting': { readonly url: string };
   readonly 'connection.open': { readonly url: string; readonly nodeId: number; readonly clusterId: string };
