@@ -1,12 +1,16 @@
-// What a read says about its replica, beside the batches. The store writes these numbers (native/src/binding/read_abi.rs), and
-// every hop up to the reader passes them on as a whole. Only this module lists them.
+// The offsets that every read returns beside its batches: where the replica's log starts and ends, and how far compaction has
+// come. The store writes them (native/src/binding/read_abi.rs), and every hop up to the reader passes them on as a whole. Only
+// this module lists them.
 //
-// Compaction runs while a reader reads. Say the reader wants the state as of offset 100, and key `a` is at 80. Before the reader
-// gets there, `a` is written again at 120, and compaction removes 80. Stopping at 100 would report that `a` has no value.
+// Compaction runs while a reader reads, and can mislead it in two ways (docs/internals/keys.md).
 //
-// So a reader has missed no key once it has reached its own end, and also the highest `replacedBelow` of its reads. It has missed
-// no deletion if each read began at or above `purgedBelow`. `PartitionPass` (ts/gateway/tables/latest-reads.ts) says when a
-// reader may be below that.
+// It can hide a key. Say the reader wants the state as of offset 100, and key `a` is at 80. Before the reader gets there, `a` is
+// written again at 120, and compaction removes 80. Stopping at 100 would report that `a` has no value. So the reader must reach
+// both its own end and the highest `replacedBelow` of its reads, here at least 121.
+//
+// It can hide a deletion. Say the reader has `b` from offset 10, and compaction removes the tombstone at 90 before that is read.
+// The reader would keep `b` forever. It is safe if each read began at or above `purgedBelow`. `PartitionPass`
+// (ts/gateway/tables/latest-reads.ts) says when a reader is safe below that.
 
 import { type Offset, offset as offsetOf } from '@millrace/protocol/offset';
 

@@ -1,4 +1,7 @@
 //! Writes runs: a new one from the log, or one that replaces several.
+//!
+//! `index_after` reads the records after the last run, collects their postings in memory, and writes them in key order. The run
+//! ends early if that memory is full. `merge` streams its inputs, which are already sorted, so it does not read the log.
 
 use super::Limits;
 use super::files::{DAMAGED, Disk, FileReader};
@@ -17,7 +20,7 @@ use crate::storage::types::Offset;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A new run ends after this many bytes read and decoded, or aborted transactions, so that other replicas get their turn.
+/// A new run ends after this many bytes read and decoded, or aborted transactions, so that other replicas are indexed too.
 const READ_SIZE_MAX: u64 = 128 << 20;
 const ABORTED_MAX: usize = 1 << 16;
 /// Compaction can triple the size of a batch's records by adding delete horizons.

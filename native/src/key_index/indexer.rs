@@ -1,4 +1,12 @@
 //! Decides which runs a replica keeps, and which one to write next.
+//!
+//! Each step first drops the runs that no longer match the log. It then merges the newest runs, or indexes new records.
+//!
+//! A select searches every run in its range, but merging after each new run would rewrite the index over and over. So a run is
+//! merged with all later ones once they total four times its size. Three runs of 1 MiB stay apart, and a fourth makes them one.
+//! The factor is 32 while the index is behind the log. When the log becomes quiet, the indexer merges further.
+//!
+//! Compaction moves records within their files, so the log is then indexed again. The old runs serve reads meanwhile.
 
 use super::Shared;
 use super::build::{index_after, merge};

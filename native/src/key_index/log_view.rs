@@ -1,4 +1,7 @@
-//! What the index knows about its log: a plain value that may cross threads.
+//! A snapshot of a log's segments, offsets and leader epochs, by which the index's threads work without touching the store.
+//!
+//! The store never tells the index of a truncation. Say a run ends at 96, and offset 95 had leader epoch 7. The replica truncates
+//! to 90, and grows again in epoch 8. The next view has epoch 8 at offset 95, so `holds` rejects the run.
 
 use super::run::SortedRun;
 use crate::storage::Store;

@@ -1,24 +1,31 @@
-//! The key index of a replica, which finds the records of a key or prefix without a scan of the log (decision 0175).
+//! The key index of a replica. It finds the records of a key or prefix without a scan of the log (docs/internals/keys.md).
+//!
+//! A *run* is an immutable file that covers a range of offsets, and maps each key to its *postings*. A posting has one record's
+//! offset, timestamp and position in its segment. The indexer adds runs at the end. It merges them as an LSM tree does, so that a
+//! read has few to search. One read of the index is a *select*.
 //!
 //! ```text
 //!   log start                                            index end        written    last stable
 //!       │           run            │     run     │  run  │                   │            │
 //!       ├─ `select`: keys ─► postings ─► their records ─►├─ the caller scans the rest ───►│
 //! ```
-//! A run is an immutable file that maps the keys in a range of offsets to postings. A posting has a record's offset, timestamp
-//! and file position. The indexer adds runs at the end, and merges them so that their number stays logarithmic.
+//! Say the runs end at 96, and a reader wants the latest record of `b` below 100. A select returns the record at 37, and says
+//! that its result is complete below 96. The reader scans the last four offsets itself.
 //!
-//! The shard's thread only hands over a `LogView`. Other threads do all I/O, and never touch the store.
+//! The shard's thread only hands over a `LogView`, a snapshot of the log's state. Other threads do all I/O, and never touch the
+//! store. So the log can change at any time, and the index must notice that by itself.
 //!
 //! Invariants:
 //!
 //! 1. The runs are consecutive, and have a posting for every record that the log holds in their range.
-//! 2. A run is used only while `LogView::holds` it. That catches every truncation, also one while the node was down.
-//! 3. Every byte that is read has a checksum, which is stored with the pointer that led to it. No file needs a sync, therefore.
+//! 2. A run is used only while the log has the leader epoch that the run saw at its end (`LogView::holds`). That catches every
+//!    truncation, even across a restart.
+//! 3. Every byte that is read has a checksum, which is stored with the pointer that led to it. A torn write is therefore
+//!    detected, and no file needs a sync.
 //! 4. A read stops before the first record that it cannot return. The caller then reads the log there, so damage, compaction and
 //!    tiered storage cost time, and never change an answer.
-//! 5. A select does a bounded amount of work: one step of a pass, and one page. Its caller decides when the next one runs
-//!    (ts/gateway/partitions/key-reads.ts).
+//! 5. A select does a bounded amount of work: one step of the search for postings (plan.rs), and one page of records (select.rs).
+//!    Its caller decides when the next one runs (ts/gateway/partitions/key-reads.ts).
 
 mod build;
 mod files;
@@ -116,7 +123,7 @@ enum Upkeep {
     PausedUntil(u64),
 }
 
-/// What the threads tell each other. Its lock is never held during I/O.
+/// The state that the shard's thread, the indexer and the selects share. Its lock is never held during I/O.
 struct State {
     log: Arc<LogView>,
     /// The monotonic times of the view, and of the last one that showed growth.

@@ -1,11 +1,13 @@
 //! Finds the postings that a query wants, and sorts them by offset.
 //!
-//! Runs are in key order and results in offset order, so even the first page needs a pass over all wanted keys. A plan keeps the
-//! result of that pass for the next pages. If it would be too large, it keeps the lowest offsets, and a later pass finds the
-//! rest.
+//! Runs are in key order, but results are in offset order. Say a query matches `a` at 80, `b` at 37 and `z` at 2. Its first
+//! record belongs to its last key, so even the first page needs a walk over all wanted keys. That walk is a *pass*. Its sorted
+//! result is a *plan*, which is kept for the next pages. A plan that would be too large keeps the lowest offsets, and a later
+//! pass finds the rest.
 //!
-//! One select takes one step of a pass, and the next select with the same query continues it. Between steps, a pass has only a
-//! key and an offset as its position. It holds no file, so the runs may be merged meanwhile.
+//! A long pass would block other clients. So one select takes one bounded step of it, and the next select with the same query
+//! continues. Between steps, a pass has only a key and an offset as its position. It holds no file, so the runs may be merged
+//! meanwhile.
 
 use super::files::Disk;
 use super::run::{Chunk, Merged, Posting, SortedRun, encode_key, is_cut_off};

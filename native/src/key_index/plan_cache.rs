@@ -1,7 +1,10 @@
 //! Keeps the plans and unfinished passes of one shard between selects, in bounded memory that clients share fairly.
 //!
-//! Each entry belongs to the client that started its pass, although any client with the same query may use it. Room is made at
-//! the expense of the owner that holds the most. A pass is evicted only for an owner with fewer entries, so passes cannot keep
+//! Without this cache, every page of a large read would repeat the pass (plan.rs). Evicting by age alone would let one client
+//! with many queries push out the work of all others.
+//!
+//! So each entry has an owner: the client that started its pass. Any client with the same query may use it. Room is made at the
+//! expense of the owner that holds the most. A pass is evicted only for an owner with fewer entries, so passes cannot keep
 //! evicting each other. A pass that finds no room is dropped, and its reader scans the log.
 
 use super::Limits;

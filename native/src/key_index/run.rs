@@ -1,5 +1,9 @@
 //! A run: the file `<base offset>-<next offset>-<generation>.keys` in the partition's directory.
 //!
+//! It maps each key in that range of offsets to its postings, one for each record. A busy key can have millions, so they are
+//! split into *chunks* of at most 64, and each chunk is one entry of a B+ tree. The newest comes first, so the latest record of a
+//! key is found without reading its history.
+//!
 //! ```text
 //!   file:      tree (tree.rs) · trailer
 //!   key:       nothing for a record without a key, or else 1 · the record's key, cut off after `KEY_SIZE_MAX + 1` bytes

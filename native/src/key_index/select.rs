@@ -1,4 +1,8 @@
-//! Reads the records of a plan from the log's files.
+//! Serves one select: finds the query's plan (plan.rs), and reads a page of its records from the segment files.
+//!
+//! Say the plan has postings at 12, 37 and 80, and the bytes at 80 fail their CRC. The page then has the first two records, and
+//! ends at 80. A select from 80 returns `Found::Nothing`, and the caller reads the log there. Any other record that cannot be
+//! read by its posting is handled in the same way, such as one that is too large, or that compaction has moved.
 
 use super::files::{DAMAGED, Disk, FileReader};
 use super::log_view::LogView;

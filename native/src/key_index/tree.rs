@@ -1,5 +1,5 @@
 //! An immutable B+ tree in a file. It maps keys to values. A value starts with a varint, its rank, and the entries of one key
-//! are in descending order of rank.
+//! are in descending order of rank. A run uses offsets as ranks, so one seek finds "the postings of `a` below offset 500".
 //!
 //! ```text
 //!   block:   entries, of about `block_size` bytes together

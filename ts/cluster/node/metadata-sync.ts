@@ -1,12 +1,16 @@
-// Brings this node's metadata up to date on demand, like a linearizable read in Raft (ReadIndex).
+// Brings this node's metadata up to date on demand, like a linearizable read in Raft (ReadIndex). See docs/internals/keys.md.
 //
-// Knowing a controller proves little. A node that was cut off hears from the controller before it has the entries that it missed,
-// and a frozen one has not yet noticed any loss. The controller itself may have been replaced. A sync therefore needs three
-// things, and asks for the first two at once:
-//   1. The controller's quorum epoch and its applied index.
-//   2. The voters' epochs. A later controller needs a majority of them, so if a majority knows no later epoch, nothing beyond that
-//      index had been committed when the sync began.
-//   3. This node must apply that index.
+// Being in contact with a controller does not make the metadata current. Say this node has applied entry 40, and entry 41 has
+// moved a partition to a new leader. After a network fault, the node hears from the controller before it receives entry 41. After
+// a freeze, it has not even noticed a gap. And the controller that it knows may have been replaced by one that has committed
+// entry 42.
+//
+// A sync therefore has three steps. The first two run at the same time, so it normally takes one round trip.
+//
+//   1. Ask the controller for its quorum epoch and its applied index, here 41.
+//   2. Ask the voters for their epochs. A later controller needs the votes of a majority. So if a majority knows no later epoch,
+//      no later controller had committed anything when the sync began.
+//   3. Wait until this node has applied that index.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,14 +1,20 @@
 // Writes a record to a state topic if its key is still as the client saw it (docs/internals/keys.md).
 //
-// The leader's store decides the condition as it appends (native/src/storage/log/latest_offsets.rs). It refuses the record if the key
-// has changed, and also if it does not know the key. A lookup then tells which it was, and the store learns the key from that.
+// The leader's store decides the condition as it appends (native/src/storage/log/latest_offsets.rs). It refuses the record if the
+// key has changed, but also if its map lacks the key. So a refusal is followed by a lookup. If the key has changed, that is a
+// conflict. Otherwise the lookup has filled the map, and the record is appended again.
+//
+// A write can also meet its own record. Say it expects offset 104 and is stored at 106, but the acknowledgement is lost. The
+// retry finds the key at 106. Reporting a conflict would make `update` apply its change twice. So each record has a `write-id`
+// header, and the retry searches the key's newer records for its own ID.
 //
 // Invariants:
 //
-// 1. Only a read of committed records reports a conflict, so it is never a guess.
-// 2. An attempt can be stored only while the key is unchanged. So at most one is stored, however late a lost one arrives, and none
-//    is stored after a conflict.
-// 3. If an attempt may have been stored, a change of the key is a conflict only if it lacks the write's ID.
+// 1. A conflict is reported only from a read of committed records, never from the store's refusal alone.
+// 2. An attempt can be stored only while the key is unchanged. So at most one is stored, however late a lost one arrives, and
+//    none is stored after a conflict.
+// 3. If an attempt may have been stored, a change of the key is a conflict only if no newer record has the write's ID. If
+//    compaction or retention may have removed that record, the outcome is reported as unknown.
 
 import { backoffMs } from '@millrace/common/async';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -131,7 +137,7 @@ class ConditionalWrite {
     const { clock, leaders } = this.#operations;
     const { topic, topicId = topic.topicId, ifOffset, requests, isAbandoned } = this.#request;
     if (topicId !== topic.topicId) return done(failed(this.#storedFrom === undefined ? { error: 'conflict' } : isForgotten));
-    // The store knows nothing of expiry.
+    // Read first if "no value" has no position yet, if an attempt may be stored, or if keys expire, which the store cannot see.
     const mustRead = (this.#position ?? ifOffset) === null || this.#storedFrom !== undefined || topic.keyTtlMs !== undefined;
     let outcome = mustRead ? yield* this.#readAndAppend() : yield* this.#append();
     for (let attempt = 0; !outcome.ok && isTemporary(outcome.error); attempt++) {

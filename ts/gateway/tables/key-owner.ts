@@ -1,10 +1,13 @@
 // Finds a key's latest committed record, on the thread of the shard that leads its partition (docs/internals/keys.md).
 //
-// The store usually knows the record's offset, so one batch is read, or none. Otherwise it knows an offset below which the record
-// must be. The key index and the log are then searched, and the store remembers the result.
+// It first asks the store's latest-offset map (native/src/storage/log/latest_offsets.rs). If that says "at 104", one batch is
+// read, or none if the record is cached. If it says "below 100", the key index and the log are searched below 100, and the map
+// keeps the result. An offset at or above the high watermark also needs a search, because a failover could still lose that
+// record.
 //
-// An open transaction hides only its own records. Say it began at offset 50, and key `a` was written at 60 by another client. A
-// committed read of the log stops at 50. So the rest is read separately, without the batches that have not committed.
+// An open transaction must hide only its own records. Say it began at offset 50, and another client wrote key `a` at 60. A
+// committed read of the log stops at 50, and would miss that acknowledged write. So the log from 50 on is searched separately,
+// without the batches of open and aborted transactions.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -39,7 +42,7 @@ type Found = Result<KeyRecord | undefined, Failure>;
 
 export const writeIdHeader = 'write-id';
 
-/** Below the time after which the node that asks gives up. */
+/** A search ends before the lookup that asked for it times out (topic-read.ts). */
 const searchMsMax = 20_000;
 /** Scanning this many bytes is charged as a millisecond. */
 const scannedSizePerMs = 1 << 20;
@@ -79,7 +82,7 @@ class RecordCache {
   }
 }
 
-/** With the epoch, because an unclean election can put another record at an offset. */
+/** The cache key includes the leader epoch, because an unclean election can put another record at an offset. */
 const placeOf = ({ topicId, partition, leaderEpoch }: LedPartition, offset: number) =>
   `${topicId} ${partition} ${leaderEpoch} ${offset}`;
 const sizeOf = ({ batch }: KeyRecord) => 512 + (batch?.length ?? 0);
@@ -93,7 +96,7 @@ export class KeyOwner implements KeyHost {
     this.#ports = { ...ports, records: new RecordCache(ports.recordsSizeMax) };
   }
 
-  /** Like `ask`, for a client's request, which takes turns with others and is charged for the leader's work. */
+  /** Like `ask`, for a client's request, which is queued fairly among other clients' and charged for the leader's work. */
   askInTurn(routed: RoutedPartition, question: KeyQuestion, done: Done): void {
     this.#ports.keyReads.atLeader(routed, (respond) => this.ask(routed, question, respond), done);
   }
@@ -168,7 +171,7 @@ class KeySearch {
     });
   }
 
-  /** Returns the log start that tables use too. */
+  /** Returns the first offset that has not expired. Tables use the same offset as their log start. */
   *#findExpiry(keyTtlMs: number): Steps<number | undefined> {
     const topic = this.#reads.all.leaders.routing.view.topicById(this.#led.topicId);
     if (topic === undefined) return undefined;

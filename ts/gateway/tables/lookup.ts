@@ -1,9 +1,16 @@
-// Looks up the latest record of one key (docs/internals/keys.md).
+// Looks up the latest committed record of one key, for `get` and for conditional writes (docs/internals/keys.md).
 //
-// On a state topic, it asks the leader of the key's partition. That node may have been replaced without knowing it, so the metadata
-// is synced at the same time. The answer counts only if the synced metadata still has the leader epoch that gave it.
+// The result must include every write that was acknowledged before the lookup began. A leader that is cut off cannot promise
+// that, because it does not know that it has been replaced. So every lookup syncs this node's metadata
+// (ts/cluster/node/metadata-sync.ts).
 //
-// Any other topic may have the key in any partition. The lookup finds their ends as a barrier does, and reads each up to there.
+// On a state topic, the key has one partition. The lookup asks its leader during the sync, which saves a round trip. Say the
+// leader answers in leader epoch 7. If the synced metadata still has epoch 7, the answer counts. If it has 8, the new leader is
+// asked.
+//
+// Any other topic may have the key in any partition. The lookup syncs first, and then asks the leaders where their partitions
+// end. It reads each partition up to there. Of the key's last records in the partitions, the one with the newest timestamp is the
+// result.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -30,7 +37,7 @@ export interface KeyState {
   readonly topicId: TopicId;
   /** The key's latest record, which may be a tombstone. Its batch is uncompressed, and has only that record. */
   readonly record: PartitionRecord | undefined;
-  /** Only a state topic has this. */
+  /** The leader's whole answer. Only a lookup on a state topic has one. */
   readonly answer?: KeyAnswer;
 }
 
@@ -178,7 +185,7 @@ class ScanOfPartitions {
     this.#until = this.#hiddenNext = offsets[lastStableIndex(partition)] ?? 0;
   }
 
-  /** Reads on until a partition needs more than one scan, or the turn is over. */
+  /** Reads on until a partition needs more than one scan, or `partitionsPerTurn` have been read. */
   *#readSome(ends: TopicEnds): Steps<LatestEnd | 'all-read'> {
     for (let count = 0; count < partitionsPerTurn && this.#read.isWanted(); count++) {
       const [{ partition }, until] = [this.#pass, this.#until];
@@ -186,7 +193,7 @@ class ScanOfPartitions {
       if (this.#hiddenNext < committedEnd) return yield* this.#scanHidden(committedEnd);
       const end = this.#next < until ? yield* this.#scan(committedEnd) : 'done';
       if (end !== 'done' || this.#next < until) return end;
-      // By the connection's next turn, compaction could have overtaken the pass again.
+      // Compaction has moved the end. Read on at once: after a wait in the scheduler, it could have moved again.
       if (this.#next < this.#until) continue;
       // Adding partitions moves keys, and only timestamps can compare the records of different partitions.
       const [last, newest] = [this.#last, this.#newest];
@@ -214,7 +221,7 @@ class ScanOfPartitions {
     this.#next = end === 'missed-tombstones' ? pass.logStart : next;
     if (found !== undefined) this.#keep({ ...found, partition: pass.partition });
     if (end === 'missed-tombstones' || (this.#last?.offset ?? 0) < pass.logStart) this.#last = undefined;
-    // A record from that end on was written during the lookup, so it is new enough.
+    // A record at or above `committedEnd` was written during the lookup, so no replacement of it needs to be found.
     if ((this.#last?.offset ?? -1) < committedEnd) this.#until = Math.max(this.#until, replacedBelow);
     return end;
   }

@@ -1,15 +1,19 @@
-//! The offset of each key's latest record, as a partition's leader knows it (docs/internals/keys.md).
+//! The latest-offset map: the offset of each key's latest record, in the memory of a partition's leader (docs/internals/keys.md).
 //!
-//! The key index cannot decide a conditional write, because it lags and runs on other threads. This map is updated by every
-//! append, on the thread that assigns offsets. It is neither stored nor replicated, and it may lack any key. For such a key, it
-//! still knows an offset from which the key has no record, so a reader of the log need only search below that.
+//! A conditional write must be decided as it is appended. The key index cannot do that, because it lags and runs on other
+//! threads. This map is updated by every append, on the thread that assigns offsets. It is neither stored nor replicated, and it
+//! may lack any key. For such a key, it still knows an offset from which the key has no record, so a reader need only search
+//! below that.
 //!
 //! Say the map starts when the log ends at 100, and key `a` is then written at 104. It answers "at 104" for `a`, and "below 100"
-//! for `b`. A reader finds `b` at 37, and reports that with `learn`. If `b` had been written meanwhile, the map would ignore that.
+//! for `b`. A reader finds `b` at 37, and reports that with `learn`. If `b` had been written meanwhile, the map would ignore
+//! that.
 //!
 //! Invariant: no key has a record at or above the `end` of its `Latest`, apart from those of aborted transactions.
 //!
-//! To bound its memory, it has two generations. New and used keys go to the young one, and `forget_oldest` drops the old one.
+//! To bound its memory, the map has two generations. Keys that are written or read go to the young one. `forget_oldest` drops the
+//! old one, and makes the young one old. Say the young one began at offset 500. No dropped key has been written since then, so
+//! the answer for a missing key becomes "below 500".
 
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::decode::Records;
@@ -21,7 +25,7 @@ use std::collections::HashMap;
 const RECORDS_MAX: i32 = 1 << 17;
 /// The memory of an entry apart from its key.
 const ENTRY_SIZE: usize = 96;
-/// The map is dropped after this long without a question, so that plain writes stop paying for it.
+/// The map is dropped after this long without a lookup, so that plain writes stop paying for it.
 const IDLE_MS_MAX: u64 = 600_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +90,7 @@ impl LatestOffsets {
         }
     }
 
-    /// Takes what a reader has found in the committed records below `read_until`.
+    /// Stores what a reader has found in the committed records below `read_until`, unless the key may have a later record.
     pub fn learn(&mut self, key: &[u8], found: Latest, read_until: Offset, now_ms: u64) {
         if matches!(self.get(key, now_ms), Latest::Below(end) if end <= read_until) {
             self.set(key, found);

@@ -1,3 +1,6 @@
+// Reads one key. The node finds the record (docs/internals/keys.md), and returns a batch that has only that record, or no bytes
+// if the key has no value. `update` uses the same steps: `readKey` requests, `recordOf` decodes, and `deserialized` deserializes.
+
 import { unlessAborted } from '@millrace/common/async';
 import type { GetRecordRequest, GetRecordResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';

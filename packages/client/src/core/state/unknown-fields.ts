@@ -1,10 +1,12 @@
 // Keeps the fields of a stored value that this client's schema does not know.
 //
-// Say a deploy adds `tags` to a ticket, and a page that was opened earlier closes a ticket. Its schema strips `tags`, so the update
-// function never sees them, and writing its result would delete them. So `update` puts each stripped field back where it was.
+// Say a deploy adds `tags` to a ticket, and a page that was opened earlier closes a ticket. Its schema strips `tags`, so the
+// update function never sees them, and writing its result would delete them. So `update` puts each stripped field back where it
+// was.
 //
-// If an object moves to another property or array, its fields follow it. It is marked with a symbol, which a spread copies. An array's
-// element without the mark takes the fields of an equal one, or else of the one that it has replaced, if the array has kept its length.
+// The function may also move an object to another property or array, and the stripped fields must follow it. So the object is
+// marked with a symbol, which a spread copies. An array element that the function has built anew has no mark. If the array has
+// kept its length, that element takes the fields of an equal old element, or else of the one that it has replaced.
 
 import { documentOf } from '../declaration.js';
 import { invalidArgument } from '../errors.js';

@@ -1,3 +1,12 @@
+// Read-modify-write of one key, with optimistic concurrency (docs/internals/keys.md).
+//
+// Say a counter is 10 at offset 104. An update reads it, calls the user's function, and writes 11 on the condition that the key
+// is still at 104. If another client has written first, the write conflicts, and all three steps run again.
+//
+// With retries alone, the client nearest to the leader would always win. So the read after a conflict waits for a *turn*, a
+// period in which other updates of the key wait (ts/gateway/operations/key-turns.ts). The write ends the turn. An update that
+// writes nothing ends it with an empty `writeRecord`, or else the others would wait until it times out.
+
 import { unlessAborted } from '@millrace/common/async';
 import {
   aFunction,
@@ -48,7 +57,7 @@ type Options = UpdateOptions<unknown, unknown, never>;
 
 const updateShape: Shape<Options> = { ...getShape, valueSerializer: aFunction, headers: checkedLater, timeoutMs: aNumber };
 
-/** How long other clients wait for this one. It doubles with each conflict, so a slow function gets through too. */
+/** The longest that other clients wait for this one's turn. It doubles with each conflict, so a slow function succeeds too. */
 const turnMs = { initial: 1000, max: 8000 };
 
 /** Runs a client's updates. Those of one key run one after the other, because all but one would fail. */

@@ -1,7 +1,9 @@
-// Conditional writes. They bypass a producer's batches and sequence numbers, so a conflict fails no other record.
+// Conditional writes (docs/internals/keys.md). They bypass a producer's batches and sequence numbers, because a conflict would
+// leave a gap in the sequence and fail other records.
 //
-// Sending a write again is safe, because its condition lets only one attempt through. The node then tells by the write's ID
-// whether a change of the key was this write's own (ts/gateway/tables/conditional-write.ts).
+// Sending a write again is still safe. Say it expects offset 104 and is stored at 106, but the response is lost. The retry cannot
+// be stored, because the key is no longer at 104. It has the same write ID, by which the node recognizes 106 as this write's
+// record and reports success (ts/gateway/tables/conditional-write.ts).
 
 import { type AckedDurability, durabilities, durabilityNameOf } from '@millrace/protocol/proto/enums';
 import type { ReadPosition } from '@millrace/protocol/proto/generated/messages';
