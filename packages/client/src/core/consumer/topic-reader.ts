@@ -27,8 +27,21 @@ const retryTimeoutMs = 15_000;
 type ReaderSelection = Selection & Pick<ConsumerSettings, 'isolation' | 'sampleMs' | 'createSampler'>;
 
 /**
- * Manages a consumer's subscription to one topic. The subscription is replaced after every reconnect, seek, pause, resume or
- * change of the filter. Each replacement starts at the last received positions, so no record is missed or duplicated.
+ * Manages a consumer's subscription to one topic. A subscription cannot be edited, so a reconnect, seek, pause, resume or new
+ * filter calls `sync()`. Its loop unsubscribes, subscribes again, and repeats while `#needsSync` is set.
+ *
+ *   #state   new -start()-> idle -sync()-> syncing -loop ends-> idle. From any state, close() leads to closed, which is final.
+ *   #pushes  ignored -subscribe response-> accepted -push beyond a sampler's `pushLimit`-> cut. A subscribe request, a new
+ *            filter, or the server moving a sampled partition leads back to ignored.
+ *
+ * Say partitions 0 and 1 are received up to offsets 100 and 70, and the application seeks partition 0 to 20. The seek increments
+ * that partition's generation, which makes its buffered and in-flight pushes stale. The loop subscribes at 20 and 70. If a seek
+ * to 50 precedes the response, partition 0 stays stale, and the loop subscribes once more, at 50 and wherever partition 1 is.
+ *
+ * Invariants:
+ * 1. At most one loop runs, and it ends the old subscription before it requests the next.
+ * 2. A subscription starts at each partition's `received` position, if it has one, so no record is missed or duplicated.
+ * 3. A push is queued only if it was requested with the current filter and its partition's current generation.
  */
 export class TopicReader {
   readonly partitions = new Map<number, PartitionReader>();
@@ -46,24 +59,18 @@ export class TopicReader {
   /** The id of the active subscription in the current session. */
   #subscriptionId: number | undefined;
   #filter: EncodedFilter | undefined;
-  /**
-   * Whether the subscription's pushes are wanted: its response has arrived, and the filter and the history are still the same.
-   */
-  #isReceiving = false;
-  /** Whether the active subscription has pushed records beyond a sampler's `pushLimit`, which must be read again. */
-  #hasDiscarded = false;
+  #state: 'new' | 'idle' | 'syncing' | 'closed' = 'new';
+  /** `cut` still accepts pushes, but has discarded records. A new subscription reads them again once the history is complete. */
+  #pushes: 'ignored' | 'accepted' | 'cut' = 'ignored';
   /** A partition has failed. The next subscription is not sampled, because the others would wait for that partition's history. */
   #skipsSampling = false;
-  #isSyncing = false;
   #running: Promise<void> = Promise.resolve();
   readonly #closing = Promise.withResolvers<void>();
   #needsSync = false;
-  #isStarted = false;
   /** An error was delivered to the application, and the affected partitions are not subscribed. */
   #hasFailed = false;
   /** Number of errors delivered since the last seek. */
   #failureCount = 0;
-  #isClosed = false;
   #isDeleted = false;
   readonly #pauses = new PausedPartitions();
   /** Whether a subscribe response has resolved the initial position of each partition. */
@@ -108,6 +115,10 @@ export class TopicReader {
     if (this.#startError !== undefined) throw this.#startError;
   }
 
+  get #isClosed(): boolean {
+    return this.#state === 'closed';
+  }
+
   /** Whether no more records will arrive for this topic. */
   get isFinished(): boolean {
     return this.#isDeleted || this.#isClosed;
@@ -121,7 +132,7 @@ export class TopicReader {
 
   /** Starts subscribing. If the consumer's earlier subscription to the topic has ended, this one can take its untagged pushes. */
   start(): void {
-    this.#isStarted = true;
+    if (this.#state === 'new') this.#state = 'idle';
     this.sync();
   }
 
@@ -136,17 +147,14 @@ export class TopicReader {
     else void sleep(clock, pauseMs).then(() => this.sync());
   }
 
-  /**
-   * Reconciles the server's subscription with the desired state. Calls made while a sync is running are handled by that
-   * run.
-   */
+  /** Reconciles the server's subscription with the desired state. A loop that is already running handles the call. */
   sync(): void {
     this.#needsSync = true;
     this.#hasFailed = false;
-    if (!this.#isStarted || this.#isSyncing || this.#isClosed) return;
-    this.#isSyncing = true;
+    if (this.#state !== 'idle') return;
+    this.#state = 'syncing';
     this.#running = this.#run().finally(() => {
-      this.#isSyncing = false;
+      if (!this.#isClosed) this.#state = 'idle';
       if (this.#needsSync && this.#context.connection.welcome !== undefined && !this.isFinished) this.sync();
     });
   }
@@ -174,13 +182,13 @@ export class TopicReader {
   /** Discards the buffered records, and continues after the last delivered ones with another filter. */
   setFilter(filter: EncodedFilter | undefined): void {
     this.#filter = filter;
-    this.#isReceiving = false;
+    this.#pushes = 'ignored';
     for (const { partition, delivered, from } of this.partitions.values()) this.#move(partition, delivered ?? from);
     this.sync();
   }
 
   handlePush(push: Push): void {
-    if (!this.#isReceiving) return;
+    if (this.#pushes === 'ignored') return;
     const partition = this.partitions.get(push.partition);
     const topicId = topicIdOf(push.topicId);
     if (partition === undefined || topicId === undefined || partition.isStale || this.isFinished) return;
@@ -189,6 +197,7 @@ export class TopicReader {
     const { sampler, generation, received } = partition;
     const limit = sampler?.pushLimit ?? Number.POSITIVE_INFINITY;
     const isCut = push.nextOffset > limit;
+    if (isCut) this.#pushes = 'cut';
     const offset = isCut ? limit : push.nextOffset;
     if (received !== undefined && offset <= received.offset) this.consumed(push);
     else {
@@ -197,8 +206,7 @@ export class TopicReader {
       this.#context.observe('consumer.push', { topic: partition.topic, partition: partition.partition, size });
       this.#inbox.put({ kind: 'push', owner: this, partition, generation, push, sampler, limit });
     }
-    this.#hasDiscarded ||= isCut;
-    if (this.#hasDiscarded && !this.#needsHistory) this.sync();
+    if (this.#pushes === 'cut' && !this.#needsHistory) this.sync();
   }
 
   /** With `sampleMs`: whether a partition that is being read has not received all of its history. */
@@ -266,7 +274,7 @@ export class TopicReader {
   /** Unsubscribes. Resolves once the server has ended the subscription. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
-    this.#isClosed = true;
+    this.#state = 'closed';
     this.#started.resolve();
     this.#closing.resolve();
     this.#inbox.removeOwnedBy(this);
@@ -395,8 +403,7 @@ export class TopicReader {
     const sampleMs = this.#needsHistory && !this.#skipsSampling ? this.selection.sampleMs : undefined;
     const { id: subscriptionId, isTagged } = subscriptions.add(topic, this, (filter ?? sampleMs) !== undefined);
     const freeSize = Math.max(1, this.#effectiveWindow - this.#bufferedSize);
-    this.#isReceiving = false;
-    this.#hasDiscarded = false;
+    this.#pushes = 'ignored';
     this.#skipsSampling = false;
     this.#consumedSize = 0;
     const subscribe = {
@@ -417,7 +424,7 @@ export class TopicReader {
     const generations = new Map(wanted.map(({ partition, generation }) => [partition, generation]));
     await connection
       .request({ subscribe }, 'subscribe', undefined, (reply) => {
-        this.#isReceiving = filter === this.#filter;
+        this.#pushes = filter === this.#filter ? 'accepted' : 'ignored';
         this.#handleSubscribed(subscriptionId, reply, generations, sampleMs !== undefined);
       })
       .catch((error: unknown) => {
@@ -561,7 +568,7 @@ export class TopicReader {
     if (reader.sampler !== undefined) {
       // In a log that has diverged, the old end of the history means nothing.
       if (event.type !== 'offset-out-of-range') reader.sampler = undefined;
-      this.#isReceiving = false;
+      this.#pushes = 'ignored';
       this.sync();
     }
     const { generation } = reader;
