@@ -13,6 +13,26 @@ const base = [common, protocol, 'ts/model'];
 /** The files directly in ts/services, which every service builds on. */
 const serviceHost = 'ts/services(?=/[^/]+$)';
 
+const core = `${client}/src/core`;
+const coreFolders = (/** @type {string[]} */ ...names) => names.map((name) => `${core}/${name}`);
+/** The files directly in the SDK's core that define or use a client's `Context`. */
+const contextFiles = 'context|changes|drain|missing-topics|topic-creation';
+/** The files directly in the SDK's core that are above all its folders. */
+const topFiles = 'admin|client|index|stored-batches';
+/** The layers of the SDK's core, lowest first. The first has all other files directly in it, except tests. */
+const coreLayers = [
+  [`${core}(?=/[^/.]+\\.ts$)(?!/(${contextFiles}|${topFiles})\\.ts$)`],
+  coreFolders('compression', 'connection'),
+  [`${core}(?=/(${contextFiles})\\.ts$)`, ...coreFolders('direct')],
+  coreFolders('consumer'),
+  coreFolders('group', 'state', 'table'),
+  coreFolders('producer'),
+  coreFolders('queue', 'request', 'transaction'),
+];
+const coreMay = coreLayers.flatMap((layer, index) =>
+  layer.map((folder) => [folder, [common, protocol, `${client}/node_modules`, ...coreLayers.slice(0, index).flat()]]),
+);
+
 /**
  * The folders that each folder may import, besides itself.
  * @type {Readonly<Record<string, readonly string[]>>}
@@ -21,6 +41,7 @@ const may = {
   [common]: [],
   [protocol]: [common],
   [client]: [common, protocol],
+  ...Object.fromEntries(coreMay),
   'packages/streams': [common, protocol, client],
   [connect]: [common, protocol, client],
   'packages/console': [common, protocol, client, `${connect}/src/(api|control)`],
@@ -50,6 +71,9 @@ const may = {
 
 /** Files and subfolders that may import more than their parent folder. */
 const exceptions = [
+  // The CLI and the console call these two with a whole client. Nothing in the SDK imports them.
+  { from: `${core}/queue/(dead-letters|job-counts)\\.`, also: [`${core}(?=/client\\.ts$)`] },
+  { from: `${core}/queue/schedule\\.`, also: [`${client}/src/admin`] },
   { from: 'ts/cli/(commands/connect|connect/)', also: [connect] },
   { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: [rpc, 'ts/native'] },
   { from: 'ts/broker/services/', also: [client, 'ts/services'] },

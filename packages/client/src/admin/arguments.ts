@@ -10,6 +10,7 @@ import type { VisitorLimits } from '@millrace/protocol/security/visitor';
 import {
   aBoolean,
   aCount,
+  aName,
   anArray,
   anObject,
   arrayOf,
@@ -27,7 +28,6 @@ import {
 } from '../core/arguments.js';
 import { invalidArgument, type MillraceError } from '../core/errors.js';
 import { type Topic, type TopicSettings, withNames } from '../core/topic.js';
-import { aName } from '../core/transaction/options.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
 

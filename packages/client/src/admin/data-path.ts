@@ -2,16 +2,25 @@
 
 import type { ClientMessage, MetadataRequest } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { aCount, checkArgument, checkOptions, checkPartition, checkTopicName, partitionNumbers } from '../core/arguments.js';
+import {
+  aCount,
+  aName,
+  checkArgument,
+  checkOptions,
+  checkPartition,
+  checkTopicName,
+  partitionNumbers,
+} from '../core/arguments.js';
 import { sendChange } from '../core/changes.js';
 import type { Body } from '../core/connection/connection.js';
 import { type IsolationOption, isolationShape } from '../core/consumer/isolation.js';
+import { type ListedOffset, listOffsets } from '../core/consumer/lookups.js';
 import type { Positions, StartPosition } from '../core/consumer/positions.js';
 import { type Context, withRetries } from '../core/context.js';
 import { topicShape } from '../core/declaration.js';
 import { type TopicDescription, topicOf } from '../core/descriptions.js';
 import type { MillraceError } from '../core/errors.js';
-import { type ListedOffset, listOffsets } from '../core/lookups.js';
+import { type ConsumedOffsets, fetchStableOffsets, pendingOffsets } from '../core/group/offsets.js';
 import {
   type FetchBatchesOptions,
   fetchBatchesRequest,
@@ -23,8 +32,6 @@ import {
 } from '../core/stored-batches.js';
 import { isDeclared, type Topic, type TopicSettings } from '../core/topic.js';
 import { contradiction, newTopicOf } from '../core/topic-creation.js';
-import { type ConsumedOffsets, fetchStableOffsets, pendingOffsets } from '../core/transaction/offsets.js';
-import { aName } from '../core/transaction/options.js';
 
 export async function findTopics(context: Context, timeoutMs: number, metadata: Draft<MetadataRequest>) {
   const { topics } = await withRetries(context, timeoutMs, (ms) => context.connection.call({ metadata }, 'metadata', ms));

@@ -13,7 +13,7 @@ import type { GroupConfigStatus } from '@millrace/protocol/admin/group-status';
 import type { HangingTransaction, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import type { QuotaEntity, QuotaName } from '@millrace/protocol/security/quotas';
 import type { IssuedToken } from '@millrace/protocol/security/token-limits';
-import { aBoolean, aCount, arrayOf, aString, checkArgument, checkOptions, checkTopicName } from '../core/arguments.js';
+import { aBoolean, aCount, aName, arrayOf, aString, checkArgument, checkOptions, checkTopicName } from '../core/arguments.js';
 import { topicShape } from '../core/declaration.js';
 import {
   type ClusterDescription,
@@ -25,7 +25,6 @@ import {
 import { randomId } from '../core/random-id.js';
 import { type Topic, withNames } from '../core/topic.js';
 import { newTopicOf } from '../core/topic-creation.js';
-import { aName } from '../core/transaction/options.js';
 import {
   type ChangeOptions,
   type ConfigValues,

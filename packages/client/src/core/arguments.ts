@@ -27,6 +27,7 @@ export function rule(expected: string, test: Rule['test']): Rule {
 export const required = (optional: Rule): Rule => ({ ...optional, isRequired: true });
 
 export const aString = rule('a string', (value) => typeof value === 'string');
+export const aName = rule('a non-empty string', (value) => typeof value === 'string' && value !== '');
 export const aNumber = rule('a number', (value) => typeof value === 'number');
 export const aCount = rule('a non-negative integer', (value) => typeof value === 'number' && isOffset(value));
 export const aBoolean = rule('true or false', (value) => typeof value === 'boolean');

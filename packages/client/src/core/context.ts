@@ -3,7 +3,7 @@ import type { Clock, Random } from '@millrace/common/clock';
 import type { Crc32c } from '@millrace/protocol/records/crc32c';
 import type { Codecs } from './compression/codec.js';
 import type { Connection } from './connection/connection.js';
-import type { Subscriptions } from './consumer/subscriptions.js';
+import type { Subscriptions } from './connection/subscriptions.js';
 import { MillraceError, UnavailableError } from './errors.js';
 import type { ErrorLog } from './invalid-records.js';
 import type { Observer } from './observer.js';

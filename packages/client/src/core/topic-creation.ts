@@ -1,6 +1,8 @@
 // Creating a topic as it is declared, and comparing an existing topic with its declaration.
 
+import type { TopicDescription as WireTopic } from '@millrace/protocol/proto/generated/messages';
 import { configsOfKind, kindOfConfigs } from '@millrace/protocol/topic-kinds';
+import type { Context } from './context.js';
 import type { TopicDescription } from './descriptions.js';
 import { errorForName, type MillraceError } from './errors.js';
 import { isDeclared, type Topic, type TopicSettings, withNames } from './topic.js';
@@ -13,6 +15,25 @@ export function newTopicOf(topic: Topic, options: TopicSettings = {}) {
   // A count of 0 stands for the default.
   const counts = { partitions: partitions || undefined, replicationFactor: replicationFactor || undefined };
   return { name: withNames(topic), ...counts, configs: kind === undefined ? own : configsOfKind(kind, own) };
+}
+
+/** A declared topic is created as it is declared, because the node's defaults would let its rows expire. */
+export async function findOrCreate({ connection, recentTopics }: Context, wanted: Topic, timeoutMs: number): Promise<WireTopic> {
+  const name = withNames(wanted);
+  const createMissing = !isDeclared(wanted);
+  const { topics } = await connection.call({ metadata: { topics: [name], createMissing } }, 'metadata', timeoutMs);
+  let topic = topics.find((one) => one.name === name);
+  if (topic === undefined && !createMissing) {
+    const createTopic = { ...newTopicOf(wanted), isAutomatic: true };
+    const created = await connection.call({ createTopic }, 'createTopic', timeoutMs).catch((error: MillraceError) => {
+      // Another client was faster, and the next attempt finds its topic.
+      if (error.code !== 'topic-exists') throw error;
+    });
+    recentTopics.add(name);
+    topic = created?.topic ?? undefined;
+  }
+  if (topic === undefined || topic.partitions.length === 0) throw errorForName('unknown-topic', `topic '${name}' does not exist`);
+  return topic;
 }
 
 /** The configs that decide which records a topic keeps, each with the part of its value that matters. The others are tuning. */

@@ -6,7 +6,7 @@
 
 import type * as otel from '@opentelemetry/api';
 import type { RawRecord } from './errors.js';
-import type { DeliveryObserver, RecordMetadata } from './producer/record.js';
+import type { DeliveryObserver, RecordMetadata } from './record.js';
 import type { Bytes } from './serde.js';
 import { version } from './version.js';
 

@@ -1,5 +1,4 @@
 import type { Clock } from '@millrace/common/clock';
-import type { Context } from '../context.js';
 import type { Connection } from './connection.js';
 
 /**
@@ -24,6 +23,13 @@ export function whenDisconnectedFor(connection: Connection, clock: Clock, timeou
 }
 
 /** Waits for `work`, which must not reject, but only `closeTimeoutMs` without a connection. */
-export function unlessDisconnected({ connection, clock, closeTimeoutMs }: Context, work: Promise<unknown>): Promise<void> {
+export function unlessDisconnected(
+  {
+    connection,
+    clock,
+    closeTimeoutMs,
+  }: { readonly connection: Connection; readonly clock: Clock; readonly closeTimeoutMs: number },
+  work: Promise<unknown>,
+): Promise<void> {
   return new Promise((resolve) => void work.then(whenDisconnectedFor(connection, clock, closeTimeoutMs, resolve)).then(resolve));
 }

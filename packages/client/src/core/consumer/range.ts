@@ -2,10 +2,10 @@ import { unlessAborted } from '@millrace/common/async';
 import { aCount, aFunction, checkedLater, checkOptions, type Shape } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
 import { ProtocolError, type RecordError, UnknownTopicError } from '../errors.js';
-import { listOffsets } from '../lookups.js';
 import type { ConsumerRecord } from './batch.js';
 import type { ConsumerEvent } from './events.js';
 import { type FetchOptions, type FetchResult, fetchOnce, partitionReadShape } from './fetch.js';
+import { listOffsets } from './lookups.js';
 import { checkPosition, isPosition, type Position, type StartPosition } from './positions.js';
 
 export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null, T = string>

@@ -13,11 +13,11 @@ import type { Context } from '../context.js';
 import { closedError, commitFailed, invalidArgument, type MillraceError, type RecordError, toMillraceError } from '../errors.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type Topic, withNames } from '../topic.js';
-import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
 import { Deliveries } from './deliveries.js';
 import { Membership } from './membership.js';
 import { byTopic, OffsetLookup } from './offset-lookup.js';
+import { type GroupOffset, offsetList, type PendingOffsets } from './offsets.js';
 import {
   checkPause,
   concurrencyMax,

@@ -1,9 +1,9 @@
 import type { IsolationOption } from '../consumer/isolation.js';
+import { listOffsets } from '../consumer/lookups.js';
 import type { Position, StartPosition } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { ProtocolError } from '../errors.js';
-import { listOffsets } from '../lookups.js';
-import { fetchStableOffsets } from '../transaction/offsets.js';
+import { fetchStableOffsets } from './offsets.js';
 import type { OwnedPartition } from './owned-partition.js';
 
 const fetchTimeoutMs = 30_000;

@@ -2,6 +2,7 @@ import { sessionTimeouts } from '@millrace/protocol/services';
 import {
   aBoolean,
   aFunction,
+  aName,
   aNumber,
   arrayOf,
   checkArgument,
@@ -20,7 +21,6 @@ import type { ConsumerRecord, TopicPartition } from '../consumer/batch.js';
 import { type ConsumerOptions, consumerShape } from '../consumer/options.js';
 import { type StartPosition, startAt } from '../consumer/positions.js';
 import { invalidArgument, type MillraceError } from '../errors.js';
-import { aName } from '../transaction/options.js';
 
 type RebalanceListener = (partitions: readonly TopicPartition[]) => unknown;
 

@@ -4,9 +4,9 @@ import { type BatchRecord, recordAt } from '@millrace/protocol/records/iterate';
 import { RecordScan } from '@millrace/protocol/records/scan';
 import { decodeHeaders } from '../consumer/batch.js';
 import type { MillraceError } from '../errors.js';
+import type { DeliveryObserver, RecordMetadata } from '../record.js';
 import type { SerializedRecord } from '../serde.js';
 import type { SentBatch } from './partition-sender.js';
-import type { DeliveryObserver, RecordMetadata } from './record.js';
 
 /** A pending `send` promise, or a span, for one record of a batch. */
 interface Waiter extends DeliveryObserver {

@@ -19,17 +19,6 @@ import {
   moreSevere,
   toMillraceError,
 } from '../errors.js';
-import type { Bytes } from '../serde.js';
-import { sendIf } from '../state/write.js';
-import { type Topic, withNames } from '../topic.js';
-import type { Tracing } from '../tracing.js';
-import { ProduceDispatcher, type TransactionScope } from './dispatch.js';
-import { Linger } from './linger.js';
-import { type BatchMetadata, OpenBatch } from './open-batch.js';
-import { type ProducerCallbacks, type ProducerOptions, type ProducerSettings, producerSettings } from './options.js';
-import type { PartitionQueue } from './partition-queue.js';
-import type { Settled } from './partition-sender.js';
-import { checkedPartition, StickyPartitioner } from './partitioner.js';
 import {
   alone,
   checkRecord,
@@ -43,7 +32,18 @@ import {
   serializeKey,
   serializeValue,
   timestampOf,
-} from './record.js';
+} from '../record.js';
+import type { Bytes } from '../serde.js';
+import { sendIf } from '../state/write.js';
+import { type Topic, withNames } from '../topic.js';
+import type { Tracing } from '../tracing.js';
+import { ProduceDispatcher, type TransactionScope } from './dispatch.js';
+import { Linger } from './linger.js';
+import { type BatchMetadata, OpenBatch } from './open-batch.js';
+import { type ProducerCallbacks, type ProducerOptions, type ProducerSettings, producerSettings } from './options.js';
+import type { PartitionQueue } from './partition-queue.js';
+import type { Settled } from './partition-sender.js';
+import { checkedPartition, StickyPartitioner } from './partitioner.js';
 import { type DeferredWrite, type PendingWrite, type Repartitioning, TopicQueues } from './topics.js';
 import { UnsettledBatches } from './unsettled.js';
 

@@ -1,15 +1,14 @@
-import type { TopicDescription } from '@millrace/protocol/proto/generated/messages';
 import { warn } from '../callbacks.js';
 import { type Context, withRetries } from '../context.js';
 import { topicOf } from '../descriptions.js';
-import { errorForName, type MillraceError, TimeoutError, UnknownTopicError } from '../errors.js';
+import { type MillraceError, TimeoutError, UnknownTopicError } from '../errors.js';
 import { topicNotFound } from '../recent-topics.js';
+import type { RecordMetadata } from '../record.js';
 import { isDeclared, type Topic, withNames } from '../topic.js';
-import { contradiction, newTopicOf } from '../topic-creation.js';
+import { contradiction, findOrCreate, newTopicOf } from '../topic-creation.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { PartitionQueue } from './partition-queue.js';
-import type { RecordMetadata } from './record.js';
 
 /** A record waiting for topic metadata or buffer space, or a prebuilt batch queued after such records. */
 export interface DeferredWrite {
@@ -126,26 +125,3 @@ export class TopicQueues {
 
 const refreshAfterMs = 60_000;
 const unknownTopicTimeoutMs = 15_000;
-
-/** A declared topic is created as it is declared, because the node's defaults would let its rows expire. */
-export async function findOrCreate(
-  { connection, recentTopics }: Context,
-  wanted: Topic,
-  timeoutMs: number,
-): Promise<TopicDescription> {
-  const name = withNames(wanted);
-  const createMissing = !isDeclared(wanted);
-  const { topics } = await connection.call({ metadata: { topics: [name], createMissing } }, 'metadata', timeoutMs);
-  let topic = topics.find((one) => one.name === name);
-  if (topic === undefined && !createMissing) {
-    const createTopic = { ...newTopicOf(wanted), isAutomatic: true };
-    const created = await connection.call({ createTopic }, 'createTopic', timeoutMs).catch((error: MillraceError) => {
-      // Another client was faster, and the next attempt finds its topic.
-      if (error.code !== 'topic-exists') throw error;
-    });
-    recentTopics.add(name);
-    topic = created?.topic ?? undefined;
-  }
-  if (topic === undefined || topic.partitions.length === 0) throw errorForName('unknown-topic', `topic '${name}' does not exist`);
-  return topic;
-}

@@ -1,6 +1,7 @@
 import { shareLimits } from '@millrace/protocol/shares';
 import {
   aFunction,
+  aName,
   aNumber,
   arrayOf,
   aSignal,
@@ -16,7 +17,6 @@ import { invalidArgument } from '../errors.js';
 import { checkMaxPollInterval, checkSessionTimeout } from '../group/options.js';
 import type { Deserializer } from '../serde.js';
 import type { Topic } from '../topic.js';
-import { aName } from '../transaction/options.js';
 
 export interface QueueOptions<Key, Value, T = string> {
   /** The id of the share group. */

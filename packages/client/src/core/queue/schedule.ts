@@ -6,20 +6,12 @@ import type { Admin } from '../../admin/methods.js';
 import { aCount, aFunction, checkArgument, checkOptions, checkTopicName, rule, type Shape } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
 import { errorForName, invalidArgument, type MillraceError } from '../errors.js';
-import {
-  checkRecord,
-  headerPairs,
-  headersOf,
-  type ProducerRecord,
-  serialize,
-  serializeKey,
-  serializeValue,
-} from '../producer/record.js';
-import { findOrCreate } from '../producer/topics.js';
 import { randomId } from '../random-id.js';
 import { topicWaitMs } from '../recent-topics.js';
+import { checkRecord, headerPairs, headersOf, type ProducerRecord, serialize, serializeKey, serializeValue } from '../record.js';
 import type { Bytes, Serializer } from '../serde.js';
 import type { Topic } from '../topic.js';
+import { findOrCreate } from '../topic-creation.js';
 
 export type ScheduledRecord<Value = Bytes, T = string> = Omit<ProducerRecord<Bytes, Value, T>, 'timestamp' | 'ifOffset'>;
 

@@ -1,4 +1,4 @@
-import { aBoolean, aFunction, aNumber, aSignal, checkOptions, checkRange, type Shape, timerMsMax } from '../arguments.js';
+import { aBoolean, aFunction, aName, aNumber, aSignal, checkOptions, checkRange, type Shape, timerMsMax } from '../arguments.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
 import { bytesOf } from '../consumer/filter.js';
@@ -6,11 +6,10 @@ import { type Context, withRetries } from '../context.js';
 import { repliesOf, withDeserializers } from '../declaration.js';
 import { closedError, LimitExceededError, RequestFailedError, TimeoutError, toMillraceError } from '../errors.js';
 import { Producer } from '../producer/producer.js';
-import { checkRecord, headerPairs, type ProducerRecord, serialize, serializeKey, serializeValue } from '../producer/record.js';
 import { randomId } from '../random-id.js';
+import { checkRecord, headerPairs, type ProducerRecord, serialize, serializeKey, serializeValue } from '../record.js';
 import { type Deserializer, deserializersOf, type Serializer } from '../serde.js';
 import { type Topic, withNames } from '../topic.js';
-import { aName } from '../transaction/options.js';
 import { decode, defaultReplyTopic, headerNames, headerText, sendWithRetries, withPermissionHint } from './protocol.js';
 import { defaultTimeoutMs } from './serve-options.js';
 import { ServerCheck } from './server-check.js';

@@ -5,7 +5,7 @@ import type { ConsumerRecord } from '../consumer/batch.js';
 import { type Context, withRetries } from '../context.js';
 import { AuthorizationError, BatchRejectedError, DeliveryUncertainError, type MillraceError } from '../errors.js';
 import type { Producer } from '../producer/producer.js';
-import { alone, type ProducerRecord } from '../producer/record.js';
+import { alone, type ProducerRecord } from '../record.js';
 import { type Deserializers, deserializePart, headerDecoder } from '../serde.js';
 
 export const headerNames = {

@@ -1,5 +1,6 @@
 import {
   aFunction,
+  aName,
   aNumber,
   arrayOf,
   aSignal,
@@ -17,7 +18,6 @@ import type { MillraceError } from '../errors.js';
 import { checkSessionTimeout, concurrencyMax } from '../group/options.js';
 import type { Deserializer, Serializer } from '../serde.js';
 import type { Topic } from '../topic.js';
-import { aName } from '../transaction/options.js';
 
 /** The deserializers apply to requests, and the serializer to replies. */
 export interface ServeOptions<Key, Value, Reply, T = string> {

@@ -17,7 +17,7 @@ import {
   toMillraceError,
 } from '../errors.js';
 import { Producer } from '../producer/producer.js';
-import { type ProducerRecord, serializeValue } from '../producer/record.js';
+import { type ProducerRecord, serializeValue } from '../record.js';
 import { type Deserializers, deserializersOf, type Serializer } from '../serde.js';
 import { type Topic, withNames } from '../topic.js';
 import { Dispatcher, type DispatcherSettings } from './dispatcher.js';

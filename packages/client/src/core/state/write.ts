@@ -17,8 +17,8 @@ import {
   type MillraceError,
   toMillraceError,
 } from '../errors.js';
-import type { EncodedRecord, RecordMetadata } from '../producer/record.js';
 import { randomId } from '../random-id.js';
+import type { EncodedRecord, RecordMetadata } from '../record.js';
 import { readKey } from './get.js';
 
 export interface KeyWrite extends Omit<EncodedRecord, 'size'> {

@@ -13,9 +13,9 @@ import {
   TransactionOutcomeUnknownError,
   toMillraceError,
 } from '../errors.js';
+import type { PendingOffsets } from '../group/offsets.js';
 import type { TransactionScope } from '../producer/dispatch.js';
 import type { ProducerIdentity } from '../producer/partition-sender.js';
-import type { PendingOffsets } from './offsets.js';
 import type { TransactionSettings } from './options.js';
 
 /** Errors that mean that the coordinator will not commit the transaction: it timed out, or the producer was fenced or expired. */

@@ -1,4 +1,4 @@
-import { aNumber, checkOptions, checkRange, required, rule, timerMsMax } from '../arguments.js';
+import { aName, aNumber, checkOptions, checkRange, required, timerMsMax } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
 import { type ProducerOptions, type ProducerSettings, producerSettings, producerShape } from '../producer/options.js';
 import type { Bytes } from '../serde.js';
@@ -17,8 +17,6 @@ export interface TransactionSettings extends Pick<ProducerSettings, 'deliveryTim
   readonly transactionalId: string;
   readonly timeoutMs: number;
 }
-
-export const aName = rule('a non-empty string', (value) => typeof value === 'string' && value !== '');
 
 /** Splits the options into those of the transactions and those of the producer that sends their records. */
 export function splitOptions<Key, Value>(

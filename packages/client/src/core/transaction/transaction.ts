@@ -1,12 +1,12 @@
 import { checkedLater, checkOptions, required, rule } from '../arguments.js';
 import { ClosedError, type MillraceError } from '../errors.js';
 import { GroupConsumer } from '../group/group-consumer.js';
+import { type ConsumedOffsets, type PendingOffsets, pendingOffsets } from '../group/offsets.js';
 import type { Producer } from '../producer/producer.js';
-import type { ProducerRecord, RecordMetadata } from '../producer/record.js';
+import type { ProducerRecord, RecordMetadata } from '../record.js';
 import type { Bytes } from '../serde.js';
 import type { Topic } from '../topic.js';
 import { type CoordinatorSession, transactionAborted } from './coordinator-session.js';
-import { type ConsumedOffsets, type PendingOffsets, pendingOffsets } from './offsets.js';
 
 interface MemberOffsets {
   readonly consumer: GroupConsumer<unknown, unknown>;

@@ -1,14 +1,14 @@
-import { aFunction, checkArgument } from '../arguments.js';
+import { aFunction, aName, checkArgument } from '../arguments.js';
 import { unlessDisconnected } from '../connection/disconnect-timeout.js';
 import { encodeToken } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { closedError, invalidArgument, TimeoutError } from '../errors.js';
+import { fetchStableOffsets } from '../group/offsets.js';
 import type { BatchFailure, ProducerOptions } from '../producer/options.js';
 import { Producer } from '../producer/producer.js';
 import type { Bytes } from '../serde.js';
 import { CoordinatorSession } from './coordinator-session.js';
-import { fetchStableOffsets } from './offsets.js';
-import { aName, splitOptions, type TransactionalProducerOptions, type TransactionSettings } from './options.js';
+import { splitOptions, type TransactionalProducerOptions, type TransactionSettings } from './options.js';
 import { OpenTransaction, type Transaction } from './transaction.js';
 
 /** A producer with a `transactionalId`. It writes only in transactions, one at a time. */

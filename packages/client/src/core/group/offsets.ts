@@ -1,11 +1,10 @@
 import { type TopicId, topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { TopicPartitions, GroupOffset as WireOffset } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { aCount, aString, checkArgument, checkOptions, required, rule } from '../arguments.js';
+import { aCount, aName, aString, checkArgument, checkOptions, required, rule } from '../arguments.js';
 import { type Position, type Positions, positionShape } from '../consumer/positions.js';
 import { type Context, withRetries } from '../context.js';
 import { type Topic, withNames } from '../topic.js';
-import { aName } from './options.js';
 
 /** A consumer group's position in a partition. `offset` is the next offset to read: that of the last processed record plus 1. */
 export interface GroupOffset<T = string> extends Partial<Position> {

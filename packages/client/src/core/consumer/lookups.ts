@@ -1,9 +1,9 @@
 import type { ListOffsetsRequest, ListOffsetsResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { type IsolationOption, wireIsolation } from './consumer/isolation.js';
-import { type StartPosition, startAt } from './consumer/positions.js';
-import { type Context, withRetries } from './context.js';
-import { connectionLost, fromTopicError, type MillraceError } from './errors.js';
+import { type Context, withRetries } from '../context.js';
+import { connectionLost, fromTopicError, type MillraceError } from '../errors.js';
+import { type IsolationOption, wireIsolation } from './isolation.js';
+import { type StartPosition, startAt } from './positions.js';
 
 export interface ListedOffset {
   readonly partition: number;

@@ -1,10 +1,10 @@
 import type { AckedDurability } from '@millrace/protocol/proto/enums';
 import type { RecordHeader } from '@millrace/protocol/records/iterate';
-import { aString, checkArgument, describe, isPlainObject, unknownName } from '../arguments.js';
-import { serializeDeclared } from '../declaration.js';
-import { invalidArgument } from '../errors.js';
-import { type Bytes, defaultSerializer, encodeUtf8, type Serializer } from '../serde.js';
-import { isDeclared, type Topic, type TypeOf, withNames } from '../topic.js';
+import { aString, checkArgument, describe, isPlainObject, unknownName } from './arguments.js';
+import { serializeDeclared } from './declaration.js';
+import { invalidArgument } from './errors.js';
+import { type Bytes, defaultSerializer, encodeUtf8, type Serializer } from './serde.js';
+import { isDeclared, type Topic, type TypeOf, withNames } from './topic.js';
 
 export interface ProducerRecord<Key = Bytes, Value = Bytes, T = string> {
   /** A declared topic does not use the producer's serializers. */

@@ -1,6 +1,6 @@
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Push, SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
-import type { Connection } from '../connection/connection.js';
+import type { Connection } from './connection.js';
 
 /** Receives the messages of one subscription. */
 export interface Subscriber {
