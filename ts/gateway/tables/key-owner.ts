@@ -8,6 +8,17 @@
 // An open transaction must hide only its own records. Say it began at offset 50, and another client wrote key `a` at 60. A
 // committed read of the log stops at 50, and would miss that acknowledged write. So the log from 50 on is searched separately,
 // without the batches of open and aborted transactions.
+//
+// The answer has a `position`: the key has no later record below that offset, not even one that may still commit. A conditional
+// write (compare-and-set) can then require that the key has no record from there on. Say the high watermark above is 80. The
+// answer is the record at 60, with position 80. If the open transaction has also written `a`, at 70, the position is only 61.
+//
+// Other terms:
+//
+// - `writeId` is the `write-id` header of a conditional write's record. After a lost acknowledgement, the writer asks for the
+//   record with that ID, to learn whether it was stored. The map knows no headers, so such a question needs a search.
+// - A turn (`ports.turns`) is a period in which one client updates a key while other updates of it wait. This file only reports
+//   whether one is taken, as `isContended`. `askInTurn` and `feedPorts.turns` are unrelated: they schedule work.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -125,8 +136,12 @@ class KeySearch {
   readonly #question: KeyQuestion;
   readonly #key: Uint8Array;
   readonly #endMs: number;
-  /** See `KeyAnswer.position`. */
+  /** The answer's position (see the header). It starts as the high watermark, and only `#searchUnstable` lowers it. */
   #position = 0;
+  /**
+   * The scans may have missed a record that compaction removed in favor of a newer one below this offset. Say the search ends at
+   * 80, `a` is written at 90 meanwhile, and compaction removes 60. This is then at least 91, so `#search` asks the map again.
+   */
   #replacedBelow = 0;
   #scannedSize = 0;
   #indexMs = 0;
@@ -210,10 +225,13 @@ class KeySearch {
   *#searchUnstable(from: number, until: number): Steps<Found> {
     if (from >= until) return ok(undefined);
     const uncommitted = this.#ports.store.uncommittedRanges(this.#led);
-    // Only the range of an aborted transaction ends below the high watermark, which is still the position.
+    // The first scan skips only aborted transactions, so `last` is the key's last record that has committed or still may. An
+    // aborted transaction's range ends at its marker, below the high watermark. An open one's range ends at the high watermark.
+    // `#position` has not been lowered yet and equals the high watermark, so the filter keeps just the aborted ranges.
     const last = yield* this.#scan(from, until, { uncommitted: uncommitted?.filter(({ end }) => end < this.#position) ?? [] });
     if (!last.ok || last.value === undefined) return last;
     if (uncommitted === null) return failed(hiddenByTransaction(this.#led.partition, from));
+    // The second scan skips open transactions too, so `found` is the key's last committed record in the range.
     const found = yield* this.#scan(from, until, { uncommitted });
     // The key's last record may still commit, so no write may rely on the key being unchanged up to here.
     if (found.ok && found.value?.offset !== last.value.offset) this.#position = Math.max(from, (found.value?.offset ?? -1) + 1);

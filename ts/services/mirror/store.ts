@@ -1,4 +1,11 @@
-// The state of all mirrors, in `__mirrors`:
+// Stores the state of all mirrors. A mirror copies topics from another cluster, its source, in one of two modes:
+//
+// - A link keeps the source's offsets. It writes by import: an append of batches that keep their offsets, which is stored only if
+//   the local log ends at the offset that it expects.
+// - An aggregate produces the source's committed records to the local partition with the same number, where they get new offsets.
+//
+// A promotion stops the copying and makes the local topics writable. The coordinator is the node that leads the internal topic
+// `__mirrors`, which has these keys and values:
 //
 // ```
 //   mirror/NAME               Definition      written by an operator's request, and by the coordinator during a promotion
@@ -8,7 +15,9 @@
 //   setting/HASH              CopiedSetting   written by the coordinator
 // ```
 //
-// Positions are not here. That of a link is its log end, and that of an aggregate is committed with its records.
+// A partition's position, the next source offset to copy, is not stored here. Say source offsets 0 to 99 have been copied. A
+// link's local log then ends at 100, and that log end offset is its position. An aggregate may have stored them at 500 to 599, so
+// it writes the position 100 to `__mirror_positions`, in the same transaction as the records.
 
 import { hash } from 'node:crypto';
 import {

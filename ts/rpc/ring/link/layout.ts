@@ -1,12 +1,29 @@
-// The protocol between a gateway and a shard, apart from the batches themselves: small requests in one direction and replies
-// in the other, each in a slot of a ring that JavaScript reads (ts/rpc/ring/layout.ts).
+// The messages between a gateway, which serves client connections, and a shard, which stores partitions. They travel in the slots
+// of rings: one-way queues in shared memory (ts/rpc/ring/layout.ts). Requests, replies and produced batches use separate rings.
+//
+// Say gateway 2 reads from offset 100 of the partition with handle 7. A handle is the shard's number for a partition.
+//
+// 1. The gateway reserves space for the reply (`linkLimits`), and writes a `read` request with target 7. Its sequence number is
+//    10, so the request id is 10 * 65 + 2 = 652 (`linkRequestId`).
+// 2. The shard writes a reply with id 652. If the batches are still in the batch rings, it can send slices: each says where one
+//    batch is in that memory, so nothing is copied. Other replies to a read hold the bytes, or name a buffer or a file region.
+// 3. The gateway finds the pending request by its id, completes it, and frees the reply's slot.
+//
+// A lease is a reader's claim on data. The gateway leases ring memory while it uses slices, so that it is not overwritten. The
+// leases in these messages are numbers for file regions, which stay unchanged until the gateway sends `releaseLease`.
+//
+// A generation is a version of a partition's log. Compaction rewrites batches and so starts a new one. A read reply names its
+// generation, and a later read can ask for it to get the same bytes. That fails once compaction has deleted the old files.
 //
 // ```
 //   slot      target     flags   request id                  payload
 //   request   handle     kind    sequence * 65 + gateway     words
-//   reply     handle     kind    the request's; 0 for tail   words, then bytes
+//   reply     handle     kind    the request's, or 0         words, then bytes
 //   batch     handle     acks    sequence * 65 + gateway     the batch; read by native code, which echoes the request id
 // ```
+//
+// A reply has id 0 if it answers no single request. `tail` and `recalled` are notifications, and `appended` has the ids of its
+// batches in the payload.
 //
 // Words are 64-bit floats, which represent every offset exactly. A payload starts at a multiple of 32 bytes.
 //
@@ -33,9 +50,15 @@ export const requestKind = {
   releaseLease: 10,
   /** Returns a reply buffer to the shard's pool. Has no reply. */
   releaseBuffer: 11,
-  /** Producer id, epoch, base sequence. The reply is the guard, or 0 if the transaction is open. */
+  /**
+   * Sent before the coordinator is asked whether a transaction includes this partition (KIP-890). Words: producer id, epoch, base
+   * sequence. The reply is a guard, a number that identifies this verification, or 0 if the transaction is already open here.
+   */
   beginVerification: 12,
-  /** Producer id, epoch, guard, coordinator epoch. The reply is 1, or 0 if the guard is void. */
+  /**
+   * Sent once the coordinator has agreed. Words: producer id, epoch, guard, coordinator epoch. The reply is 1, or 0 if the shard
+   * has dropped the guard, as when a marker has ended the transaction meanwhile. A late batch must not open it again.
+   */
   confirmVerification: 13,
   /** Addressed to the shard, not to a partition. */
   openTransactions: 14,
@@ -117,7 +140,7 @@ export const readWord = {
   count: boundsWords + 5,
 } as const;
 export const readWords = readWord.count + 1;
-/** Ring, high half of the position, low half, byte offset in the ring's data area, size. */
+/** The words of a slice: ring, high half of the position, low half, byte offset in the ring's data area, size. */
 export const sliceWords = 5;
 /** Lease, file, position. */
 export const fileRegionWords = 3;

@@ -4,14 +4,24 @@
 // update function never sees them, and writing its result would delete them. So `update` puts each stripped field back where it
 // was.
 //
-// The function may also move an object to another property or array, and the stripped fields must follow it. So the object is
-// marked with a symbol, which a spread copies. An array element that the function has built anew has no mark. If the array has
-// kept its length, that element takes the fields of an equal old element, or else of the one that it has replaced.
+// The update function may also move an object, and the stripped fields must follow it. So objects in the schema's output get a
+// mark: a `Restore` function under the symbol `origin`, which a spread copies. There are two kinds:
+//
+// - An object mark is set on an object that lost fields. It adds them back, wherever the object has moved to.
+// - An element mark is set on each element of an array in which anything was stripped, and replaces its object mark. It restores
+//   the element too, and also identifies the element's old index.
+//
+// Say `[{ id: 1, tags }, { id: 2 }]` is stored, and the function reverses the array and spreads each element. The copy at index 1
+// has the element mark of index 0, so it gets `tags`.
+//
+// An element that the function has built anew has no mark. If the array has kept its length, that element takes the fields of an
+// equal old element, or else of the old one at its index, unless that one is still in the array. If the length has changed, it
+// takes none, and the update throws if the array has elements but none is recognized.
 
 import { documentOf } from '../declaration.js';
 import { invalidArgument } from '../errors.js';
 
-/** Adds the unknown fields to what has become of a value. */
+/** Takes the updated version of a value, and returns it with the stored version's unknown fields. */
 type Restore = (next: unknown) => unknown;
 
 /** Another writer can nest a value deeply enough to overflow the stack. */
@@ -46,6 +56,9 @@ function compare(stored: unknown, output: unknown, path: string[]): Restore | un
   const restore: Restore = (next) => {
     if (!isRecord(next)) return next;
     const fields = Object.entries(next).map(([name, each]) => {
+      // `own` restores the value that was stored under this name. `mark` came with the value that is here now. If they differ,
+      // the value may come from elsewhere, so `moved` is the value with the fields from its old place. `own` then adds those
+      // of this place that are still missing.
       const [own, mark] = [inner.get(name), Object(each)[origin]];
       const moved = mark && mark !== own ? mark(each) : each;
       return [name, own?.(moved) ?? moved];
@@ -59,7 +72,8 @@ function compare(stored: unknown, output: unknown, path: string[]): Restore | un
 function inArray(stored: readonly unknown[], output: readonly unknown[], path: string[]): Restore | undefined {
   const restores = stored.map((each, index) => compare(each, output[index], [...path, `${index}`]));
   if (!restores.some(Boolean)) return undefined;
-  // A frozen element takes no mark, and is recognized only as long as it is not copied.
+  // Gives an element's old index, by two kinds of key: its element mark, which also finds a spread copy, and the element itself.
+  // A frozen element takes no mark, so only the second key finds it, and only as long as it is not copied.
   const indexes = new Map(output.map((each, index) => [each, index]));
   for (const [index, each] of output.entries()) {
     const mark: Restore = (next) => restores[index]?.(next);
@@ -72,6 +86,7 @@ function inArray(stored: readonly unknown[], output: readonly unknown[], path: s
   return (next) => {
     if (!Array.isArray(next)) return next;
     const hasSameLength = next.length === restores.length;
+    // The old index of each new element, or undefined if it is not recognized as one of this array's.
     const origins = next.map((each, index) => {
       if (origin in Object(each)) return indexes.get(each[origin]);
       return indexes.get(each) ?? (hasSameLength ? findEqual(documentOf(each), index) : undefined);
