@@ -58,7 +58,7 @@ export function outcomeOf({ bound, value, tolerance = 0 }: Goal, number: number 
   return holds(tolerance) ? 'nearly met' : 'missed';
 }
 
-export function worstOf(outcomes: readonly Verdict[]): Verdict {
+function worstOf(outcomes: readonly Verdict[]): Verdict {
   return (['failed', 'missed', 'nearly met', 'not shown'] as const).find((verdict) => outcomes.includes(verdict)) ?? 'met';
 }
 

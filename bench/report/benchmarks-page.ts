@@ -62,7 +62,7 @@ const allTables = [...tables, ...visitorTables, shardCounts, ...driveTables, ...
 /** Shows every saved result. */
 export function benchmarksPage(
   baselines = committedBaselines(),
-  notes = readFileSync(join(benchFolder, 'baselines/notes.md'), 'utf8'),
+  notes = readFileSync(join(benchFolder, 'baselines/notes.md'), 'utf8').replaceAll('](../../docs/', ']('),
 ): string {
   const [first = [], ...others] = baselines.map((baseline) => [
     ...machineHeading(baseline),
