@@ -52,9 +52,9 @@ export const optionalTools = {
       '--mount',
       'sh',
       '-ec',
-      'debootstrap --version; systemd-nspawn --version; promtool --version; kcat -V; ip -V',
+      'debootstrap --version; systemd-nspawn --version; promtool --version; kcat -V; ip -V; nft --version',
     ],
-    install: 'root on Debian; apt-get install debootstrap systemd-container prometheus kcat iproute2',
+    install: 'root on Debian; apt-get install debootstrap systemd-container prometheus kcat iproute2 nftables',
   },
   // Java sources are run directly, and jars are downloaded.
   jvm: {

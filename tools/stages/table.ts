@@ -355,9 +355,10 @@ const packageStages: readonly Stage[] = [
   { name: 'package', command: [process.execPath, 'dist/tools/package.js'] as const, count: byExitCode },
   // These decide whether a tag is published (.ci/release), so they must need no privileges.
   ...filesIn('packages', 'contents libraries registry').map((file) => vitestStage(nameOf(file), 'packages', [file])),
-  ...filesIn('packages', 'bad-day connect install runbooks three-hosts').map((file) =>
+  ...filesIn('packages', 'bad-day connect install three-hosts').map((file) =>
     vitestStage(nameOf(file), 'packages', [file], 'debianContainer'),
   ),
+  vitestStage('packages/runbooks', 'packages', filesIn('packages', 'runbooks'), 'debianContainer', 'postgres', 'faketime'),
   // This test needs the release tarball and Apache Kafka, but no container.
   vitestStage('packages/load', 'packages', filesIn('packages', 'load'), 'jvm'),
 ].map(({ inputs: _, ...stage }: Stage): Stage => ({ ...stage, needs: ['micromamba', ...(stage.needs ?? [])], lane: 'packages' }));

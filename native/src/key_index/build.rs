@@ -20,8 +20,10 @@ use crate::storage::types::Offset;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A new run ends after this many bytes read and decoded, or aborted transactions, so that other replicas are indexed too.
+/// The most bytes that are read and decoded for one new index file. The limit keeps a long log from holding up the indexing of
+/// other replicas.
 const READ_SIZE_MAX: u64 = 128 << 20;
+/// The most aborted transactions that one new index file covers.
 const ABORTED_MAX: usize = 1 << 16;
 /// Compaction can triple the size of a batch's records by adding delete horizons.
 const RECORDS_SIZE_MAX: usize = 3 * DECOMPRESSED_SIZE_MAX;

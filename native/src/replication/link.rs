@@ -109,7 +109,7 @@ pub struct Link {
     has_heard: bool,
 }
 
-/// Whether the other end owes this one a sign of life.
+/// Whether this end of the link has sent frames, and is still waiting to receive anything from the other end.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Expecting {
     Nothing,
